@@ -90,9 +90,9 @@ def make_past(day: SimulatedDay) -> None:
         settle(day)
 
 
-def draw_event(day: SimulatedDay, node: str) -> tuple[Event, Callable[[], object]]:
+def draw_event(day: SimulatedDay, node: str, kinds: tuple[str, ...]) -> tuple[Event, Callable[[], object]]:
     """Return an event on `node`, and the function that makes it happen."""
-    kind, resources = day.rng.choice(("stop", "standby", "fail", "move")), top_level_ids(day)
+    kind, resources = day.rng.choice(kinds), top_level_ids(day)
     if kind == "move" and resources:
         resource = day.rng.choice(resources)
         return ServiceMoves(resource=resource, node=node), lambda: day.crm(f"resource move {resource} {node}")
@@ -111,15 +111,20 @@ def power_off_for_good(day: SimulatedDay, node: str) -> None:
     day.wait(30_000, 30_000)
 
 
-@pytest.mark.parametrize("seed", SEEDS)
-def test_the_predicted_services_are_those_that_are_interrupted(seed: int) -> None:
+@pytest.mark.parametrize(
+    ("seed", "has_locks"), [*((seed, False) for seed in SEEDS), *((seed, True) for seed in SEEDS[::3])]
+)
+def test_the_predicted_services_are_those_that_are_interrupted(seed: int, has_locks: bool) -> None:
     day = SimulatedDay(seed, run_crm, scenario_names=("none",))
     day._start_cluster()
     # A fenced node does not come back.
     assert day.write_section("crm_config", format_nvset("off", "cluster_property_set", {"stonith-action": "off"}))
     make_past(day)
     node = day.rng.choice(day.node_names)
-    event, make_happen = draw_event(day, node)
+    if has_locks:
+        assert day.crm("-F configure property shutdown-lock=true") == 0
+        settle(day)
+    event, make_happen = draw_event(day, node, ("stop",) if has_locks else ("stop", "standby", "fail", "move"))
     prediction = predict(live_state(day, node), event)
 
     before, departures = serving_places(day), Departures()

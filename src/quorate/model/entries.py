@@ -89,8 +89,10 @@ FORMER_NAMES = 9  # A node that joins under the name that it had before a rename
 PROMISES = 10
 # Only members decide which attributes are private on members. A remote node decides that for itself alone.
 MEMBERS_PRIVACY = 11
+SHUTDOWN_LOCKS = 12  # The status section records which resources wait for a node that has shut down.
+LOST_HISTORIES = 12  # A cleanup keeps the history of a node that is lost and not fenced.
 # The newest rule version that this release supports. Each shared setting has a rule version too.
-RULES = max(MEMBERS_PRIVACY, *(key.rules for key in SHARED_KEYS.values()))
+RULES = max(SHUTDOWN_LOCKS, *(key.rules for key in SHARED_KEYS.values()))
 
 
 class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):

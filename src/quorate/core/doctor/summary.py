@@ -409,7 +409,9 @@ def _risk_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
     # With these nodes absent, any further node failure is an outage, whether or not the failed node is fenced.
     if missing_nodes := _absent_nodes_risking_quorum(reply):
         yield replace(
-            make_point("warning", "next-quorum", nodes=missing_nodes),
+            make_point(
+                "warning", "next-quorum", nodes=missing_nodes, absence=_describe_absence(cluster.reply, missing_nodes)
+            ),
             reason=say("harmless.keep-running") if cluster.needs.exempt_ids else "",
             next_step=_bring_back_step(cluster, missing_nodes),
         )
@@ -486,6 +488,15 @@ def _bring_back_step(cluster: ClusterStates, nodes: Collection[str]) -> Localize
 
 def _running_node_names(primitive: Resource) -> Iterator[str]:
     return (node.name for node in primitive.running_on)
+
+
+def _describe_absence(reply: StatusReply, nodes: tuple[str, ...]) -> LocalizedText:
+    """Say which of these absent nodes are lost, and which are offline."""
+    lost_nodes = tuple(node.name for node in reply.nodes if node.name in nodes and node.presence == "lost")
+    offline_nodes = tuple(name for name in nodes if name not in lost_nodes)
+    if lost_nodes and offline_nodes:
+        return say("cluster.absent-both", lost=lost_nodes, nodes=offline_nodes)
+    return say("cluster.absent-lost", nodes=lost_nodes) if lost_nodes else say("cluster.absent-offline", nodes=nodes)
 
 
 def _absent_nodes_risking_quorum(reply: StatusReply) -> tuple[str, ...]:

@@ -134,6 +134,13 @@ def _assumptions(rehearsal: Rehearsal, primaries: tuple[PrimaryImpact, ...]) -> 
             yield say("prediction.successor-unknown", node=key.node)
     for node in rehearsal.unfenceable_nodes:
         yield say("prediction.cannot-fence", node=node)
+    ws = rehearsal.final_ws
+    for node in sorted(rehearsal.leaving_nodes):
+        if names := tuple(rsc.id for rsc in ws.resource_by_id.values() if rsc.lock_node and rsc.lock_node.name == node):
+            if ws.shutdown_lock_ms:
+                yield say("prediction.locked-until", names=names, node=node, seconds=ws.shutdown_lock_ms // 1000)
+            else:
+                yield say("prediction.locked", names=names, node=node)
     if rehearsal.failing_primitive and not rehearsal.has_stop_failed:
         yield say("prediction.not-stopped", resource=rehearsal.failing_primitive)
     if rehearsal.state.status is None and rehearsal.lost_nodes | rehearsal.down_nodes:

@@ -13,6 +13,8 @@ from typing import TYPE_CHECKING
 from quorate.core.scheduler import WorkingSet, schedule
 from quorate.core.scheduler.execution import TransitionSimulator
 from quorate.model.cib import Cib, options_at, status
+from quorate.model.cib.shutdown_locks import update_lock
+from quorate.model.cib.status_marks import SHUTDOWN_LOCK_META
 from quorate.model.fencing.advice import ways_to_fence
 from quorate.model.fencing.devices import read_devices
 from quorate.model.graph import Action, ActionKind
@@ -173,7 +175,7 @@ class _Executor(TransitionSimulator):
 
     def __init__(self, cib: Cib, ws: WorkingSet, may_succeed: Callable[[Action], bool]) -> None:
         super().__init__(cib.root, ws, lambda _: None, now=ws.now)
-        self._may_succeed = may_succeed
+        self._cib, self._may_succeed = cib, may_succeed
         self.completed_actions: list[Action] = []
         self.has_failed_stop = False
 
@@ -182,7 +184,11 @@ class _Executor(TransitionSimulator):
             return False
         if self._may_succeed(action):
             self.completed_actions.append(action)
-            return super()._execute_action(action)
+            is_done = super()._execute_action(action)
+            if action.kind is ActionKind.RESOURCE and action.node is not None and action.resource is not None:
+                lock_time = action.attributes.get(f"CRM_meta_{SHUTDOWN_LOCK_META}", "")
+                update_lock(self._cib, action.node, action.resource, {SHUTDOWN_LOCK_META: lock_time})
+            return is_done
         if action.operation == "stop" and action.node is not None:
             self.record_result(action.node, action, OCF_ERR_GENERIC, 0, False, "")
             self.has_failed_stop = True

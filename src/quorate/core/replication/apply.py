@@ -52,6 +52,7 @@ from quorate.model.cib.private import (
     set_private_attribute,
 )
 from quorate.model.cib.remotes import mark_disconnected, remote_names
+from quorate.model.cib.shutdown_locks import keeping_locks, release_locks, update_lock
 from quorate.model.entries import Position
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings.agreed import is_configured_node
@@ -62,7 +63,7 @@ from quorate.model.words import in_words
 from . import unseen
 from .guard import apply_guarded, may_delete_status, protected_nodes, restore_histories, save_histories
 from .notices import drop_notices_of_node, on_action_finished, on_action_requested, on_node_lost, update_live_instances
-from .remotes import is_connect_result, is_disconnect_result, record_connect, record_disconnect
+from .remotes import is_connect_result, is_disconnect_result, record_connect, record_disconnect, unreachable_remotes
 from .state import FenceState, ReplicatedState, entry_for_rules, fence_result_for_rules
 
 RC_OK, RC_NO_SUCH_OBJECT, RC_BAD_CONFIGURATION, RC_NO_QUORUM, RC_UNSAFE, RC_INTERNAL_ERROR = (
@@ -133,8 +134,11 @@ def _dispatch(state: ReplicatedState, entry: entries.Entry, rules: ApplyContext)
             state.record_request_outcome(entry.request_id, RC_OK, "")
             return EntryOutcome()
         case entries.HistoryCleared():
-            for cleanup in _split_cleanup_for_holding_nodes(state, entry):
-                _increment_if_changed(state, clear_history(state.cib, cleanup))
+            has_locks = rules.version >= entries.SHUTDOWN_LOCKS
+            _increment_if_changed(state, has_locks and release_locks(state.cib, entry))
+            with keeping_locks(state.cib, entry.node, is_enabled=has_locks):
+                for cleanup in _split_cleanup_for_absent_nodes(state, entry, rules):
+                    _increment_if_changed(state, clear_history(state.cib, cleanup))
             probe_unconfirmed_arrivals(state.cib)
             _forget_monitors(state, entry)
             state.record_request_outcome(entry.request_id, RC_OK, "")
@@ -297,6 +301,8 @@ def _apply_action_request(state: ReplicatedState, entry: entries.ActionRequest, 
     should_mark_first_probe = rules.version >= entries.REFUTED_FENCINGS and is_first_probe(state.cib, entry)
     marks = _history_marks(state, entry, rules)
     _increment_if_changed(state, status.record_pending(state.cib, entry))
+    if rules.version >= entries.SHUTDOWN_LOCKS and entry.operation != "monitor":  # a lock outlasts the probe
+        update_lock(state.cib, entry.node, entry.resource, {})
     if should_mark_first_probe:
         mark_first_probe(state.cib, entry)
     unseen.apply_marks(state.cib, entry, marks)
@@ -333,19 +339,22 @@ def _close_monitors(state: ReplicatedState, entry: entries.ActionRequest, rules:
             status.drop_pending_monitors(state.cib, entry.node, entry.resource)
 
 
-def _split_cleanup_for_holding_nodes(
-    state: ReplicatedState, entry: entries.HistoryCleared
+def _split_cleanup_for_absent_nodes(
+    state: ReplicatedState, entry: entries.HistoryCleared, rules: ApplyContext
 ) -> list[entries.HistoryCleared]:
-    """Split a history cleanup so that it keeps the history of nodes that have left with running services
-    (`LEFT_WITH_SERVICES`).
+    """Split a history cleanup so that it keeps the history of absent nodes on which services may still run: those that
+    have left with running services, and those that are lost and not fenced.
 
     No probe could find those services again. The fail counts of such nodes may still be cleared.
     """
-    holding_nodes = {name for name, record in state.nodes.items() if record.presence is Presence.LEFT_WITH_SERVICES}
-    if not holding_nodes or not entry.history or entry.node not in (None, *holding_nodes):
+    kept_nodes = {name for name, record in state.nodes.items() if record.presence is Presence.LEFT_WITH_SERVICES}
+    if rules.version >= entries.LOST_HISTORIES:
+        kept_nodes.update(name for name, record in state.nodes.items() if record.presence is Presence.LOST)
+        kept_nodes.update(name for name in unreachable_remotes(state) if possibly_active_resources(state.cib, name))
+    if not kept_nodes or not entry.history or entry.node not in (None, *kept_nodes):
         return [entry]
     names = status.node_names(state.cib) if entry.node is None else [entry.node]
-    return [msgspec.structs.replace(entry, node=name, history=name not in holding_nodes) for name in names]
+    return [msgspec.structs.replace(entry, node=name, history=name not in kept_nodes) for name in names]
 
 
 def _forget_monitors(state: ReplicatedState, entry: entries.HistoryCleared) -> None:
@@ -404,12 +413,16 @@ def _apply_action_result(state: ReplicatedState, entry: entries.ActionResult, ru
     if rules.version >= entries.OUTDATED_PROBES and entry.operation == "migrate_to" and entry.rc != status.RC_REFUSED:
         _drop_probes(state, entry.migrate_target or "", entry.resource)
     update_migration_marks(state.cib, entry)
+    has_locks = rules.version >= entries.SHUTDOWN_LOCKS
+    if has_locks:
+        update_lock(state.cib, entry.node, entry.resource, request.meta if request is not None else {})
     # A repeated result must not count twice. Nor does the failure of a resource that was never seen running on the node
     # (`marks`): that failure is erased once the agent gives a definite result.
     if changed and not is_repeated_failure and not marks:
         status.increment_fail_count(state.cib, entry)
     if is_connect_result(entry):
-        record_connect(state, entry, tracks_unseen=rules.version >= entries.UNSEEN_FAILURES)
+        with keeping_locks(state.cib, entry.resource, is_enabled=has_locks):
+            record_connect(state, entry, tracks_unseen=rules.version >= entries.UNSEEN_FAILURES)
     elif is_disconnect_result(entry):
         record_disconnect(state, entry, keeps_shutdown_request=rules.version >= entries.AWAITED_REMOTES)
     _increment_if_changed(state, changed)
@@ -552,7 +565,9 @@ def mark_stopped(state: ReplicatedState, name: str, presence: Presence, rules_ve
     else:
         record.presence = presence
         on_node_lost(state.live_instances, state.owed_notices, name)
-        status.erase_node_history_and_attributes(state.cib, name)
+        keeps_locks = presence is Presence.LEFT and rules_version >= entries.SHUTDOWN_LOCKS  # fencing ends them
+        with keeping_locks(state.cib, name, is_enabled=keeps_locks):
+            status.erase_node_history_and_attributes(state.cib, name)
         probe_unconfirmed_arrivals(state.cib)
     write_node_state(state, name)
     increment_num_updates(state)

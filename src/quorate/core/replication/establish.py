@@ -30,6 +30,7 @@ from quorate.model.cib.holdings import reset_history_for_probing
 from quorate.model.cib.migrations import probe_unconfirmed_arrivals
 from quorate.model.cib.options import literal_option_values
 from quorate.model.cib.private import publish_hidden_by_remotes
+from quorate.model.cib.shutdown_locks import keeping_locks
 from quorate.model.engine.group import View
 from quorate.model.entries import MAJORITY_STEP, REMOTE_NODES, RULES, Hello
 from quorate.model.sentences import LocalizedText, say
@@ -264,7 +265,8 @@ def establish_view_state(
         else ()
     )
     for name in sorted(hellos):
-        _admit_member(state, plan, hellos[name], running_keys)
+        with keeping_locks(state.cib, None, is_enabled=plan.rules_version >= entries.SHUTDOWN_LOCKS):
+            _admit_member(state, plan, hellos[name], running_keys)
     previous_presences = state.presences
     # With `may_be_overtaken`, the source has lacked quorum for a long time. Another partition may have won the vote of
     # an external tie-breaker in the meantime.

@@ -11,10 +11,10 @@ connected to. When it rejoins, those nodes are probed again too.
 
 from __future__ import annotations
 
-from quorate.core.quorum.conditions import Presence, stop_evidence
+from quorate.core.quorum.conditions import Presence, is_present, stop_evidence
 from quorate.model.cib import status
 from quorate.model.cib.clearing import clear_history
-from quorate.model.cib.holdings import connection_host, may_be_running
+from quorate.model.cib.holdings import connection_host, may_be_running, numeric_attribute
 from quorate.model.cib.remotes import is_connection, mark_connected, mark_disconnected, remote_names, remote_nodes_in
 from quorate.model.entries import ActionResult, HistoryCleared
 
@@ -66,6 +66,29 @@ def reprobe_remotes_of(state: ReplicatedState, host: str) -> None:
         if connection is not None and may_be_running(connection):
             reprobe_node(state, name)
             set_followed_since_boot(state.cib, name, False)
+
+
+def unreachable_remotes(state: ReplicatedState) -> list[str]:
+    """Return the remote nodes that cannot be probed, because no member has a working connection to them."""
+    resources = state.cib.section("resources")
+    members = [name for name, record in state.nodes.items() if is_present(record.presence)]
+    return [
+        name
+        for name in (remote_nodes_in(resources) if resources is not None else ())
+        if not any(_has_working_connection(state, member, name) for member in members)
+    ]
+
+
+def _has_working_connection(state: ReplicatedState, member: str, remote: str) -> bool:
+    history = status.find_history(state.cib, member, remote)
+    records = list(history) if history is not None else []
+    # A failed monitor has two records with the same call ID, and only one of them shows the failure.
+    call_id = max((numeric_attribute(record, "call-id") for record in records), default=0)
+    return bool(records) and all(
+        record.get("operation") != "stop" and numeric_attribute(record, "rc-code") == 0
+        for record in records
+        if numeric_attribute(record, "call-id") == call_id
+    )
 
 
 def reprobe_node(state: ReplicatedState, name: str) -> None:

@@ -20,6 +20,9 @@ from .document import Element
 
 PENDING_ORIGIN = "quorate"  # The value of crm-debug-origin, which is free text in Pacemaker's format.
 
+# A meta attribute of a stop: the time of the shutdown for which it locks the resource (see `shutdown_locks`).
+SHUTDOWN_LOCK_META = "shutdown_lock"
+
 
 # Never seen. An agent may need something that starts later than the cluster, such as a daemon or a mount. The probe
 # after a node's boot then fails, and perhaps the following stop too. Those failures are no reason to think that the

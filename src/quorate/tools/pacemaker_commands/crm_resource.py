@@ -175,6 +175,8 @@ def _clear_history(context: OperationContext) -> int:
         else:
             clear_failures(context.backend, ws, *selector)
     _report_cleanup(context, ws, targets, node)
+    if any(absent.name == node and absent.unclean and not absent.online for absent in ws.nodes):
+        context.call.print_error(f"{node} is lost and not fenced: the status keeps what may still run there")
     return 0
 
 

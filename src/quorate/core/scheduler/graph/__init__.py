@@ -14,6 +14,7 @@ from quorate.model import graph as model
 from quorate.model.cib import bundles
 from quorate.model.cib.overlap import HARMLESS_META
 from quorate.model.cib.start_requirements import START_REQUIRES_META
+from quorate.model.cib.status_marks import SHUTDOWN_LOCK_META
 from quorate.model.sentences import say
 
 from ..actions.collectives import action_flags
@@ -297,6 +298,9 @@ class _GraphBuilder:
                     meta[START_REQUIRES_META] = start_requires
                 if rsc.skips_fencing:
                     meta[HARMLESS_META] = "true"
+                if task == "stop" and node is not None and node is rsc.lock_node and not node.is_guest:
+                    # A remote node whose connection is disabled has no time of shutdown.
+                    meta[SHUTDOWN_LOCK_META] = str(rsc.lock_time or int(self.ws.now))
         needs_node_attributes = (
             kind is model.ActionKind.CLUSTER or fields.is_primitive and kind is model.ActionKind.RESOURCE
         )

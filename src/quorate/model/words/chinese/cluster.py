@@ -84,7 +84,10 @@ SENTENCES: Mapping[str, str] = {
     "look-for-second": "请登录 {nodes:several}，查看 {names:several} 是否在那里运行。如果是，请在那里停止它{here}，并检查数据。"
     "排除监控失败的原因，然后运行 `crm resource cleanup {name}`",
     "but-not-on": "（不要在 {nodes:or} 上停止）",
-    "next-quorum": "{nodes:several} 不在集群中。如果再失去一个节点，集群将失去法定票数并停止所有服务",
+    "absent-offline": "{nodes:several} 离线",
+    "absent-lost": "{nodes:several} 失联",
+    "absent-both": "{lost:several} 失联，{nodes:several} 离线",
+    "next-quorum": "{absence}。如果再失去一个节点，集群将失去法定票数并停止所有服务",
     "next-unfenced": "无法隔离 {nodes:several}：{devices:several} 没有运行。如果节点失联，它的服务将保持停止",
     "next-untried": "上一次隔离 {nodes:several} 失败。如果节点失联，它的服务可能保持停止",
     "fencing-doubtful": "{runs}上一次隔离 {nodes:several} 失败，此后没有成功的隔离。如果节点失联，它的服务可能保持停止",

@@ -10,6 +10,8 @@ SENTENCES: Mapping[str, str] = {
     "request-fails": "没有隔离设备能隔离 {node}，该请求会失败",
     "cannot-fence": "没有隔离设备能隔离 {node}，其服务要等到管理员确认它已关机后才能恢复",
     "successor-assumed": "假定 {node} 上的备库能够成为主库",
+    "locked": "{names:listed} 等待 {node} 恢复（shutdown-lock）",
+    "locked-until": "{names:listed} 等待 {node} 恢复，最多等待 {seconds} 秒（shutdown-lock-limit）",
     "not-stopped": "此操作不会停止 {resource}，因此不存在停止失败的情况",
     "votes-assumed": "票数未知，因此假定每个节点一票，且不计仲裁者",
     "unsettled": "经过 {count} 次状态转换后集群仍在执行操作，因此最终位置未知",

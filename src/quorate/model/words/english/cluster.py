@@ -147,10 +147,11 @@ SENTENCES: Mapping[str, str] = {
     ),
     "but-not-on": ", not on {nodes:or},",  # inserted into "look-for-second" as {here}
     # The messages that begin with "next-" say what the next failure would cause.
-    "next-quorum": (
-        "{nodes:several} {nodes:is|are} offline. If one more node is lost, the cluster loses quorum and stops all "
-        "services"
-    ),
+    "next-quorum": "{absence}. If one more node is lost, the cluster loses quorum and stops all services",
+    # this and the next two are inserted into "next-quorum" as {absence}
+    "absent-offline": "{nodes:several} {nodes:is|are} offline",
+    "absent-lost": "{nodes:several} {nodes:is|are} lost",
+    "absent-both": "{lost:several} {lost:is|are} lost, and {nodes:several} {nodes:is|are} offline",
     "next-unfenced": "{nodes:several} cannot be fenced: {devices:several} {devices:does|do} not run. If {nodes:any} is lost, its "
     "services stay down",
     # fencing has not succeeded since its last failure

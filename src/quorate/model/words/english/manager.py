@@ -66,8 +66,8 @@ SENTENCES: Mapping[str, str] = {
         "join, stop it (quorate stop), move its state_dir away and start it again"
     ),
     "thin-quorum": (  # no spare vote
-        "ONE MORE LOST NODE COSTS THE QUORUM: {nodes:spaced} {nodes:is|are} offline. \nBring {nodes:it|them} back, "
-        "or all services stop if another node is lost"
+        "ONE MORE LOST NODE COSTS THE QUORUM: {nodes:spaced} {nodes:is|are} not in the cluster. \nBring "
+        "{nodes:it|them} back, or all services stop if another node is lost"
     ),
     "key-changes": (  # a key's epoch is its number
         "THE KEY IS BEING CHANGED: {nodes:spaced} does not use epoch {epoch} yet; copy the key file there and run "

@@ -10,6 +10,8 @@ SENTENCES: Mapping[str, str] = {
     "request-fails": "no fence device can fence {node}, so the request would fail",
     "cannot-fence": "no fence device can fence {node}, so its services wait until an operator confirms that it is off",
     "successor-assumed": "it is assumed that the standby on {node} is able to become the primary",
+    "locked": "{names:listed} {names:waits|wait} for {node} to come back (shutdown-lock)",
+    "locked-until": "{names:listed} {names:waits|wait} for {node} to come back, for {seconds} s at most (shutdown-lock-limit)",
     "not-stopped": "this action does not stop {resource}, so its stop cannot fail",
     "votes-assumed": "the votes are not known, so each node is assumed to have one, and arbiters are not counted",
     "unsettled": "the cluster would still be acting after {count} transitions, so the final places are not known",

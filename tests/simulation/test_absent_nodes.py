@@ -1,0 +1,126 @@
+"""Tests what the status keeps about absent nodes: shutdown locks, and the services of a node that is not fenced."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorate.analysis.shell import run_crm
+from quorate.core.prediction import NodesStop, predict
+from quorate.core.scheduler import unpack
+from quorate.model import entries
+from quorate.model.messages import protocol
+from quorate.model.words import in_words
+from quorate.simulation.campaigns.daily.run import SimulatedDay
+
+from .test_predictions import live_state, serving_places, settle
+
+SEED = 1  # Its cluster has three members.
+GROUP = ("first", "second")
+
+
+def start_cluster(home: str, *properties: str) -> SimulatedDay:
+    """Return a cluster in which the group `pair` prefers `home`, and runs there."""
+    day = SimulatedDay(SEED, run_crm, ("none",), ("remote",))
+    day._start_cluster()
+    assert len(day.node_names) >= 3
+    for line in (
+        *(f"property {text}" for text in ("stonith-action=off", *properties)),
+        *(f"primitive {name} ocf:simulated:Service op monitor interval=10s" for name in GROUP),
+        "group pair first second",
+        f"location pair-home pair 100000: {home}",
+    ):
+        assert day.crm(f"-F configure {line}") == 0, line
+    settle(day)
+    assert places(day) == {home}
+    return day
+
+
+def places(day: SimulatedDay) -> set[str]:
+    return {node for name in GROUP for node in day.cluster.owners(name)}
+
+
+def stop(day: SimulatedDay, node: str) -> None:
+    if node == "edge":
+        day.cluster.remotes[node].stop_daemon()
+    else:
+        serial, key = day.cluster.new_request("stop")
+        day.cluster.ask(node, protocol.ShutdownRequest(serial=serial, request=key, node=node))
+    settle(day)
+
+
+def locks(day: SimulatedDay, observer: str = "n3") -> set[str]:
+    return set(live_state(day, observer).cib.status.xpath(".//lrm_resource[@shutdown-lock]/@id")) & set(GROUP)
+
+
+@pytest.mark.parametrize("home", ["n1", "n2", "edge"])  # n1 is the DC
+@pytest.mark.parametrize("reboots", [False, True])
+def test_locked_services_wait_for_their_node(home: str, reboots: bool) -> None:
+    day = start_cluster(home, "shutdown-lock=true")
+    prediction = predict(live_state(day, "n3"), NodesStop(nodes=(home,)))
+    assert [service.target_nodes for service in prediction.services if service.primitive in GROUP] == [(), ()]
+    assert any("shutdown-lock" in in_words(note) for note in prediction.unknowns)
+    # Without a preference, only the lock brings the group back.
+    assert day.crm("-F configure rsc_defaults resource-stickiness=1000") == 0
+    assert day.crm("-F configure delete pair-home") == 0
+    stop(day, home)
+    for command in ("cleanup", "refresh", "refresh pair", f"cleanup pair {home}"):
+        assert day.crm(f"resource {command}") == 0
+        settle(day)
+        assert (places(day), locks(day)) == (set(), set(GROUP)), command
+    assert "shutdown-lock" in run_crm(day.cluster, "n3", "first", "explain")[1]
+    node = day.cluster.all_nodes[home]
+    if reboots:
+        node.power_off()
+        node.boot()
+    else:
+        node.start_software()
+    day.wait(120_000, 120_000)
+    settle(day)
+    assert (places(day), locks(day)) == ({home}, set())
+
+
+@pytest.mark.parametrize("home", ["n2", "edge"])
+@pytest.mark.parametrize("ending", ["refresh", "limit", "fencing"])
+def test_a_lock_ends(home: str, ending: str) -> None:
+    day = start_cluster(home, "shutdown-lock=true", f"shutdown-lock-limit={300 if ending == 'limit' else 0}s")
+    stop(day, home)
+    assert not places(day)
+    if ending == "refresh":
+        assert day.crm(f"resource refresh pair {home}") == 0
+    elif ending == "limit":
+        day.wait(300_000, 300_000)
+    else:
+        day.cluster.allow_fencing(home)
+        assert day.crm(f"-F node fence {home}") == 0
+    settle(day)
+    assert len(places(day) - {home}) == 1 and not locks(day)
+
+
+def test_an_earlier_release_records_no_lock(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(entries, "RULES", entries.SHUTDOWN_LOCKS - 1)
+    day = start_cluster("n2", "shutdown-lock=true")
+    stop(day, "n2")
+    assert "first" in serving_places(day) and not locks(day)
+
+
+@pytest.mark.parametrize("home", ["n2", "edge"])
+def test_a_cleanup_keeps_what_may_run_on_a_lost_node(home: str) -> None:
+    day = start_cluster(home)
+    assert day.crm("-w resource stop power") == 0
+    day.cluster.allow_fencing(home)
+    day.cluster.all_nodes[home].power_off()
+    day.wait(120_000, 120_000)
+    for command in (
+        f"refresh pair {home}",
+        f"cleanup pair {home}",
+        "refresh pair",
+        "cleanup",
+        "refresh",
+        "refresh edge",
+    ):
+        assert run_crm(day.cluster, "n3", f"resource {command}")[0] == 0, command
+        for wait_ms in (100, 90_000):
+            day.wait(wait_ms, wait_ms)
+            state = live_state(day, "n3")
+            resource = unpack(state.cib.root, state.now).resource_by_id["first"]
+            assert [node.name for node in resource.running_on] == [home] and not places(day), command
