@@ -12,7 +12,7 @@ from quorate.model.messages import protocol
 from quorate.model.words import in_words
 from quorate.simulation.campaigns.daily.run import SimulatedDay
 
-from .test_predictions import live_state, serving_places, settle
+from .day_states import live_state, serving_places, settle
 
 SEED = 1  # Its cluster has three members.
 GROUP = ("first", "second")
@@ -90,7 +90,7 @@ def test_a_lock_ends(home: str, ending: str) -> None:
     elif ending == "limit":
         day.wait(300_000, 300_000)
     else:
-        day.cluster.allow_fencing(home)
+        day.fencing_checker.allow_fencing(home)
         assert day.crm(f"-F node fence {home}") == 0
     settle(day)
     assert len(places(day) - {home}) == 1 and not locks(day)

@@ -10,21 +10,17 @@ from collections.abc import Callable
 
 import pytest
 
-from quorate.analysis.shell import SimulatedConnection, run_crm
+from quorate.analysis.shell import run_crm
 from quorate.core import effects as fx
-from quorate.core.prediction import Event, LiveState, NodeFails, NodesStandBy, NodesStop, ServiceMoves, predict
-from quorate.model.cib import Cib
-from quorate.model.ids import SECOND
+from quorate.core.prediction import Event, NodeFails, NodesStandBy, NodesStop, ServiceMoves, predict
 from quorate.model.messages import protocol
-from quorate.model.settings import Settings
 from quorate.simulation.campaigns.daily.configuration import format_nvset
 from quorate.simulation.campaigns.daily.run import SimulatedDay
 from quorate.simulation.observers import Observer
-from tests.unit.core.doctor.clusters import SETTINGS, three
+
+from .day_states import live_state, serving_places, settle
 
 SEEDS = range(1, int(os.environ.get("PREDICTION_SEEDS", "20")) + 1)
-PROMOTABLE = "db"
-Places = dict[str, set[str]]
 
 
 class Departures(Observer):
@@ -40,29 +36,6 @@ class Departures(Observer):
             self._migrated.add(place)
         elif effect.operation in ("stop", "demote") and place not in self._migrated:
             self.places.add(place)
-
-
-def live_state(day: SimulatedDay, node: str) -> LiveState:
-    connection = SimulatedConnection(day.cluster, node)
-    status = connection.ask(protocol.StatusQuery(serial=connection.next_serial()), protocol.StatusReply)
-    settings = Settings.parse(SETTINGS if len(day.node_names) == 2 else three(), "quorate.toml")
-    now = day.cluster.nodes[node].wall_time
-    return LiveState(cib=Cib.parse(status.cib or b""), now=now, status=status, settings=settings)
-
-
-def serving_places(day: SimulatedDay) -> Places:
-    """Return where each service really runs, or is promoted."""
-    places: Places = {}
-    for name, node in day.cluster.nodes.items():
-        for resource, service in node.machine.services.items() if node.machine.is_on else ():
-            if resource != "power" and (resource != PROMOTABLE or service.is_promoted):
-                places.setdefault(resource, set()).add(name)
-    return places
-
-
-def settle(day: SimulatedDay) -> None:
-    day.wait(3_000, 3_000)
-    assert day.wait_idle(300 * SECOND)
 
 
 def top_level_ids(day: SimulatedDay) -> list[str]:

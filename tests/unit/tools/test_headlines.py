@@ -47,7 +47,7 @@ from .fake_manager import CIB, FakeManager
         ("it is configured for one node", ()),
         (
             "a node is lost with its services",
-            ("n2 is offline. If one more node is lost, the cluster loses quorum and stops all services",),
+            ("n2 is lost. If one more node is lost, the cluster loses quorum and stops all services",),
         ),
         # the manager reports what it is waiting for
         (
@@ -93,5 +93,5 @@ def test_a_current_wait_is_listed_above_the_cost_of_the_next_loss() -> None:
     state, more, _ = MATRIX["a node is lost with its services"]
     first, second = build_status(state.cib.root, LocalTime(NOW, UTC), reply=state.reply(**more)).top_lines
     assert first.startswith("n2 was lost and is not fenced") and second.startswith(
-        "n2 is offline. If one more node is lost"
+        "n2 is lost. If one more node is lost"
     )

@@ -239,7 +239,7 @@ def test_a_ticket_at_the_other_site_is_reported_and_needs_no_operator() -> None:
             "n2 and n3 are not in",
             "First check that the network of n1 works",
         ),
-        ("a lost node is being fenced", "quorum-thin", "n2 is offline", "Wait until the fencing has finished"),
+        ("a lost node is being fenced", "quorum-thin", "n2 is lost", "Wait until the fencing has finished"),
         ("a lost node is being fenced", "node-absent", "n2 is not in", "Wait until the fencing has finished"),
         (
             "the replicas are not ready",

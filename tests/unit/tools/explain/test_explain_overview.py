@@ -62,7 +62,7 @@ def said(name: str) -> list[str]:
                 "minute ago. Fencing is failing (no answer). Query the device now: `stonith_admin --query "
                 "power`. When the device works again, the "
                 "cluster fences the node automatically. Only if the machine n2 itself is definitely off: stonith_admin --confirm n2",
-                "n2 is offline. If one more node is lost, the cluster loses quorum and stops all services",
+                "n2 is lost. If one more node is lost, the cluster loses quorum and stops all services",
                 "",
                 "web    was on n2, which is lost",
                 "power  runs on n1",

@@ -17,6 +17,7 @@ from ..working_set.parts import current_node
 from ..working_set.terms import (
     FIRST_IMPLIES_THEN,
     MIGRATABLE,
+    ON_DC,
     ORDERED,
     PSEUDO,
     RUNNABLE,
@@ -100,6 +101,8 @@ def order_connection_actions(ws: WorkingSet) -> None:
             continue
         node = action.node
         if node is None or not node.is_remote_or_guest or action.flags & PSEUDO or node.remote_resource is None:
+            continue
+        if action.flags & ON_DC:  # The removal of a shutdown lock needs no connection.
             continue
         connection = node.remote_resource
         if action.task == "start":
