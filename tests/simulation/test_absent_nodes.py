@@ -92,6 +92,9 @@ def test_a_lock_ends(home: str, ending: str) -> None:
     else:
         day.fencing_checker.allow_fencing(home)
         assert day.crm(f"-F node fence {home}") == 0
+        day.wait(1_000, 1_000)  # The observer may apply the result after the node that has answered.
+        assert not locks(day)
+        day.wait(400_000, 400_000)  # Each member first tries to connect to a fenced remote node.
     settle(day)
     assert len(places(day) - {home}) == 1 and not locks(day)
 
