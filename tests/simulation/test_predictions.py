@@ -10,21 +10,17 @@ from collections.abc import Callable
 
 import pytest
 
-from quorate.analysis.shell import SimulatedConnection, run_crm
+from quorate.analysis.shell import run_crm
 from quorate.core import effects as fx
-from quorate.core.prediction import Event, LiveState, NodeFails, NodesStandBy, NodesStop, ServiceMoves, predict
-from quorate.model.cib import Cib
-from quorate.model.ids import SECOND
+from quorate.core.prediction import Event, NodeFails, NodesStandBy, NodesStop, ServiceMoves, predict
 from quorate.model.messages import protocol
-from quorate.model.settings import Settings
 from quorate.simulation.campaigns.daily.configuration import format_nvset
 from quorate.simulation.campaigns.daily.run import SimulatedDay
 from quorate.simulation.observers import Observer
-from tests.unit.core.doctor.clusters import SETTINGS, three
+
+from .day_states import live_state, serving_places, settle
 
 SEEDS = range(1, int(os.environ.get("PREDICTION_SEEDS", "20")) + 1)
-PROMOTABLE = "db"
-Places = dict[str, set[str]]
 
 
 class Departures(Observer):
@@ -40,29 +36,6 @@ class Departures(Observer):
             self._migrated.add(place)
         elif effect.operation in ("stop", "demote") and place not in self._migrated:
             self.places.add(place)
-
-
-def live_state(day: SimulatedDay, node: str) -> LiveState:
-    connection = SimulatedConnection(day.cluster, node)
-    status = connection.ask(protocol.StatusQuery(serial=connection.next_serial()), protocol.StatusReply)
-    settings = Settings.parse(SETTINGS if len(day.node_names) == 2 else three(), "quorate.toml")
-    now = day.cluster.nodes[node].wall_time
-    return LiveState(cib=Cib.parse(status.cib or b""), now=now, status=status, settings=settings)
-
-
-def serving_places(day: SimulatedDay) -> Places:
-    """Return where each service really runs, or is promoted."""
-    places: Places = {}
-    for name, node in day.cluster.nodes.items():
-        for resource, service in node.machine.services.items() if node.machine.is_on else ():
-            if resource != "power" and (resource != PROMOTABLE or service.is_promoted):
-                places.setdefault(resource, set()).add(name)
-    return places
-
-
-def settle(day: SimulatedDay) -> None:
-    day.wait(3_000, 3_000)
-    assert day.wait_idle(300 * SECOND)
 
 
 def top_level_ids(day: SimulatedDay) -> list[str]:
@@ -90,9 +63,9 @@ def make_past(day: SimulatedDay) -> None:
         settle(day)
 
 
-def draw_event(day: SimulatedDay, node: str) -> tuple[Event, Callable[[], object]]:
+def draw_event(day: SimulatedDay, node: str, kinds: tuple[str, ...]) -> tuple[Event, Callable[[], object]]:
     """Return an event on `node`, and the function that makes it happen."""
-    kind, resources = day.rng.choice(("stop", "standby", "fail", "move")), top_level_ids(day)
+    kind, resources = day.rng.choice(kinds), top_level_ids(day)
     if kind == "move" and resources:
         resource = day.rng.choice(resources)
         return ServiceMoves(resource=resource, node=node), lambda: day.crm(f"resource move {resource} {node}")
@@ -111,15 +84,20 @@ def power_off_for_good(day: SimulatedDay, node: str) -> None:
     day.wait(30_000, 30_000)
 
 
-@pytest.mark.parametrize("seed", SEEDS)
-def test_the_predicted_services_are_those_that_are_interrupted(seed: int) -> None:
+@pytest.mark.parametrize(
+    ("seed", "has_locks"), [*((seed, False) for seed in SEEDS), *((seed, True) for seed in SEEDS[::3])]
+)
+def test_the_predicted_services_are_those_that_are_interrupted(seed: int, has_locks: bool) -> None:
     day = SimulatedDay(seed, run_crm, scenario_names=("none",))
     day._start_cluster()
     # A fenced node does not come back.
     assert day.write_section("crm_config", format_nvset("off", "cluster_property_set", {"stonith-action": "off"}))
     make_past(day)
     node = day.rng.choice(day.node_names)
-    event, make_happen = draw_event(day, node)
+    if has_locks:
+        assert day.crm("-F configure property shutdown-lock=true") == 0
+        settle(day)
+    event, make_happen = draw_event(day, node, ("stop",) if has_locks else ("stop", "standby", "fail", "move"))
     prediction = predict(live_state(day, node), event)
 
     before, departures = serving_places(day), Departures()
