@@ -111,7 +111,7 @@ class SecretMasker:
             if self.is_secret(value_name):
                 element.set(attribute, self._mask_value(value_name, value))
             # The value may be a URL, or several options in one string, with a secret inside.
-            elif "=" in value or " " in value or "://" in value:
+            elif "=" in value or " " in value or "://" in value or '":' in value or "':" in value:
                 element.set(attribute, self.mask_text(value))
 
     def mask_text(self, text: str) -> str:
@@ -159,6 +159,12 @@ class SecretMasker:
         name = name.lstrip("-")[:NAME_CHARACTERS_MAX]
         self.counts[name if name in self.counts or len(self.counts) < COUNTED_NAMES_MAX else OVERFLOW_NAME] += 1
         return HIDDEN
+
+
+def masked_copy(element: etree._Element) -> etree._Element:
+    """Return a copy of an element with its secrets masked."""
+    xml = SecretMasker().mask_xml(etree.tostring(element, with_tail=False))
+    return etree.fromstring(xml, etree.XMLParser(remove_blank_text=True, resolve_entities=False, huge_tree=True))
 
 
 def _end_of_value(text: str, start: int) -> int:

@@ -245,3 +245,57 @@ def test_a_preview_times_the_outage_in_a_simulated_cluster(tmp_path: Path, monke
     assert not {note["code"] for note in simulated["findings"]} & {"forms.not-simulated", "timing.failed"}
     assert simulated["stopped_s"] != estimated["stopped_s"]
     assert estimated["findings"][-1]["code"] == "forms.not-simulated"
+
+
+def add_dummy(site: Site, name: str, content: str) -> None:
+    primitive = f'<primitive id="{name}" class="ocf" provider="pacemaker" type="Dummy">{content}</primitive>'
+    site.manager.change(f"<resources>{primitive}</resources>".encode(), "resources")
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        '{"password":"hunter2","a":1}',
+        r"{\"password\": \"hunter2\"} a=1",
+        "pass phrase: hunter2 a=1",
+        r'token="x\"hunter2" a=1',
+    ],
+)
+def test_a_secret_inside_a_value_is_neither_previewed_nor_replaced_by_its_mask(site: Site, text: str) -> None:
+    add_dummy(
+        site,
+        "deep",
+        f"<instance_attributes id='d'><nvpair id='d-1' name='state' value='{text}'/></instance_attributes>",
+    )
+    form = site.page("/configuration/edit/deep")
+    staged = site.submit(form, {"p.url": "new"})
+    assert "hunter2" not in site.request("GET", staged.headers["location"]).text
+    (shown,) = form.xpath("//input[@name='p.state']/@value")
+    assert "hunter2" not in html.tostring(form, encoding="unicode")
+    assert site.submit(form, {"p.state": shown.replace("1", "2")}).status == 422
+
+
+def test_of_two_sets_the_one_with_the_higher_score_is_shown(site: Site) -> None:
+    sets = "".join(
+        f'<instance_attributes id="s{score}" score="{score}"><nvpair id="s{score}-1" name="state" value="/{score}"/></instance_attributes>'
+        for score in (1, 5)
+    )
+    add_dummy(site, "scored", sets)
+    assert site.page("/configuration/edit/scored").xpath("//input[@name='p.state']/@value") == ["/5"]
+
+
+def test_the_kind_of_an_order_replaces_its_score(site: Site) -> None:
+    site.manager.change(
+        b'<constraints><rsc_order id="old" first="db" then="web" score="0"/></constraints>', "constraints"
+    )
+    form = site.page("/configuration/edit/old")
+    assert "order old" in form.text_content()
+    site.commit(site.submit(form, {"a.kind": "Mandatory"}))
+    assert site.stored("//*[@id='old']/@kind | //*[@id='old']/@score") == ["Mandatory"]
+
+
+def test_slips_of_the_finger_are_pointed_out(site: Site) -> None:
+    form = site.page(EDIT_WEB)
+    assert site.submit(form, {"p.state": "/new", "op.+0.interval": "30s"}).status == 422
+    staged = site.submit(form, {"p.state": "/new "})
+    assert "state begins or ends with a space" in site.page(staged.headers["location"]).text_content()

@@ -14,7 +14,7 @@ from lxml import etree
 from quorate.model.cib import Cib
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
-from quorate.tools.masks import HIDDEN
+from quorate.tools.masks import HIDDEN, masked_copy
 from quorate.tools.shell import insertion, structure
 from quorate.tools.shell.agents import AgentRegistry
 from quorate.tools.shell.language.kinds import KIND_BY_KEYWORD, ConfigObject, Element, assign_ids, ids_in_use, members
@@ -28,7 +28,6 @@ from ..reading.definitions import (
     OPERATION_ATTRIBUTES,
     editable_attributes,
     editable_kind,
-    masked_copy,
     plain_pairs,
     plain_sets,
     plain_values,
@@ -117,6 +116,8 @@ def _update(cib: Cib, obj: ConfigObject, edit: Edit) -> None:
         if name not in editable_attributes(obj.keyword, element):
             raise CommandRefused(ExitCode.DATAERR, say("forms.no-field", name=obj.id, field=name))
         _set_attribute(element, name, parse_score_attribute(value)[1] if name == "score" else value)
+        if name == "kind" and value:  # An order's score is the older way to give its kind.
+            _set_attribute(element, "score", "")
     assign_ids(element, ids_in_use(cib.configuration))
 
 
@@ -160,6 +161,8 @@ def _set_operations(primitive: Element, operations: Sequence[Operation]) -> None
         section = etree.SubElement(primitive, "operations")
     old_elements = {element.get("id"): element for element in section.iterchildren("op")}
     for operation in operations:
+        if not operation.name:
+            raise CommandRefused(ExitCode.DATAERR, say("forms.unnamed-operation", name=primitive.get("id", "")))
         element = old_elements.pop(operation.id, None) if operation.id else etree.SubElement(section, "op")
         if element is None:
             raise CommandRefused(ExitCode.NOSUCH, say("forms.no-object", name=operation.id))

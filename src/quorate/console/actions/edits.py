@@ -24,7 +24,7 @@ from ..cluster import CommandRefused
 from ..configuration_values import Edits
 from ..reading.definitions import configuration_version
 from ..reading.snapshot import build_snapshot
-from ..reading.texts import mask_secrets, plain_text
+from ..reading.texts import mask_secrets, message_text, plain_text
 from .changes import StagedChange, stage_cib
 from .editing import apply_edit
 from .plan import PlanContext
@@ -77,6 +77,12 @@ def stage_edits(context: PlanContext, edits: Edits, metadata: MetadataByAgent) -
     # The shell's notes are advice that the preview gets from the doctor.
     texts = [plain_text(mask_secrets(finding.text), "warning") for finding in findings if not finding.is_note]
     texts += [plain_text(mask_secrets(note), "notice") for note in notes]
+    texts += [
+        message_text(say("forms.outer-space", name=edit.id, field=name), "warning")
+        for edit in edits.edits
+        for name, value in (*edit.parameters.items(), *edit.meta.items())
+        if value != value.strip(" ")  # The keyboard of a phone adds a space after a completed word.
+    ]
     return stage_cib(context, current, target, tuple(texts))
 
 

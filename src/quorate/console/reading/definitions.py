@@ -13,7 +13,8 @@ from lxml import etree
 from quorate.core.replication.stored import is_internal_set
 from quorate.model.cib import Cib
 from quorate.model.options import CLUSTER_OPTIONS_BY_NAME
-from quorate.tools.masks import SecretMasker
+from quorate.model.values import score_or_zero
+from quorate.tools.masks import masked_copy
 from quorate.tools.shell.agents import agent_spec_of
 from quorate.tools.shell.language.kinds import RESOURCE_TAGS, ConfigObject, Element, members, object_of, objects
 from quorate.tools.shell.language.others import PROPERTY_SET_ID
@@ -39,7 +40,8 @@ OPERATION_ATTRIBUTES = {
 }
 _LISTED_KINDS = ("primitive", "group", "clone", "ms", "bundle", "rsc_template", "rsc_ticket", *CONSTRAINT_ATTRIBUTES)
 _UNSHOWN_PARTS = (
-    "rule | resource_set | utilization | lifetime | */rule | */@id-ref | */nvpair/@id-ref | operations/op/*"
+    "self::rsc_order/@score | rule | resource_set | utilization | lifetime"
+    " | */rule | */@id-ref | */nvpair/@id-ref | operations/op/*"
 )
 
 
@@ -75,11 +77,6 @@ def editable_kind(obj: ConfigObject) -> str:
     """Return the kind of form that edits an object, or "" if there is none."""
     kind = "clone" if obj.keyword == "ms" else obj.keyword
     return kind if kind in get_args(EditableKind) else ""
-
-
-def masked_copy(element: Element) -> Element:
-    xml = SecretMasker().mask_xml(etree.tostring(element, with_tail=False))
-    return etree.fromstring(xml, etree.XMLParser(remove_blank_text=True, resolve_entities=False))
 
 
 def _format_object(element: Element) -> str:
@@ -140,13 +137,15 @@ def editable_attributes(kind: str, element: Element) -> tuple[str, ...]:
 
 
 def plain_sets(owner: Element, tag: str) -> list[Element]:
-    """Return the owner's sets without rules or references. The standard set of properties overrides the others."""
+    """Return the owner's sets without rules or references. One that overrides another comes before it."""
     sets = (
         pairs
         for pairs in owner.iterchildren(tag)
         if pairs.get("id-ref") is None and pairs.find("rule") is None and not is_internal_set(pairs)
     )
-    return sorted(sets, key=lambda pairs: pairs.get("id") != PROPERTY_SET_ID)
+    return sorted(
+        sets, key=lambda pairs: (pairs.get("id") != PROPERTY_SET_ID, -score_or_zero(pairs.get("score") or "0"))
+    )
 
 
 def plain_pairs(owner: Element, tag: str) -> list[Element]:

@@ -19,7 +19,9 @@ from quorate.model.sentences import Sentence, say
 from .document import Element
 
 # an option with a masked value inside a longer value, as in "user=anna,password=******" or "--password ******"
-_MASKED_OPTION = lazy_pattern(r"""(?<![\w.-])([\w.-]++)["']?+[ \t=:>]++["']?+\*{6}(?!\*)""")
+_MASKED_OPTION = lazy_pattern(
+    r"""(?i)(?<![\w.-])((?:pass (?=phrase))?[\w.-]++)\\?+["']?+[ \t=:>]++\\?+["']?+\*{6}(?!\*)"""
+)
 
 
 class MaskedValue(msgspec.Struct, frozen=True, kw_only=True):

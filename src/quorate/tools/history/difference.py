@@ -16,7 +16,7 @@ from quorate.model.cib import Cib
 from quorate.model.settings.agreed import AgreedSettingsError, agreed_settings, describe_differences
 from quorate.model.words import in_words
 
-from ..masks import HIDDEN, SecretMasker
+from ..masks import HIDDEN, SecretMasker, masked_copy
 from ..shell.language.kinds import ConfigObject, objects, sort_for_listing
 from ..shell.language.render import render
 from ..shell.language.render_sets import RenderOptions
@@ -34,14 +34,15 @@ def format_difference(old: Cib, new: Cib) -> list[str]:
     lines += [f"+ settings: {change}" for change in _settings_changes(old, new)]
     nodes = sorted({node.get("uname") or "" for cib in (old, new) for node in cib.configuration.iterfind("nodes/node")})
     rendering = RenderOptions(is_hidden=SecretMasker().is_secret, nodes=nodes, checks_round_trip=False, masks_urls=True)
-    old_objects, new_objects = (
-        _objects_by_key(configuration)
-        for configuration in _without_equal_elements(old.configuration, new.configuration)
-    )
+    configurations = _without_equal_elements(old.configuration, new.configuration)
+    old_objects, new_objects = map(_objects_by_key, configurations)
+    # Values are masked before they are rendered, because quoting can disguise a secret inside a value.
+    old_masked, new_masked = (_objects_by_key(masked_copy(configuration)) for configuration in configurations)
     for name in sorted(
         {**old_objects, **new_objects}, key=lambda name: (new_objects.get(name) or old_objects[name]).kind.rank
     ):
-        lines += _diff_object(old_objects.get(name), new_objects.get(name), rendering)
+        old_lines, new_lines = (_object_lines(masked.get(name), rendering) for masked in (old_masked, new_masked))
+        lines += _diff_object(old_objects.get(name), new_objects.get(name), old_lines, new_lines)
     return lines
 
 
@@ -104,9 +105,9 @@ def _objects_by_key(configuration: Element) -> dict[tuple[str, str], ConfigObjec
 
 
 def _diff_object(
-    old_object: ConfigObject | None, new_object: ConfigObject | None, rendering: RenderOptions
+    old_object: ConfigObject | None, new_object: ConfigObject | None, old: list[str], new: list[str]
 ) -> Iterator[str]:
-    old, new = _object_lines(old_object, rendering), _object_lines(new_object, rendering)
+    """Yield the difference between the masked lines `old` and `new` of an object."""
     if old != new:
         yield from _diff_lines(old, new)
     elif _object_text(old_object, _UNMASKED_RENDERING) != _object_text(

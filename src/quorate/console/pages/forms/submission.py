@@ -72,7 +72,9 @@ def edit_of(submitted: FormValues, name: str, new_kind: EditableKind | None) -> 
         parameters=_without_prefix(changes, PARAMETER),
         meta=_without_prefix(changes, META),
         attributes={name: value.strip() for name, value in _without_prefix(changes, ATTRIBUTE).items()},
-        operations=tuple(_operations(submitted)) if _without_prefix(changes, OPERATION) else None,
+        operations=tuple(_operations(submitted, is_new=bool(new_kind)))
+        if _without_prefix(changes, OPERATION)
+        else None,
         members=members if _without_prefix(changes, MEMBER) else None,
     )
 
@@ -86,8 +88,9 @@ def operation_rows(fields: Iterable[str]) -> list[str]:
     return list(dict.fromkeys(rows))
 
 
-def _operations(submitted: FormValues) -> Iterator[Operation]:
+def _operations(submitted: FormValues, *, is_new: bool) -> Iterator[Operation]:
+    """Yield the operations. Clearing a name removes one, but an added row without a name is passed on, to be refused."""
     for row in operation_rows(submitted):
         fields = {field: submitted.get(f"{OPERATION}{row}.{field}", "").strip() for field in OPERATION_ATTRIBUTES}
-        if fields["name"]:
+        if fields["name"] or (not is_new and row.startswith(NEW_ROW) and any(fields.values())):
             yield Operation(id="" if row.startswith(NEW_ROW) else row, **fields)

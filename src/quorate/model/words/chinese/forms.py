@@ -86,6 +86,8 @@ SENTENCES: Mapping[str, str] = {
     "cannot-restart": "{name} 未运行、正在停止或不受集群管理，因此无法重启。请启动它，或结束其维护状态",
     "not-stopped": "{name} 未能停止，因此没有重启。原因见该资源的页面",
     "stays-stopped": "已要求 {name} 停止，但未能再次启动：{why}。请在该资源的页面上启动它",
+    "outer-space": "{name}：{field} 的值以空格开头或结尾，空格会作为值的一部分保存",
+    "unnamed-operation": "{name}：有一个操作没有名称。请选择名称，或清空该行的其他字段",
     "still-runs": "{name} 正在运行，无法删除。请先停止它",
     "no-object": "没有可在此编辑的资源、约束或操作 {name}",
     "exists": "名称 {name} 已被使用，请换一个",

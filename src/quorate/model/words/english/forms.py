@@ -104,6 +104,8 @@ SENTENCES: Mapping[str, str] = {
     ),
     "not-stopped": "{name} has not stopped, so it was not restarted. Its page says why",
     "stays-stopped": "{name} was told to stop, and could not be started again: {why}. Start it on its page",
+    "outer-space": "{name}: the value of {field} begins or ends with a space, which is stored as part of it",
+    "unnamed-operation": "{name}: an operation has no name. Choose one, or clear the other fields of its row",
     "still-runs": "{name} is running, so it cannot be deleted. Stop it first",
     "no-object": "There is no resource, constraint or operation {name} that can be edited here",
     "exists": "The name {name} is in use. Choose another one",
