@@ -12,7 +12,7 @@ from typing import Final
 import msgspec
 
 from quorate.model.decoding import decoded
-from quorate.model.sentences import LocalizedText
+from quorate.model.sentences import LocalizedText, say
 
 FACTS_MAX: Final = 20_000  # per service and node
 PATHS_MAX: Final = 3000  # the most paths that one service may name
@@ -58,12 +58,25 @@ class Readiness(msgspec.Struct, frozen=True, kw_only=True):
     addresses: tuple[str, ...] = ()  # the node's own IP addresses, without the virtual IPs
 
 
-_decoder = msgspec.msgpack.Decoder(Readiness)
+class _ReplyFields(msgspec.Struct, frozen=True):
+    """The field by whose absence the reply of an older release is recognized."""
+
+    addresses: tuple[str, ...] | None = None
+
+
+_decoder, _fields_decoder = msgspec.msgpack.Decoder(Readiness), msgspec.msgpack.Decoder(_ReplyFields)
 
 
 def decode_readiness(data: bytes) -> Readiness:
-    """Decode a node's reply. Raises msgspec.MsgspecError."""
-    return decoded(_decoder, data)
+    """Decode a node's reply, and add to that of an older release what it has not inspected. Raises msgspec.MsgspecError."""
+    reply = decoded(_decoder, data)
+    if decoded(_fields_decoder, data).addresses is not None:
+        return reply
+    services = {
+        name: msgspec.structs.replace(report, not_inspected=(*report.not_inspected, say("readiness.older-release")))
+        for name, report in reply.services.items()
+    }
+    return msgspec.structs.replace(reply, services=services)
 
 
 class Candidate(msgspec.Struct, frozen=True, kw_only=True):

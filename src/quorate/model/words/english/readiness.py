@@ -9,6 +9,9 @@ SENTENCES: Mapping[str, str] = {
         "{by} makes the service listen on {address}, which belongs to {owner}: use a virtual IP, or this node's address"
     ),
     "absent-address": "{by} makes the service listen on {address}, which is neither on this node nor a virtual IP",
+    "older-release": (
+        "its release does not check listening addresses, empty directories or every unit that starts at boot; upgrade it"
+    ),
     "unread-directory": "{path} is unreadable or has too many directories, so it is not known whether it has files",
     "empty-directory": "{path} has no files, but it has on {reference}: copy them, or put them on shared storage",
 }
