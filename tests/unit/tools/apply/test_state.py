@@ -107,3 +107,11 @@ def test_a_mask_is_never_stored(desk: Desk, line: str) -> None:
 def test_a_mask_that_is_stored_already_does_not_block_other_changes(database: Desk) -> None:
     database.command("crm_resource", "-r", "db", "-p", "passwd", "-v", "******")
     database.applied(document("location far web 10: node2\n"))
+
+
+@pytest.mark.parametrize("options", [(), ("-F",)])
+@pytest.mark.parametrize("command", ["param", "meta"])
+def test_the_shell_does_not_store_a_typed_mask(database: Desk, options: tuple[str, ...], command: str) -> None:
+    assert database.shell.run("resource", command, "db", "set", "passwd", "real").code == 0
+    done = database.shell.run(*options, "resource", command, "db", "set", "passwd", "******")
+    assert done.code != 0 and "give the real value" in done.err and 'value="real"' in database.shell.path.read_text()

@@ -18,6 +18,7 @@ from quorate.model.fencing.devices import is_fence_device
 from quorate.model.node_names import is_same_name
 from quorate.model.options import RESOURCE_OPTIONS_BY_NAME
 from quorate.model.patterns import lazy_pattern
+from quorate.model.secrets import MASKED
 from quorate.model.values import boolean, is_true
 from quorate.model.words import in_words
 
@@ -28,6 +29,7 @@ from .. import completions
 from ..address_parameters import change_problems, parameter_problems
 from ..language.kinds import CLONE_TAGS, RESOURCE_TAGS, ConfigObject, Element, assign_ids, ids_in_use
 from ..language.lexer import LanguageError
+from ..obscured import refuse_masks
 from ..session import Session
 from ..structure import did_you_mean, find_object
 from . import Command, Level
@@ -106,6 +108,8 @@ def _make_attribute_handler(option: str | None, command_name: str) -> Callable[[
         argv = [option] if option else []
         argv += ["--resource", name]
         if action == "set":
+            if option != "--utilization" and MASKED in args[3]:
+                _refuse_mask(session, args, META_ATTRIBUTES if option else "instance_attributes")
             find_refusals = {"--meta": _meta_refusals, None: _parameter_refusals}.get(option)
             if find_refusals and not session.options.force and (refusals := find_refusals(session, args)):
                 for text in refusals:
@@ -120,6 +124,17 @@ def _make_attribute_handler(option: str | None, command_name: str) -> Callable[[
         return code
 
     return run
+
+
+def _refuse_mask(session: Session, args: list[str], set_tag: str) -> None:
+    """Raise CommandFailed if `RESOURCE set NAME VALUE` would store a mask in place of a secret."""
+    name, _, attribute, value = args
+    cib = session.cib()
+    element = cib.find_configured(name)
+    if element is not None and element.tag in (*RESOURCE_TAGS, "template"):  # crm_resource reports anything else
+        trial = cib.copy()
+        apply(trial, set_pair(trial, resource_location(trial, name, set_tag), attribute, value))
+        refuse_masks(trial.configuration, cib)
 
 
 def _parameter_refusals(session: Session, args: list[str]) -> list[str]:
