@@ -33,6 +33,7 @@ from ..commands import resources as resource_reading
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..node_files import read_settings
+from ..progress import set_step
 from ..shell.structure import detach
 from . import operator_state, resources, settings
 from .document import Document
@@ -129,6 +130,7 @@ class ApplyRun:
     def execute(self, plan: ApplyPlan) -> None:
         """Apply the settings, and then the configuration."""
         if plan.new_settings is not None:
+            set_step("Waiting for the nodes to adopt the settings")
             with _detecting_concurrent_change(plan.new_settings):
                 SettingsClient(None).change(plan.new_settings, self._limits.force)
             self.changed_parts.append("settings")
@@ -136,6 +138,7 @@ class ApplyRun:
         for _ in range(PATCH_ATTEMPTS):
             try:
                 if plan.change.patch:
+                    set_step("Changing the configuration")
                     self._backend.change("patch", xml=plan.change.patch)
                     self.changed_parts.append("resources")
             except CommandFailed as failure:
@@ -153,6 +156,7 @@ class ApplyRun:
         """Wait until the cluster has nothing left to do. Everything that was predicted to start must be running then."""
         if not self._limits.wait_s or not self._backend.live:
             return
+        set_step("Waiting for the cluster to finish its actions")
         try:
             resource_reading.wait_until_idle(self._backend, self._limits.wait_s * 1000)
         except CommandFailed as failure:
@@ -210,6 +214,7 @@ class ApplyRun:
         return plan
 
     def _make_plan(self) -> ApplyPlan:
+        set_step("Comparing the cluster with the document")
         document, force, now = self._document, self._limits.force, self._invocation.now()
         status = self._status_if_ready() if self._backend.live else None
         current_cib = self._backend.cib()
@@ -239,6 +244,7 @@ class ApplyRun:
             with _detecting_concurrent_change(new_settings):
                 warnings += _check_settings(settings_client, new_settings, force)
         kept_state = tuple(operator_state.describe_active_state(change.new_cib))
+        set_step("Predicting the outage")
         return ApplyPlan(
             new_settings=new_settings,
             settings_changes=()

@@ -230,3 +230,10 @@ def test_an_outage_behind_a_node_that_cannot_be_fenced_is_not_known(web: Desk) -
     fenced = document(OTHER_STATE.replace("stonith-enabled=false", "stonith-enabled=true"))
     assert "not known" in web.told(fenced, "--check", "--force")["summary"]
     web.refused(fenced, "--force", "--max-outage", "600", code=107)
+
+
+def test_the_progress_line_names_each_step(desk: Desk, monkeypatch: pytest.MonkeyPatch) -> None:
+    steps: list[str] = []
+    monkeypatch.setattr("quorate.tools.apply.plan.set_step", steps.append)
+    desk.told(document())
+    assert steps == ["Comparing the cluster with the document", "Predicting the outage", "Changing the configuration"]
