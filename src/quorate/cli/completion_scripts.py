@@ -108,6 +108,15 @@ def _values_of(parameter: click.Parameter, path: str) -> str:
     return "" if values == _NODES and path.split()[1] in _WITHOUT_CLUSTER else values
 
 
+def format_bash_names(kind: str) -> str:
+    """Return a bash command that adds the names of `kind` that begin with `$cur` to COMPREPLY. It sets `word`."""
+    return (
+        'while IFS= read -r word; do printf -v word %q "$word"; [[ $word == "$cur"* ]] && COMPREPLY+=("$word"); '
+        f"done < <({NAMES_VARIABLE}={kind} {_FETCH_NAMES})"
+    )
+
+
+_BASH_NAMES = format_bash_names("${entry#@}")
 # bash splits words at = and :, so `--node=n1` arrives as three words.
 _BASH_FUNCTION = rf"""
 _quorate_quorate()
@@ -142,12 +151,7 @@ _quorate_quorate()
     COMPREPLY=()
     case $entry in
         {_FILES}) compopt -o default 2>/dev/null ;;
-        @*)
-            while IFS= read -r word; do
-                printf -v word %q "$word"
-                [[ $word == "$cur"* ]] && COMPREPLY+=("$word")
-            done < <({NAMES_VARIABLE}=${{entry#@}} {_FETCH_NAMES})
-            ;;
+        @*) {_BASH_NAMES} ;;
         *) mapfile -t COMPREPLY < <(IFS=' '; compgen -W "$entry" -- "$cur") ;;
     esac
     return 0

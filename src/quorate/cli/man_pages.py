@@ -30,6 +30,17 @@ _SHORT_OPTION_LINE = lazy_pattern(
 )
 _BRACKETED_FLAGS = lazy_pattern(r"\[-(\w+)[\] ]")
 _LONG_OPTION_LINE = lazy_pattern(r"^\s+--([\w-]+)(?:[ =]([A-Z]+))?\s{2,}(\S.*)$")
+_NAME_KINDS = {"RESOURCE": "resources", "CLONE": "resources", "NODE": "nodes"}  # by placeholder or option name
+_LEVELS_WITH_NAMES = ("resource", "node", "maintenance")
+_BASH_ARGUMENT_PLACE = (
+    "    ((COMP_CWORD > i + 1)) || return",
+    '    local word place="$first ${COMP_WORDS[i + 1]} $((COMP_CWORD - i - 1))"',
+)
+_BASH_OPTION_PLACE = (  # bash splits `--node=n1` into three words.
+    "    local word place=${COMP_WORDS[COMP_CWORD - 1]}",
+    "    [[ $place == = ]] && place=${COMP_WORDS[COMP_CWORD - 2]}",
+    "    [[ $cur == = ]] && cur=",
+)
 HELP_OPTION = CommandOption(names=("?", "help"), help_text="Show help options", group="Help Options")
 ENVIRONMENT = (
     ("CIB_file", "a file with a configuration to work on instead of the cluster"),
@@ -49,6 +60,7 @@ class CommandDoc(msgspec.Struct, frozen=True, kw_only=True):
     nested_subcommands: dict[str, dict[str, str]]  # second-level subcommands: first-level name -> name -> summary
     command_paragraphs: tuple[tuple[str, str], ...] = ()  # paragraphs of the COMMANDS section, as (heading, text)
     notes: str = ""
+    argument_usages: dict[str, str] = {}  # the arguments of second-level subcommands, by "LEVEL COMMAND"
 
 
 def all_command_docs() -> list[CommandDoc]:
@@ -102,6 +114,7 @@ def _crm_doc() -> CommandDoc:
     subcommands = {name: levels.load_level(name).summary for name in levels.top_levels()}
     subcommands |= {command.name: command.summary for command in root.commands if not command.hidden}
     nested_subcommands, details = {}, []
+    usages: dict[str, str] = {}
     for name in levels.top_levels():
         level = levels.load_level(name)
         visible_commands = [command for command in level.commands if not command.hidden]
@@ -110,6 +123,7 @@ def _crm_doc() -> CommandDoc:
         }
         nested_subcommands[name] |= {sublevel: levels.load_level(sublevel).summary for sublevel in level.sublevels}
         for command in visible_commands:
+            usages |= {f"{name} {alias}": command.usage for alias in command.names}
             example = f" Example: crm {command.example}" if command.example else ""
             details.append((f"{name} {command.name} {command.usage}".rstrip(), f"{command.summary}.{example}"))
     return CommandDoc(
@@ -120,6 +134,7 @@ def _crm_doc() -> CommandDoc:
         subcommands=subcommands,
         nested_subcommands=nested_subcommands,
         command_paragraphs=tuple(details),
+        argument_usages=usages,
     )
 
 
@@ -227,6 +242,29 @@ def _completable_names(option: CommandOption) -> list[str]:
     return [name for name in option.names[:2] if name[0].isalnum()]
 
 
+def _name_patterns(page: CommandDoc, kind: str) -> Iterator[str]:
+    """Yield the shell patterns of the places that take a name of `kind`: an option, or "LEVEL COMMAND POSITION"."""
+    for option in page.options:
+        if option.metavar and kind in map(_NAME_KINDS.get, map(str.upper, option.names)):
+            yield from (f"--{name}" if len(name) > 1 else f"-{name}" for name in _completable_names(option))
+    for command, usage in page.argument_usages.items():
+        if command.partition(" ")[0] not in _LEVELS_WITH_NAMES:
+            continue
+        for position, argument in enumerate(usage.replace(" ...", "...").split(), 1):
+            if _NAME_KINDS.get(argument.strip("[]").partition("...")[0]) == kind:
+                yield f"'{command} '*" if "..." in argument else f"'{command} {position}'"
+
+
+def _bash_name_lines(page: CommandDoc) -> list[str]:
+    """Return the lines that complete the names of nodes and resources at `$place`."""
+    cases = [
+        f"        {'|'.join(patterns)}) {completion_scripts.format_bash_names(kind)}; return ;;"
+        for kind in ("resources", "nodes")
+        if (patterns := list(_name_patterns(page, kind)))
+    ]
+    return ["    case $place in", *cases, "    esac"] if cases else []
+
+
 def format_bash_completion(page: CommandDoc) -> str:
     function_name = "_quorate_" + page.name.replace("-", "_")
     lines = [
@@ -255,6 +293,8 @@ def format_bash_completion(page: CommandDoc) -> str:
                 f'        {name}) [ $COMP_CWORD -eq $((i + 1)) ] && COMPREPLY=($(compgen -W "{" ".join(subcommands)}" -- "$cur")) ;;'
             )
         lines.append("    esac")
+    if name_lines := _bash_name_lines(page):
+        lines += [*(_BASH_ARGUMENT_PLACE if page.subcommands else _BASH_OPTION_PLACE), *name_lines]
     lines += ["}", f"complete -o default -F {function_name} {page.name}"]
     return "\n".join(lines) + "\n"
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.cli import completion_scripts
+from quorate.cli import completion_scripts, man_pages
 from quorate.cli.main import quorate
 from tests.terminal import run_in_terminal
 from tests.unit.tools.fake_manager import FakeManager
@@ -77,6 +77,34 @@ def test_the_tab_key_completes_and_names_stay_text(shell: str, tmp_path: Path) -
             terminal.type(f"quorate {line}\t\n")
             terminal.wait_for(f"got {number}.")
     assert dict(zip(CASES, (tmp_path / "words").read_text().splitlines(), strict=True)) == CASES
+    assert not (tmp_path / "owned").exists()
+
+
+def test_bash_completes_names_for_the_commands_of_pacemaker(tmp_path: Path) -> None:
+    cases = {
+        "crm resource sto": "stop",
+        "crm -F resource stop web v": "vip",
+        "crm resource move web al": "alpha",
+        "crm resource param web v": "v",
+        "crm node standby x": HOSTILE,
+        "crm_resource -r w": "web",
+        "crm_resource --move --resource=v": "--resource=vip",
+        "crm_attribute --node al": "alpha",
+    }
+    names = ("crm", "crm_resource", "crm_attribute")
+    scripts = [man_pages.format_bash_completion(page) for page in man_pages.all_command_docs() if page.name in names]
+    (tmp_path / "_scripts").write_text("".join(scripts))
+    (tmp_path / "cib.xml").write_text(CIB)
+    for name in ("quorate", *names):
+        (tmp_path / name).write_text(STAND_IN)
+        (tmp_path / name).chmod(0o755)
+    environ = {"HOME": str(tmp_path), "PATH": f"{tmp_path}:{os.environ['PATH']}", "CIB_file": "cib.xml", "TERM": "dumb"}
+    with run_in_terminal(SHELLS["bash"][1], environ, cwd=tmp_path) as terminal:
+        terminal.type("source ./_scripts\n")
+        for number, line in enumerate(cases, 1):
+            terminal.type(f"{line}\t\n")
+            terminal.wait_for(f"got {number}.")
+    assert dict(zip(cases, (tmp_path / "words").read_text().splitlines(), strict=True)) == cases
     assert not (tmp_path / "owned").exists()
 
 
