@@ -57,7 +57,7 @@ help-all:
 	@echo "make differential     restarts, crashes and full disks must end no worse with events than with polling (ONLY=nginx,package THRESHOLD=1)"
 	@echo "make bench-idle       CPU time of idle nodes, beside those of another checkout (OTHER=DIR)"
 	@echo "make drills      twenty drills, planned and hard, with prediction and measurement; then drills that are stopped in each step"
-	@echo "make defects     put 28 defects on a standby node: quorate drill --check must name each"
+	@echo "make defects     put 31 defects on a standby node: quorate drill --check must name each"
 	@echo "make soak        the cluster tests ROUNDS=20 times, the heartbeats of S2, S5 and S7 cut CUTS=100 times"
 	@echo "make soak-pair   two nodes with fencing: all links are cut CUTS=100 times, and exactly one node must survive"
 	@echo "make soak-address  a pair without a fence device: all live tests of its virtual IP, also on misleading networks"
@@ -289,6 +289,7 @@ drills: .venv/.ready packages
 	@$(PYTHON) -m bench.drills --stopped
 
 defects: .venv/.ready packages
+	@sh tests/machines/packages.sh modules
 	@$(PYTHON) -m bench.defects
 
 soak: .venv/.ready packages

@@ -3,6 +3,7 @@
 # packages.sh managers: ensure that it has the real dnf and zypper, for the tests of `quorate update`.
 # packages.sh ansible: ensure that it has ansible-core.
 # packages.sh machines: ensure that it can build the virtual machines of `make demo-confinement`.
+# packages.sh modules: ensure that it has modprobe, with which `make defects` looks for kernel modules.
 # packages.sh keepalived: ensure that it has keepalived, besides what the lab's nodes need.
 # packages.sh [--optional] [ENGINE]: ensure that it has what the lab's nodes need: the stock resource agents, the demo's
 # web server, and the tools that the agents and the lab call.
@@ -45,6 +46,8 @@ elif [ "$engine" = managers ]; then
     need_managers
 elif [ "$engine" = ansible ]; then
     need ansible-playbook ansible-core ansible-core ansible-core ansible-core
+elif [ "$engine" = modules ]; then
+    need modprobe kmod kmod kmod kmod
 elif [ "$engine" = machines ]; then
     need mmdebstrap mmdebstrap - - -
     need mkfs.ext4 e2fsprogs - - -

@@ -13,7 +13,18 @@ from tests import build
 from tests.runner import RUNNER
 
 
-@pytest.mark.parametrize("line", ["key status", "arbiters", "alert hello", "takeover now n2", "reload"])
+@pytest.mark.parametrize(
+    "line",
+    [
+        "key status",
+        "arbiters",
+        "alert hello",
+        "takeover now n2",
+        "reload",
+        "join 127.0.0.1 --start",
+        "init --cluster c --node n1=127.0.0.1 --node n2=127.0.0.2 --this n1 --run-dir {run_dir} --start --force",
+    ],
+)
 def test_the_exit_code_says_that_permission_is_missing(
     line: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -28,5 +39,7 @@ def test_the_exit_code_says_that_permission_is_missing(
     monkeypatch.setattr(
         Path, "read_text", lambda path, **options: refuse() if path.suffix == ".lock" else read_text(path, **options)
     )
-    result = RUNNER.invoke(quorate, [*line.split(), "--config", str(config)], standalone_mode=False)
+    result = RUNNER.invoke(
+        quorate, [*line.format(run_dir=tmp_path).split(), "--config", str(config)], standalone_mode=False
+    )
     assert result.return_value == 4 and "root" in result.stderr, result
