@@ -50,7 +50,6 @@ EXCEPTIONS: dict[str, dict[str, str]] = {
                 "console/actions/changes.py",
                 "console/actions/trial.py",
                 "console/api/reads.py",
-                "console/reading/definitions.py",
                 "core/quorum/agreement.py",
                 "core/scheduler/__init__.py",
                 "host/manager/history.py",
