@@ -6,8 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from quorate.analysis.shell import run_crm
 from quorate.core.doctor import summarize_health
 from quorate.model.cib import Cib
+from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.simulation.cluster import SimulatedCluster
 from tests.unit.tools.served_cluster import ask, crm, start_cluster, status, wait
@@ -94,3 +96,63 @@ def test_neither_a_refresh_nor_a_stop_of_the_lost_node_starts_its_service() -> N
     wait(cluster, 10)
     assert cluster.owners("web") == []
     assert ask(cluster, protocol.ShutdownRequest(serial=1, request="stop", node="n2")).rc == 107
+
+
+def split_pair_without_device() -> SimulatedCluster:
+    cluster = start_cluster(Path("/unused"), ("n1", "n2"))
+    crm(cluster, "resource stop power")
+    wait(cluster, 5)
+    cluster.network.partition([1], [2])
+    cluster.on_network_changed()
+    wait(cluster, 80)
+    return cluster
+
+
+@pytest.mark.parametrize("pause_s", [0, 3, 7])
+def test_both_halves_of_a_pair_keep_their_turns_when_they_enable_the_device(pause_s: int) -> None:
+    cluster = split_pair_without_device()
+    boots = {name: node.machine.boot_id for name, node in cluster.nodes.items()}
+    cluster.fence_device.duration_range_ns = (3 * SECOND, 3 * SECOND)
+    for name in cluster.nodes:
+        assert run_crm(cluster, name, "-F resource start power")[0] == 0
+        wait(cluster, pause_s)
+    wait(cluster, 60)
+    machines = {name: node.machine for name, node in cluster.nodes.items()}
+    survivors = [name for name, machine in machines.items() if machine.is_on and machine.boot_id == boots[name]]
+    assert len(survivors) == 1 and cluster.owners("web") == survivors
+
+
+def test_halves_that_have_both_enabled_the_device_merge_without_loss() -> None:
+    cluster = split_pair_without_device()
+    owners, cluster.fence_device.fail_probability = cluster.owners("web"), 1.0
+    for name in cluster.nodes:
+        assert run_crm(cluster, name, "-F resource start power")[0] == 0
+    cluster.network.heal()
+    cluster.on_network_changed()
+    wait(cluster, 30)
+    assert cluster.owners("web") == owners
+    assert [node.presence for node in status(cluster).nodes] == ["online", "online"]
+    assert "is running on" in crm(cluster, "resource locate power")
+
+
+def test_the_log_has_the_time_of_the_device_after_a_skipped_delay() -> None:
+    cluster = start_cluster(Path("/unused"), ("n1", "n2"))
+    cluster.fence_device.duration_range_ns = (2 * SECOND, 2 * SECOND)
+    (owner,) = cluster.owners("web")
+    cluster.nodes[owner].power_off()
+    wait(cluster, 20)
+    assert any("fencing-at-once" in line for line in cluster.world.trace)
+    (line,) = (line for line in cluster.world.trace if " notice fenced " in line)
+    assert 2 <= int(line.partition("took_s=")[2].split()[0]) <= 5
+
+
+def test_a_node_that_is_still_joining_is_not_called_stopped() -> None:
+    cluster = start_cluster(Path("/unused"), ("n1", "n2", "n3"))
+    assert ask(cluster, protocol.ShutdownRequest(serial=1, request="first", node="n1")).rc == 0
+    wait(cluster, 20)
+    cluster.nodes["n1"].power_off()
+    cluster.nodes["n1"].boot()
+    while cluster.nodes["n1"].manager is None:
+        assert cluster.world.step(cluster.world.now + 60 * SECOND)
+    reply = ask(cluster, protocol.ShutdownRequest(serial=2, request="second", node="n1"))
+    assert (reply.rc, reply.message) == (0, "")

@@ -77,6 +77,16 @@ EXPIRY_TIMER = "fencing-guard"
 CONFIRMATION_TIMER = "fencing-word"
 
 
+def _duration_s(request: entries.FenceRequest, result: entries.FenceResult) -> int:
+    """Return how long a fencing took, without its delay.
+
+    The delay is skipped if the target is already off. A first attempt checks that at once, so all its time counts.
+    """
+    elapsed_s, delay_s = max(0, result.at - request.at), max(0, request.delay_ms) // 1000
+    is_delay_skipped = result.confirmed and not result.by_hand and request.attempt == 1 and elapsed_s < delay_s
+    return elapsed_s if is_delay_skipped else max(0, elapsed_s - delay_s)
+
+
 class Fencer(ManagerPart):
     """Requests and executes fencing. Every node has one.
 
@@ -402,9 +412,7 @@ class Fencer(ManagerPart):
         if result.is_obsolete:
             severity, code = "notice", "fencing-void"
         fence = state.fences.get(result.id)
-        took_s = (
-            max(0, result.at - fence.request.at - max(0, fence.request.delay_ms) // 1000) if fence is not None else 0
-        )
+        took_s = _duration_s(fence.request, result) if fence is not None else 0
         self._report(
             severity,
             code,

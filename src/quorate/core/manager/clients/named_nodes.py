@@ -32,8 +32,11 @@ def unknown_node_message(state: ReplicatedState, node: str) -> Sentence:
     return say("unknown.no-node", node=node, nodes=format_with_commas(node_names(state), _LISTED_NODES_MAX))
 
 
-def reply_for_unavailable_node(state: ReplicatedState, event: ev.Asked) -> fx.AnswerClient | None:
-    """Return the final reply to a request whose node is unknown or cannot obey, or None if the request may proceed."""
+def reply_for_unavailable_node(state: ReplicatedState, event: ev.Asked, *, has_joined: bool) -> fx.AnswerClient | None:
+    """Return the final reply to a request whose node is unknown or cannot obey, or None if the request may proceed.
+
+    Until the local node `has_joined`, `state` does not say which nodes are present, not even for the local node.
+    """
     request = event.request
     if not isinstance(
         request, protocol.AttributeSet | protocol.ClearHistory | protocol.ResourceFail | protocol.ShutdownRequest
@@ -47,7 +50,7 @@ def reply_for_unavailable_node(state: ReplicatedState, event: ev.Asked) -> fx.An
             return None
         return reply_to_request(event, rc=RC_NO_SUCH, message=unknown_node_message(state, node))
     presence = state.presence(node)
-    if is_present(presence):
+    if is_present(presence) or not has_joined:
         return None
     if isinstance(request, protocol.ResourceFail):  # The exit code is Pacemaker's.
         return reply_to_request(event, rc=RC_DISCONNECTED, message=say("unknown.not-online", node=node))

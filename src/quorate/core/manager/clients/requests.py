@@ -274,7 +274,8 @@ class ClientRequestHandler(ManagerPart):
     def _execute(self, event: ev.Asked, now: int) -> list[ManagerOutput]:
         """Pass an authorized request to its handler."""
         request = event.request
-        if (reply := reply_for_unavailable_node(self._cluster.state, event)) is not None:
+        reply = reply_for_unavailable_node(self._cluster.state, event, has_joined=self._is_in_the_cluster())
+        if reply is not None:
             return [reply]
         match request:
             case protocol.CibQuery():
