@@ -13,7 +13,9 @@ from lxml import etree
 from msgspec.structs import replace
 
 from quorate.core.prediction import CibChanges, LiveState, NodeFails, Prediction, predict
+from quorate.core.prediction.injection import override_attribute
 from quorate.core.prediction.text import format_primaries
+from quorate.core.scheduler import unpack
 from quorate.model.cib import Cib, status
 from quorate.model.cib.document import detach
 from quorate.model.fencing.devices import service_state
@@ -25,6 +27,8 @@ from .services import STICKINESS, STICKINESS_COMMAND
 
 PREDICTIONS_MAX = 12  # Commands beyond this number are marked as not predicted, because each runs the scheduler.
 _CLEAR, _CLEANUP, _FENCE = "crm resource clear ", "crm resource cleanup ", "stonith_admin --reboot "
+_ONLINE, _READY = "crm node online ", "crm node ready "
+_TIDYING_COMMANDS = (_CLEAR, _CLEANUP, _ONLINE, _READY)
 # The findings about a cluster that serves. Where a service is down or in danger, its remedy comes first.
 _GUARDED_CODES = ("move-left", "no-other-node", "failure-left")
 
@@ -40,7 +44,7 @@ def with_safe_advice(findings: Iterable[Finding], facts: DoctorFacts) -> Iterato
         lines: list[str] = []
         remedy = finding.remedy
         for line in finding.remedy_lines:
-            if not line.startswith((_CLEAR, _CLEANUP, _FENCE) if finding.code in _GUARDED_CODES else _FENCE):
+            if not line.startswith((*_TIDYING_COMMANDS, _FENCE) if finding.code in _GUARDED_CODES else _FENCE):
                 lines.append(line)
                 continue
             predicted_count += 1
@@ -63,7 +67,10 @@ def _checked_advice(state: LiveState, command: str) -> tuple[tuple[str, ...], Lo
             return (), say("prediction.advice-has-primary", primary=format_primaries(prediction)[0], command=command)
     else:
         cib = state.cib.copy()
-        (_clear_moves if command.startswith(_CLEAR) else _clear_failures)(cib, name)
+        if command.startswith((_ONLINE, _READY)):
+            _resume_nodes(cib, command, state.now)
+        else:
+            (_clear_moves if command.startswith(_CLEAR) else _clear_failures)(cib, name)
         prediction = predict(state, CibChanges(cib=cib))
         if prediction.interrupted and _add_stickiness(cib) and not predict(state, CibChanges(cib=cib)).interrupted:
             return (STICKINESS_COMMAND, command), ""
@@ -74,6 +81,15 @@ def _checked_advice(state: LiveState, command: str) -> tuple[tuple[str, ...], Lo
 
 def _interrupted_resources(prediction: Prediction) -> tuple[str, ...]:
     return tuple(dict.fromkeys(service.resource for service in prediction.interrupted))
+
+
+def _resume_nodes(cib: Cib, command: str, now: int) -> None:
+    """End the standby or the maintenance of the nodes that the command names."""
+    prefix, attribute = (_ONLINE, "standby") if command.startswith(_ONLINE) else (_READY, "maintenance")
+    nodes = unpack(cib.root, now).node_by_name
+    for name in command.removeprefix(prefix).split():
+        override_attribute(cib, nodes[name], attribute, "off")
+    cib.invalidate_caches()
 
 
 def _clear_moves(cib: Cib, resource: str) -> None:

@@ -71,3 +71,17 @@ def test_a_cleanup_that_would_send_a_service_back_says_so() -> None:
     (finding,) = findings(live(state), "no-other-node")
     assert finding.remedy_lines == ("quorate explain app",)
     assert "`crm resource cleanup app` would interrupt app" in in_words(finding.remedy)
+
+
+def home_in_standby(score: int) -> LiveState:
+    return live(cluster("", up("app", "power"), size=2, resources=APP + POWER, constraints=home(score), standby=(1,)))
+
+
+def test_ending_a_standby_is_recommended_if_the_service_stays() -> None:
+    (finding,) = findings(home_in_standby(50), "no-other-node")
+    assert finding.remedy_lines == ("crm node online n1",)
+
+
+def test_ending_a_standby_that_would_send_a_service_back_says_so() -> None:
+    (finding,) = findings(home_in_standby(500), "no-other-node")
+    assert not finding.remedy_lines and "`crm node online n1` would interrupt app" in in_words(finding.remedy)
