@@ -55,6 +55,7 @@ from quorate.tools.commands.constraints import clear_move_constraints
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import invocation_from_process
 from quorate.tools.node_files import read_settings
+from quorate.tools.progress import set_step
 from quorate.tools.staging import ask_confirmation
 
 DEFAULT_LIMIT_SECONDS, POWER_CUT_LIMIT_SECONDS = 300, 900
@@ -191,6 +192,7 @@ def _connect() -> Iterator[ClusterSnapshot]:
 
 
 def _run_check(cluster: ClusterSnapshot, names: tuple[str, ...], is_json: bool) -> int:
+    set_step("Asking the nodes whether they could start the services")
     check_result = check_readiness(cluster.environ, cluster.status, cluster.cib, names)
     nodes_without_result = store_result(cluster.environ, check_result) if check_result.services else ()
     if is_json:
@@ -234,7 +236,7 @@ def _run_drill(
         obstacles.append(f"{service.id} runs on {target} already")
     if obstacles:
         return _refuse(obstacles)
-    click.echo("Asking the nodes whether they could start it ...")
+    _announce_step("Asking the nodes whether they could start it ...")
     check_result = check_readiness(cluster.environ, cluster.status, cib, (service.id,))
     store_result(cluster.environ, check_result)
     destination = _choose_target(drill_targets(service, home, state, is_hard=is_hard), service, target, check_result)
@@ -242,7 +244,7 @@ def _run_drill(
         for line in text.format_check(check_result):
             click.echo(escape_one_line(line))
         return _refuse([f"{service.id} might not start on {target or 'any other node'}; fix the problems above"])
-    click.echo("Simulating it ...")
+    _announce_step("Simulating it ...")
     plan = _with_predictions(
         state,
         DrillPlan(
@@ -373,6 +375,12 @@ def _print_line(line: str) -> None:
         click.echo(escape_one_line(line))
 
 
+def _announce_step(line: str) -> None:
+    """Print the step that begins, and name it in the progress line."""
+    set_step(line)
+    _print_line(line)
+
+
 def _execute_drill(
     cluster: ClusterSnapshot,
     plan: DrillPlan,
@@ -406,7 +414,7 @@ def _execute_drill(
     drills.broadcast_drill_update(cluster.environ, DrillRecord(drills=(record,)), nodes)
     try:
         with _signals_as_interrupt():
-            result = DrillRunner(plan, cluster.backend, client if is_measured else None, _print_line).run(record)
+            result = DrillRunner(plan, cluster.backend, client if is_measured else None, _announce_step).run(record)
     except CommandFailed as failure:  # nothing was started
         drills.broadcast_drill_update(
             cluster.environ, DrillRecord(drills=(msgspec.structs.replace(record, outcome=failure.message),)), nodes

@@ -26,12 +26,14 @@ from quorate.model.node_names import canonical_name, is_same_name
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
 from quorate.model.words import in_words
+from quorate.tools.progress import set_step
 
 from .wrapper import config_option
 
 if TYPE_CHECKING:
     from quorate.core.prediction import LiveState, NodesStop, Prediction
 
+TIMING_SECONDS_MAX = 5.0  # how long the question whether to go on waits for the durations of the outages
 _POLL_SECONDS = 0.05
 _RECORD_WAIT_NS = 2 * SECOND  # how long the cluster may take to record how a node has left the membership
 _PRESENT_PRESENCES = ("online", "joining", "graced")
@@ -65,6 +67,7 @@ def stop(config: str | None, node: str | None, timeout_s: int, force: bool) -> i
         if not confirm_stop(paths.manager_socket, node_settings, node or node_settings.node, force, timeout_s):
             click.echo("nothing was done; to stop anyway: quorate stop --force", err=True)
             return ExitCode.UNSAFE
+        set_step(f"Waiting until {node or node_settings.node} has stopped its services and left")
         reply = ask(
             paths.manager_socket, protocol.ShutdownRequest(serial=1, request=_request_id(), node=node), timeout_s
         )
@@ -117,13 +120,14 @@ def confirm_stop(
     if impact.needed_arbiters:
         from .arbiters import find_arbiter_problems
 
+        set_step("Asking the arbiters")
         impact = impact_of_leaving(
             cib, status, node_settings, [node], clock.wall(), silent_arbiters=find_arbiter_problems(node_settings)
         )
     state, event = LiveState(cib=cib, now=clock.wall(), status=status, settings=node_settings), NodesStop(nodes=(node,))
     is_attended = not force and sys.stdin.isatty()
     if is_attended and not impact.is_harmless:  # the stop waits for the answer anyway
-        _print_notes(_timed(state, event, impact.prediction))
+        _print_notes(_timed_if_quick(state, event, impact.prediction))
     else:
         _print_notes(impact.prediction)
     if is_attended and impact.is_harmless:  # Timing takes seconds, so it goes on beside the stop, and ends with it.
@@ -144,6 +148,16 @@ def _timed(state: LiveState, event: NodesStop, prediction: Prediction) -> Predic
     from quorate.analysis.prediction import time_outages  # imported late, because it loads the simulator
 
     return time_outages(state, event, prediction)
+
+
+def _timed_if_quick(state: LiveState, event: NodesStop, prediction: Prediction) -> Prediction:
+    """Return the timed prediction, or the untimed one if the simulation takes too long."""
+    set_step("Simulating the stop")
+    predictions = [prediction]
+    thread = threading.Thread(target=lambda: predictions.append(_timed(state, event, prediction)), daemon=True)
+    thread.start()
+    thread.join(TIMING_SECONDS_MAX)
+    return predictions[-1]
 
 
 def _print_outages(state: LiveState, event: NodesStop, prediction: Prediction) -> None:

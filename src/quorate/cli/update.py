@@ -33,6 +33,7 @@ from quorate.model.settings import SettingsError
 from quorate.model.update import PAUSED_STEPS, NodeUpdateTurn, RebootPolicy, UpdateOptions, UpdateRun, UpdateStep
 from quorate.model.words import in_words
 from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.progress import set_step
 from quorate.tools.staging import ask_confirmation
 
 if TYPE_CHECKING:
@@ -296,7 +297,12 @@ def _make_and_show_plan(cluster: UpdateClient, run_id: str, is_verbose: bool, is
     from quorate.analysis.update.plan import make_plan, readiness_problems
 
     report = functools.partial(click.echo, err=is_json)
-    report("Asking the nodes what they would install ...")
+
+    def announce_step(line: str) -> None:
+        set_step(line)
+        report(line)
+
+    announce_step("Asking the nodes what they would install ...")
     while (run := cluster.query_updates().run) is not None and run.id == run_id and run.step is UpdateStep.SURVEYING:
         time.sleep(POLL_SECONDS)
     if run is None or run.id != run_id or run.step is not UpdateStep.PLANNED:
@@ -318,12 +324,12 @@ def _make_and_show_plan(cluster: UpdateClient, run_id: str, is_verbose: bool, is
     plan = make_plan(run, surveys, status, cib, cluster.settings(), int(time.time()))
     objections = list(plan.objections)
     if plan.turns_with_work and not objections and run.options.checks_readiness:
-        report("Asking them whether they could start the services ...")
+        announce_step("Asking them whether they could start the services ...")
         problems = readiness_problems(cluster.environ, status, cib, report=report)
         objections = [f"{problem} (`quorate drill --check`; --without-drill skips this check)" for problem in problems]
     prediction = None
     if plan.turns_with_work and not objections:
-        report("Simulating the run ...")
+        announce_step("Simulating the run ...")
         prediction = _prediction(plan)
     if is_json:
         click.echo(json.dumps(text.plan_to_json_values(plan, prediction, objections), indent=2))
@@ -389,6 +395,7 @@ def _follow_run(cluster: UpdateClient, run_id: str) -> int:
                 line = in_words(format_status(run))
             if line != last_line:
                 last_line = line
+                set_step(line.removeprefix("An update runs: "))
                 _echo([f"{time.strftime('%H:%M:%S')} {line.removeprefix('An update runs: ')}"])
             if run is not None and run.step in (*PAUSED_STEPS, UpdateStep.DONE, UpdateStep.ABANDONED):
                 _echo(text.format_turns(run))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+import threading
 from collections.abc import Iterator
 from io import StringIO
 from pathlib import Path
@@ -11,6 +12,7 @@ import msgspec
 import pytest
 
 from quorate.cli.stop import stop
+from quorate.core.prediction import LiveState, NodesStop, Prediction
 from quorate.model.messages import protocol
 from quorate.model.store.won import WonKeysReport
 from quorate.tools import pacemaker_commands
@@ -191,3 +193,74 @@ def test_a_lost_node_cannot_be_stopped(manager: Manager) -> None:
     manager.lost_node = "node2"
     code, _, err = run(manager, "crm", "cluster", "stop", "node2")
     assert code == 1 and "node2 is lost" in err and manager.stopped() == []
+
+
+def test_fencing_the_node_of_a_primary_warns(manager: Manager) -> None:
+    manager.won = (("node1", WonKeysReport(claims=1)), ("node2", WonKeysReport(won_keys=1)))
+    assert run(manager, "crm", "-F", "configure", "primitive", "power", "stonith:fence_test")[0] == 0
+    code, _, err = run(manager, "crm", "node", "fence", "node2")
+    assert code == 1 and has_message(err, "prediction.primary-lost", node="node2")
+    assert not has_message(run(manager, "crm", "node", "fence", "node1")[2], "prediction.primary-lost")
+
+
+def stop_at_terminal(monkeypatch: pytest.MonkeyPatch, node: str, answer: str) -> int:
+    monkeypatch.setattr(sys, "stdin", StringIO(answer + "\n"))
+    monkeypatch.setattr(sys.stdin, "isatty", lambda: True)
+    assert stop.callback is not None
+    return int(stop.callback(config=None, node=node, timeout_s=9, force=False))
+
+
+def test_the_question_at_a_terminal_comes_with_the_outage(
+    manager: Manager, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    def time_at_once(state: LiveState, event: NodesStop, prediction: Prediction) -> Prediction:
+        assert state.settings is not None and event.nodes == ("node1",)
+        services = tuple(msgspec.structs.replace(service, outage_ms=1500) for service in prediction.services)
+        return msgspec.structs.replace(prediction, services=services)
+
+    monkeypatch.setattr("quorate.analysis.prediction.time_outages", time_at_once)
+    manager.won = (("node1", WonKeysReport(won_keys=1)),)
+    assert stop_at_terminal(monkeypatch, "node1", "n") == 107 and manager.stopped() == []
+    assert "note: web moves from node1 to node2 (outage of about 1.5 s)" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("has_question", [False, True])
+def test_a_slow_simulation_does_not_hold_up_a_stop(
+    manager: Manager, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], has_question: bool
+) -> None:
+    has_begun, may_end, has_ended = threading.Event(), threading.Event(), threading.Event()
+
+    def time_slowly(state: LiveState, event: NodesStop, prediction: Prediction) -> Prediction:
+        has_begun.set()
+        may_end.wait(10)
+        has_ended.set()
+        return prediction
+
+    monkeypatch.setattr("quorate.analysis.prediction.time_outages", time_slowly)
+    monkeypatch.setattr("quorate.cli.stop.TIMING_SECONDS_MAX", 0.1)
+    manager.won = (("node1", WonKeysReport(won_keys=int(has_question))),)
+    try:
+        assert stop_at_terminal(monkeypatch, "node1", "y") == 0 and manager.stopped() == ["node1"]
+        assert has_begun.wait(10) and not has_ended.is_set()
+    finally:
+        may_end.set()
+    assert MOVE_NOTE in capsys.readouterr().err
+
+
+def test_a_failed_prediction_does_not_prevent_a_forced_stop(
+    manager: Manager, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    def fail(*_: object) -> None:
+        raise KeyError("web")
+
+    monkeypatch.setattr("quorate.core.prediction.rehearsal.Rehearsal.run", fail)
+    assert stop.callback is not None
+    assert stop.callback(config=None, node="node2", timeout_s=9, force=False) == 107 and manager.stopped() == []
+    assert has_message(capsys.readouterr().err, "prediction.failed")
+    assert stop.callback(config=None, node="node2", timeout_s=9, force=True) == 0
+    code, _, err = run(manager, "crm", "cluster", "stop", "node2")
+    assert code == 1 and has_message(err, "prediction.failed")
+    assert run(manager, "crm", "cluster", "stop", "node2", "--force")[0] == 0
+    assert manager.stopped() == ["node2", "node2"]
+    code, _, err = run(manager, "crm", "node", "standby", "node1")
+    assert code == 0 and has_message(err, "prediction.failed")

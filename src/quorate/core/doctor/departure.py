@@ -15,6 +15,7 @@ import msgspec
 
 from quorate.core.prediction import Fate, LiveState, NodesStandBy, NodesStop, Prediction, leader_keys, predict
 from quorate.core.prediction.quorum import keeps_quorum
+from quorate.core.prediction.text import format_failure
 from quorate.core.scheduler import unpack
 from quorate.core.scheduler.outcome import primitives
 from quorate.model.cib import Cib, options_at
@@ -40,14 +41,17 @@ class DepartureImpact(msgspec.Struct, frozen=True, kw_only=True):
     # demoted.
     demoted_primaries: tuple[str, ...] = ()
     prediction: Prediction = Prediction()  # what these fields summarize
+    failure: Sentence | None = None  # why nothing could be predicted
 
     @property
     def is_harmless(self) -> bool:
-        return not self.loses_quorum and not self.lost_services and not self.demoted_primaries
+        return not (self.loses_quorum or self.lost_services or self.demoted_primaries or self.failure)
 
     @property
     def message(self) -> Sentence:
         """The impact as a localized message, such as "after this 2 of 4 nodes are left: no quorum; web and db stop"."""
+        if self.failure is not None:
+            return self.failure
         members_message = (
             say("doctor.members-left", members=self.remaining_members, nodes=self.total_nodes)
             if self.remaining_members
@@ -99,7 +103,12 @@ def impact_of_leaving(
     """
     remaining_nodes = [node.name for node in status.nodes if node.has_manager and node.name not in leaving]
     state = LiveState(cib=cib, now=now, status=status, settings=settings, silent_arbiters=tuple(silent_arbiters))
-    prediction = predict(state, NodesStop(nodes=tuple(leaving)))
+    try:
+        prediction = predict(state, NodesStop(nodes=tuple(leaving)))
+    except Exception as error:  # A bug in the predictor is reported, and must not prevent a forced stop.
+        return DepartureImpact(
+            remaining_members=len(remaining_nodes), total_nodes=len(status.nodes), failure=format_failure(error)
+        )
     return DepartureImpact(
         remaining_members=len(remaining_nodes),
         total_nodes=len(status.nodes),
@@ -206,6 +215,8 @@ def objection_to_leaving(
         return say("update.unmanaged", services=unmanaged_services, node=node)
     if any(member.name == node for member in status.nodes):
         impact = impact_of_leaving(cib, status, settings, (node,), now, silent_arbiters)
+        if impact.failure is not None:
+            return impact.failure
         prediction, has_quorum = impact.prediction, not impact.loses_quorum
     else:
         state = LiveState(cib=cib, now=now, status=status, settings=settings)

@@ -26,6 +26,11 @@ def format_primaries(prediction: Prediction) -> list[Sentence]:
     return list({primary.node: _format_primary(primary) for primary in prediction.primaries}.values())
 
 
+def format_failure(error: Exception) -> Sentence:
+    """Return the message that the predictor has raised this error, so that nothing is known."""
+    return say("prediction.failed", why=repr(error))
+
+
 def _format_primary(primary: PrimaryImpact) -> Sentence:
     if primary.successor == primary.node:
         return say("prediction.primary-stays", node=primary.node)

@@ -135,18 +135,26 @@ def confirm_standby(
     # imported late: a shell that only changes an option does not need them
     from quorate.core.doctor import lost_services_of
     from quorate.core.prediction import LiveState, NodesStandBy, predict
-    from quorate.core.prediction.text import format_primaries, format_services
+    from quorate.core.prediction.text import format_failure, format_primaries, format_services
 
     cib = backend.cib()
-    prediction = predict(
-        LiveState(cib=cib, now=now, status=backend.status(cib=False)), NodesStandBy(nodes=tuple(names))
-    )
+    state = LiveState(cib=cib, now=now, status=backend.status(cib=False))
+    try:
+        prediction = predict(state, NodesStandBy(nodes=tuple(names)))
+    except Exception as error:  # A bug in the predictor is reported, and must not prevent the standby.
+        return _confirm([in_words(format_failure(error))], warn, ask_confirmation)
     lost_services = lost_services_of(prediction, cib, now)
     for message in format_services(prediction) if prediction.services else ():
         warn(f"note: {in_words(message)}")
     consequences = [in_words(message) for message in format_primaries(prediction)]
     if lost_services:
         consequences.insert(0, f"with {' and '.join(names)} in standby no node can run {', '.join(lost_services)}")
+    return _confirm(consequences, warn, ask_confirmation)
+
+
+def _confirm(
+    consequences: list[str], warn: Callable[[str], None], ask_confirmation: Callable[[str], bool] | None
+) -> bool:
     if not consequences:
         return True
     if ask_confirmation is not None:

@@ -20,6 +20,7 @@ SENTENCES: Mapping[str, str] = {
     "starts": "{names:listed} 在 {targets:listed} 上启动",
     "unpromoted": "{names:listed} 在 {origins:listed} 上降级，且没有其他节点可以提升",
     "blocked": "{names:listed} 将在 {origins:listed} 上被阻塞，直到管理员处理",
+    "failed": "预测失败（{why}），无法确定此操作对服务的影响",
     "not-timed": "中断时长未估算",
     "outage": "中断约 {seconds} 秒",
     "primary-stays": (

@@ -24,6 +24,7 @@ SENTENCES: Mapping[str, str] = {
     "starts": "{names:listed} {names:starts|start} on {targets:listed}",
     "unpromoted": "{names:listed} {names:is|are} demoted on {origins:listed}, and no other node can be promoted",
     "blocked": "{names:listed} will be blocked on {origins:listed} until an operator acts",
+    "failed": "what this does to the services is not known, because the prediction has failed ({why})",
     "not-timed": "outage not timed",
     "outage": "outage of about {seconds} s",
     "primary-stays": (
