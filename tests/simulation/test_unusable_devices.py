@@ -102,7 +102,7 @@ def split_pair_without_device() -> SimulatedCluster:
     cluster = start_cluster(Path("/unused"), ("n1", "n2"))
     crm(cluster, "resource stop power")
     wait(cluster, 5)
-    cluster.network.partition([1], [2])
+    cluster.network.partition(*([node.id] for node in status(cluster).nodes))
     cluster.on_network_changed()
     wait(cluster, 80)
     return cluster

@@ -264,3 +264,7 @@ def test_a_failed_prediction_does_not_prevent_a_forced_stop(
     assert manager.stopped() == ["node2", "node2"]
     code, _, err = run(manager, "crm", "node", "standby", "node1")
     assert code == 0 and has_message(err, "prediction.failed")
+    manager.won = (("node2", WonKeysReport(won_keys=1)),)
+    assert run(manager, "crm", "-F", "configure", "primitive", "power", "stonith:fence_test")[0] == 0
+    err = run(manager, "crm", "node", "fence", "node2")[2]
+    assert has_message(err, "prediction.failed") and "crm -F node fence node2" in err

@@ -166,6 +166,8 @@ def test_the_simulator_runs_the_plan_from_the_current_placement() -> None:
     assert re.fullmatch(
         r"At the end one moves from n1 to n2, away for about [\d.]+ s \(its time-outs allow 40 s\)", last[0]
     )
+    notes = [line for line in text.format_plan(plan, prediction, is_verbose=False) if line.startswith("Note: ")]
+    assert prediction.unknowns and notes == [f"Note: {in_words(unknown)}" for unknown in prediction.unknowns]
 
 
 def test_the_plan_takes_the_primary_last_and_names_the_switchover() -> None:

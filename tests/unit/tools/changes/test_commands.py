@@ -18,6 +18,7 @@ from quorate.model.messages.peer_requests import CheckSettingsResult, RemoveNode
 from quorate.model.messages.settings import NodeSettings, SettingsReply
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import AgreedSettings
+from quorate.model.store.won import WonKeysReport
 from quorate.tools.changes import cluster as tables
 from quorate.tools.changes import leave, proposal
 from quorate.tools.changes.cluster import SettingsCheckReports
@@ -230,6 +231,20 @@ def test_a_node_leaves_before_it_is_removed(cluster):
     assert done.return_value == 0 and cluster.did == ["stop n2", "change"]
     for words in ("These still name n2", "constraint here", "fence device (pcmk_host_list) power"):
         assert words in done.stdout
+
+
+@pytest.mark.parametrize("holder", ["n1", "n2"])
+def test_removing_the_node_of_a_primary_warns(cluster, monkeypatch, holder):
+    online = 'in_ccm="true" crmd="online" join="member" expected="member"'
+    states = "".join(f'<node_state id="{number}" uname="n{number}" {online}/>' for number in (1, 2))
+    status = msgspec.structs.replace(
+        cluster.status(),
+        cib=CIB.replace(b"<status/>", f"<status>{states}</status>".encode()),
+        leader_keys_by_node=((holder, WonKeysReport(won_keys=1)),),
+    )
+    monkeypatch.setattr(cluster, "status", lambda: status)
+    done = quorate("node remove n2 --stop --yes")
+    assert done.return_value == 0 and has_message(done.stderr, "prediction.primary-lost") == (holder == "n2")
 
 
 def test_a_node_is_not_stopped_for_removal_if_the_rest_would_lose_quorum(cluster):

@@ -187,10 +187,14 @@ def _warn_of_primary(session: Session, name: str) -> None:
         return
     # imported late: no other command of this level needs them
     from quorate.core.prediction import LiveState, NodeFails, predict
-    from quorate.core.prediction.text import format_primaries
+    from quorate.core.prediction.text import format_failure, format_primaries
 
     state = LiveState(cib=session.cib(), now=session.call.now(), status=status)
-    for message in format_primaries(predict(state, NodeFails(node=name, requester=status.node))):
+    try:
+        messages = format_primaries(predict(state, NodeFails(node=name, requester=status.node)))
+    except Exception as error:  # A bug in the predictor is reported, and must not prevent the fencing.
+        messages = [format_failure(error)]
+    for message in messages:
         session.warn_stderr(in_words(message))
 
 
