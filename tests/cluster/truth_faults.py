@@ -7,12 +7,15 @@ from __future__ import annotations
 
 import contextlib
 import signal
+import time
 from collections.abc import Callable, Mapping
 from typing import Any
 
 import msgspec
 
+from quorate.analysis.proof.cases import BAN_CLEARED_NS
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
+from quorate.model.cib import Cib
 
 AGENTS = "/usr/lib/ocf/resource.d/heartbeat"
 NOT_PLAYED = ("the disk of ", "the clock of ")  # lab nodes share the host's disk and clock
@@ -165,18 +168,42 @@ ADDRESS = Service("address", "IPaddr2", f"ip address delete {VIRTUAL_IP}/24 dev 
 SERVER = Service("server", "nginx", "pkill -9 nginx")
 
 
+def sabotage(ground: Ground, service: Service, operation: str, then: str) -> None:
+    """Make the service's agent on the active node run the shell code `then` for `operation`."""
+    lab, node = ground.cluster.lab, ground.active
+    agent, stub = f"{AGENTS}/{service.agent}", f"/run/{service.agent}"
+    text = f'#!/bin/sh\ncase "$1" in {operation}) {then};; esac\nexec {stub}.real "$@"\n'
+    install = f"cp {agent} {stub}.real && cat >{stub} && chmod 755 {stub} && mount --bind {stub} {agent}"
+    lab.run(node, ["sh", "-c", install], input=text)
+    ground.later(node, lambda: lab.run(node, ["umount", agent]))
+
+
+def moves_with_failing_stop(service: Service) -> Strike:
+    """Return a fault that bans a service from the active node, where its stop fails. As in the proof, the ban ends."""
+
+    def strike(ground: Ground) -> None:
+        lab, node = ground.cluster.lab, ground.active
+        sabotage(ground, service, "stop", "exit 1")
+        cib = Cib.parse(lab.run(node, ["cibadmin", "-Q"]).stdout.encode())
+        (resource,) = cib.root.xpath("//resources/*[descendant-or-self::primitive/@id=$id]/@id", id=service.name)
+        ban = f'<rsc_location id="failing-move" rsc="{resource}" node="{node}" score="-INFINITY"/>'
+        lab.run(ground.other, ["cibadmin", "--create", "--scope", "constraints", "--xml-text", ban])
+        time.sleep(BAN_CLEARED_NS / 1e9)
+        delete = ["cibadmin", "--delete", "--scope", "constraints", "--xml-text", ban]
+        ground.cluster.stack.wait_until(
+            "the ban is cleared", lambda: lab.run(ground.other, delete, check=False).returncode == 0, timeout=120
+        )
+
+    return strike
+
+
 def dies(service: Service, operation: str = "", then: str = "") -> Strike:
     """Return a fault that kills a service. From then on, its agent runs the shell code `then` for `operation`."""
 
     def strike(ground: Ground) -> None:
-        lab, node = ground.cluster.lab, ground.active
         if operation:
-            agent, stub = f"{AGENTS}/{service.agent}", f"/run/{service.agent}"
-            text = f'#!/bin/sh\ncase "$1" in {operation}) {then};; esac\nexec {stub}.real "$@"\n'
-            install = f"cp {agent} {stub}.real && cat >{stub} && chmod 755 {stub} && mount --bind {stub} {agent}"
-            lab.run(node, ["sh", "-c", install], input=text)
-            ground.later(node, lambda: lab.run(node, ["umount", agent]))
-        lab.run(node, ["sh", "-c", service.ends])
+            sabotage(ground, service, operation, then)
+        ground.cluster.lab.run(ground.active, ["sh", "-c", service.ends])
 
     return strike
 
@@ -201,6 +228,7 @@ def of_services(*services: Service) -> dict[str, Strike]:
     faults: dict[str, Strike] = {}
     for service in services:
         faults[f"{service.name} dies"] = dies(service)
+        faults[f"{service.name} is moved, its stop fails"] = moves_with_failing_stop(service)
         for operation in ("start", "stop"):
             faults[f"{service.name} dies, its {operation} fails"] = dies(service, operation, "exit 1")
             faults[f"{service.name} dies, its {operation} times out"] = dies(service, operation, "sleep 600")
