@@ -12,7 +12,8 @@ again, so such an instance can move without having failed.
 
 A configuration change may have fixed anything, so each action is then tried once immediately, and the count continues.
 This does not apply to a resource whose agent was running at the time, because that agent may have made the change
-itself. A cleanup resets the counts of the resources and nodes that it names.
+itself. Each action is also tried once immediately after a node has gone, so that no failover waits for a pause. A
+cleanup resets the counts of the resources and nodes that it names.
 
 Every node counts the attempts from the entries of the replicated log, so that a new DC continues the pauses and any
 node can show what is delayed.
@@ -76,7 +77,7 @@ class ActionBackoff:
         self._refused_attempts: dict[BackoffKey, AttemptRecord] = {}
 
     def skip_next_pauses(self, excluded_resources: Collection[str] = ()) -> None:
-        """Let each action be tried once immediately, because the configuration has changed.
+        """Let each action be tried once immediately, because the configuration has changed or a node has gone.
 
         This does not apply to the resources in `excluded_resources`, because their agents may have made the change
         themselves.

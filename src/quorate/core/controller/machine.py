@@ -194,6 +194,8 @@ class Controller(ManagerPart):
         self._absent_node_waits.on_situation(situation, now)
         self._incarnation = situation.incarnation
         self._manager_grace.on_situation(situation, now)
+        if previous is not None and not set(previous.online) <= set(situation.online):
+            self._backoff.skip_next_pauses()  # a failover must not wait because of earlier restarts
         is_dc = situation.synced and situation.dc == self.node
         if not is_dc:
             if self._is_dc:

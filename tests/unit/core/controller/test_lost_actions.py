@@ -161,6 +161,25 @@ def test_what_comes_again_and_again_is_slowed_down_and_named_and_the_rest_goes_o
     assert rig.requests()[-1].resource == "a"
 
 
+def test_a_failover_does_not_wait_for_the_pause_of_earlier_restarts() -> None:
+    rig = ControllerRig()
+    rig.all_online()
+    for _ in range(9):
+        count = len(rig.requests())
+        rig.schedule(synapse(operation(1, "start", "a", "n1")))
+        while len(rig.requests()) == count:
+            rig.wait(500)
+        rig.result(rig.requests()[-1].key, rc=1)
+    assert rig.controller.delay_messages()
+    rig.presence(n3="fenced")
+    rig.situation()
+    rig.schedule(synapse(operation(1, "start", "a", "n1")))
+    assert len(rig.requests()) == 10
+    rig.result(rig.requests()[-1].key, rc=1)
+    rig.schedule(synapse(operation(1, "start", "a", "n1")))
+    assert len(rig.requests()) == 10  # only one attempt skips the pause
+
+
 def test_a_node_that_is_no_longer_the_dc_drops_its_state() -> None:
     rig = ControllerRig()
     rig.all_online()
