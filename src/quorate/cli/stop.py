@@ -14,7 +14,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
-from msgspec.structs import replace
 
 from quorate.host import clock, last_exit, places
 from quorate.host.manager_client import ask
@@ -130,8 +129,6 @@ def confirm_stop(
         _print_notes(_timed_if_quick(state, event, impact.prediction))
     else:
         _print_notes(impact.prediction)
-    if is_attended and impact.is_harmless:  # Timing takes seconds, so it goes on beside the stop, and ends with it.
-        threading.Thread(target=_print_outages, args=(state, event, impact.prediction), daemon=True).start()
     if impact.is_harmless:
         if impact.needed_arbiters:
             click.echo(f"note: {in_words(impact.message)}", err=True)
@@ -158,12 +155,6 @@ def _timed_if_quick(state: LiveState, event: NodesStop, prediction: Prediction) 
     thread.start()
     thread.join(TIMING_SECONDS_MAX)
     return predictions[-1]
-
-
-def _print_outages(state: LiveState, event: NodesStop, prediction: Prediction) -> None:
-    timed_prediction = _timed(state, event, prediction)
-    if services := tuple(service for service in timed_prediction.services if service.outage_ms is not None):
-        _print_notes(replace(timed_prediction, services=services))
 
 
 def _print_notes(prediction: Prediction) -> None:

@@ -210,6 +210,13 @@ def stop_at_terminal(monkeypatch: pytest.MonkeyPatch, node: str, answer: str) ->
     return int(stop.callback(config=None, node=node, timeout_s=9, force=False))
 
 
+@pytest.mark.parametrize("command", [("cluster", "stop"), ("node", "standby")])
+def test_the_outage_is_estimated_from_the_measured_start(manager: Manager, command: tuple[str, str]) -> None:
+    next(manager.cib.root.iter("lrm_rsc_op")).set("exec-time", "2500")
+    _, _, err = run(manager, "crm", *command, "node1")
+    assert "web moves from node1 to node2 (outage of about 3.5 s)" in err  # the stop is assumed to take a second
+
+
 def test_the_question_at_a_terminal_comes_with_the_outage(
     manager: Manager, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -224,9 +231,8 @@ def test_the_question_at_a_terminal_comes_with_the_outage(
     assert "note: web moves from node1 to node2 (outage of about 1.5 s)" in capsys.readouterr().err
 
 
-@pytest.mark.parametrize("has_question", [False, True])
 def test_a_slow_simulation_does_not_hold_up_a_stop(
-    manager: Manager, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], has_question: bool
+    manager: Manager, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     has_begun, may_end, has_ended = threading.Event(), threading.Event(), threading.Event()
 
@@ -238,7 +244,7 @@ def test_a_slow_simulation_does_not_hold_up_a_stop(
 
     monkeypatch.setattr("quorate.analysis.prediction.time_outages", time_slowly)
     monkeypatch.setattr("quorate.cli.stop.TIMING_SECONDS_MAX", 0.1)
-    manager.won = (("node1", WonKeysReport(won_keys=int(has_question))),)
+    manager.won = (("node1", WonKeysReport(won_keys=1)),)
     try:
         assert stop_at_terminal(monkeypatch, "node1", "y") == 0 and manager.stopped() == ["node1"]
         assert has_begun.wait(10) and not has_ended.is_set()

@@ -16,6 +16,7 @@ import msgspec
 
 from quorate.analysis.incidents.facts import Fact, FactKind, FactReader, fencing_duration_ns
 from quorate.analysis.replay.sources import RecordingSegment, find_recordings
+from quorate.core.prediction.timetable import COUNTERPARTS
 from quorate.model.cib import Cib
 from quorate.model.ids import MILLISECOND
 from quorate.model.state.recording import DIRECTORY
@@ -60,8 +61,6 @@ LATEST_RUNS = 5  # the usual duration is the median of this many runs
 OVERHEAD_KEY = ("", "overhead", "")  # what the cluster adds to an agent's own time: starting it, and two log entries
 ASSUMED_MIN_MS = 100
 NOTIFY_MS_MAX = 1_000
-# An action that was never measured is assumed to take no longer than its measured counterpart.
-_COUNTERPARTS = {"stop": "start", "demote": "promote"}
 STATE_CHANGING_OPERATIONS = ("start", "stop", "promote", "demote", "migrate_to", "migrate_from")
 
 
@@ -131,7 +130,7 @@ class ActionDurations:
         if agent_ms := ASSUMED_MS_BY_AGENT.get(agent, {}).get(operation):
             return agent_ms + self._overhead_ms
         default_ms = ASSUMED_MS.get(operation, SHORT_ACTION_MS)
-        counterpart_ms = self._measured_ms(resource, _COUNTERPARTS.get(operation, ""), node)
+        counterpart_ms = self._measured_ms(resource, COUNTERPARTS.get(operation, ""), node)
         return default_ms if counterpart_ms is None else min(default_ms, max(counterpart_ms, ASSUMED_MIN_MS))
 
 

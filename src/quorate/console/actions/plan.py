@@ -30,11 +30,13 @@ from quorate.core.prediction import (
     NodeFails,
     NodeIsConfirmedOff,
     Prediction,
+    estimate_outages,
     predict_with_transitions,
 )
 from quorate.core.prediction.text import format_primaries
+from quorate.core.prediction.timetable import Timetable
+from quorate.core.prediction.timetable import recorded_durations as durations_in_status
 from quorate.core.replication.stored import apply_stored_change
-from quorate.core.scheduler import unpack
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.model import entries
 from quorate.model.cib import Cib, acl, options_at, status
@@ -52,7 +54,6 @@ from quorate.model.words import in_words
 from quorate.model.zones import LocalTime
 from quorate.tools.failure import CommandFailed
 from quorate.tools.simulate.summary import SummaryLine, fencing_messages, resource_changes
-from quorate.tools.simulate.timetable import Timetable
 
 from ..cluster import CommandRefused
 from ..reading.status import digest
@@ -97,7 +98,7 @@ def _text_of_finding(finding: Finding) -> Text:
 
 
 # The preview of a prediction: the cluster's actions in order, and the downtime of each service. The durations come from
-# `tools/simulate/timetable`.
+# `core/prediction/estimates`, or from the simulator.
 
 
 RecordedDurations = Mapping[tuple[str, ...], int]  # See `analysis/proof/times`.
@@ -160,7 +161,7 @@ def _with_simulated_outages(
 def _actions_of(transition: Schedule) -> list[Text]:
     ws = transition.working_set
     assert ws is not None
-    down_at = Timetable(transition.graph, ws).first_start_times(("stop", "migrate_to"))
+    down_at = Timetable(transition.graph, durations_in_status(ws.cib)).first_start_times(("stop", "migrate_to"))
     changes = sorted(resource_changes(ws), key=lambda change: down_at.get(change.resource.partition(":")[0], 0))
     return [*(message_text(fencing, "warning") for fencing in fencing_messages(ws)), *map(_text_of_action, changes)]
 
@@ -169,24 +170,12 @@ def _downtimes_s(
     state: LiveState, prediction: Prediction, transitions: Sequence[Schedule], lost_node: str
 ) -> dict[str, float]:
     """Return the downtime of each service that moves or restarts. One that was lost is down from the start."""
-    down_at: dict[str, int] = {}
-    up_at: dict[str, int] = {}
-    offset_ms, live_ws = 0, unpack(state.cib.root, state.now)  # a fenced node's history has durations too
-    for transition in transitions:
-        timetable = Timetable(transition.graph, live_ws)
-        for name, start_ms in timetable.first_start_times(("demote", "stop")).items():
-            down_at.setdefault(name.partition(":")[0], offset_ms + start_ms)
-        for name, end_ms in timetable.last_end_times(("start", "promote")).items():
-            up_at[name.partition(":")[0]] = offset_ms + end_ms
-        offset_ms += max(timetable.last_end_times(("demote", "stop", "start", "promote")).values(), default=0)
-    downtimes_s = {}
-    for service in (*prediction.services, *prediction.pending):
-        if service.outage_ms is not None:
-            downtimes_s[service.primitive] = max(0.1, round(service.outage_ms / 1000, 1))
-        elif service.fate in (Fate.MOVES, Fate.RESTARTS):
-            begin_ms = 0 if lost_node in service.origin_nodes else down_at.get(service.primitive, 0)
-            downtimes_s[service.primitive] = round((up_at.get(service.primitive, offset_ms) - begin_ms) / 1000, 1)
-    return dict(sorted(downtimes_s.items()))
+    estimate = estimate_outages(state, prediction, transitions, lost_node)
+    return {
+        service.primitive: max(0.1, round(service.outage_ms / 1000, 1))
+        for service in sorted((*estimate.services, *estimate.pending), key=lambda service: service.primitive)
+        if service.outage_ms is not None
+    }
 
 
 def _text_of_action(change: SummaryLine) -> Text:

@@ -13,7 +13,16 @@ from functools import reduce
 
 import msgspec
 
-from quorate.core.prediction import Fate, LiveState, NodesStandBy, NodesStop, Prediction, leader_keys, predict
+from quorate.core.prediction import (
+    Fate,
+    LiveState,
+    NodesStandBy,
+    NodesStop,
+    Prediction,
+    leader_keys,
+    predict,
+    predict_with_estimates,
+)
 from quorate.core.prediction.quorum import keeps_quorum
 from quorate.core.prediction.text import format_failure
 from quorate.core.scheduler import unpack
@@ -104,7 +113,7 @@ def impact_of_leaving(
     remaining_nodes = [node.name for node in status.nodes if node.has_manager and node.name not in leaving]
     state = LiveState(cib=cib, now=now, status=status, settings=settings, silent_arbiters=tuple(silent_arbiters))
     try:
-        prediction = predict(state, NodesStop(nodes=tuple(leaving)))
+        prediction = predict_with_estimates(state, NodesStop(nodes=tuple(leaving)))
     except Exception as error:  # A bug in the predictor is reported, and must not prevent a forced stop.
         return DepartureImpact(
             remaining_members=len(remaining_nodes), total_nodes=len(status.nodes), failure=format_failure(error)

@@ -6,6 +6,7 @@ a `Prediction`. It runs the real quorum rules and the real scheduler, and does n
 
 from __future__ import annotations
 
+from .estimates import estimate_outages, predict_with_estimates
 from .events import (
     CibChanges,
     Event,
@@ -39,8 +40,10 @@ __all__ = [
     "ServiceImpact",
     "ServiceMoves",
     "StopFails",
+    "estimate_outages",
     "leader_keys",
     "predict",
+    "predict_with_estimates",
     "predict_with_transitions",
     "resources_following",
     "rules_following",

@@ -6,7 +6,7 @@ durations are estimated from the scheduler's transitions and the execution times
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
 import msgspec
 
@@ -16,20 +16,18 @@ from quorate.core.prediction import (
     LiveState,
     OutageTimer,
     Prediction,
-    ServiceImpact,
+    estimate_outages,
     predict,
     predict_with_transitions,
 )
 from quorate.core.scheduler import WorkingSet
 from quorate.core.scheduler.outcome import primitives
-from quorate.core.scheduler.pipeline import Schedule
 from quorate.core.scheduler.working_set import Role
 from quorate.model.cib import Cib
 from quorate.model.words import in_words
 
 from ..masks import SecretMasker
 from ..simulate.summary import fencing_messages, resource_changes
-from ..simulate.timetable import Timetable
 from .operator_state import cib_without_maintenance
 
 _SHORTEST_OUTAGE_MS = 100  # so that no interruption is rounded to 0 s
@@ -62,7 +60,7 @@ def predict_outage(state: LiveState, new_cib: Cib, timer: OutageTimer | None) ->
     """Predict the outage of replacing the CIB. Without a `timer`, the durations are estimated from the CIB."""
     event = CibChanges(cib=new_cib)
     prediction, transitions = predict_with_transitions(state, event)
-    timed = _estimate_durations(prediction, transitions) if timer is None else timer(state, event, prediction)
+    timed = estimate_outages(state, prediction, transitions) if timer is None else timer(state, event, prediction)
     working_sets = [transition.working_set for transition in transitions if transition.working_set is not None]
     stopped_names = _names_stopped_on_purpose(working_sets[0])
     returning = [impact for impact in timed.services if impact.fate in (Fate.MOVES, Fate.RESTARTS)]
@@ -134,31 +132,3 @@ def _deferred_services(state: LiveState, new_cib: Cib, prediction: Prediction) -
         for impact in predict(later_state, CibChanges(cib=Cib(new_root))).interrupted
         if impact.primitive not in interrupted_now
     )
-
-
-def _estimate_durations(prediction: Prediction, transitions: Sequence[Schedule]) -> Prediction:
-    """Time each service from its first demotion or stop to its last promotion or start."""
-    begin_ms: dict[tuple[str, str], int] = {}  # by (service, operation)
-    end_ms: dict[tuple[str, str], int] = {}
-    for transition in transitions:
-        assert transition.working_set is not None
-        timetable, offset_ms = Timetable(transition.graph, transition.working_set), max(end_ms.values(), default=0)
-        bundle_by_container = {
-            replica.container.id: resource.id
-            for resource in transition.working_set.resources
-            for replica in (resource.bundle.replicas if resource.bundle is not None else ())
-        }
-        for operation in ("demote", "stop", "start", "promote"):
-            last_times = timetable.last_end_times((operation,))
-            for name, first_ms in timetable.first_start_times((operation,)).items():
-                key = (bundle_by_container.get(name, name.partition(":")[0]), operation)
-                begin_ms[key] = min(offset_ms + first_ms, begin_ms.get(key, offset_ms + first_ms))
-                end_ms[key] = max(offset_ms + last_times[name], end_ms.get(key, 0))
-
-    def with_duration(impact: ServiceImpact) -> ServiceImpact:
-        name = impact.primitive
-        begin = begin_ms.get((name, "demote"), begin_ms.get((name, "stop"), 0))
-        end = end_ms.get((name, "promote"), end_ms.get((name, "start")))
-        return impact if end is None else msgspec.structs.replace(impact, outage_ms=end - begin)
-
-    return msgspec.structs.replace(prediction, services=tuple(map(with_duration, prediction.services)))

@@ -134,13 +134,13 @@ def confirm_standby(
         return True
     # imported late: a shell that only changes an option does not need them
     from quorate.core.doctor import lost_services_of
-    from quorate.core.prediction import LiveState, NodesStandBy, predict
+    from quorate.core.prediction import LiveState, NodesStandBy, predict_with_estimates
     from quorate.core.prediction.text import format_failure, format_primaries, format_services
 
     cib = backend.cib()
     state = LiveState(cib=cib, now=now, status=backend.status(cib=False))
     try:
-        prediction = predict(state, NodesStandBy(nodes=tuple(names)))
+        prediction = predict_with_estimates(state, NodesStandBy(nodes=tuple(names)))
     except Exception as error:  # A bug in the predictor is reported, and must not prevent the standby.
         return _confirm([in_words(format_failure(error))], warn, ask_confirmation)
     lost_services = lost_services_of(prediction, cib, now)

@@ -2,19 +2,22 @@
 orderings allow.
 
 Durations are the execution times that the status section last recorded on the nodes. An action without a record takes
-`DEFAULT_ACTION_MS`.
+`DEFAULT_ACTION_MS`, but a stop no longer than the start, and a demotion no longer than the promotion.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from quorate.core.scheduler.working_set import WorkingSet
+from quorate.model.cib.document import Element
 from quorate.model.graph import Action, ActionKind, Graph
 from quorate.model.values import parse_digits
 
 DEFAULT_ACTION_MS = 1_000
 FENCING_MS = 5_000  # the assumed duration of a fencing
+COUNTERPARTS = {"stop": "start", "demote": "promote"}
+
+RecordedDurations = Mapping[tuple[str, str], int]  # milliseconds by resource and operation
 
 
 class Timetable:
@@ -23,9 +26,8 @@ class Timetable:
     All instances of an anonymous clone share one resource name.
     """
 
-    def __init__(self, graph: Graph, ws: WorkingSet) -> None:
+    def __init__(self, graph: Graph, durations: RecordedDurations) -> None:
         self._timed_operations: list[tuple[str, str, int, int]] = []  # resource, operation, start time, end time
-        durations = _recorded_durations(ws)
         end_ms: dict[int, int] = {}
         waiting_synapses = list(graph.synapses)
         while ready_synapses := [
@@ -59,19 +61,25 @@ class Timetable:
         return times
 
 
-def _recorded_durations(ws: WorkingSet) -> dict[tuple[str, str], int]:
+def recorded_durations(root: Element) -> RecordedDurations:
     """Return the longest recorded duration in milliseconds for each resource and operation."""
     durations: dict[tuple[str, str], int] = {}
-    for resource in ws.cib.iterfind("status/node_state/lrm/lrm_resources/lrm_resource"):
+    for resource in root.iterfind("status/node_state/lrm/lrm_resources/lrm_resource"):
         for record in resource.iterchildren("lrm_rsc_op"):
             exec_time = record.get("exec-time") or ""
             if exec_time.isdecimal():
-                key = (resource.get("id") or "", record.get("operation") or "")
+                key = ((resource.get("id") or "").partition(":")[0], record.get("operation") or "")
                 durations[key] = max(durations.get(key, 0), parse_digits(exec_time))
     return durations
 
 
-def _duration_ms(action: Action, durations: Mapping[tuple[str, str], int]) -> int:
+def _duration_ms(action: Action, durations: RecordedDurations) -> int:
     if action.kind is ActionKind.RESOURCE:
-        return durations.get((action.resource or "", action.operation), DEFAULT_ACTION_MS)
+        resource = (action.resource or "").partition(":")[0]
+        if (
+            action.operation == "notify"
+        ):  # Notifications are not recorded. Like a monitor, one costs a run of the agent.
+            return min(durations.get((resource, "monitor"), DEFAULT_ACTION_MS), DEFAULT_ACTION_MS)
+        counterpart_ms = durations.get((resource, COUNTERPARTS.get(action.operation, "")), DEFAULT_ACTION_MS)
+        return durations.get((resource, action.operation), min(counterpart_ms, DEFAULT_ACTION_MS))
     return FENCING_MS if action.operation == "stonith" else 0
