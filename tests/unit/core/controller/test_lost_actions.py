@@ -171,8 +171,9 @@ def test_a_failover_does_not_wait_for_the_pause_of_earlier_restarts() -> None:
             rig.wait(500)
         rig.result(rig.requests()[-1].key, rc=1)
     assert rig.controller.delay_messages()
-    rig.presence(n3="fenced")
+    rig.presence(n3="left")
     rig.situation()
+    rig.schedule()  # this run began before the node left, and is discarded
     rig.schedule(synapse(operation(1, "start", "a", "n1")))
     assert len(rig.requests()) == 10
     rig.result(rig.requests()[-1].key, rc=1)
