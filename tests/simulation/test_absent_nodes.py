@@ -10,6 +10,7 @@ from quorate.core.scheduler import unpack
 from quorate.model import entries
 from quorate.model.messages import protocol
 from quorate.model.words import in_words
+from quorate.simulation.campaigns.daily.reload_scenarios import set_reload_mark
 from quorate.simulation.campaigns.daily.run import SimulatedDay
 
 from .day_states import live_state, serving_places, settle
@@ -127,3 +128,50 @@ def test_a_cleanup_keeps_what_may_run_on_a_lost_node(home: str) -> None:
             state = live_state(day, "n3")
             resource = unpack(state.cib.root, state.now).resource_by_id["first"]
             assert [node.name for node in resource.running_on] == [home] and not places(day), command
+
+
+@pytest.mark.parametrize(("home", "command"), [("n2", "refresh"), ("n2", "refresh pair n2"), ("edge", "refresh pair")])
+def test_a_refresh_just_before_a_loss_hides_no_service(home: str, command: str) -> None:
+    day = start_cluster(home)
+    assert day.crm("-w resource stop power") == 0
+    day.cluster.allow_fencing(home)
+    day.cluster.all_nodes[home].power_off()
+    assert run_crm(day.cluster, "n1", f"resource {command}")[0] == 0
+    day.wait(120_000, 120_000)
+    state = live_state(day, "n3")
+    resources = unpack(state.cib.root, state.now).resource_by_id
+    assert [[node.name for node in resources[name].running_on] for name in GROUP] == [[home], [home]]
+    assert not places(day)
+    assert run_crm(day.cluster, "n3", "-F resource start power")[0] == 0
+    day.wait(400_000, 400_000)
+    assert len(places(day) - {home}) == 1
+
+
+@pytest.mark.parametrize("is_announced", [True, False])
+def test_a_loss_records_whether_it_is_a_reload(is_announced: bool) -> None:
+    day = start_cluster("n2")
+    if is_announced:
+        set_reload_mark(day, "n2", "1")
+        day.wait(200, 200)
+    day.cluster.nodes["n2"].replace_engine()
+    settle(day)
+    status = live_state(day, "n3").status
+    assert status is not None
+    assert [(loss.node, loss.is_reload) for loss in status.losses] == [("n2", is_announced)]
+
+
+def test_a_refresh_just_before_a_loss_keeps_the_instances_of_a_clone() -> None:
+    day = start_cluster("n1")
+    for line in ("primitive copy ocf:simulated:Service", "clone copies copy"):
+        assert day.crm(f"-F configure {line}") == 0
+    assert day.crm("-w resource stop power") == 0
+    settle(day)
+    nodes = sorted(day.cluster.owners("copy"))
+    day.cluster.allow_fencing("n2")
+    day.cluster.nodes["n2"].power_off()
+    assert run_crm(day.cluster, "n1", "resource refresh")[0] == 0
+    day.wait(120_000, 120_000)
+    state = live_state(day, "n3")
+    instances = unpack(state.cib.root, state.now).resource_by_id["copies"].children
+    assert "n2" in nodes and sorted(node.name for instance in instances for node in instance.running_on) == nodes
+    assert not any(instance.removed for instance in instances) and places(day) == {"n1"}

@@ -176,6 +176,7 @@ def _unpack_resource_history(
             # "holding" nodes left the cluster while resources were running there
             if node.index in ws.stage_cache.get("holding", ()):
                 return _assume_active(ws, node, identifier)
+            ws.stage_cache.setdefault("unanswered", []).append((node, identifier))
         return None
     rsc = find_resource_for_history(ws, node, identifier)
     if rsc is None and operations:
@@ -190,6 +191,8 @@ def _unpack_resource_history(
         ws.stage_cache.setdefault("doubted", set()).add((node.index, identifier))
         if rsc.removed:
             require_removed_resource_probe(ws, rsc, node)
+        elif all(FIRST_PROBE_ATTRIBUTE not in op.xml.attrib for op in operations):
+            ws.stage_cache.setdefault("unanswered", []).append((node, identifier))
     only_waits = lock_waits.has_healthy_holder(ws, rsc) and lock_waits.is_unfinished_lock_start(element, operations)
     previous_role = rsc.role
     rsc.role = Role.UNKNOWN
@@ -218,6 +221,22 @@ def _unpack_resource_history(
     if previous_role > rsc.role:
         rsc.role = previous_role
     return rsc
+
+
+def assume_active_on_lost_nodes(ws: WorkingSet) -> None:
+    """Treat a resource as active if its history was cleared, and its node was lost before it could answer the probe.
+
+    All histories must have been unpacked, because a resource that is known to run elsewhere must not be recovered as if
+    it ran twice. Connections and containers are left out: the states of their nodes are settled by now.
+    """
+    # "unanswered" lists the resources that may have been running when their history was cleared.
+    for node, identifier in ws.stage_cache.pop("unanswered", ()):
+        if node.online or not node.unclean or node.is_guest:
+            continue
+        rsc = find_resource_for_history(ws, node, identifier)
+        if rsc is not None and not (rsc.running_on or rsc.is_remote_connection or rsc.contained_resources):
+            set_active_role(rsc)
+            apply_history(ws, rsc, node, OnFail.IGNORE)
 
 
 def _assume_active(ws: WorkingSet, node: Node, identifier: str) -> Resource | None:

@@ -271,6 +271,7 @@ def _unpack_histories(ws: WorkingSet, states: list[tuple[Node | None, etree._Ele
         if node is not None and (ws.fencing_enabled or is_guest_being_probed(ws, node)):
             _unpack_history(ws, node, element)
     history.unpack_unseen_histories(ws)
+    history.assume_active_on_lost_nodes(ws)
 
 
 def _unpack_history(ws: WorkingSet, node: Node, element: etree._Element) -> None:
