@@ -28,9 +28,15 @@ def incident_ids(*losses: NodeLoss, **more: object) -> dict[int, str]:
 
 
 def test_a_reload_is_no_incident_unless_something_follows_from_it() -> None:
-    assert incident_ids(loss(1, AT, 2), loss(2, AT + 900, 1)) == {}
-    assert incident_ids(loss(1, AT, 5), fences=(FENCED,))
-    assert incident_ids(replace(loss(1, AT, 5), presumed_off_at=AT + 4))
+    reload = replace(loss(1, AT, 5), is_reload=True)
+    assert incident_ids(reload, replace(loss(2, AT + 900, 1), is_reload=True)) == {}
+    assert incident_ids(reload, fences=(FENCED,))
+    assert incident_ids(replace(reload, presumed_off_at=AT + 4))
+    assert incident_ids(replace(reload, returned_at=AT + 60))
+
+
+def test_a_short_loss_that_is_no_reload_is_an_incident() -> None:
+    assert list(incident_ids(loss(1, AT, 2))) == [AT]
 
 
 def test_an_id_stays_with_its_incident() -> None:

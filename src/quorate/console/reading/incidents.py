@@ -38,7 +38,7 @@ from .texts import cluster_text, mask_message
 INCIDENT_AGE_MAX_S = 7 * 86_400
 INCIDENTS_SHOWN_MAX = 50
 BOOT_ID_PREFIX_LENGTH = 8
-BRIEF_LOSS_S = 15  # A longer absence is an incident even if nothing followed from it.
+BRIEF_LOSS_S = 15  # A longer absence is an incident even during a reload.
 _START_OPERATIONS = frozenset({"start", "promote", "migrate_from"})
 
 
@@ -62,11 +62,10 @@ def incident_records(snapshot: ClusterSnapshot, resources: Sequence[Resource]) -
     """
     used_ids: set[str] = set()
     records: list[IncidentRecord] = []
-    history_facts = facts_from_status(snapshot.reply, snapshot.ws)
-    losses = tuple(loss for loss in snapshot.reply.losses if not _is_uneventful(loss, snapshot.reply, history_facts))
+    losses = tuple(loss for loss in snapshot.reply.losses if not _is_uneventful_reload(loss, snapshot.reply))
     if losses != snapshot.reply.losses:
         snapshot = msgspec.structs.replace(snapshot, reply=msgspec.structs.replace(snapshot.reply, losses=losses))
-        history_facts = facts_from_status(snapshot.reply, snapshot.ws)
+    history_facts = facts_from_status(snapshot.reply, snapshot.ws)
     run_periods = find_run_periods(history_facts)
     for source_incident in grouping.group_into_incidents(history_facts):
         if not any(map(is_problem, source_incident.facts)):
@@ -85,21 +84,17 @@ def incident_records(snapshot: ClusterSnapshot, resources: Sequence[Resource]) -
     return sorted(records, key=lambda record: (-record.incident.began_at, record.incident.id))[:INCIDENTS_SHOWN_MAX]
 
 
-def _is_uneventful(loss: NodeLoss, reply: StatusReply, facts: Sequence[Fact]) -> bool:
-    """Return whether a node came back at once and nothing followed from its absence, as after `quorate reload`.
+def _is_uneventful_reload(loss: NodeLoss, reply: StatusReply) -> bool:
+    """Return whether a node was away for `quorate reload`, came back at once, and nothing followed from its absence.
 
     Only its peers record such a loss, so the nodes would also disagree about the incident.
     """
-    if not loss.returned_at or loss.returned_at - loss.lost_at > BRIEF_LOSS_S or loss.decision or loss.presumed_off_at:
+    if not loss.is_reload or loss.decision or loss.presumed_off_at:
+        return False
+    if not loss.returned_at or loss.returned_at - loss.lost_at > BRIEF_LOSS_S:
         return False
     period = range(loss.lost_at - 1, loss.returned_at + 2)  # The times are rounded to seconds.
-    if any(fence.target == loss.node and fence.began_at in period for fence in reply.fences):
-        return False
-    has_same_boot = any((node.name, node.boot_id) == (loss.node, loss.boot_id) for node in reply.nodes)
-    return has_same_boot or not any(
-        fact.operation in _START_OPERATIONS and loss.lost_at <= fact.at // SECOND <= loss.returned_at + BRIEF_LOSS_S
-        for fact in facts
-    )
+    return not any(fence.target == loss.node and fence.began_at in period for fence in reply.fences)
 
 
 def _build_incident(

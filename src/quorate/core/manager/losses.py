@@ -16,6 +16,7 @@ from quorate.core.arbitration.machine import Arbitration
 from quorate.core.effects import ManagerOutput
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.model import entries
+from quorate.model.cib.handovers import is_reloading
 from quorate.model.ids import SECOND
 from quorate.model.messages.protocol import NodeLoss
 
@@ -86,6 +87,7 @@ class NodeLossHistory(ManagerPart):
                 boot_id=record.boot_id,
                 loss_number=record.loss_count,
                 lost_at=wall_time + (lost_at - now) // SECOND,
+                is_reload=is_reloading(self._cluster.state.cib, name),
             )
         self._losses[key] = msgspec.structs.replace(loss, **updates)
         while len(self._losses) > LOSSES_KEPT_MAX:

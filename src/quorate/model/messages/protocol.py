@@ -411,6 +411,7 @@ class NodeLoss(msgspec.Struct, frozen=True, kw_only=True):
     # Since this time the node counts as off without fencing.
     presumed_off_at: int = msgspec.field(default=0, name="lapsed_at")
     returned_at: int = msgspec.field(default=0, name="back_at")  # When the node returned.
+    is_reload: bool = False  # The node had announced `quorate reload` when it was lost.
 
 
 class WaitReason(msgspec.Struct, frozen=True, kw_only=True):
