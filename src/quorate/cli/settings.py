@@ -62,13 +62,14 @@ def _print_shared_settings(config: str | None, as_json: bool) -> int:
 @config_option
 @json_option
 def diff(config: str | None, as_json: bool) -> int:
-    """Show where a quorate.toml differs from the shared settings. The exit code is 1 if one differs."""
-    return run_reporting_errors(lambda: _print_differences(config, as_json))
+    """Show where a quorate.toml differs from the shared settings.
+
+    The exit code is 1 if one differs. Otherwise it is 69 if a node is offline or does not answer."""
+    return run_reporting_errors(lambda: _print_differences(SettingsClient(config), as_json=as_json))
 
 
-def _print_differences(config: str | None, as_json: bool = False) -> int:
+def _print_differences(cluster: SettingsClient, *, as_json: bool = False, is_online_only: bool = False) -> int:
     """Print how each node's quorate.toml differs from the agreed settings, and return the exit code."""
-    cluster = SettingsClient(config)
     # each node's report, which includes the settings in its own file
     answers = cluster.check_settings_on_nodes(cluster.shared_settings)
     differences: dict[str, list[str]] = {}
@@ -82,18 +83,22 @@ def _print_differences(config: str | None, as_json: bool = False) -> int:
         )
         differences[name] = [in_words(change) for change in changes]
     has_differences = any(differences.values())
-    exit_code = Exit.ERROR if has_differences else Exit.OK
+    problems = dict(answers.problems)
+    for node in () if is_online_only else cluster.shared_settings.nodes:
+        if node.name not in differences:
+            problems.setdefault(node.name, "it is offline, so its file was not compared")
+    exit_code = Exit.ERROR if has_differences else Exit.UNAVAILABLE if problems else Exit.OK
     if as_json:
         nodes = [
-            {"node": name, "differences": differences.get(name), "problem": answers.problems.get(name)}
-            for name in sorted({*differences, *answers.problems})
+            {"node": name, "differences": differences.get(name), "problem": problems.get(name)}
+            for name in sorted({*differences, *problems})
         ]
         print_json({"nodes": nodes})
         return exit_code
     for name, texts in differences.items():
         for text in texts:
             click.echo(f"{name}: {text}")
-    for name, problem in answers.problems.items():
+    for name, problem in problems.items():
         click.echo(f"warning: {name}: {problem}", err=True)
     if has_differences:
         click.echo(
@@ -129,9 +134,11 @@ def adopt(cluster: SettingsClient, options: ChangeOptions, node: str | None) -> 
 @settings_change_command
 def discard(cluster: SettingsClient, options: ChangeOptions) -> int:
     """Write the shared settings into quorate.toml on all online nodes. The old file is kept as *.old."""
-    exit_code = _print_differences(str(cluster.path))
+    exit_code = _print_differences(cluster, is_online_only=True)
+    if exit_code == Exit.UNAVAILABLE:
+        raise CommandFailed(exit_code, "not every online node has answered; nothing is written, try again")
     if exit_code == Exit.OK:
-        click.echo("Nothing to do: every file says what was agreed.")
+        click.echo("Nothing to do: the files of all online nodes say what was agreed.")
         return Exit.OK
     if options.dry_run or not ask_confirmation(options, "Rewrite these files?"):
         return Exit.OK

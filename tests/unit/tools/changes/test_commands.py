@@ -349,3 +349,19 @@ def test_settings_are_shown_and_compared_as_json(cluster):
         {"node": "n1", "differences": [], "problem": None},
         {"node": "n2", "differences": ["token_ms is 500 instead of 1000"], "problem": None},
     ]
+
+
+@pytest.mark.parametrize("is_member", [True, False])
+def test_a_file_that_was_not_compared_is_not_fine(cluster, is_member):
+    if is_member:
+        cluster.silent["n2"] = "no answer"
+    else:
+        cluster.up.remove("n2")
+    result = quorate("settings diff")
+    assert result.return_value == Exit.UNAVAILABLE and "n2: " in result.stderr
+    result = quorate("settings diff --json")
+    report = json.loads(result.stdout)["nodes"][1]
+    assert result.return_value == Exit.UNAVAILABLE and report["differences"] is None and report["problem"]
+    result = quorate("settings discard --yes")
+    assert result.return_value == (Exit.UNAVAILABLE if is_member else 0)
+    assert "every file" not in result.stdout and not cluster.did
