@@ -34,6 +34,7 @@ class Definition(msgspec.Struct, frozen=True, kw_only=True):
     is_editable: bool = False
     has_more: bool = False
     agent: str = ""
+    template: str = ""  # The template that provides the agent, and values for the parameters that are not set here.
     parent: str = ""
     members: tuple[str, ...] = ()
     parameters: dict[str, str] = {}  # For the kind `property`, these are the cluster properties.

@@ -30,6 +30,9 @@ WITH_RULES = b"""<resources><primitive id="ruled" class="ocf" provider="pacemake
 </instance_attributes><instance_attributes id="ruled-all"><nvpair id="ruled-url" name="url" value="https://anna:hunter2@db/"/>
 </instance_attributes><operations><op id="ruled-check" name="monitor" interval="10s" timeout="20s" start-delay="5s"/></operations>
 </primitive></resources>"""
+WITH_TEMPLATE = b"""<resources><template id="base" class="ocf" provider="pacemaker" type="Address">
+<instance_attributes id="base-all"><nvpair id="base-ip" name="ip" value="192.0.2.9"/></instance_attributes></template>
+<primitive id="derived" template="base"/></resources>"""
 WITH_SETS = b"""<constraints><rsc_order id="chain"><resource_set id="chain-set"><resource_ref id="db"/><resource_ref id="web"/>
 </resource_set></rsc_order></constraints>"""
 
@@ -299,3 +302,19 @@ def test_slips_of_the_finger_are_pointed_out(site: Site) -> None:
     assert site.submit(form, {"p.state": "/new", "op.+0.interval": "30s"}).status == 422
     staged = site.submit(form, {"p.state": "/new "})
     assert "state begins or ends with a space" in site.page(staged.headers["location"]).text_content()
+
+
+def test_a_resource_that_is_based_on_a_template_offers_its_agents_parameters(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    install_agents(tmp_path / "ocf")
+    monkeypatch.setenv("OCF_ROOT", str(tmp_path / "ocf"))
+    manager = standing.cluster()
+    manager.change(WITH_TEMPLATE, "resources")
+    with running(tmp_path, manager) as site:
+        form = site.page("/configuration/edit/derived")
+        assert form.xpath("//select[@name='p.verbose']")
+        assert form.xpath("//input[@name='p.ip']") and not form.xpath("//input[@name='p.ip']/@required")
+        site.commit(site.submit(form, {"p.state": "/derived"}))
+        assert value(site, "derived", "state") == ["/derived"] and value(site, "derived", "ip") == []
+        assert site.stored("//primitive[@id='derived']/@type") == []

@@ -85,15 +85,24 @@ def _format_object(element: Element) -> str:
     return render(obj, RenderOptions(checks_round_trip=False)).expandtabs(4)
 
 
+def _template_of(element: Element) -> Element | None:
+    name, section = element.get("template"), next(element.iterancestors("resources"), None)
+    if name is None or section is None:
+        return None
+    return next((template for template in section.iterchildren("template") if template.get("id") == name), None)
+
+
 def _definition(obj: ConfigObject) -> Definition:
     element, parent = masked_copy(obj.element), obj.element.getparent()
+    template = _template_of(obj.element)
     return Definition(
         id=obj.id,
         kind=obj.keyword,
         text=_format_object(element),
         is_editable=bool(editable_kind(obj)),
         has_more=bool(element.xpath(_UNSHOWN_PARTS)) or not editable_kind(obj) or "template" in element.attrib,
-        agent=agent_spec_of(element),
+        agent=agent_spec_of(element if template is None else template),
+        template="" if template is None else template.get("id", ""),
         parent=parent.get("id", "") if parent is not None and parent.tag in RESOURCE_TAGS else "",
         members=tuple(member.get("id", "") for member in members(element)),
         parameters=plain_values(element, "instance_attributes"),

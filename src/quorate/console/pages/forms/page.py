@@ -167,6 +167,12 @@ def _sections(view: PageView, fields: FormFields, form: Form) -> Child:
         rows = [_attribute_field(view, fields, form, name) for name in form.definition.attributes]
         return element("div", rows, class_="fields card") if rows else None
     parameters = form.agent.parameters if form.agent is not None else ()
+    if (
+        form.definition.template
+    ):  # The template may provide what the agent requires, and has other values than its defaults.
+        parameters = tuple(
+            msgspec.structs.replace(parameter, is_required=False, default="") for parameter in parameters
+        )
     meta = describe_options(RESOURCE_OPTIONS if kind == "clone" else PRIMITIVE_OPTIONS, _COMMON_META[kind])
     return [
         _card(i18n("forms.members"), "members", _member_fields(fields, form)) if kind != "primitive" else None,
