@@ -49,6 +49,8 @@ def bound_address_facts(
             if address not in virtual_ips:
                 yield ReadinessFact("names-address", address, "present", source)
         for arguments in _LISTEN_DIRECTIVE.findall(text):
+            if "transparent" in arguments.split():  # With this option, HAProxy can bind any address.
+                continue
             addresses = _addresses_in(arguments, hosts)
             # A list with the addresses of all nodes is meant for a service that skips those it does not have.
             if not any(address in node_addresses for address in addresses):

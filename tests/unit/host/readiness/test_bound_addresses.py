@@ -52,6 +52,7 @@ def test_an_ipv6_address_is_found_in_canonical_form() -> None:
         "listen 80; proxy_pass http://10.0.0.1:8080;",
         "listen_addresses = '10.0.0.1,10.0.0.2'",
         "primary_conninfo = 'host=10.0.0.1'",
+        "frontend web\n    bind 10.0.0.1:443 transparent",
         "listen 80 # was 10.0.0.1",
     ],
 )
