@@ -81,6 +81,9 @@ def with_suggestion(error: click.UsageError, arguments: Iterable[str]) -> click.
         options = [name for option in error.ctx.command.get_params(error.ctx) for name in option.opts]
         bare_names = [name.removeprefix("--") for name in options if name.startswith("--")]
         advice = _format_close_matches(typed.lstrip("-"), bare_names, prefix="--")
+        if typed == "--json" and typed not in options:
+            is_group = isinstance(error.ctx.command, click.Group)
+            advice = "Put it after the command, as in `quorate status --json`." if is_group else ""
         return click.UsageError(f"No such option {typed!r}. {advice}", error.ctx) if advice else error
     for word in arguments:
         if error.message.startswith(f"{_UNKNOWN_COMMAND}{word!r}"):
