@@ -25,7 +25,6 @@ if TYPE_CHECKING:
 # The relay into the lab exits by itself when the lab does.
 pytestmark = [
     pytest.mark.namespaces,
-    pytest.mark.soak,
     pytest.mark.filterwarnings("ignore:subprocess .* is still running"),
 ]
 
