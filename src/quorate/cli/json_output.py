@@ -16,10 +16,14 @@ json_option = click.option("--json", "as_json", is_flag=True, callback=_inherit_
 
 
 def print_json(document: Mapping[str, object]) -> None:
-    """Print one JSON object in ASCII. Passwords and tokens in URLs are masked."""
+    click.echo(format_json(document))
+
+
+def format_json(document: Mapping[str, object]) -> str:
+    """Return one JSON object in ASCII. Passwords and tokens in URLs are masked."""
     import json  # imported late, because text output does not need it
 
-    click.echo(json.dumps(_with_masked_urls(document), indent=2))
+    return json.dumps(_with_masked_urls(document), indent=2)
 
 
 def _with_masked_urls(value: object) -> object:

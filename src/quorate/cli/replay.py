@@ -10,7 +10,6 @@ a saved state of the manager, from which a `SegmentPlayer` replays the events.
 from __future__ import annotations
 
 import io
-import json
 import os
 import shlex
 from collections import deque
@@ -37,6 +36,8 @@ from quorate.tools import overview, pacemaker_commands
 from quorate.tools.client import REPLY_TIMEOUT_SECONDS, AnswerT, raw_settings
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import Invocation
+
+from .json_output import format_json
 
 LOG_WINDOW_NS = 10 * SECOND  # the node's log messages are shown this far back
 LOG_LINES_MAX = 20
@@ -265,7 +266,7 @@ def format_replay_json(path: Path, time_text: str | None, only_node: str | None,
     moment = start_replay(path, time_text, only_node, command)
     nodes = list(moment.nodes)
     document = {**msgspec.structs.asdict(moment), "nodes": msgspec.to_builtins(nodes)}
-    yield from json.dumps(document, indent=2).splitlines()
+    yield from format_json(document).splitlines()
     _require_answer(nodes)
 
 
