@@ -50,6 +50,14 @@ def test_a_drill_after_a_failover_names_dependents_and_neighbours() -> None:
     assert named(plan, "back") == {"web": "moves", "app": "restarts"}
 
 
+def test_a_hard_drill_names_the_services_that_fail_back_when_the_node_has_booted() -> None:
+    preference = '<rsc_location id="m" rsc="mail" node="db2" score="INFINITY"/>'
+    live = running(cib(devices(), service("web"), service("mail"), constraints=HOME + preference), {"web": "db2"})
+    plan = planned(live, "web", is_hard=True)
+    assert named(plan, "there") == named(plan, "back") == {"web": "moves", "mail": "moves"}
+    assert any(line.startswith("  Back:  mail moves from db1 to db2 (outage of about 2.") for line in format_plan(plan))
+
+
 def test_a_promotable_clone_is_timed_from_its_present_primary() -> None:
     live = running(cib(devices(), DATABASE), {"db-clone": "db2"})
     for plan in (planned(live, "db"), planned(live, "db", is_hard=True)):

@@ -32,13 +32,17 @@ def with_predictions(plan: DrillPlan, state: LiveState, simulation: EventSimulat
         failover_ms=_longest_outage_ms(there, service),
         is_ruinous=simulation.is_ruined(service.primitive_ids),
     )
-    later_state = simulation.state_afterwards(state) if plan.failover_ms >= 0 and not plan.is_one_way else None
+    if plan.failover_ms < 0:
+        return plan
+    failbacks = simulation.simulate_failbacks() if plan.is_hard else ()
+    plan = replace(plan, back=Prediction(services=failbacks)) if failbacks else plan
+    later_state = None if plan.is_one_way else simulation.state_afterwards(state)
     if later_state is None or plan.home not in possible_targets(service, plan.target, later_state.cib, state.now):
         return plan
     back = predict(later_state, ServiceMoves(resource=service.id, node=plan.home), simulation.time_outages)
     return replace(
         plan,
-        back=back,
+        back=replace(back, services=(*failbacks, *back.services)),
         failback_ms=_longest_outage_ms(back, service),
         is_ruinous=plan.is_ruinous or simulation.is_ruined(service.primitive_ids),
     )

@@ -85,14 +85,34 @@ class EventSimulation:
         self._formed = None
         return replace(prediction, unknowns=(*prediction.unknowns, reason))
 
+    def simulate_failbacks(self) -> tuple[ServiceImpact, ...]:
+        """Let the fenced nodes come back, and return the services that this interrupts."""
+        if self._formed is None:
+            return ()
+        cluster, tracker = self._formed.cluster, self._formed.cluster.outage_tracker
+        origins = {name: _hosts_serving(cluster, name) for name in cluster.services}
+        tracker.restart_measuring()
+        _await_fenced_nodes(cluster)
+        return tuple(
+            ServiceImpact(
+                primitive=name,
+                resource=service.top_level_id,
+                fate=Fate.RESTARTS if targets == origins[name] else Fate.MOVES,
+                origin_nodes=origins[name],
+                target_nodes=targets,
+                running_nodes=targets,
+                outage_ms=max(1, tracker.outage_ns(name) // MILLISECOND),
+            )
+            for name, service in cluster.services.items()
+            if origins[name] and name in tracker.outage_counts and (targets := _hosts_serving(cluster, name))
+        )
+
     def state_afterwards(self, state: LiveState) -> LiveState | None:
         """Return the state after the last event, once fenced nodes are back, or None if that was not simulated."""
         if self._formed is None:
             return None
         cluster = self._formed.cluster
-        if any(not node.machine.is_on and not node.is_unplugged for node in cluster.all_nodes.values()):
-            cluster.world.run_until(cluster.world.now + BOOT_NS + STEP_NS)
-        if not cluster.run_until_idle(FORM_TIMEOUT_NS + cluster.total_start_ns):
+        if not _await_fenced_nodes(cluster):
             return None
         return LiveState(cib=cluster.copy_cib(), now=state.now, settings=state.settings)
 
@@ -141,6 +161,19 @@ class EventSimulation:
         return replace(timed, unknowns=(*timed.unknowns, *_assumptions(cluster, event, timed)))
 
 
+def _await_fenced_nodes(cluster: SimulatedUserCluster) -> bool:
+    """Advance time until the fenced nodes have booted, and return whether the cluster then becomes idle."""
+    if any(not node.machine.is_on and not node.is_unplugged for node in cluster.all_nodes.values()):
+        cluster.world.run_until(cluster.world.now + BOOT_NS + STEP_NS)
+    return cluster.run_until_idle(FORM_TIMEOUT_NS + cluster.total_start_ns)
+
+
+def _hosts_serving(cluster: SimulatedUserCluster, name: str) -> tuple[str, ...]:
+    """Return the nodes on which a service serves. For one in a bundle, these are the hosts of its containers."""
+    nodes = cluster.outage_tracker.serving_nodes(name)
+    return tuple(map(cluster.guests.host_of, nodes) if name in cluster.guests.bundled_service_ids else nodes)
+
+
 def _has_end(impact: ServiceImpact) -> bool:
     return impact.fate in (Fate.MOVES, Fate.RESTARTS)
 
@@ -171,9 +204,7 @@ def _outage_ms(cluster: SimulatedUserCluster, impact: ServiceImpact) -> int | No
     tracker, name = cluster.outage_tracker, impact.primitive
     if not _has_end(impact) or name not in tracker.outage_counts or not tracker.is_serving(name):
         return None
-    nodes = tracker.serving_nodes(name)
-    if name in cluster.guests.bundled_service_ids:
-        nodes = [cluster.guests.host_of(node) for node in nodes]
+    nodes = _hosts_serving(cluster, name)
     return max(1, tracker.outage_ns(name) // MILLISECOND) if set(nodes) == set(impact.target_nodes) else None
 
 

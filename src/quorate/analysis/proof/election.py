@@ -23,6 +23,7 @@ from .present_state import PresentState
 
 # These times begin when the leader key is released, and fit Patroni with loop_wait = 2 (docs/patroni.md).
 KEY_TAKEOVER_MS = 1_500  # until the standby has the key, and its node has the attribute
+SWITCHOVER_KEY_MS = 250  # the same in a switchover, in which the standby is told to expect the key
 ELECTION_MS = 3_000  # until the new primary accepts writes
 LEASE_MS = 30_000  # Patroni's default `ttl`, for which a key outlives a store that has stopped in an orderly way
 _CHECK_INTERVAL_NS = 250 * MILLISECOND
@@ -89,12 +90,14 @@ class SimulatedElection(Observer):
         self._cluster, self.attribute, self.holder, self._nodes = cluster, attribute, holder, nodes
         self._holder_boot = 1
         self._released_at: int | None = None  # when the key became free, or will
+        self._takeover_ms = KEY_TAKEOVER_MS
         self._lost_at: int | None = None  # when the primary stopped serving
         self.outage_ms: int | None = None  # of the first change of the primary, once it is complete
         cluster.world.after(_CHECK_INTERVAL_NS, self._check)
 
     def switch_over(self) -> None:
         """Let the primary give up its key, as `patronictl switchover` does."""
+        self._takeover_ms = SWITCHOVER_KEY_MS
         self._release(self._cluster.world.now)
 
     def on_power_lost(self, node: str) -> None:
@@ -123,7 +126,7 @@ class SimulatedElection(Observer):
             return
         self._publish(self.holder, is_holder=False)
         candidates = sorted((name for name in self._nodes if name in quorate_nodes), key=self.holder.__eq__)
-        if candidates and now >= self._released_at + KEY_TAKEOVER_MS * MILLISECOND:
+        if candidates and now >= self._released_at + self._takeover_ms * MILLISECOND:
             self._elect(candidates[0])
 
     def _elect(self, node: str) -> None:
@@ -133,6 +136,7 @@ class SimulatedElection(Observer):
         self._report_keys(self.holder, 0)
         self.holder, self._holder_boot = node, self._cluster.nodes[node].machine.boot_count
         self._released_at = self._lost_at = None
+        self._takeover_ms = KEY_TAKEOVER_MS
         self._publish(node, is_holder=True)
 
     def _publish(self, name: str, *, is_holder: bool) -> None:
