@@ -67,6 +67,7 @@ _USAGE = re.compile(r"usage:|version:|\[-", re.IGNORECASE)
 # Commands that are mentioned without their arguments, with the reason. Run that way, they explain what to add.
 NAMED = {
     "quorate takeover": "a text that replicas keep, equal in all releases",
+    "stonith_admin --reboot ": "a prefix by which the doctor recognizes its own advice; it is never printed",
     "quorate init": "answers with an example",
     "quorate init --engine corosync": "answers with an example",
 }
