@@ -111,17 +111,18 @@ def lost_node_wait(
     `sign` is a sign that the node is alive, if there is one. A manual confirmation does not help then; the operator has
     to fix what keeps the node out of the cluster.
     """
-    needs, running_elsewhere = fencing_needs(state.cib), _active_resources(state, online)
-    waiting_services = tuple(
-        resource
-        for resource in possibly_active_resources(state.cib, node)
-        if resource not in running_elsewhere and not needs.is_exempt(resource)
-    )
+    needs = fencing_needs(state.cib)
     last_failure = fencer.last_failure(node, state)
     # The operator is asked only after all devices have failed.
     if last_failure is None and (devices := fencer.devices_in_use(node, state)):
         wait = ClusterWait(code="device", localized_message=say("manager.being-fenced", node=node, devices=devices))
         return _except_harmless(wait, needs)
+    running_elsewhere = _active_resources(state, online)
+    waiting_services = tuple(
+        resource
+        for resource in possibly_active_resources(state.cib, node)
+        if resource not in running_elsewhere and not needs.is_exempt(resource)
+    )
     hint = fencing_hint(state, fencer, node, last_failure[1] if last_failure else "", may_write=may_write)
     if sign is not None:
         services = (
