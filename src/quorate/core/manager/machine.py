@@ -183,7 +183,7 @@ class Manager:
         self.no_view = NoViewTimeout(  # stops the services if the node has no membership for too long
             cluster, outputs, departure=self.departure, executor=self.executor, settings=self.settings
         )
-        self.split_risk = SplitRiskReporter(cluster, self.executor, self.fencer)  # shortens the links' probation
+        self.split_risk = SplitRiskReporter(cluster, self.executor)  # shortens the links' probation
         self.log_input = LogInput(
             cluster, departure=self.departure, executor=self.executor, restart_facts=self.restart_facts
         )

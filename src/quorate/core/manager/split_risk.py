@@ -13,13 +13,19 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
 from quorate.core.executor import Executor
-from quorate.core.fencing import Fencer
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.scheduler.constraints.defence import ACCEPTED
+from quorate.model.cib import Cib
 from quorate.model.cib.start_requirements import has_harmless_services
 from quorate.model.engine import group
+from quorate.model.fencing.devices import read_devices
 
 from .cluster import ClusterKnowledge
+
+
+def _has_devices(cib: Cib) -> bool:
+    """Return whether any fence device is enabled."""
+    return bool(read_devices(cib))
 
 
 class SplitRiskReporter(ManagerPart):
@@ -27,10 +33,9 @@ class SplitRiskReporter(ManagerPart):
 
     EVENTS = (group.EngineStatus, group.EngineDied, ev.QueueDrained)
 
-    def __init__(self, cluster: ClusterKnowledge, executor: Executor, fencer: Fencer) -> None:
+    def __init__(self, cluster: ClusterKnowledge, executor: Executor) -> None:
         self._cluster = cluster
         self._executor = executor
-        self._fencer = fencer
         self._engine_risk: bool | None = None  # what the engine knows; None unless it accepts the request
         self._configuration_key: object = None  # the configuration from which the next two were read
         self._can_fence = False
@@ -72,6 +77,6 @@ class SplitRiskReporter(ManagerPart):
             return
         self._configuration_key, options = key, cluster.options
         self._can_fence = options.stonith_enabled and bool(
-            options.watchdog_wait_ms or self._fencer.device_ids(cluster.state)
+            options.watchdog_wait_ms or cluster.state.cib.derived(_has_devices, "resources", "rsc_defaults")
         )
         self._has_harmless_services = has_harmless_services(cluster.state.cib)

@@ -245,7 +245,8 @@ class RollingUpdateCoordinator(ManagerPart):
 
     def _is_reboot_wanted(self) -> bool:
         cluster = self._cluster
-        results = updater_results(cluster.state, (*cluster.situation.online, *remote_nodes(cluster.state.cib)))
+        remotes = cluster.state.cib.derived(remote_nodes, "resources")
+        results = updater_results(cluster.state, (*cluster.situation.online, *remotes))
         return any(result.wants_reboot for result in results.values())
 
     def _update_facts(self, *, is_idle: bool, waited_s: int = 0) -> UpdateFacts:

@@ -36,6 +36,7 @@ REMOVED_ATTRIBUTES: dict[str, tuple[str, ...]] = {
     "boot-facts": ("keepless_since", "quorum"),
     "fencer": ("_races",),
     "situation": ("unrivalled",),
+    "split-risk-reporter": ("_fencer",),
 }
 
 # Attributes that an earlier release did not have, by the tag of their class. The function gets the restored object and its manager.

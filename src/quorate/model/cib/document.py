@@ -13,7 +13,7 @@ import hashlib
 import itertools
 import re
 from collections.abc import Callable, Iterator
-from typing import cast
+from typing import TypeVar, cast
 
 import msgspec
 from lxml import etree
@@ -28,6 +28,7 @@ from quorate.model.zones import Zone
 Element = etree._Element
 # Maps an ID to an ordered set of elements. Thousands of elements may refer to one ID, so removal must be fast.
 Index = dict[str, dict[Element, None]]
+_Value = TypeVar("_Value")
 
 BYTES_MAX = 256 * 1024 * 1024
 VERSION_MAX = 2**31 - 1
@@ -171,6 +172,8 @@ class Cib:
         "_ids",
         "_references",
         "_configuration_changes",
+        "_last_general_change",
+        "_last_section_changes",
         "_digest_cache",
         "_text_cache",
         "history_cache",
@@ -183,6 +186,10 @@ class Cib:
         self._ids: Index | None = None
         self._references: Index | None = None
         self._configuration_changes = next(_document_numbers) << 32
+        # The value of that counter after the last change that may have touched any section, and after the last change
+        # of each section since then.
+        self._last_general_change = self._configuration_changes
+        self._last_section_changes: dict[str, int] = {}
         self._digest_cache: tuple[int, str] | None = None
         self._text_cache: tuple[int, bytes] | None = None
         # A cache for the `status` module: the element in which the history of (node, resource) was last found.
@@ -190,7 +197,7 @@ class Cib:
         # A cache for `parsed_options_at`: (change counter, (wall-clock second, time zone), options).
         self.options_cache: tuple[int, tuple[int, Zone], ParsedOptions] | None = None
         # Values that other modules derive from the configuration, each with the change counter for which it is valid.
-        self.derived_cache: dict[str, tuple[int, object]] = {}
+        self.derived_cache: dict[object, tuple[int, object]] = {}
 
     @classmethod
     def parse(cls, data: bytes, *, recover: bool = False) -> Cib:
@@ -235,7 +242,7 @@ class Cib:
         """
         global _document_numbers
         cib = cls(root)
-        cib._configuration_changes = change_counter
+        cib._configuration_changes = cib._last_general_change = change_counter
         _document_numbers = itertools.count(max(next(_document_numbers), (change_counter >> 32) + 1))
         return cib
 
@@ -295,7 +302,7 @@ class Cib:
         """Invalidate everything derived from the document, after it was changed by other means than `Edit`."""
         self._ids = None
         self._references = None
-        self._configuration_changes += 1
+        self.note_configuration_change()
 
     @property
     def configuration_changes(self) -> int:
@@ -304,6 +311,25 @@ class Cib:
         No two documents share a value, so it is a cheap cache key for anything derived from the configuration.
         """
         return self._configuration_changes
+
+    def section_changes(self, *sections: str) -> int:
+        """Return a counter like `configuration_changes` that stays the same while only other sections change."""
+        changes = self._last_general_change
+        for section in self._last_section_changes:
+            if section in sections:
+                changes = max(changes, self._last_section_changes[section])
+        return changes
+
+    def derived(self, compute: Callable[[Cib], _Value], *sections: str) -> _Value:
+        """Return `compute(self)`, cached until one of `sections` changes.
+
+        `compute` must be a module-level function that reads only those sections of the configuration, and returns an
+        immutable value.
+        """
+        changes, cached = self.section_changes(*sections), self.derived_cache.get(compute)
+        if cached is None or cached[0] != changes:
+            cached = self.derived_cache[compute] = (changes, compute(self))
+        return cast("_Value", cached[1])
 
     def ids(self) -> Index:
         """Return every ID of the configuration with its elements. An ID has more than one only in an invalid document."""
@@ -368,8 +394,14 @@ class Cib:
             for target in targets:
                 _remove_from_index(self._references, target, element)
 
-    def note_configuration_change(self) -> None:
+    def note_configuration_change(self, section: str | None = None) -> None:
+        """Count a change of one section of the configuration, or of any of them if `section` is None."""
         self._configuration_changes += 1
+        if section is None:
+            self._last_general_change = self._configuration_changes
+            self._last_section_changes.clear()
+        else:
+            self._last_section_changes[section] = self._configuration_changes
 
     def digest(self) -> str:
         """Return the digest that Pacemaker puts on patch sets for this document (cibadmin --md5-sum-versioned)."""

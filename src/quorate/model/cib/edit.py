@@ -17,7 +17,16 @@ from quorate.model.reports import Diagnostic, ExitCode, Location
 from quorate.model.sentences import say
 from quorate.model.words import LocalizedError
 
-from .document import REFERENCE_ATTRIBUTES, Cib, CibError, CibVersion, Element, attributes_of, is_comment
+from .document import (
+    CONFIGURATION_SECTIONS,
+    REFERENCE_ATTRIBUTES,
+    Cib,
+    CibError,
+    CibVersion,
+    Element,
+    attributes_of,
+    is_comment,
+)
 
 TOO_MANY_ATTRIBUTES_CODE = "cib-crowded"
 
@@ -73,6 +82,7 @@ class Edit:
         "_undo_actions",
         "_in_configuration_cache",
         "_attributes_max",
+        "_changed_sections",
     )
 
     def __init__(self, cib: Cib, *, attributes_max: int | None = None) -> None:
@@ -95,6 +105,7 @@ class Edit:
         self.reordered_attributes: dict[Element, list[str]] = {}
         self._undo_actions: list[Callable[[], None]] = []
         self._in_configuration_cache: dict[Element, bool] = {}
+        self._changed_sections: dict[str | None, None] = {}  # An ordered set, in which None stands for any section.
 
     def set(self, element: Element, name: str, value: str | None) -> None:
         """Set an attribute, or remove it if `value` is None. Nothing is recorded if it already has that value."""
@@ -105,7 +116,7 @@ class Edit:
             raise CibError(too_many_attributes_diagnostic(element, self._attributes_max))
         self._save_attributes(element)
         is_indexed = self._in_configuration(element)
-        self._count_change(is_indexed)
+        self._count_change(is_indexed, element)
         if is_indexed and name in _INDEXED_ATTRIBUTES:
             self.cib.unindex_subtree(element)
         if value is None:
@@ -123,7 +134,7 @@ class Edit:
         """
         self._save_attributes(element)
         is_indexed = self._in_configuration(element)
-        self._count_change(is_indexed)
+        self._count_change(is_indexed, element)
         if is_indexed:
             self.cib.unindex_subtree(element)
         element.attrib.clear()
@@ -145,7 +156,7 @@ class Edit:
         Unlike `insert`, this does not count children, so it is fast for many insertions among many siblings.
         """
         is_indexed = self._in_configuration(parent) or self._is_configuration(parent, element)
-        self._count_change(is_indexed)
+        self._count_change(is_indexed, parent)
         _attach(parent, before, element)
         self.inserted[element] = None
         self.changed_parents[parent] = None
@@ -165,7 +176,7 @@ class Edit:
             # `LocalizedError` is a ValueError with a localized message, which `say` builds from its code.
             raise LocalizedError(say("configuration.root-stays"))  # The root element cannot be removed.
         is_indexed = self._in_configuration(parent) or self._is_configuration(parent, element)
-        self._count_change(is_indexed)
+        self._count_change(is_indexed, parent)
         next_sibling = element.getnext()
         position = parent.index(element) if is_comment(element) else None
         if element in self.inserted:
@@ -196,7 +207,7 @@ class Edit:
         next_sibling = element.getnext()
         if not always_record and (before is element or before is next_sibling):
             return
-        self._count_change(self._in_configuration(parent))
+        self._count_change(self._in_configuration(parent), parent)
         parent.remove(element)
         _attach(parent, before, element)
         if element not in self.inserted:
@@ -213,8 +224,8 @@ class Edit:
         """Undo all modifications in reverse order, and update the index."""
         for action in reversed(self._undo_actions):
             action()
-        if any(self._in_configuration_cache.values()):
-            self.cib.note_configuration_change()
+        for section in self._changed_sections:
+            self.cib.note_configuration_change(section)
         self._undo_actions.clear()
 
     @property
@@ -352,9 +363,20 @@ class Edit:
         self._in_configuration_cache[element] = True
         return True
 
-    def _count_change(self, is_in_configuration: bool) -> None:
+    def _count_change(self, is_in_configuration: bool, element: Element) -> None:
+        """Count a change of the attributes or children of `element`."""
         if is_in_configuration:
-            self.cib.note_configuration_change()
+            section = self._section_of(element)
+            self._changed_sections[section] = None
+            self.cib.note_configuration_change(section)
+
+    def _section_of(self, element: Element) -> str | None:
+        """Return the section of the configuration that contains the element, or None if it is in none."""
+        while (parent := element.getparent()) is not None:
+            if parent.tag == "configuration" and parent.getparent() is self.cib.root:
+                return element.tag if element.tag in CONFIGURATION_SECTIONS else None
+            element = parent
+        return None
 
     def _is_attached(self, element: Element) -> bool:
         return self.cib.contains(element)

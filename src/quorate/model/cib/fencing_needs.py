@@ -9,9 +9,7 @@ from __future__ import annotations
 import msgspec
 
 from .document import Cib
-from .overlap import has_only_harmless_services, overlap_declarations
-
-_CACHE_KEY = "fencing-needs"
+from .overlap import cached_overlap_declarations, has_only_harmless_services, overlap_sections
 
 
 class FencingNeeds(msgspec.Struct, frozen=True, kw_only=True):
@@ -26,14 +24,15 @@ class FencingNeeds(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def fencing_needs(cib: Cib) -> FencingNeeds:
-    """Return the services that never wait. The result is cached until the configuration changes."""
-    cached = cib.derived_cache.get(_CACHE_KEY)
-    if cached is None or cached[0] != cib.configuration_changes:
-        declarations = overlap_declarations(cib.root)
-        needs = FencingNeeds(
-            exempt_ids=declarations.harmless_ids - declarations.restricted_ids,
-            are_all_exempt=not declarations.restricted_ids and has_only_harmless_services(cib.root),
-        )
-        cached = cib.derived_cache[_CACHE_KEY] = (cib.configuration_changes, needs)
-    assert isinstance(cached[1], FencingNeeds)
-    return cached[1]
+    """Return the services that never wait. The result is cached until a section changes on which it depends."""
+    return cib.derived(_read_fencing_needs, *overlap_sections(cib))
+
+
+def _read_fencing_needs(cib: Cib) -> FencingNeeds:
+    declarations = cached_overlap_declarations(cib)
+    return FencingNeeds(
+        exempt_ids=declarations.harmless_ids - declarations.restricted_ids,
+        are_all_exempt=bool(declarations.harmless_ids)
+        and not declarations.restricted_ids
+        and has_only_harmless_services(cib.root),
+    )

@@ -21,7 +21,7 @@ from quorate.model.rules import IdIndex, NvpairSets
 from quorate.model.sentences import Sentence, say
 from quorate.model.values import is_true
 
-from .document import Element
+from .document import CONFIGURATION_SECTIONS, Cib, Element, element_xpath
 
 OVERLAP_META = "overlap"
 HARMLESS = "harmless"
@@ -35,6 +35,9 @@ SURVIVOR_META = "overlap_survivor"
 POSTPONED_ATTRIBUTE = "failover-postponed"
 
 _PARENT_TAGS = ("group", "clone", "master", "bundle")
+_META_SECTIONS = ("resources", "rsc_defaults")
+_overlap_pairs = element_xpath(f"descendant::nvpair[@name='{OVERLAP_META}']")
+_meta_references = element_xpath("(resources | rsc_defaults)/descendant::*[@id-ref]")
 
 
 class OverlapRefusal(msgspec.Struct, frozen=True):
@@ -56,10 +59,28 @@ class OverlapDeclarations(msgspec.Struct, frozen=True):
         return resource in self.harmless_ids or resource.rpartition(":")[0] in self.harmless_ids
 
 
+def cached_overlap_declarations(cib: Cib) -> OverlapDeclarations:
+    """Return `overlap_declarations`, cached until a section changes on which they depend."""
+    return cib.derived(_read_declarations, *overlap_sections(cib))
+
+
+def overlap_sections(cib: Cib) -> tuple[str, ...]:
+    """Return the sections on which the declarations depend. An `id-ref` may lead into any section."""
+    return CONFIGURATION_SECTIONS if cib.derived(_has_meta_references, *_META_SECTIONS) else _META_SECTIONS
+
+
+def _read_declarations(cib: Cib) -> OverlapDeclarations:
+    return overlap_declarations(cib.root)
+
+
+def _has_meta_references(cib: Cib) -> bool:
+    return bool(_meta_references(cib.configuration))
+
+
 def overlap_declarations(root: Element) -> OverlapDeclarations:
     """Return the harmless primitives of a CIB, and the declarations that are refused."""
     configuration = root.find("configuration")
-    if configuration is None or configuration.find(f".//nvpair[@name='{OVERLAP_META}']") is None:
+    if configuration is None or not _overlap_pairs(configuration):
         return OverlapDeclarations()
     ids = IdIndex(configuration)
     refusals = [

@@ -10,12 +10,15 @@ from typing import Protocol
 from quorate.model.entries import BUNDLES, REMOTE_NODES
 
 from .bundles import all_guest_nodes, has_guest_nodes
-from .document import Cib, Element
+from .document import Cib, Element, element_xpath
 from .status import ensure_node_state, find_node_state
 
-_CACHE_KEY = "remote-names"
 CONNECTION_AGENT = ("ocf", "pacemaker", "remote")
 GUEST = "remote-node"  # The meta attribute of a resource that provides a guest node.
+
+# These queries leave out the ordinary resources, of which there may be thousands.
+_possible_connections = element_xpath(".//primitive[@type='remote' or @template]")
+_guest_pairs = element_xpath(f".//meta_attributes/nvpair[@name='{GUEST}']")
 
 
 class _HasAgent(Protocol):
@@ -43,16 +46,13 @@ def is_connection_element(element: Element) -> bool:
 
 
 def remote_names(cib: Cib) -> frozenset[str]:
-    """Return the names of the configured remote and guest nodes. The result is cached until the configuration changes."""
-    cached = cib.derived_cache.get(_CACHE_KEY)
-    if cached is None or cached[0] != cib.configuration_changes:
-        resources = cib.section("resources")
-        cached = cib.derived_cache[_CACHE_KEY] = (
-            cib.configuration_changes,
-            frozenset(remote_and_guest_names(resources) if resources is not None else ()),
-        )
-    assert isinstance(cached[1], frozenset)
-    return cached[1]
+    """Return the names of the configured remote and guest nodes. The result is cached until the resources change."""
+    return cib.derived(_read_remote_names, "resources")
+
+
+def _read_remote_names(cib: Cib) -> frozenset[str]:
+    resources = cib.section("resources")
+    return frozenset(remote_and_guest_names(resources) if resources is not None else ())
 
 
 def min_rules_version_for_remotes(cib: Cib) -> int:
@@ -66,10 +66,9 @@ def min_rules_version_for_remotes(cib: Cib) -> int:
 def remote_nodes_in(resources: Element) -> list[str]:
     """Return the remote nodes in a resources section. Unlike guest nodes, a fence device can power these off."""
     templates = {template.get("id") for template in resources.iter("template") if is_connection_element(template)}
-    primitives = resources.iter("primitive")
     return [
         primitive.get("id", "")
-        for primitive in primitives
+        for primitive in _possible_connections(resources)
         if is_connection_element(primitive) or primitive.get("template") in templates
     ]
 
@@ -86,10 +85,9 @@ def remote_and_guest_names(resources: Element) -> list[str]:
     `resources` is the resources section or any ancestor.
     """
     remotes = remote_nodes_in(resources)
-    pairs = resources.iterfind(".//meta_attributes/nvpair")
     return (
         remotes
-        + [value for pair in pairs if pair.get("name") == GUEST and (value := pair.get("value"))]
+        + [value for pair in _guest_pairs(resources) if (value := pair.get("value"))]
         + all_guest_nodes(resources)
     )
 

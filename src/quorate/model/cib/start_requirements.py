@@ -15,7 +15,7 @@ Source: Pacemaker Explained, the resource meta attribute `requires`.
 from __future__ import annotations
 
 from .document import Cib
-from .overlap import overlap_declarations
+from .overlap import cached_overlap_declarations
 
 START_REQUIRES_META = "start_requires"  # A meta attribute of a start, promote or migrate_from action.
 REQUIRES_QUORUM, REQUIRES_NOTHING = "quorum", "nothing"  # The values of that attribute.
@@ -29,7 +29,7 @@ def has_relaxed_start_requirement(cib: Cib) -> bool:
 
 
 def has_harmless_services(cib: Cib) -> bool:
-    return bool(overlap_declarations(cib.root).harmless_ids)
+    return bool(cached_overlap_declarations(cib).harmless_ids)
 
 
 def requires_nothing(cib: Cib, resource: str) -> bool:
