@@ -108,6 +108,11 @@ class AckScheduler:
         self._is_wanted = True
         self._is_urgent = self._is_urgent or is_urgent
 
+    @property
+    def is_wanted(self) -> bool:
+        """Whether something still has to be acknowledged."""
+        return self._is_wanted
+
     def skip_disk_wait(self) -> None:
         """Let the next acknowledgement report what was received without waiting for the disk, which is late."""
         self._is_urgent = True

@@ -116,6 +116,8 @@ class ReplicationMachine(EntryLog):
                 self._announce_synced()
         if was_journal_record:
             self._acknowledge()
+            if not self._acks.is_wanted and not self._disk_saver.disk.has_pending_journal_records:
+                self._outputs.append(fx.CancelTimer(name=ACK_TIMER))  # it would wake the manager for nothing
         return self._take_outputs()
 
     def handle_timer(self, name: str, now: int) -> list[ManagerOutput]:

@@ -427,6 +427,23 @@ def test_a_change_is_acknowledged_once_and_after_the_disk():
     assert bus.members["n1"].committed == [change(1)]
 
 
+def test_the_acknowledgement_timer_is_cancelled_when_the_last_change_is_on_disk():
+    bus = Bus(3)
+    bus.views(bus.names)
+    member = bus.members["n3"]
+    member.disk_works = False
+    for number in (1, 2):
+        bus.submit("n1", change(number))
+    bus.run()
+    cancellations = []
+    for key in member.unsaved:
+        outputs = member.replica.handle_saved(ev.SaveFinished(key=key))
+        cancellations.append(fx.CancelTimer(name=ACK_TIMER) in outputs)
+        bus.carry("n3", outputs)
+        bus.run()
+    assert cancellations == [False, True]
+
+
 def test_receipt_is_acknowledged_when_the_disk_is_slow():
     """The others' answers wait for every member to have the change, not for every disk."""
     bus = Bus(3)
