@@ -1,7 +1,8 @@
 """Records the events that the manager's state machine receives, for `quorate replay`, in a ring of files in the state
 directory.
 
-The event loop only puts events into a queue. A thread encodes and writes them once a second. Every file begins with a
+The event loop only puts events into a queue. A thread encodes and writes them once a second, and sleeps while there
+are none. Every file begins with a
 `RecordingHeader`, which contains a checkpoint of the manager's state. When the thread reports that the current file is
 full, the loop takes the next checkpoint between two events.
 
@@ -66,6 +67,8 @@ class EventRecorder:
         self._is_stopped = False
         self._lock = threading.Lock()
         self._closing = threading.Event()
+        self._is_writer_asleep = False
+        self._wake_up = threading.Event()
         self._thread = threading.Thread(target=self._run_writer, name="recorder", daemon=True)
         self._begin_file(clock.now())
         self._thread.start()
@@ -75,7 +78,7 @@ class EventRecorder:
         """Record an event and its effects. The manager must have just handled it, and no other event since."""
         if self._is_stopped:
             return
-        self._queue.append((now, event, effects))
+        self._enqueue((now, event, effects))
         if self._needs_new_file:
             self._begin_file(now)
         if len(self._queue) > QUEUED_EVENTS_MAX:
@@ -85,12 +88,18 @@ class EventRecorder:
     def record_failure(self, now: int, event: ev.Outer) -> None:
         """Record an event during which the manager crashed."""
         if not self._is_stopped:
-            self._queue.append((now, event, []))
+            self._enqueue((now, event, []))
 
     def close(self) -> None:
         """Write the remaining events, unless the disk hangs."""
         self._closing.set()
+        self._wake_up.set()
         self._thread.join(_CLOSE_TIMEOUT_S)
+
+    def _enqueue(self, handled_event: moments.HandledEvent) -> None:
+        self._queue.append(handled_event)
+        if self._is_writer_asleep:
+            self._wake_up.set()
 
     def _begin_file(self, now: int) -> None:
         self._needs_new_file = False
@@ -127,9 +136,12 @@ class EventRecorder:
             try:
                 while not self._is_stopped:
                     is_closing = self._closing.wait(_WRITE_INTERVAL_S)
+                    was_idle = not self._queue
                     self._write_queued()
                     if is_closing:
                         break
+                    if was_idle:
+                        self._sleep_until_event()
             except OSError as error:
                 self._stop(error.strerror or str(error))
             except Exception as error:  # an internal error, which must not affect the manager or its clients
@@ -138,6 +150,14 @@ class EventRecorder:
             self._ring.close()
             if not self._wait_for_space():
                 return
+
+    def _sleep_until_event(self) -> None:
+        """Sleep until an event is queued, or the recording ends."""
+        self._wake_up.clear()
+        self._is_writer_asleep = True  # This is set before the check, so that no event can slip in between.
+        if not self._queue and not self._closing.is_set() and not self._is_stopped:
+            self._wake_up.wait()
+        self._is_writer_asleep = False
 
     def _wait_for_space(self) -> bool:
         """Wait until the disk has room again. Return True if recording can resume, with a new file."""

@@ -85,6 +85,25 @@ def test_all_events_are_recorded_after_a_checkpoint(tmp_path: Path) -> None:
     assert rig.told == []
 
 
+def test_the_writer_sleeps_while_there_are_no_events(
+    tmp_path: Path, quick: None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    batches: list[object] = []
+    append_events = recorder._FileRing.append_events
+    monkeypatch.setattr(
+        recorder._FileRing, "append_events", lambda ring, batch: batches.append(batch) or append_events(ring, batch)
+    )
+    rig = House(tmp_path / "recording")
+    for count in (1, 2, 3):
+        rig.hear(ev.WallClock(wall_time=count))
+        until(lambda count=count: rig.written() == count and rig.recorder._is_writer_asleep)
+    batch_count = len(batches)
+    time.sleep(0.1)
+    assert len(batches) == batch_count
+    rig.recorder.close()
+    assert not rig.recorder._thread.is_alive()
+
+
 def test_the_event_that_crashed_the_manager_is_recorded_last(tmp_path: Path) -> None:
     rig = House(tmp_path / "recording")
     rig.hear(STARTED)
