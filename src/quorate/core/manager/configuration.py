@@ -120,6 +120,8 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
         """Whether the nodes can promise to self-fence. That needs the feeder process, which resets a node that is cut
         off.
         """
+        if not self.watchdog_ms and not self.arbiters and not self.incoming_arbiters:
+            return False  # This is asked several times for every event.
         return has_feeder(self.watchdog_ms, (*self.arbiters, *self.incoming_arbiters))
 
     def timing(self, *, shares_quorum: bool) -> PromiseTiming:

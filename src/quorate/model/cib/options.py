@@ -21,9 +21,12 @@ def parsed_options_at(cib: Cib, now: int, zone: Zone = UTC) -> ParsedOptions:
 
     The cache matters because a daemon calls this a dozen times after every change.
     """
+    cached = cib.options_cache
+    if cached is not None and cached[0] == cib.configuration_changes and not cached[2].has_rules:
+        return cached[2]
     # The zone is part of the cache key, because the same second is a different local time in another zone.
-    cached, zone = cib.options_cache, zone_of(now) if isinstance(now, LocalTime) else zone
-    if cached is None or cached[0] != cib.configuration_changes or (cached[2].has_rules and cached[1] != (now, zone)):
+    zone = zone_of(now) if isinstance(now, LocalTime) else zone
+    if cached is None or cached[0] != cib.configuration_changes or cached[1] != (now, zone):
         cached = cib.options_cache = (cib.configuration_changes, (now, zone), read_options(cib.root, now, zone))
     return cached[2]
 

@@ -76,7 +76,10 @@ _configured_node = _compile_query("configuration/nodes/node[@uname=$name]")
 
 
 def find_node_state(cib: Cib, name: str) -> Element | None:
-    return next((state for state in cib.status.iterchildren("node_state") if state.get("uname") == name), None)
+    for state in cib.status.iterchildren("node_state"):
+        if state.get("uname") == name:
+            return state
+    return None
 
 
 def node_names(cib: Cib) -> list[str]:
