@@ -355,6 +355,8 @@ class ArbitrationInputs(ManagerPart):
             members=tuple(sorted(voting_nodes)),
             lost_nodes=tuple(self._lost_node(name) for name in lost_nodes),
             has_most_services=not lost_nodes
+            # It decides only who asks an arbiter first, and counting reads the history of every resource.
+            or not (cluster.configuration.arbiters or cluster.configuration.incoming_arbiters)
             or partition_weight(cluster.state, sorted(voting_nodes), include_store_load=True)
             > partition_weight(cluster.state, other_nodes, include_store_load=True),
             joining=tuple(sorted(replica.hellos.keys() - voting_nodes)),

@@ -376,10 +376,10 @@ def _remove_monitors(state: ReplicatedState, node: str, resource: str, slot: tup
     """Remove a resource's pending recurring monitors on a node: all of them, or the one with the (operation, interval)
     in `slot`.
     """
-    for key, request in list(state.pending_actions.items()):
-        if request.interval_ms and (request.node, request.resource) == (node, resource):
-            if slot in (None, (request.operation, request.interval_ms)):
-                del state.pending_actions[key]
+    for key in [key for key, request in state.pending_actions.items() if request.resource == resource]:
+        request = state.pending_actions[key]
+        if request.interval_ms and request.node == node and slot in (None, (request.operation, request.interval_ms)):
+            del state.pending_actions[key]
 
 
 def _apply_action_result(state: ReplicatedState, entry: entries.ActionResult, rules: ApplyContext) -> EntryOutcome:

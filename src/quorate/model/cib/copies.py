@@ -16,7 +16,7 @@ from quorate.model import entries
 
 from .document import Cib, Element
 from .holdings import ACTIVE_MONITOR_RCS, RC_NOT_RUNNING, numeric_attribute
-from .overlap import overlap_declarations
+from .overlap import cached_overlap_declarations
 from .status import COMPLETE, PENDING, expected_rc_of, find_history
 
 _ATTRIBUTE_PREFIX = "#found-twice-"
@@ -53,7 +53,7 @@ def detect_multiple_active(
     element = cib.find_id(result.resource)
     if element is None or any(ancestor.tag in _MULTI_INSTANCE_TAGS for ancestor in element.iterancestors()):
         return None
-    if overlap_declarations(cib.root).is_harmless(result.resource):
+    if cached_overlap_declarations(cib).is_harmless(result.resource):
         return None
     histories = {name: find_history(cib, name, result.resource) for name in online if name != result.node}
     other_nodes = [name for name, history in histories.items() if history is not None and _is_active(history)]
