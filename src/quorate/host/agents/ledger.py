@@ -73,13 +73,17 @@ class ActionLedger:
             )
         return path, name
 
-    def record_pid(self, path: Path | None, pid: int) -> None:
-        """Add the agent's PID and start time to its entry. If that fails, the next manager finds the process by its
-        mark.
+    def record_pid(self, path: Path | None, pid: int) -> bool:
+        """Add the agent's PID and start time to its entry, and return whether that worked.
+
+        If it did not, the next manager can find the process only by its mark.
         """
         if path is not None:
-            with contextlib.suppress(OSError), open(path, "a", encoding="utf-8") as file:
-                file.write(f"{pid}\t{start_time(pid) or 0}\n")
+            with contextlib.suppress(OSError):
+                with open(path, "ab") as file:
+                    file.write(b"%d\t%d\n" % (pid, start_time(pid) or 0))
+                return True
+        return False
 
     def remove_entry(self, path: Path | None) -> None:
         """Remove an entry. A failure does no harm: the next manager will find that the process is gone."""

@@ -120,7 +120,7 @@ class RunningProcess:
         timeout_s: float,
         on_exit: Callable[[Exit], None],
         stdin: bytes | None = None,
-        on_spawned: Callable[[int], None] | None = None,
+        on_spawned: Callable[[int], object] | None = None,
         on_gone: Callable[[], None] | None = None,
         before_kill: Callable[[int], None] | None = None,
     ) -> None:

@@ -18,6 +18,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
+import signal
 import time
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
@@ -45,6 +46,7 @@ from . import agents_log, bundle_keys
 from .agents_log import AgentsLog
 from .environment import shared_environment
 from .ledger import ACTION_MARK_VARIABLE, ActionLedger, OrphanedAction
+from .loaded_keeper import ForkedKeeper, ForkedKeeperRun, LoadedKeeper
 from .plans import (
     OCF_ERROR,
     OCF_NOT_CONFIGURED,
@@ -107,6 +109,11 @@ class AgentRunner:
         self._deliver = deliver
         self._shared_environment = shared_environment(settings, os.environ)
         self._residents = ResidentPool(loop, self._shared_environment, settings.working_directory)
+        self._loaded_keeper = LoadedKeeper(
+            loop, self.services.keeper, self._shared_environment, settings.working_directory
+        )
+        # The actions that wait for the loaded keeper to fork, and whether they have been killed meanwhile.
+        self._is_killed_by_forking_key: dict[str, bool] = {}
         self._samplers = SlowActionSampler(
             loop, self._shared_environment, lambda key, sample: deliver(ev.AgentSlow(key=key, sample=sample))
         )
@@ -131,6 +138,7 @@ class AgentRunner:
         with contextlib.suppress(OSError):  # actions then run without entries
             directories.own(self.ledger.directory, 0o700)
         self.services.prepare()
+        self._loaded_keeper.load()
         self._log.prepare()
         if os.geteuid() == 0 and not AGENT_STATE_DIRECTORY.exists():
             with contextlib.suppress(OSError):  # An agent that needs it will report the error.
@@ -151,7 +159,8 @@ class AgentRunner:
     @property
     def running_count(self) -> int:
         """The number of actions in flight."""
-        return len(self._running_processes) + len(self._unit_tasks) + len(self._pending_reload_keys)
+        waiting_count = len(self._pending_reload_keys) + len(self._is_killed_by_forking_key)
+        return len(self._running_processes) + len(self._unit_tasks) + waiting_count
 
     def _run_agent(self, effect: fx.RunAgent, is_reload_resolved: bool = False) -> None:
         """Run an action of a resource agent. `is_reload_resolved` means that a reload already has the action name that
@@ -398,42 +407,72 @@ class AgentRunner:
 
         environment = {**self._log.environment_for_agent(command.environment), ACTION_MARK_VARIABLE: mark}
         process_options: dict[str, Any] = {"timeout_s": timeout_ms / 1000, "on_exit": on_exit, "on_gone": on_gone}
-        process_options["on_spawned"] = lambda pid: self.ledger.record_pid(ledger_entry, pid)
-        try:
-            may_start_service = bool(service) and operation in SPAWNING_ACTIONS
-            service_cgroup = self.services.on_action_started(service, definition) if may_start_service else ""
-            # Without a ledger entry, only a new process can be found again.
-            may_use_resident = command.may_stay_loaded and ledger_entry is not None
-            resident = (
-                self._residents.run(Path(command.argv[0]), operation, environment, service_cgroup, **process_options)
-                if may_use_resident
-                else None
-            )
-            argv = (
-                self.services.keeper.wrap_command(service, service_cgroup, command.argv)
-                if may_start_service and resident is None
-                else list(command.argv)
-            )
-            self._running_processes[key] = resident or RunningProcess(
-                self._loop,
-                argv,
-                environment,
-                directory=self.settings.working_directory,
-                stdin=command.stdin,
-                **process_options,
-                before_kill=partial(self.services.before_keeper_kill, service) if may_start_service else None,
-            )
-        except SpawnError as error:
-            self.ledger.remove_entry(ledger_entry)
-            self._deliver_soon(_spawn_failure_event(key, error, started_at))
-            return
-        if service:
-            is_supervised = resident is None and argv != list(command.argv)
-            self._samplers.on_action_started(
-                key,
-                timeout_ms / 1000,
-                partial(self._sample_target, self._running_processes[key].pid, service, is_supervised=is_supervised),
-            )
+        record_pid = partial(self.ledger.record_pid, ledger_entry)
+        may_start_service = bool(service) and operation in SPAWNING_ACTIONS
+        service_cgroup = self.services.on_action_started(service, definition) if may_start_service else ""
+        before_kill = partial(self.services.before_keeper_kill, service) if may_start_service else None
+
+        def track(process: RunningProcess, *, is_supervised: bool) -> None:
+            self._running_processes[key] = process
+            if service:
+                target = partial(self._sample_target, process.pid, service, is_supervised=is_supervised)
+                self._samplers.on_action_started(key, process_options["timeout_s"], target)
+
+        def start_new_process() -> None:
+            argv = list(command.argv)
+            if may_start_service:
+                argv = self.services.keeper.wrap_command(service, service_cgroup, argv)
+            try:
+                process = RunningProcess(
+                    self._loop,
+                    argv,
+                    environment,
+                    directory=self.settings.working_directory,
+                    stdin=command.stdin,
+                    on_spawned=record_pid,
+                    before_kill=before_kill,
+                    **process_options,
+                )
+            except SpawnError as error:
+                self.ledger.remove_entry(ledger_entry)
+                self._deliver_soon(_spawn_failure_event(key, error, started_at))
+            else:
+                track(process, is_supervised=argv != list(command.argv))
+
+        def on_forked(keeper: ForkedKeeper | None, waited_s: float) -> None:
+            process_options["timeout_s"] -= waited_s
+            is_killed = self._is_killed_by_forking_key.pop(key)
+            # The next manager could not find a forked keeper by its mark, so its PID must be in the ledger first.
+            if keeper is not None and not is_killed and record_pid(keeper.pid) and keeper.begin():
+                run = ForkedKeeperRun(self._loop, keeper, before_kill=before_kill, **process_options)
+                track(run, is_supervised=True)
+                return
+            if keeper is not None:
+                keeper.discard()
+            if is_killed:
+                on_exit(Exit(code=-signal.SIGKILL, killed=True))
+            else:
+                start_new_process()
+
+        if ledger_entry is not None:  # Without a ledger entry, only a new process can be found again.
+            if command.may_stay_loaded and (
+                resident := self._residents.run(
+                    Path(command.argv[0]),
+                    operation,
+                    environment,
+                    service_cgroup,
+                    on_spawned=record_pid,
+                    **process_options,
+                )
+            ):
+                track(resident, is_supervised=False)
+                return
+            if may_start_service and self._loaded_keeper.fork(
+                service, service_cgroup, command.argv, environment, timeout_ms / 1000, on_forked
+            ):
+                self._is_killed_by_forking_key[key] = False
+                return
+        start_new_process()
 
     def _sample_target(self, pid: int, service: str, *, is_supervised: bool) -> SampleTarget:
         return SampleTarget(
@@ -480,6 +519,8 @@ class AgentRunner:
         if key in self._pending_reload_keys:
             self._pending_reload_keys.remove(key)
             self._deliver_soon(ev.AgentExited(key=key, rc=OCF_ERROR, killed=True))
+        if key in self._is_killed_by_forking_key:
+            self._is_killed_by_forking_key[key] = True
         process, task = self._running_processes.get(key), self._unit_tasks.get(key)
         if process is not None:
             process.kill()
@@ -567,6 +608,7 @@ class AgentRunner:
             task.cancel()
         self._samplers.close()
         self._residents.close()
+        self._loaded_keeper.close()
         self._systemd.close()
         self.services.close()
 

@@ -8,8 +8,11 @@ the action leaves running.
 from __future__ import annotations
 
 import contextlib
+import marshal
 import os
 from collections.abc import Sequence
+from importlib.machinery import SourceFileLoader
+from importlib.util import MAGIC_NUMBER
 from pathlib import Path
 
 from quorate.base import directories
@@ -23,13 +26,18 @@ _KEEPER_SOURCE = Path(
     keeper_program.__file__
     # read at import, because an upgrade may replace or remove the file before it is installed
 ).read_bytes()
+# The loaded keeper runs from bytecode, because compiling would add a third to its memory for good. After the magic
+# number, the header has 12 bytes about the source, which Python ignores in a script (PEP 552).
+_KEEPER_BYTECODE = (
+    MAGIC_NUMBER + bytes(12) + marshal.dumps(SourceFileLoader("keeper", keeper_program.__file__).get_code("keeper"))
+)
 
 
 class KeeperInstaller:
     """Installs the keeper at `path`, and builds the command lines that run it."""
 
     def __init__(self, path: Path, records: KeeperRecords) -> None:
-        self.path = path
+        self.path, self.bytecode_path = path, path.with_suffix(".pyc")
         self._records = records
 
     def install(self) -> None:
@@ -37,16 +45,22 @@ class KeeperInstaller:
         try:
             directories.own(self._records.directory, 0o700)
             run_reserve.write(self.path, _KEEPER_SOURCE, 0o600)
+            run_reserve.write(self.bytecode_path, _KEEPER_BYTECODE, 0o600)
         except OSError:
-            with contextlib.suppress(OSError):
-                self.path.unlink()  # an older copy may be from another release
+            for path in (self.path, self.bytecode_path):
+                with contextlib.suppress(OSError):
+                    path.unlink()  # an older copy may be from another release
             raise
+
+    def record_path(self, service: str) -> Path | None:
+        """Return where a keeper writes the service's record, or None if the service cannot have a keeper."""
+        return self._records.path_of(service)
 
     def wrap_command(self, service: str, cgroup: str, argv: Sequence[str]) -> list[str]:
         """Return the command line that runs an agent under the keeper, or the plain `argv` if the keeper cannot be
         used.
         """
-        record_path = self._records.path_of(service)
+        record_path = self.record_path(service)
         command = python.script_argv(str(self.path), cgroup, str(record_path or ""), *argv)
         can_run = (
             record_path is not None and self.path.exists() and os.access(command[0], os.X_OK)

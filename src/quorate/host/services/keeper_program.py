@@ -16,21 +16,38 @@ The keeper exits the same way as the agent. The file RECORD then lists the remai
 could not be executed. If the keeper is killed with its process group, it leaves no record, and whatever the agent has
 started keeps running in the cgroup.
 
-It runs separately from the rest of quorate, so it uses only the standard library.
+With `--stay-loaded`, the program is the *loaded keeper*: it forks a keeper for each request of the manager, so that an
+action does not wait for Python to start. `host/agents/loaded_keeper.py` describes the exchange.
+
+It runs separately from the rest of quorate, so it uses only the standard library. It avoids `json`, `signal` and
+`socket` in favour of their C modules, because their imports would double its start-up time and add to its memory.
 """
 
 from __future__ import annotations
 
+import _socket
 import ctypes
 import errno
-import json
 import os
 import select
-import signal
 import sys
-from collections.abc import Iterator
+from _json import encode_basestring_ascii
 
-PR_SET_DUMPABLE, PR_SET_CHILD_SUBREAPER = 4, 36
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    import signal
+    from collections.abc import Iterator, Mapping
+else:
+    import _signal as signal
+
+LIBC = ctypes.PyDLL(None)  # Calls keep the interpreter's lock, as a fork must.
+PR_SET_PDEATHSIG, PR_SET_DUMPABLE, PR_SET_CHILD_SUBREAPER = 1, 4, 36
+SYS_CLONE3 = 435  # the same on all architectures but Alpha and MIPS, where this number is not in use
+CLONE_PARENT, CLONE_INTO_CGROUP = 0x8000, 0x2_0000_0000
+CloneArguments = ctypes.c_uint64 * 11  # `struct clone_args`: the flags are the first field, and the cgroup is the last
+STAY_LOADED_OPTION = "--stay-loaded"
+MESSAGE_BYTES_MAX = 60_000  # fits into the buffer of a socket
+DESCRIPTOR_BYTES = 4
 SESSION_SUFFIX = ".scope"
 HOLD_OPTION = "--hold-session"
 SESSION_STOP_SIGNALS = (signal.SIGTERM, signal.SIGHUP)  # systemd sends both to a session that it stops
@@ -41,15 +58,15 @@ MOVE_ROUNDS_MAX = 10  # rounds of searching for processes that were forked while
 SIGNALS_IGNORED_BY_PYTHON = (signal.SIGPIPE, signal.SIGXFSZ)
 
 
-def spawn_agent(command: list[str]) -> int:
+def spawn_agent(command: list[str], environment: Mapping[bytes, bytes]) -> int:
     """Start the agent as the manager itself would, and return its PID. Raises OSError."""
     try:
-        return os.posix_spawn(command[0], command, os.environ, setsigdef=SIGNALS_IGNORED_BY_PYTHON)
+        return os.posix_spawn(command[0], command, environment, setsigdef=SIGNALS_IGNORED_BY_PYTHON)
     except OSError as error:
         if error.errno != errno.ENOEXEC:
             raise
     return os.posix_spawn(
-        "/bin/sh", ["/bin/sh", *command], os.environ, setsigdef=SIGNALS_IGNORED_BY_PYTHON
+        "/bin/sh", ["/bin/sh", *command], environment, setsigdef=SIGNALS_IGNORED_BY_PYTHON
     )  # a script without "#!"
 
 
@@ -109,8 +126,8 @@ def is_login_session(cgroup: str) -> bool:
 def move_to_cgroup(pid: int, cgroup: str) -> bool:
     """Move a process into a cgroup, and return whether that worked. PID 0 means this process."""
     try:
-        with open(f"{cgroup}/cgroup.procs", "w") as file:
-            file.write(str(pid))
+        with open(f"{cgroup}/cgroup.procs", "wb") as file:
+            file.write(b"%d" % pid)
     except OSError:
         return False
     return True
@@ -165,7 +182,8 @@ def spawn_holder(events_file: str) -> tuple[int, int]:
     The holder gets the service's cgroup as an open file instead of an argument, because agents search command lines for
     the names of their services. It gets none of the agent's variables, which may contain passwords.
     """
-    command = [*sys.orig_argv[: len(sys.orig_argv) - len(sys.argv) + 1], HOLD_OPTION]
+    source_path = sys.argv[0].removesuffix("c")  # Unlike bytecode, the source still runs after an upgrade of Python.
+    command = [*sys.orig_argv[: len(sys.orig_argv) - len(sys.argv)], source_path, HOLD_OPTION]
     environment = {
         name: value for name, value in os.environ.items() if name == "LD_LIBRARY_PATH"
     }  # some Python builds need it
@@ -256,23 +274,24 @@ def has_processes(cgroup: str) -> bool:
         return bool(file.read(1))
 
 
-def describe_process(pid: int) -> list[object]:
-    """Return a process's PID, start time (clock ticks since boot) and program, or an empty list if it has exited."""
+def describe_process(pid: int) -> str:
+    """Return a process's PID, start time (clock ticks since boot) and program as a JSON array, or "" if it has exited."""
     try:
         with open(f"/proc/{pid}/stat", "rb") as file:
             fields = file.read().rpartition(b")")[2].split()
-        return [pid, int(fields[19]), os.readlink(f"/proc/{pid}/exe".encode()).decode(errors="backslashreplace")]
+        program = os.readlink(f"/proc/{pid}/exe".encode()).decode(errors="backslashreplace")
     except OSError:
-        return []
+        return ""
+    return f"[{pid}, {int(fields[19])}, {encode_basestring_ascii(program)}]"
 
 
-def write_record(path: str, content: dict[str, object]) -> None:
+def write_record(path: str, json_text: str) -> None:
     """Write the keeper's record atomically, because the manager may read it at any time."""
     directory, name = os.path.split(path)
     temporary = f"{directory}/.new-{name}"  # the name that `atomic_file` uses for unfinished files
     try:
-        with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600), "w") as file:
-            json.dump(content, file)
+        with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600), "wb") as file:
+            file.write(json_text.encode())
         os.replace(temporary, path)
     # Without a record, the manager reads the cgroup. Print nothing, because it would look like the agent's output.
     except OSError:
@@ -286,33 +305,107 @@ def exit_like_agent(exit_code: int) -> None:
     """Exit as the agent did: with its exit code, or by its signal but without a second core dump."""
     if exit_code >= 0:
         os._exit(exit_code)
-    ctypes.CDLL(None).prctl(PR_SET_DUMPABLE, 0, 0, 0, 0)
+    LIBC.prctl(PR_SET_DUMPABLE, 0, 0, 0, 0)
     if -exit_code not in (signal.SIGKILL, signal.SIGSTOP):
         signal.signal(-exit_code, signal.SIG_DFL)
     os.kill(os.getpid(), -exit_code)
 
 
-def main() -> None:
-    if sys.argv[1:] == [HOLD_OPTION]:
-        hold_session()
-        return
-    service_cgroup, record_path, *command = sys.argv[1:]
-    is_in_service_cgroup = bool(service_cgroup) and move_to_cgroup(
-        0, service_cgroup
-    )  # the agent also works outside the cgroup
-    ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+def keep(
+    service_cgroup: str, record_path: str, command: list[str], environment: Mapping[bytes, bytes], *, has_entered: bool
+) -> None:
+    """Run the agent, write the record, and exit. `has_entered` means that this process is in the cgroup already."""
+    # The agent also works outside the cgroup.
+    is_in_service_cgroup = has_entered or (bool(service_cgroup) and move_to_cgroup(0, service_cgroup))
+    LIBC.prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     try:
-        agent_pid = spawn_agent(command)
+        agent_pid = spawn_agent(command, environment)
     except OSError as error:
-        write_record(record_path, {"error": error.errno})
+        write_record(record_path, f'{{"error": {error.errno}}}')
         sys.exit(1)
     exit_code = wait_for_agent(agent_pid)
     main_pids = children(os.getpid())
     if is_in_service_cgroup:
         move_out_of_sessions(main_pids, service_cgroup)
-    # "first" lists the main processes
-    write_record(record_path, {"first": [entry for pid in main_pids if (entry := describe_process(pid))]})
+    main_processes = ", ".join(filter(None, map(describe_process, main_pids)))
+    write_record(record_path, f'{{"first": [{main_processes}]}}')
     exit_like_agent(exit_code)
+
+
+def receive(connection: _socket.socket, descriptor_count: int) -> tuple[bytes, list[int]]:
+    """Return the manager's next message and its descriptors. Exit if the manager has closed the connection."""
+    message, attachments, _, _ = connection.recvmsg(
+        MESSAGE_BYTES_MAX, _socket.CMSG_SPACE(descriptor_count * DESCRIPTOR_BYTES), _socket.MSG_CMSG_CLOEXEC
+    )
+    if not attachments:
+        os._exit(1)
+    return message, list(memoryview(attachments[0][2]).cast("i"))
+
+
+def fork_sibling(cgroup_descriptor: int | None = None) -> int:
+    """Fork a process whose parent is the manager. Return its PID, 0 in the new process, or -1 (`man 2 clone3`).
+
+    The process begins in the given cgroup. Moving it there later would wait for an RCU grace period of the kernel.
+    Bypassing the C library's `fork` is safe, because this program has only one thread.
+    """
+    arguments = CloneArguments(CLONE_PARENT)
+    if cgroup_descriptor is not None:
+        arguments[0], arguments[-1] = CLONE_PARENT | CLONE_INTO_CGROUP, cgroup_descriptor
+    return int(LIBC.syscall(ctypes.c_long(SYS_CLONE3), arguments, ctypes.c_size_t(ctypes.sizeof(arguments))))
+
+
+def fork_keeper(service_cgroup: bytes) -> tuple[int, bool]:
+    """Fork like `fork_sibling`, if possible into the service's cgroup. Also return whether that was possible."""
+    try:
+        descriptor = os.open(service_cgroup, os.O_RDONLY | os.O_DIRECTORY)
+    except OSError:
+        return fork_sibling(), False
+    pid = fork_sibling(descriptor)
+    os.close(descriptor)
+    return (pid, True) if pid >= 0 else (fork_sibling(), False)
+
+
+def stay_loaded() -> None:
+    """Run as the loaded keeper. Standard input is the connection to the manager.
+
+    Only the forked keeper receives the action, so the secrets of one service never reach the keeper of another.
+    """
+    LIBC.prctl(PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)  # Forked keepers do not inherit this.
+    manager = _socket.socket(fileno=os.dup(0))
+    null = os.open(os.devnull, os.O_RDONLY)
+    os.dup2(null, 0)
+    os.close(null)
+    while True:
+        message, (descriptor,) = receive(manager, 1)
+        service_cgroup = message.removesuffix(b"\0")
+        connection = _socket.socket(fileno=descriptor)
+        pid, has_entered = fork_keeper(service_cgroup)
+        if pid < 0:
+            sys.exit(1)  # The manager then starts keepers as new processes.
+        if pid == 0:
+            break
+        connection.send(b"%d" % pid)
+        connection.close()
+    manager.close()
+    request, outputs = receive(connection, 2)
+    connection.close()
+    for target, descriptor in enumerate(outputs, start=1):
+        os.dup2(descriptor, target)
+        os.close(descriptor)
+    record_path, agent, action, *variables = request.split(b"\0")
+    environment = {name: value for name, _, value in (variable.partition(b"=") for variable in variables)}
+    command = [os.fsdecode(agent), os.fsdecode(action)]
+    keep(os.fsdecode(service_cgroup), os.fsdecode(record_path), command, environment, has_entered=has_entered)
+
+
+def main() -> None:
+    if sys.argv[1:] == [HOLD_OPTION]:
+        hold_session()
+    elif sys.argv[1:] == [STAY_LOADED_OPTION]:
+        stay_loaded()
+    else:
+        service_cgroup, record_path, *command = sys.argv[1:]
+        keep(service_cgroup, record_path, command, os.environb, has_entered=False)
 
 
 if __name__ == "__main__":

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import inspect
 import os
 import stat
 from collections.abc import Callable, Iterator
@@ -50,7 +51,7 @@ class AgentRig:
         return self.program(f"fence/{name}", f"#!/bin/sh\n{body}\n")
 
     def run(
-        self, *effects: fx.Effect, after: Callable[[AgentRunner], None] | None = None, answers: int = 0
+        self, *effects: fx.Effect, after: Callable[[AgentRunner], object] | None = None, answers: int = 0
     ) -> list[Answer]:
         """Perform the effects, and wait for `answers` results, or by default one for each effect that has a result."""
 
@@ -70,8 +71,8 @@ class AgentRig:
             try:
                 for effect in effects:
                     runner.perform(effect)  # type: ignore[arg-type]
-                if after is not None:
-                    after(runner)
+                if after is not None and inspect.isawaitable(step := after(runner)):
+                    await step
                 expected_count = answers or sum(not isinstance(effect, fx.KillAgent) for effect in effects)
                 received = [await asyncio.wait_for(results.get(), PATIENCE_SECONDS) for _ in range(expected_count)]
                 await asyncio.sleep(0)
@@ -82,7 +83,7 @@ class AgentRig:
 
         return asyncio.run(main())
 
-    def exited(self, *effects: fx.Effect, after: Callable[[AgentRunner], None] | None = None) -> ev.AgentExited:
+    def exited(self, *effects: fx.Effect, after: Callable[[AgentRunner], object] | None = None) -> ev.AgentExited:
         answer = self.run(*effects, after=after)[0]
         assert isinstance(answer, ev.AgentExited)
         return answer

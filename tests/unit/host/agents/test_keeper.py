@@ -19,7 +19,7 @@ from quorate.host.services import lifecycle, survey
 from quorate.host.services.clearing import ProcessCleanup
 from quorate.host.services.groups import CgroupsUnavailable, Groups
 from quorate.host.services.processes import Process, program_of
-from tests.waiting import until
+from tests.waiting import come, until
 
 from .conftest import AgentRig, agent
 from .keeper_helpers import is_gone, needs_groups
@@ -159,8 +159,8 @@ def test_processes_left_by_a_killed_start_are_still_tracked(daemon: AgentRig) ->
     """The keeper dies with its agent, and can tell nothing."""
     daemon.ocf(f"case $1 in start) {sys.executable} daemon.py pids; sleep 600;; {STOP} esac")
 
-    def kill_when_it_runs(runner: object) -> None:
-        until(lambda: len(pids(daemon)) == 3)
+    async def kill_when_it_runs(runner: object) -> None:
+        await come(lambda: len(pids(daemon)) == 3)
         runner.perform(fx.KillAgent(key="k"))  # type: ignore[attr-defined]
 
     assert daemon.exited(agent("start"), after=kill_when_it_runs).killed
