@@ -31,7 +31,7 @@ from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
 from quorate.model.cib.holdings import may_be_running, newest_record, numeric_attribute
 from quorate.model.cib.meta import find_meta
-from quorate.model.cib.overlap import overlap_declarations
+from quorate.model.cib.overlap import cached_overlap_declarations
 from quorate.model.cib.status import COMPLETE, find_history, get_attribute, transient_attributes
 from quorate.model.rules import IdIndex, NvpairSets, RuleInput
 
@@ -103,7 +103,7 @@ class AddressPlanner:
 
     def _load_configuration(self, cib: Cib, wall_time: int) -> None:
         found = list(self._configured_addresses(cib, wall_time))
-        declarations = overlap_declarations(cib.root) if found else None
+        declarations = cached_overlap_declarations(cib) if found else None
         harmless_ids = declarations.harmless_ids if declarations is not None else frozenset()
         self._tracked = frozenset(
             resource

@@ -7,7 +7,7 @@ from quorate.core import events as ev
 from quorate.model import entries
 from quorate.model.addresses.reports import PROBE_ATTRIBUTE_PREFIX, TROUBLE_ATTRIBUTE_PREFIX, address_trouble
 from quorate.model.cib import Cib, status
-from quorate.model.cib.overlap import FAILOVER_ATTRIBUTE_PREFIX, SURVIVOR_META, overlap_declarations
+from quorate.model.cib.overlap import FAILOVER_ATTRIBUTE_PREFIX, SURVIVOR_META, cached_overlap_declarations
 from quorate.model.values import parse_digits
 
 
@@ -24,7 +24,7 @@ def failover_record(
     The value exceeds that of every known node, so that a clock that is behind does not reverse the order.
     """
     is_start = result.operation == "start" and result.rc == 0 and result.status == status.COMPLETE
-    if not is_start or not situation.absent or result.resource not in overlap_declarations(cib.root).harmless_ids:
+    if not is_start or not situation.absent or result.resource not in cached_overlap_declarations(cib).harmless_ids:
         return None
     name = FAILOVER_ATTRIBUTE_PREFIX + result.resource
     texts = [status.get_attribute(cib, node, name) or "" for node in status.node_names(cib)]
