@@ -442,15 +442,16 @@ class AgentRunner:
         def on_forked(keeper: ForkedKeeper | None, waited_s: float) -> None:
             process_options["timeout_s"] -= waited_s
             is_killed = self._is_killed_by_forking_key.pop(key)
+            is_over = is_killed or process_options["timeout_s"] <= 0  # This process may have been paused meanwhile.
             # The next manager could not find a forked keeper by its mark, so its PID must be in the ledger first.
-            if keeper is not None and not is_killed and record_pid(keeper.pid) and keeper.begin():
+            if keeper is not None and not is_over and record_pid(keeper.pid) and keeper.begin():
                 run = ForkedKeeperRun(self._loop, keeper, before_kill=before_kill, **process_options)
                 track(run, is_supervised=True)
                 return
             if keeper is not None:
                 keeper.discard()
-            if is_killed:
-                on_exit(Exit(code=-signal.SIGKILL, killed=True))
+            if is_over:
+                on_exit(Exit(code=-signal.SIGKILL, killed=is_killed, timed_out=not is_killed))
             else:
                 start_new_process()
 

@@ -10,6 +10,7 @@ import os
 import signal
 import subprocess
 import sys
+import time
 from collections.abc import Callable
 from pathlib import Path
 
@@ -21,7 +22,7 @@ from quorate.host.agents import AgentRunner, loaded_keeper
 from quorate.host.agents.ledger import ActionLedger
 from quorate.host.services import keeper_copy, keeper_program
 from quorate.host.services.processes import children
-from tests.waiting import PATIENCE_SECONDS, come, until
+from tests.waiting import PATIENCE_SECONDS, come, growing, until
 
 from .conftest import AgentRig, agent
 from .keeper_helpers import is_gone, needs_groups
@@ -141,10 +142,21 @@ def test_a_start_that_is_killed_before_the_fork_never_runs(rig: AgentRig) -> Non
     assert run_count(rig) == 0
 
 
+def test_a_start_never_begins_after_its_timeout(rig: AgentRig) -> None:
+    """The manager was paused after it had asked for the keeper."""
+    rig.ocf(AGENT)
+    assert rig.exited(agent("start", timeout_ms=100), after=lambda _: time.sleep(0.2)).timed_out
+    assert run_count(rig) == 0
+
+
 def test_a_start_times_out_under_a_forked_keeper(rig: AgentRig) -> None:
-    rig.ocf("sleep 600")
-    exited = rig.exited(agent("start", timeout_ms=1000), after=with_forked_keeper(lambda *_: None))
-    assert exited.timed_out and not exited.is_still_alive
+    rig.ocf(f"{AGENT}; echo $$; sleep 600")
+    for timeout_ms in growing(1000):
+        exited = rig.exited(agent("start", timeout_ms=timeout_ms))
+        assert exited.timed_out and not exited.is_still_alive
+        if exited.output.startswith("forked") and len(exited.output.split()) == 2:
+            break
+    assert is_gone(int(exited.output.split()[1]))
 
 
 def test_a_keeper_whose_pid_cannot_be_recorded_is_not_used(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:

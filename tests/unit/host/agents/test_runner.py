@@ -13,6 +13,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.agents import AgentRunner
 from quorate.host.agents import process as process_module
+from quorate.host.agents.loaded_keeper import LoadedKeeper
 from tests.messages import has_message
 from tests.waiting import growing, until
 
@@ -112,6 +113,8 @@ def test_the_late_exit_of_an_unkillable_agent_is_reported_too(rig: AgentRig, mon
     delivered: list[object] = []
     monkeypatch.setattr(process_module, "KILL_GRACE_S", 0.1)
     monkeypatch.setattr(process_module._live_groups, "is_alive", lambda group: not delivered)
+    # On a busy machine, the short timeout could pass before a forked keeper has begun the agent.
+    monkeypatch.setattr(LoadedKeeper, "load", lambda _: None)
 
     def listen(runner: AgentRunner) -> None:
         deliver = runner._deliver
