@@ -28,7 +28,7 @@ from quorate.model.addresses.reports import (
     probe_report,
 )
 from quorate.model.cib import Cib
-from quorate.model.cib.document import Element
+from quorate.model.cib.document import Element, element_xpath
 from quorate.model.cib.holdings import may_be_running, newest_record, numeric_attribute
 from quorate.model.cib.meta import find_meta
 from quorate.model.cib.overlap import cached_overlap_declarations
@@ -39,6 +39,10 @@ from .interface import AddressPlan, ClusterNodes, ConfiguredAddress
 
 _DATE_RULE_RECHECK_S = 60
 _AGENTS = STOCK_ADDRESS_AGENTS | {ADDRESS_AGENT}
+# These queries leave out the ordinary services, of which there may be thousands.
+_ADDRESS_TEST = " or ".join(f"@type='{agent.rpartition(':')[2]}'" for agent in sorted(_AGENTS))
+_top_level_candidates = element_xpath(f"resources/primitive[@template or {_ADDRESS_TEST}]")
+_grouped_candidates = element_xpath(f"resources/group/primitive[@template or {_ADDRESS_TEST}]")
 
 
 class AddressPlanner:
@@ -128,10 +132,7 @@ class AddressPlanner:
     def _configured_addresses(self, cib: Cib, wall_time: int) -> Iterator[tuple[str, AddressParameters, bool]]:
         """Yield (resource, parameters, whether IPaddr2 manages it) for each valid address that is not cloned."""
         ids = IdIndex(cib.configuration)
-        for primitive in (
-            *cib.configuration.iterfind("resources/primitive"),
-            *cib.configuration.iterfind("resources/group/primitive"),
-        ):
+        for primitive in (*_top_level_candidates(cib.configuration), *_grouped_candidates(cib.configuration)):
             template = ids.find(name, "template") if (name := primitive.get("template")) else None
             source = primitive if template is None else template
             agent = f"{source.get('class')}:{source.get('provider', 'heartbeat')}:{source.get('type')}"
