@@ -8,6 +8,7 @@ nothing is done.
 from __future__ import annotations
 
 import ctypes
+import functools
 import os
 import signal
 import threading
@@ -86,5 +87,6 @@ def _free_bytes() -> int:
     return int(mallinfo2().fordblks)
 
 
+@functools.cache  # Each CDLL creates a class, which is never freed while the garbage collector is off.
 def _libc_function(name: str) -> ctypes._NamedFuncPointer | None:
     return getattr(ctypes.CDLL(None), name, None)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ctypes
+import gc
 import subprocess
 import sys
 
@@ -52,3 +53,15 @@ def test_a_process_gives_back_what_it_needed_for_a_moment() -> None:
         [sys.executable, "-c", PROGRAM], capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False
     )
     assert (done.returncode, done.stderr) == (0, "")
+
+
+def test_the_periodic_check_leaves_no_garbage_in_a_process_whose_collector_is_off() -> None:
+    memory.trim_heap()
+    gc.collect()
+    gc.disable()
+    try:
+        for _ in range(100):
+            memory.trim_heap()
+        assert gc.collect() < 100
+    finally:
+        gc.enable()
