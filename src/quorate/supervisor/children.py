@@ -24,10 +24,11 @@ import socket
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import msgspec
 
-from quorate.host import kept_settings, memory, places
+from quorate.host import kept_settings, places, recycling
 from quorate.host.disk import coming
 from quorate.host.listening import ANSWERS, CONSOLE_LISTENER, ETCD_LISTENER, METRICS_LISTENER
 from quorate.host.log import Log
@@ -40,6 +41,9 @@ from quorate.model.settings.parts import ConsoleTable
 from . import engine_switch, preloading
 from .engine_switch import module_command
 from .notify import Notifier
+
+if TYPE_CHECKING:
+    from quorate.tools.server import ToolServer
 
 _LOADING_NICE = 10  # the nice value of the web console while it loads
 # These children run unprivileged and cannot open the log file, so the supervisor passes them its descriptor.
@@ -305,7 +309,13 @@ def _run_alert_receiver(node_settings: settings.Settings, sockets: Mapping[str, 
 
 def _serve_tools(config: Path) -> int:
     os.environ["QUORATE_CONFIG"] = str(config)
-    return int(importlib.import_module("quorate.tools.server").run(os.environ, on_forked=memory.keep_small))
+    return int(importlib.import_module("quorate.tools.server").run(os.environ, serve=_serve_in_workers))
+
+
+def _serve_in_workers(server: ToolServer) -> int:
+    return recycling.run_workers(
+        lambda state, idle_seconds: state if server.serve(idle_seconds) else None, recycling.WorkerState()
+    )
 
 
 def _run_peer_service(node_settings: settings.Settings, config: Path) -> int:

@@ -59,6 +59,7 @@ _SHARED_MODULES = (
     "quorate.model.words.english.settings",
     "quorate.model.words.english.values",
     "quorate.model.words.english.warnings",
+    "quorate.tools.backends.live",
     "quorate.tools.preloaded",
     "quorate.tools.server",
     "zoneinfo",

@@ -501,11 +501,8 @@ class Supervisor:
             name = {"manager": "quorated"}.get(child.name, f"quorate-{child.name}")
             realtime.name_process(name, *sys.argv[1:])
             # `keep_small` starts a thread that releases free memory. Some children call it later themselves: the tool
-            # server must fork again before it has threads, and the unprivileged children must first be confined.
-            if child.name not in (
-                "tools",
-                *UNPRIVILEGED_LOGS,
-            ):
+            # server and the scheduler fork again, and the unprivileged children must first be confined.
+            if child.name not in ("tools", "scheduler", *UNPRIVILEGED_LOGS):
                 memory.keep_small()
             code = (
                 child.program(self._listeners.sockets_for(child.listen_addresses))

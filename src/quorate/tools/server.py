@@ -19,6 +19,7 @@ input), `0` (the exit code in decimal) and `X` (run the command yourself).
 from __future__ import annotations
 
 import os
+import select
 import signal
 import socket
 import struct
@@ -261,6 +262,9 @@ class ToolServer:
         self._pool: WorkerPool | None = None
         self._call_slots = threading.BoundedSemaphore(CALLS_MAX)
         self._listener: socket.socket | None = None
+        self._has_served = False
+        self._open_connections: set[socket.socket] = set()
+        self._last_call_ended_at = 0.0
 
     def use_pool(self, pool: WorkerPool) -> None:
         self._pool = pool
@@ -282,24 +286,45 @@ class ToolServer:
         os.rename(temporary_path, self.path)  # atomically replaces the socket of a dead server
         self._listener = listener
 
-    def serve(self) -> None:
-        """Serve calls until `close`, then give the calls in flight up to `SHUTDOWN_GRACE_SECONDS` to finish."""
+    def serve(self, idle_seconds: float | None = None) -> bool:
+        """Serve calls until `close`, then give the calls in flight up to `SHUTDOWN_GRACE_SECONDS` to finish.
+
+        Return True earlier if there have been calls, and then none for `idle_seconds`. A process that shares the
+        listener can then take over.
+        """
         listener = self._listener
         assert listener is not None
         with listener:
             while True:
+                if idle_seconds is not None and self._has_served and not self._wait_for_call(listener, idle_seconds):
+                    return True
                 self._call_slots.acquire()
                 try:
                     connection, _ = listener.accept()
                 except OSError:  # the listener is closed and its backlog is empty
                     self._call_slots.release()
                     break
+                self._has_served = True
+                self._open_connections.add(connection)
                 threading.Thread(target=self._serve_connection, args=(connection,), daemon=True).start()
         if self._pool is not None:
             self._pool.close()
         deadline = _boottime() + SHUTDOWN_GRACE_SECONDS
         for _ in range(CALLS_MAX):
             self._call_slots.acquire(timeout=max(0.0, deadline - _boottime()))
+        return False
+
+    def _wait_for_call(self, listener: socket.socket, idle_seconds: float) -> bool:
+        """Wait until `accept` would not block. Return False instead once no call has run for `idle_seconds`."""
+        poller = select.poll()
+        poller.register(listener, select.POLLIN)
+        while True:
+            is_busy = bool(self._open_connections)  # read first, because a call sets the time before it is removed
+            seconds_left = idle_seconds if is_busy else self._last_call_ended_at + idle_seconds - _boottime()
+            if poller.poll(max(0.0, seconds_left) * 1000):
+                return True
+            if seconds_left <= 0:
+                return False
 
     def close(self) -> None:
         """Stop accepting new calls."""
@@ -315,6 +340,8 @@ class ToolServer:
         except Exception:  # a bug: abort only this call, and send the traceback to the journal
             traceback.print_exc()
         finally:
+            self._last_call_ended_at = _boottime()
+            self._open_connections.discard(connection)
             self._call_slots.release()
 
     def _dispatch_call(self, connection: socket.socket) -> None:
@@ -370,11 +397,18 @@ class ToolServer:
         channel.finish(self._run(invocation))
 
 
-def run(environ: Mapping[str, str], directory: str = "", on_forked: Callable[[], None] = lambda: None) -> int:
+def _serve_until_closed(server: ToolServer) -> int:
+    server.serve()
+    return 0
+
+
+def run(
+    environ: Mapping[str, str], directory: str = "", serve: Callable[[ToolServer], int] = _serve_until_closed
+) -> int:
     """Run the server in a newly forked or started process, and return its exit code.
 
-    `directory` overrides the configured socket directory. `on_forked` is called after the worker pool has forked, when
-    it is safe to start threads.
+    `directory` overrides the configured socket directory. `serve` is called when the server listens, before it has any
+    threads, and returns the exit code.
     """
     os.umask(UMASK)
     try:
@@ -395,7 +429,6 @@ def run(environ: Mapping[str, str], directory: str = "", on_forked: Callable[[],
         needs_worker=lambda call: cli.is_cpu_heavy(call.name, call.args),
     )
     server.use_pool(WorkerPool.start(server.run_call_in_worker))
-    on_forked()
     try:
         server.listen()
     except OSError as error:
@@ -403,8 +436,7 @@ def run(environ: Mapping[str, str], directory: str = "", on_forked: Callable[[],
         return Exit.OSERR
     signal.signal(signal.SIGTERM, lambda *_: server.close())
     signal.signal(signal.SIGINT, lambda *_: server.close())
-    server.serve()
-    return 0
+    return serve(server)
 
 
 def main(argv: list[str] | None = None) -> int:

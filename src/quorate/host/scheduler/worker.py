@@ -7,7 +7,7 @@ to the number in the option pe-input-series-max. They are written after the answ
 proceed.
 
 Memory is bounded by RLIMIT_AS, and a run that exceeds it fails with an error. The caller enforces the time limit by
-killing the process.
+killing the main process. The jobs run in a fork of it, which is replaced when it has been idle (`host/recycling`).
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ import gc
 import os
 import queue
 import resource
+import select
 import signal
 import socket
 import sys
@@ -29,7 +30,7 @@ import msgspec
 
 from quorate.base import atomic_file, directories, frames
 from quorate.core.scheduler import schedule_bytes
-from quorate.host import clock, memory, places
+from quorate.host import clock, memory, places, recycling
 from quorate.host.log import Log
 from quorate.host.sockets import listen
 from quorate.host.sockets.admission import is_allowed
@@ -93,13 +94,13 @@ class InputArchive:
         self._thread: threading.Thread | None = None
         try:
             directories.own(directory, 0o750)
-            self._next_number = int(self._last_number_file.read_text()) + 1
+            self.next_number = int(self._last_number_file.read_text()) + 1
         except (OSError, ValueError):
-            self._next_number = 0
+            self.next_number = 0
 
     def next_file_name(self, series_max: int = SERIES_MAX_DEFAULT) -> str:
         """Return the file name of the next input, or "" if no inputs are kept."""
-        return str(self._path(self._next_number % limit)) if (limit := _effective_limit(series_max)) else ""
+        return str(self._path(self.next_number % limit)) if (limit := _effective_limit(series_max)) else ""
 
     def save(self, cib: bytes, series_max: int = SERIES_MAX_DEFAULT) -> None:
         """Queue an input for writing. This blocks only if QUEUED_INPUTS_MAX inputs are already queued."""
@@ -107,9 +108,14 @@ class InputArchive:
             self._thread = threading.Thread(target=self._run_writer, name="inputs", daemon=True)
             self._thread.start()
         limit = _effective_limit(series_max)
-        number = self._next_number % limit if limit else 0
-        self._next_number = number + 1 if limit else self._next_number
+        number = self.next_number % limit if limit else 0
+        self.next_number = number + 1 if limit else self.next_number
         self._jobs.put((number, limit, cib))
+
+    @property
+    def is_written(self) -> bool:
+        """Whether all inputs are written."""
+        return not self._jobs.unfinished_tasks
 
     def wait_until_written(self) -> None:
         """Wait until all inputs are written."""
@@ -152,22 +158,46 @@ def _effective_limit(series_max: int) -> int:
     return SAVED_INPUTS_MAX if series_max < 0 else min(series_max, SAVED_INPUTS_MAX)
 
 
-def serve(listener: socket.socket, schedule: ScheduleFunction, input_archive: InputArchive, log: Log) -> None:
-    """Serve forever, one connection and one job at a time."""
+def serve(
+    listener: socket.socket,
+    schedule: ScheduleFunction,
+    input_archive: InputArchive,
+    log: Log,
+    *,
+    main_pid: int | None = None,
+    connection: socket.socket | None = None,
+    idle_seconds: float | None = None,
+) -> socket.socket:
+    """Serve one connection and one job at a time, beginning with `connection` if a predecessor has passed one on.
+
+    `main_pid` is the process that clients kill to stop a run; by default it is this one. When a client has sent jobs
+    and then nothing for `idle_seconds`, return its connection, which is still open.
+    """
     listener.setblocking(True)
     while True:
-        connection, _ = listener.accept()
-        with connection:
-            try:
-                if is_allowed(SCHEDULER, connection, SchedulerJob.__name__):
-                    _serve_connection(connection, schedule, input_archive)
-            except (OSError, frames.FrameTooLong, msgspec.DecodeError) as error:
-                log.write("warning", "scheduler-client", {"error": str(error)})
+        try:
+            if connection is None:
+                connection, _ = listener.accept()
+                is_served = is_allowed(SCHEDULER, connection, SchedulerJob.__name__)
+                if is_served:
+                    connection.sendall(frames.frame(msgspec.msgpack.encode(WorkerHello(main_pid or os.getpid()))))
+            else:
+                is_served = True
+            if is_served and _serve_until_idle(connection, schedule, input_archive, idle_seconds):
+                return connection
+        except (OSError, frames.FrameTooLong, msgspec.DecodeError) as error:
+            if connection is None:  # the listener has failed
+                raise
+            log.write("warning", "scheduler-client", {"error": str(error)})
+        connection.close()
+        connection = None
 
 
-def _serve_connection(connection: socket.socket, schedule: ScheduleFunction, input_archive: InputArchive) -> None:
+def _serve_until_idle(
+    connection: socket.socket, schedule: ScheduleFunction, input_archive: InputArchive, idle_seconds: float | None
+) -> bool:
+    """Serve a client's jobs. Return True when this worker can be replaced, and False when the client has closed."""
     connection.setblocking(True)
-    connection.sendall(frames.frame(msgspec.msgpack.encode(WorkerHello(os.getpid()))))
     reader = frames.FrameReader(protocol.FRAME_BYTES_MAX)
     while data := connection.recv(_READ_BYTES):
         for frame in reader.feed(data):
@@ -177,6 +207,10 @@ def _serve_connection(connection: socket.socket, schedule: ScheduleFunction, inp
                 memory.trim_heap()
         # a half-sent job must not block other clients forever
         connection.settimeout(REQUEST_TIMEOUT_NS / SECOND if reader.held else None)
+        while not reader.held and not select.select([connection], [], [], idle_seconds)[0]:
+            if input_archive.is_written:  # never wait for the disk here, because a job may arrive meanwhile
+                return True
+    return False
 
 
 def _serve_job(
@@ -236,11 +270,27 @@ def run(local_settings: settings.Settings) -> int:
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     limit_memory()
-    gc.disable()  # see _serve_connection
+    gc.disable()  # see _serve_until_idle
     log = Log(local_settings.node, "scheduler", local_settings.log_file)
     signal.signal(signal.SIGHUP, lambda *_: log.reopen())
-    serve(listen(paths.worker_socket), schedule, InputArchive(paths.state_dir / "pengine"), log)
-    return 0
+    listener, input_archive = listen(paths.worker_socket), InputArchive(paths.state_dir / "pengine")
+    main_pid = os.getpid()
+    clock.local_zone()  # cached here, so that no worker reads it from the disk during a failover
+
+    def serve_jobs(state: recycling.WorkerState, idle_seconds: float | None) -> recycling.WorkerState:
+        input_archive.next_number = state.sequence_number
+        connection = serve(
+            listener,
+            schedule,
+            input_archive,
+            log,
+            main_pid=main_pid,
+            connection=state.connection,
+            idle_seconds=idle_seconds,
+        )
+        return recycling.WorkerState(input_archive.next_number, connection)
+
+    return recycling.run_workers(serve_jobs, recycling.WorkerState(input_archive.next_number))
 
 
 def main(arguments: list[str] | None = None) -> int:
