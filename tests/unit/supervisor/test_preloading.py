@@ -34,6 +34,24 @@ threading.Thread(target=end).start()
 server.run({}, run)
 """
 
+# Runs what agents call, up to the connection to the manager, and prints the modules that this imported.
+AGENT_CALLS = """
+import io, sys
+from quorate.supervisor import preloading
+from quorate.model.settings import Settings
+
+preloading.preload_modules(preloading.shared_modules(Settings.parse(sys.argv[2], "test")))
+from quorate.tools.invocation import Invocation
+from quorate.tools.pacemaker_commands import execute
+
+loaded = set(sys.modules)
+for line in ("crm_node -n", "crm_attribute -N n1 -n a -v 1 -l reboot", "attrd_updater -n a -U 1", "cibadmin -Q"):
+    name, *args = line.split()
+    out = io.StringIO()
+    execute(Invocation(name=name, args=args, out=out, err=out, cwd="/", environ={"QUORATE_RUN": sys.argv[1]}, read_input=bytes))
+print(sorted(set(sys.modules) - loaded))
+"""
+
 
 def test_the_tool_server_imports_nothing_itself(tmp_path: Path) -> None:
     (tmp_path / "quorate.toml").write_text(build.settings_toml(f'state_dir = "{tmp_path}"\nrun_dir = "{tmp_path}"\n'))
@@ -45,6 +63,19 @@ def test_the_tool_server_imports_nothing_itself(tmp_path: Path) -> None:
         check=False,
     )
     assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
+
+
+def test_the_commands_of_agents_import_nothing_so_a_fresh_tool_server_does_not_wait_for_the_disk(
+    tmp_path: Path,
+) -> None:
+    done = subprocess.run(
+        [sys.executable, "-c", AGENT_CALLS, str(tmp_path), build.settings_toml()],
+        capture_output=True,
+        text=True,
+        timeout=PATIENCE_SECONDS,
+        check=False,
+    )
+    assert (done.returncode, done.stdout, done.stderr) == (0, "[]\n", "")
 
 
 def test_a_console_that_cannot_be_loaded_does_not_crash_the_supervisor() -> None:
