@@ -44,6 +44,8 @@ def parse_integer(text: str) -> int | None:
     """Return the leading integer, with an optional sign, as Pacemaker reads "5x" and "1.5". Return None if there is
     none.
     """
+    if text.isascii() and text.isdecimal():  # the usual case
+        return parse_digits(text)
     text = text.strip()
     digits = text[1:] if text[:1] in ("+", "-") else text
     end = len(digits) - len(digits.lstrip("0123456789"))

@@ -6,6 +6,7 @@ This is used for an offline CIB, or if there is no tool server (the resident pro
 
 from __future__ import annotations
 
+import gc
 import os
 import signal
 import sys
@@ -18,12 +19,16 @@ from ..slow_commands import activity_of_call
 from . import execute
 
 TERMINATION_SIGNALS = (signal.SIGTERM, signal.SIGHUP)
+# Allocations between two garbage collections. With the default, the collector scans the modules again and again while
+# they load.
+_COLLECTION_THRESHOLD = 100_000
 
 
 def main() -> int:
     if len(sys.argv) < 2:
         print("usage: python -Pm quorate.tools.pacemaker_commands COMMAND [ARGUMENT...]", file=sys.stderr)
         return 64
+    gc.set_threshold(_COLLECTION_THRESHOLD)
     signal.signal(signal.SIGPIPE, signal.SIG_DFL)
     os.umask(os.umask(0o077) | 0o022)  # only the owner may write to the files that are created
     for number in TERMINATION_SIGNALS:

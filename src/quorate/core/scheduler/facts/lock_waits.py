@@ -24,7 +24,10 @@ def is_unfinished_lock_start(element: etree._Element, operations: list[Operation
     """Return whether this is the history of a lock whose last start is in flight or has failed, and has not been
     followed by a completed stop.
     """
-    if f"{element.get('class')}:{element.get('provider')}:{element.get('type')}" != LOCK_AGENT:
+    agent_type = element.get("type", "")
+    if not LOCK_AGENT.endswith(agent_type):  # Reading attributes is slow, and most histories fail this test.
+        return False
+    if f"{element.get('class')}:{element.get('provider')}:{agent_type}" != LOCK_AGENT:
         return False
     changes = [
         op for op in sorted_by_time(operations) if op.task == "start" or (op.task == "stop" and op.status != PENDING)
