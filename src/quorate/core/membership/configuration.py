@@ -204,12 +204,43 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def heartbeat_interval_ns(self) -> int:
-        """The heartbeat interval."""
+        """The heartbeat interval at the full rate."""
         return self.pace_ns // 10
 
     @property
+    def calm_heartbeat_interval_ns(self) -> int:
+        """The longest heartbeat interval while all is well (pacing.py)."""
+        return self.token_ns // 4
+
+    @property
+    def heartbeat_overdue_ns(self) -> int:
+        """A node asks a peer for a heartbeat when the last one on a link is this old."""
+        return self.calm_heartbeat_interval_ns + self.heartbeat_request_interval_ns
+
+    @property
+    def heartbeat_request_interval_ns(self) -> int:
+        """The interval of the requests for an overdue heartbeat."""
+        return self.token_ns // 16
+
+    @property
+    def allows_calm_heartbeats(self) -> bool:
+        """Whether these settings allow fewer heartbeats while all is well.
+
+        Two nodes keep the full rate, because their fence race depends on how far apart they notice a cut. An adaptive
+        token is measured from the gaps between heartbeats. On a slow line, an answer may wait behind other packets.
+        """
+        return (
+            len(self.nodes) - len(self.leaving_nodes) > 2
+            and not (self.token_min_ms or self.pace_ms or any(link.is_slow for link in self.links))
+            and self.heartbeat_interval_ns < self.calm_heartbeat_interval_ns
+        )
+
+    @property
     def padded_heartbeat_period(self) -> int:
-        """Heartbeats whose number is a multiple of this are padded to a full packet, about one every five seconds."""
+        """Heartbeats whose number is a multiple of this are padded to a full packet, about one every five seconds.
+
+        At the calm rate, the heartbeat halfway between two of them is padded too.
+        """
         return max(4, 50 * SECOND // self.token_ns)
 
     @property

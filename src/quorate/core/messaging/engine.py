@@ -10,6 +10,7 @@ the status and network problems (diagnoses).
 
 Terms:
 - beat: a heartbeat packet. A large beat is padded to a full packet, to test the path's MTU.
+- calm: all is well, so fewer beats are sent, and an overdue one is requested (membership/pacing.py).
 - view: an agreed member list. Its coordinator is the node that numbers the messages.
 - token: the failure detection timeout.
 - run: one incarnation of an engine.
@@ -30,6 +31,7 @@ import msgspec
 from quorate.core.membership.configuration import EngineConfiguration, LinkConfiguration, next_configuration
 from quorate.core.membership.links import FailureDetector, LinkChange, Peer, PeerLink
 from quorate.core.membership.neighbourhood import Neighbourhood
+from quorate.core.membership.pacing import HeartbeatPacing
 from quorate.core.messaging import mtu_probes
 from quorate.core.messaging.changeover import Changeover
 from quorate.core.messaging.interface import (
@@ -57,7 +59,7 @@ from quorate.model.settings.agreed import AgreedSettings, AgreedSettingsError
 
 ENGINE_NAME = "heartbeat"
 GOODBYE_COPIES = 3
-ECHOES_MAX = 4  # the most peers whose timestamps one heartbeat echoes
+ECHOES_MAX = 4  # the most peers whose timestamps one heartbeat echoes at the full rate
 LARGE_BEATS_LOST_LIMIT = 3  # this many large beats lost in a row are not ordinary packet loss
 FIELD_CHARACTERS_MAX = 200
 SETTINGS_RESEND_NS = SECOND  # between two transmissions of the settings to a peer that has older ones
@@ -78,6 +80,7 @@ class HeartbeatEngine:
         self._settings_sent_at: dict[NodeId, int] = {}  # by peer
         self._own_id = configuration.node
         self.detector = FailureDetector(configuration)
+        self.pacing = HeartbeatPacing(configuration, self.detector)
         self._outbox = Outbox(configuration, self.detector)
         self._neighbourhood = Neighbourhood(configuration.node, self.detector, configuration.token_ns)
         self._delivery = OrderedDelivery(configuration, self.detector, self._outbox)
@@ -92,6 +95,8 @@ class HeartbeatEngine:
         self._last_now = 0
         self._beat_numbers: dict[int, int] = {}  # by link number
         self._beat_sent_at: dict[int, int] = {}  # when the last heartbeat was sent, by link number
+        self._calm_large_beats: dict[int, int] = {}  # the last beat padded because of the calm rate, by link number
+        self._beat_interval = configuration.fast_heartbeat_interval_ns  # the interval for which the timer was set
         self._needs_extra_beat = False
         self._last_beats_at = 0
         self._needs_view_check = False
@@ -134,6 +139,7 @@ class HeartbeatEngine:
                 self._view_changes.check_view_change(now)
             self._delivery.flush(now)
             self._send_extra_beats(now)
+            self._request_overdue_beats(now)
             for peer in self._outbox.take_lossy_peers():
                 self._probes.on_large_packet_lost(peer, now)
         return self._outbox.take_effects(now)
@@ -146,6 +152,7 @@ class HeartbeatEngine:
         """
         if self._delivery.view_key != self._announced_view:
             self._announced_view = self._delivery.view_key
+            self._end_calm(now)
         elif not self._needs_extra_beat:
             return
         elif now < self._last_beats_at + self.configuration.extra_beat_gap_ns:
@@ -153,6 +160,24 @@ class HeartbeatEngine:
             self._outbox.set_timer("news", self._last_beats_at + self.configuration.extra_beat_gap_ns)
             return
         self._send_beats(now)
+
+    def _request_overdue_beats(self, now: int) -> None:
+        """Ask for the beats that are overdue, and set a timer if the next request is due before the next beat."""
+        request_at = self.pacing.next_request_at()
+        if request_at is not None and request_at <= now:
+            for peer, link_name in self.pacing.take_overdue_paths(now):
+                self._send_unnumbered_beat(peer, link_name, wire.FLAG_ANSWER_REQUESTED, now)
+            request_at = self.pacing.next_request_at()
+        if request_at is not None and request_at < (self._outbox.timer_deadline("beat") or 0):
+            self._outbox.set_timer("overdue", request_at)
+        else:
+            self._outbox.cancel_timer("overdue")
+
+    def _end_calm(self, now: int) -> None:
+        """Return to the full rate without waiting for the next calm beat."""
+        if self.pacing.is_calm and (beat_at := self._outbox.timer_deadline("beat")) is not None:
+            self._outbox.set_timer("beat", min(beat_at, now + self.configuration.heartbeat_interval_ns))
+        self.pacing.disturb(now)
 
     def _dispatch(self, event: Event, now: int) -> None:
         match event:
@@ -209,8 +234,9 @@ class HeartbeatEngine:
         gap = now - self._last_now
         self._last_now = now
         configuration = self.configuration
-        if gap <= 2 * configuration.heartbeat_interval_ns:
+        if gap <= max(self._beat_interval, configuration.heartbeat_interval_ns) + configuration.heartbeat_interval_ns:
             return
+        self._end_calm(now)
         self.detector.awake_since = now
         self.detector.check_timeouts_after = now + configuration.heartbeat_interval_ns
         if gap <= configuration.pace_ns // 2:
@@ -226,7 +252,7 @@ class HeartbeatEngine:
         self._outbox.on_timer_fired(name)
         if name == "beat":
             self._run_periodic_tasks(now)
-        elif name == "detect":
+        elif name in ("detect", "overdue"):
             self._check_timeouts(now)
             self._set_detection_timer(now)
         elif name == "round":
@@ -236,16 +262,39 @@ class HeartbeatEngine:
         elif name == mtu_probes.MTU_PROBE_TIMER:
             self._probes.on_timer(now)
 
+    def _choose_beat_interval(self) -> int:
+        configuration = self.configuration
+        if self._delivery.view is None:
+            return configuration.fast_heartbeat_interval_ns
+        if not self.pacing.is_calm:
+            return configuration.heartbeat_interval_ns
+        # The coordinator is a little early, so that the others can follow it (`_follow_coordinator`).
+        lead_ns = configuration.token_ns // 100 if self._delivery.is_coordinator else 0
+        return configuration.calm_heartbeat_interval_ns - lead_ns
+
+    def _follow_coordinator(self, now: int) -> None:
+        """Send the next calm beat now, because the coordinator's has arrived.
+
+        All nodes then send at about the same time, and a node reads many beats in one wake-up.
+        """
+        if now - self._last_beats_at >= self.configuration.heartbeat_request_interval_ns:
+            self._outbox.set_timer("beat", now)
+
     @property
-    def _beat_interval(self) -> int:
+    def _is_view_settled(self) -> bool:
+        """Whether the view has all nodes, and neither it nor the settings are changing."""
+        view = self._delivery.view
         return (
-            self.configuration.fast_heartbeat_interval_ns
-            if self._delivery.view is None
-            else self.configuration.heartbeat_interval_ns
+            view is not None
+            and len(view.nodes) == len(self.configuration.nodes)
+            and self._changeover.is_finished
+            and not (self._delivery.is_frozen or self._view_changes.wants_new_round)
         )
 
     def _run_periodic_tasks(self, now: int) -> None:
         self._advance_changeover(now)
+        self.pacing.update_calm(self._is_view_settled, now)
+        self._beat_interval = self._choose_beat_interval()
         self._send_beats(now)
         self._outbox.set_timer("beat", now + self._beat_interval)
         self._check_timeouts(now)
@@ -300,24 +349,45 @@ class HeartbeatEngine:
             return
         number = self._beat_numbers[link.number] = self._beat_numbers.get(link.number, 0) + 1
         self._beat_sent_at[link.number] = now
+        flags = wire.FLAG_FOLLOWS_LARGE if self._calm_large_beats.get(link.number) == number - 1 else 0
+        flags |= wire.FLAG_CALM if self.pacing.is_calm else 0
+        beat = self._build_beat(link, flags, self._peers_to_echo(number), now)
+        period = self.configuration.padded_heartbeat_period
+        if self.pacing.is_calm and number % period == period // 2:
+            self._calm_large_beats[link.number] = number
+        if (number % period == 0 and not link.is_slow) or self._calm_large_beats.get(link.number) == number:
+            # the length prefix of a long padding takes one more byte
+            padding_bytes = link.mtu_bytes - wire.datagram_size(beat) - 1
+            beat = msgspec.structs.replace(beat, padding=bytes(max(0, padding_bytes)))
+        self._outbox.send(link.name, peers, beat, Priority.BEAT)
+
+    def _send_unnumbered_beat(self, peer: NodeId, link_name: str, flags: int, now: int) -> None:
+        """Send a request or an answer to one peer."""
+        link = self.detector.peers[peer].links[link_name].link
+        beat = self._build_beat(link, flags | wire.FLAG_UNNUMBERED, (peer,), now)
+        self._outbox.send(link_name, (peer,), beat, Priority.BEAT)
+
+    def _build_beat(
+        self, link: LinkConfiguration, flags: int, echoed_peers: Iterable[NodeId], now: int
+    ) -> wire.Heartbeat:
         delivery = self._delivery
         matching_peers, rows = self._neighbourhood.reports_to_relay(delivery.view_key)
         sequencer = delivery.sequencer
         heard_peers, heard_on_link = self.detector.heard_peers, self.detector.peers_heard_on(link.name)
         ages = [since - delivery.member_since for _, since in matching_peers]
-        beat = wire.Heartbeat(
-            number=number,
+        return wire.Heartbeat(
+            number=self._beat_numbers.get(link.number, 0),
             timestamp_us=now // 1000,
             view=delivery.view_key,
             counter=self._view_changes.view_counter,
-            flags=self._node_flags() | self._link_flags(link, heard_on_link),
+            flags=flags | self._node_flags() | self._link_flags(link, heard_on_link),
             heard_peers=heard_peers,
             heard_peers_on_link=None if heard_on_link == heard_peers else heard_on_link,
             matching_peers=None
             if len(matching_peers) == len(heard_peers)
             else tuple(node for node, _ in matching_peers),
             relayed_states=rows,
-            echoes=self._echoes(link, now),
+            echoes=self._echoes(link, echoed_peers, now),
             received_up_to=delivery.log.received_up_to,
             # the highest message block number that the coordinator has assigned
             highest_assigned=sequencer.highest_number if sequencer else 0,
@@ -329,11 +399,6 @@ class HeartbeatEngine:
             settings_epoch=self._changeover.target.epoch,
             token_ms=-(-self.detector.own_silence_timeout_ns // MILLISECOND),
         )
-        if beat.number % self.configuration.padded_heartbeat_period == 0 and not link.is_slow:
-            # the length prefix of a long padding takes one more byte
-            padding_bytes = link.mtu_bytes - wire.datagram_size(beat) - 1
-            beat = msgspec.structs.replace(beat, padding=bytes(max(0, padding_bytes)))
-        self._outbox.send(link.name, peers, beat, Priority.BEAT)
 
     def _link_flags(self, link: LinkConfiguration, heard_peers: tuple[NodeId, ...]) -> int:
         large_beats_lost = max(
@@ -352,21 +417,27 @@ class HeartbeatEngine:
             | (wire.FLAG_SLOW_LINKS if delivery.uses_slow_link else 0)
             | (wire.FLAG_FROZEN if delivery.is_frozen else 0)  # this node is in the middle of a view change
             | (wire.FLAG_SPLIT_RISK if self.detector.has_split_risk else 0)
+            | (wire.FLAG_SENDS_REQUESTS if self.pacing.sends_requests else 0)
         )
 
-    def _echoes(self, link: LinkConfiguration, now: int) -> tuple[tuple[int, int, int], ...]:
-        """Return the echoes for a beat: for a few peers in rotation, their last timestamp and how long ago it arrived.
+    def _peers_to_echo(self, beat_number: int) -> Iterable[NodeId]:
+        """Return a few peers in rotation. At the calm rate return all, so that their renewals stay fresh."""
+        nodes = tuple(self.detector.peers)
+        if self.pacing.is_calm:
+            return nodes
+        return {nodes[(beat_number * ECHOES_MAX + offset) % len(nodes)]: None for offset in range(ECHOES_MAX)}
+
+    def _echoes(self, link: LinkConfiguration, peers: Iterable[NodeId], now: int) -> tuple[tuple[int, int, int], ...]:
+        """Return the echoes for a beat: for each of `peers`, its last timestamp and how long ago it arrived.
 
         A peer uses its echo to measure the round-trip time, and as proof that it is still heard and need not
         self-fence. A link may work in one direction only. So if a peer is silent on this link, its timestamp is taken
         from another link.
         """
-        fresh_since = now - self.configuration.token_ns // 5
-        nodes = tuple(self.detector.peers)
-        first_index = self._beat_numbers[link.number] * ECHOES_MAX
-        selected_nodes = {nodes[(first_index + offset) % len(nodes)]: None for offset in range(ECHOES_MAX)}
+        token_ns = self.configuration.token_ns
+        fresh_since = now - (self.configuration.heartbeat_overdue_ns if self.pacing.sends_requests else token_ns // 5)
         echoes = []
-        for node in selected_nodes:
+        for node in peers:
             links = self.detector.peers[node].links
             source_link = links.get(link.name)
             if source_link is not None and source_link.peer_timestamp_at < fresh_since:
@@ -374,7 +445,7 @@ class HeartbeatEngine:
             if (
                 source_link is not None
                 and source_link.peer_timestamp
-                and source_link.peer_timestamp_at >= now - self.configuration.token_ns
+                and source_link.peer_timestamp_at >= now - token_ns
             ):
                 echoes.append((int(node), source_link.peer_timestamp, (now - source_link.peer_timestamp_at) // 1000))
         return tuple(echoes)
@@ -394,6 +465,8 @@ class HeartbeatEngine:
             return
         if isinstance(packet, wire.Heartbeat):
             self._on_beat(peer, event.link, packet, bool(changes), now)
+            if packet.flags & wire.FLAG_ANSWER_REQUESTED:
+                self._answer_request(peer, event.link, now)
         if changes:
             self._on_link_changes(changes, now)
         match packet:
@@ -430,17 +503,32 @@ class HeartbeatEngine:
             case _:
                 assert_never(packet)
 
-    def _on_beat(self, peer: NodeId, link_name: str, beat: wire.Heartbeat, has_link_changed: bool, now: int) -> None:
-        link = self.detector.peers[peer].links[link_name]
-        self._track_large_beat_loss(peer, link, beat.number)
+    def _answer_request(self, peer: NodeId, link_name: str, now: int) -> None:
+        self._send_unnumbered_beat(peer, link_name, 0, now)
+
+    def _accept_beat(self, peer: NodeId, link: PeerLink, beat: wire.Heartbeat) -> bool:
+        """Count the beats that were lost before this one. Return False if a later beat has overtaken it."""
+        if beat.flags & wire.FLAG_UNNUMBERED:
+            return beat.timestamp_us > link.peer_timestamp
+        self._track_large_beat_loss(peer, link, beat)
         if link.beat_number and beat.number > link.beat_number + 1:
             link.beats_lost += beat.number - link.beat_number - 1
         if beat.number <= link.beat_number:
-            return  # overtaken by a later beat, so its content is out of date
+            return False
         link.beat_number = beat.number
+        return beat.timestamp_us >= link.peer_timestamp
+
+    def _on_beat(self, peer: NodeId, link_name: str, beat: wire.Heartbeat, has_link_changed: bool, now: int) -> None:
+        link = self.detector.peers[peer].links[link_name]
+        if not self._accept_beat(peer, link, beat):
+            return
         link.peer_timestamp, link.peer_timestamp_at = beat.timestamp_us, now
         link.is_heard_by_peer = beat.hears_on_this_link(self._own_id)
         link.peer_loses_large_beats = bool(beat.flags & wire.FLAG_LARGE_LOST)
+        if not (self.pacing.on_beat((peer, link_name), beat.flags, now) and link.is_heard_by_peer):
+            self._end_calm(now)
+        elif self.pacing.is_calm and beat.flags & wire.FLAG_CALM and peer == self._delivery.view_key[1]:
+            self._follow_coordinator(now)
         peer_state = self.detector.peers[peer]
         peer_state.protocol_versions, peer_state.epoch, peer_state.token_ms = (
             beat.version_range,
@@ -473,15 +561,16 @@ class HeartbeatEngine:
             self._send_beat(link.link, (peer,), now)
         self._needs_view_check |= has_report_changed and not has_link_changed
 
-    def _track_large_beat_loss(self, peer: NodeId, link: PeerLink, number: int) -> None:
+    def _track_large_beat_loss(self, peer: NodeId, link: PeerLink, beat: wire.Heartbeat) -> None:
         """Count consecutive lost large beats, to detect a path that loses only large packets.
 
         A missing or late small beat resets the count, because it indicates ordinary packet loss.
         """
+        number, period = beat.number, self.configuration.padded_heartbeat_period
         missing_count = number - link.beat_number - 1
-        if missing_count == 1 and (number - 1) % self.configuration.padded_heartbeat_period == 0:
+        if missing_count == 1 and ((number - 1) % period == 0 or beat.flags & wire.FLAG_FOLLOWS_LARGE):
             link.large_beats_lost += 1
-        elif missing_count or number % self.configuration.padded_heartbeat_period == 0:
+        elif missing_count or number % period == 0 or beat.padding:
             if not missing_count and link.large_beats_lost >= LARGE_BEATS_LOST_LIMIT:
                 self._report_mtu_restored("large-lost", peer, link)
             link.large_beats_lost = 0
@@ -514,6 +603,7 @@ class HeartbeatEngine:
                 self._neighbourhood.forget_peer(change.peer)
                 self._view_changes.on_peer_lost(change.peer)
         self._needs_extra_beat = self._needs_view_check = True
+        self._end_calm(now)
 
     def _on_request(self, request: group.EngineRequest, now: int) -> None:
         match request:
@@ -648,6 +738,7 @@ class HeartbeatEngine:
         former, current = self.configuration, self._changeover.current
         self.configuration = current
         changes = self.detector.apply_configuration(current)
+        self.pacing.apply_configuration(current)
         self._neighbourhood.apply_token_timeout(current.token_ns)
         self._delivery.apply_configuration(current)
         self._view_changes.apply_configuration(current)

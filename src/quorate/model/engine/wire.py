@@ -185,6 +185,14 @@ METHOD_SHIFT: Final = 4  # Three bits: 0 if unspecified, else the position in `L
 FLAG_LARGE_LOST: Final = 128  # The sender does not receive the large heartbeats of some peer on this link.
 # The sender may be running the same services as a node that is absent. Earlier releases ignore this bit.
 FLAG_SPLIT_RISK: Final = 256
+# The sender asks for heartbeats that are overdue, so its peers may send fewer (core/membership/pacing.py). The four
+# flags after this one are only sent to nodes that have set it.
+FLAG_SENDS_REQUESTS: Final = 512
+# This heartbeat is a request or an answer for one peer. It repeats the last `number`, so that no other peer misses one.
+FLAG_UNNUMBERED: Final = 1024
+FLAG_ANSWER_REQUESTED: Final = 2048  # The receiver should answer with a heartbeat at once.
+FLAG_FOLLOWS_LARGE: Final = 4096  # The previous heartbeat was padded, although its `number` does not say so.
+FLAG_CALM: Final = 8192  # This is a numbered heartbeat at the calm rate.
 LINK_METHODS: Final = ("udp", "multicast", "broadcast", "serial")
 
 

@@ -24,6 +24,7 @@ import msgspec
 
 from quorate.core.membership import conclusion, neighbourhood
 from quorate.core.membership.links import FailureDetector
+from quorate.core.membership.pacing import HeartbeatPacing, Path
 from quorate.core.membership.steadiness import AdaptiveTimeout
 from quorate.core.messaging.changeover import Changeover
 from quorate.core.messaging.mtu_probes import MtuProber
@@ -33,6 +34,7 @@ from quorate.core.messaging.replay import ReplayGuard
 from quorate.core.messaging.rounds import ViewChangeProtocol
 from quorate.model.engine import wire
 
+from .calm import run_calm
 from .changes import run_settings_changes
 from .mtu import run_mtu
 from .run import GroupSeedResult, run_group_seed
@@ -56,6 +58,7 @@ class GroupMutant(msgspec.Struct, frozen=True):
     needs_adaptive_token: bool = False  # the bug only shows when the token timeout adapts
     needs_small_mtu: bool = False  # the bug only shows when a path has a small MTU
     needs_split_risk: bool = False  # the bug only shows when a manager reports a risk of split brain
+    needs_calm: bool = False  # the bug only shows when the nodes send fewer heartbeats
 
     def run_seed(self, seed: int, nodes: int) -> GroupSeedResult:
         """Run one seed of the simulation that can expose this bug. The caller must have applied the mutant."""
@@ -63,6 +66,8 @@ class GroupMutant(msgspec.Struct, frozen=True):
             return GroupSeedResult(seed, nodes, run_settings_changes(seed).violation)
         if self.needs_small_mtu:
             return run_mtu(seed)
+        if self.needs_calm:
+            return run_calm(seed)
         if self.needs_split_risk:
             return run_split(seed)
         if self.needs_adaptive_token:
@@ -346,6 +351,19 @@ _VIEW_CHANGE_FAULTS = ("congestion", "loss", "cut-one-way", "partition", "crash"
 # fault kinds that make partitions split and merge
 _PARTITION_MERGE_FAULTS = ("partition", "heal", "loss", "flood", "crash")
 
+
+def _request_nothing(self: HeartbeatPacing, now: int) -> list[Path]:
+    self._requested_at = now
+    return []
+
+
+def _assume_requests(original: Callable[..., bool]) -> Callable[..., bool]:
+    def on_beat(self: HeartbeatPacing, path: Path, flags: int, now: int) -> bool:
+        return original(self, path, flags | wire.FLAG_SENDS_REQUESTS, now)
+
+    return on_beat
+
+
 MUTANTS: tuple[GroupMutant, ...] = (
     GroupMutant(
         "no-freeze",
@@ -582,6 +600,22 @@ MUTANTS: tuple[GroupMutant, ...] = (
         needs_adaptive_token=True,
     ),
     GroupMutant(
+        "no-requests",
+        "the nodes send fewer heartbeats, and do not ask for one that is overdue",
+        HeartbeatPacing,
+        "take_overdue_paths",
+        _request_nothing,
+        needs_calm=True,
+    ),
+    GroupMutant(
+        "calm-for-older",
+        "a node of an older release, which cannot ask for a heartbeat, gets fewer heartbeats too",
+        HeartbeatPacing,
+        "on_beat",
+        _assume_requests(HeartbeatPacing.on_beat),
+        needs_calm=True,
+    ),
+    GroupMutant(
         "mtu-ignored",
         "a path with a small MTU gets full packets",
         FailureDetector,
@@ -622,6 +656,7 @@ def find_failing_run(mutant: GroupMutant, seeds: range = range(60)) -> GroupSeed
                 or mutant.needs_settings_change
                 or mutant.needs_adaptive_token
                 or mutant.needs_small_mtu
+                or mutant.needs_calm
                 else (8, 3, 5, 2)
             ):
                 run = mutant.run_seed(seed, nodes)

@@ -49,7 +49,7 @@ class AdaptiveTokenResult(msgspec.Struct):
     trace: tuple[str, ...] = ()
 
 
-class _ViewChecker:
+class ViewChecker:
     """Checks that every view contains all running nodes, and records when the crash is detected."""
 
     def __init__(self, cluster: GroupCluster) -> None:
@@ -169,7 +169,7 @@ def _simulate(cluster: GroupCluster, result: AdaptiveTokenResult, shortest_ms: i
         raise Violation(f"the cluster does not form: {cluster.checker.format_divergence()}")
     for conditions in cluster.network.conditions.values():
         conditions.delay_ns_max = rng.choice((MILLISECOND // 2, JITTER_NS))
-    checker = _ViewChecker(cluster)
+    checker = ViewChecker(cluster)
     cluster.run(CALM_SECONDS)
     result.fault_count = rng.choice((0, 4, 12))
     injector = _SilenceInjector(cluster, shortest_ms, rng)
