@@ -51,7 +51,7 @@ SHOWN_BY = {
     "restarted-together": (12, 6), "late-are-left": (7, 6), "own-pace": (1, 6), "left-for-the-new": (2, 6),
     "large-for-all": (0, 3), "late-is-forgiven": (0, 6), "own-patience": (2, 6), "sleeper-accuses": (13, 6),
     "where-it-hears": (4, 6), "deaf-stay": (5, 6), "mtu-ignored": (0, 6), "mtu-found-late": (0, 6), "mtu-stays-small": (0, 6),
-    "split-waits": (0, 6), "one-side-hurries": (0, 6),
+    "split-waits": (0, 6), "one-side-hurries": (0, 6), "no-requests": (2, 6), "calm-for-older": (3, 6),
 }  # fmt: skip
 
 
@@ -380,7 +380,7 @@ def test_thirty_two_nodes() -> None:
 
 
 def test_heartbeats_cost_a_node_in_proportion_to_the_number_of_nodes() -> None:
-    """In a stable view, each peer gets one packet per tenth of the token timeout, and its size hardly grows."""
+    """At the full rate, each peer gets one packet per tenth of the token timeout, and its size hardly grows."""
     sizes = {}
     for nodes in (8, 32):
         cluster = together(nodes)

@@ -8,7 +8,7 @@ The cluster is calm for a node if, for `CALM_AFTER_TOKENS`, all configured nodes
 worked in both directions, the node has not stalled, and every peer has announced that it sends requests. An older
 release announces nothing, so it keeps getting the full rate.
 
-docs/decisions has the calculation of false losses ("Fewer heartbeats while all is well").
+Decision 0650 has the calculation of false losses.
 """
 
 from __future__ import annotations
