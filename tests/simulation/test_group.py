@@ -12,6 +12,7 @@ from quorate.model.engine import group, wire
 from quorate.model.ids import SECOND, NodeId
 from quorate.model.words.reports import format_report
 from quorate.simulation.campaigns.group.cluster import GroupCluster
+from quorate.simulation.campaigns.group.crossed import run_crossed_links
 from quorate.simulation.campaigns.group.mutants import MUTANTS, GroupMutant
 from quorate.simulation.campaigns.group.run import run_group_seed
 from quorate.simulation.campaigns.group.token import run_adaptive_token_seed
@@ -50,7 +51,7 @@ SHOWN_BY = {
     "restart-is-a-loss": (6, 6), "newest-of-any": (0, 5), "written-for-oneself": (2, 2), "counter-lost": (0, 3),
     "restarted-together": (12, 6), "late-are-left": (7, 6), "own-pace": (1, 6), "left-for-the-new": (2, 6),
     "large-for-all": (0, 3), "late-is-forgiven": (0, 6), "own-patience": (2, 6), "sleeper-accuses": (13, 6),
-    "where-it-hears": (4, 6), "deaf-stay": (5, 6), "mtu-ignored": (0, 6), "mtu-found-late": (0, 6), "mtu-stays-small": (0, 6),
+    "where-it-hears": (0, 6), "deaf-stay": (5, 6), "mtu-ignored": (0, 6), "mtu-found-late": (0, 6), "mtu-stays-small": (0, 6),
     "split-waits": (0, 6), "one-side-hurries": (0, 6), "no-requests": (2, 6), "calm-for-older": (3, 6),
 }  # fmt: skip
 
@@ -310,6 +311,11 @@ def test_messages_go_where_the_other_node_hears(nodes: int, crossed: int) -> Non
     for manager in cluster.managers.values():
         manager.submit(60_000)
     assert settle_ms(cluster) < 100 and cluster.checker.view_count == views
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_the_seeds_of_crossed_links_pass_without_a_mutant(seed: int) -> None:
+    assert run_crossed_links(seed).violation is None
 
 
 @pytest.mark.parametrize("deaf", [1, 2, 3])

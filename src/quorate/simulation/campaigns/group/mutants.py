@@ -36,6 +36,7 @@ from quorate.model.engine import wire
 
 from .calm import run_calm
 from .changes import run_settings_changes
+from .crossed import run_crossed_links
 from .mtu import run_mtu
 from .run import GroupSeedResult, run_group_seed
 from .split import run_split
@@ -59,6 +60,7 @@ class GroupMutant(msgspec.Struct, frozen=True):
     needs_small_mtu: bool = False  # the bug only shows when a path has a small MTU
     needs_split_risk: bool = False  # the bug only shows when a manager reports a risk of split brain
     needs_calm: bool = False  # the bug only shows when the nodes send fewer heartbeats
+    needs_crossed_links: bool = False  # the bug only shows when each link works in one direction only
 
     def run_seed(self, seed: int, nodes: int) -> GroupSeedResult:
         """Run one seed of the simulation that can expose this bug. The caller must have applied the mutant."""
@@ -66,6 +68,8 @@ class GroupMutant(msgspec.Struct, frozen=True):
             return GroupSeedResult(seed, nodes, run_settings_changes(seed).violation)
         if self.needs_small_mtu:
             return run_mtu(seed)
+        if self.needs_crossed_links:
+            return run_crossed_links(seed)
         if self.needs_calm:
             return run_calm(seed)
         if self.needs_split_risk:
@@ -526,7 +530,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
         "send_links",
         _send_on_receiving_link,
         ((OrderedDelivery, "check_unresponsive", _keep_unresponsive_members),),
-        fault_kinds=("cross",),
+        needs_crossed_links=True,
     ),
     GroupMutant(
         "deaf-stay",
@@ -657,6 +661,7 @@ def find_failing_run(mutant: GroupMutant, seeds: range = range(60)) -> GroupSeed
                 or mutant.needs_adaptive_token
                 or mutant.needs_small_mtu
                 or mutant.needs_calm
+                or mutant.needs_crossed_links
                 else (8, 3, 5, 2)
             ):
                 run = mutant.run_seed(seed, nodes)
