@@ -130,7 +130,7 @@ class HeartbeatEngine:
         for event in events:
             if self._stopped or not (self._started or isinstance(event, Started)):
                 continue
-            if self._started:
+            if self._started and now != self._last_now:
                 self._detect_stall(now)
             self._dispatch(event, now)
         if self._started and not self._stopped:

@@ -2,8 +2,9 @@
 membership and messaging process) uses this.
 
 A link's NIC is found by this node's address on the link. It is polled twice a second, and whenever the kernel reports
-an interface change. A NIC that is down, has no carrier or has lost its address is reported as a fault of its link. That
-lets error messages name the NIC, and warns the fencing logic that this node may be the isolated one.
+an interface change. (In a calm cluster, the embedded engine polls only after such a report.) A NIC that is down, has no
+carrier or has lost its address is reported as a fault of its link. That lets error messages name the NIC, and warns the
+fencing logic that this node may be the isolated one.
 """
 
 from __future__ import annotations

@@ -73,7 +73,10 @@ _SERIAL_TICK_NS = 5 * MILLISECOND
 _STALL_THRESHOLD_NS = SECOND
 # How often the lease renewals are published (see `_publish_renewals`).
 _RENEWALS_INTERVAL_NS = 150 * MILLISECOND
+# The local socket's deadlines are checked this much early if the loop is awake anyway, which saves a wake-up.
+_DEADLINE_CHECK_EARLY_NS = 100 * MILLISECOND
 _EVENT_ROUNDS_MAX = 100  # events that remain after this many rounds wait for the next loop iteration
+_POLL_AFTER_CHANGE_NS = 2 * SECOND  # the NICs are polled for this long after an interface has changed
 _NONCE_BITS = 63
 _PROBLEM_KINDS_MAX = 256
 # a small stack for the thread that writes the view counter, because all memory of this process is locked
@@ -143,6 +146,7 @@ class EngineProcess:
         self._iteration_ended_at = 0
         self._poll_timeout_ns = 0
         self._signal_socket: socket.socket | None = None
+        self._interfaces_changed_at = 0
         self._netlink = open_netlink_monitor()  # becomes readable when an interface or address changes
         if self._netlink is not None:
             self._poll.register(self._netlink.fileno(), select.EPOLLIN)
@@ -187,6 +191,7 @@ class EngineProcess:
             frames.read_available(self._signal_socket)
         elif self._netlink is not None and descriptor == self._netlink.fileno():
             drain_netlink_monitor(self._netlink)
+            self._interfaces_changed_at = now
             # with a short token timeout, a node may be declared lost before the next regular poll
             if self._config.token_min_ms:
                 self._links.carrier_monitor.changed(now)
@@ -563,18 +568,28 @@ class EngineProcess:
     def _run_due_work(self, now: int) -> None:
         while (name := self._timers.pop_due(now)) is not None:
             self._enqueue(interface.TimerFired(name=name))
-        if now >= self._local_socket.next_deadline_check_at:
+        if now >= self._local_socket.next_deadline_check_at - _DEADLINE_CHECK_EARLY_NS:
             self._local_socket.check_deadlines(now)
         if self._links.next_reopen_at is not None:
             self._reopen_links(now)
         self._assembler.expire(now)
+        self._check_carriers(now)
+        if self._key_rotation.is_in_progress and now >= self._keys_check_at:
+            self._advance_key_rotation(now)
+        self._process_events(now)
+
+    def _check_carriers(self, now: int) -> None:
+        """Poll the NICs, unless all links work and the kernel has reported no change of an interface lately."""
+        if (
+            self._state_machine.pacing.is_calm
+            and self._netlink is not None
+            and now - self._interfaces_changed_at > _POLL_AFTER_CHANGE_NS
+        ):
+            return
         for link, cause in self._links.carrier_monitor.faults(now):
             self._enqueue(interface.LinkSendFailed(link=link, cause=cause))
         for link, has_carrier in self._links.carrier_monitor.poll_changes():
             self._enqueue(interface.CarrierChanged(link=link, has_carrier=has_carrier))
-        if self._key_rotation.is_in_progress and now >= self._keys_check_at:
-            self._advance_key_rotation(now)
-        self._process_events(now)
 
     def _flush(self, now: int) -> None:
         """Write pending data: to slow links as much as their pacing allows, and to the manager as much as it accepts."""
