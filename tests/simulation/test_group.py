@@ -12,6 +12,7 @@ from quorate.model.engine import group, wire
 from quorate.model.ids import SECOND, NodeId
 from quorate.model.words.reports import format_report
 from quorate.simulation.campaigns.group.cluster import GroupCluster
+from quorate.simulation.campaigns.group.crossed import run_crossed_links
 from quorate.simulation.campaigns.group.mutants import MUTANTS, GroupMutant
 from quorate.simulation.campaigns.group.run import run_group_seed
 from quorate.simulation.campaigns.group.token import run_adaptive_token_seed
@@ -45,13 +46,13 @@ def test_nobody_stalls_when_only_some_packets_get_through(seed: int) -> None:
 # The (seed, nodes) that exposes each mutant, or else one of the next seeds does. `make planted` finds new ones.
 SHOWN_BY = {
     "no-freeze": (1, 5), "no-fill": (0, 5), "own-ack-frees": (4, 6), "lower-round": (5, 6), "no-mark-merge": (5, 6),
-    "stale-install": (2, 4), "lowest-cut": (1, 5), "over-gaps": (0, 2), "fastest-stable": (2, 8), "stream-order": (0, 3),
+    "stale-install": (6, 4), "lowest-cut": (1, 5), "over-gaps": (0, 2), "fastest-stable": (2, 8), "stream-order": (0, 3),
     "resend-marked": (5, 6), "forget-sent": (1, 6), "pause-accuses": (3, 6), "one-way": (2, 5), "admit-replayed": (0, 3),
     "restart-is-a-loss": (6, 6), "newest-of-any": (0, 5), "written-for-oneself": (2, 2), "counter-lost": (0, 3),
     "restarted-together": (12, 6), "late-are-left": (7, 6), "own-pace": (1, 6), "left-for-the-new": (2, 6),
     "large-for-all": (0, 3), "late-is-forgiven": (0, 6), "own-patience": (2, 6), "sleeper-accuses": (13, 6),
-    "where-it-hears": (4, 6), "deaf-stay": (5, 6), "mtu-ignored": (0, 6), "mtu-found-late": (0, 6), "mtu-stays-small": (0, 6),
-    "split-waits": (0, 6), "one-side-hurries": (0, 6),
+    "where-it-hears": (0, 6), "deaf-stay": (5, 6), "mtu-ignored": (0, 6), "mtu-found-late": (0, 6), "mtu-stays-small": (0, 6),
+    "split-waits": (0, 6), "one-side-hurries": (0, 6), "no-requests": (2, 6), "calm-for-older": (3, 6),
 }  # fmt: skip
 
 
@@ -312,6 +313,11 @@ def test_messages_go_where_the_other_node_hears(nodes: int, crossed: int) -> Non
     assert settle_ms(cluster) < 100 and cluster.checker.view_count == views
 
 
+@pytest.mark.parametrize("seed", range(4))
+def test_the_seeds_of_crossed_links_pass_without_a_mutant(seed: int) -> None:
+    assert run_crossed_links(seed).violation is None
+
+
 @pytest.mark.parametrize("deaf", [1, 2, 3])
 def test_who_is_heard_but_takes_no_messages_is_no_member_for_long(deaf: int) -> None:
     cluster = together(3, links=("lan", "ring"))
@@ -380,7 +386,7 @@ def test_thirty_two_nodes() -> None:
 
 
 def test_heartbeats_cost_a_node_in_proportion_to_the_number_of_nodes() -> None:
-    """In a stable view, each peer gets one packet per tenth of the token timeout, and its size hardly grows."""
+    """At the full rate, each peer gets one packet per tenth of the token timeout, and its size hardly grows."""
     sizes = {}
     for nodes in (8, 32):
         cluster = together(nodes)
