@@ -200,6 +200,8 @@ class RunFenceAgent(msgspec.Struct, frozen=True, kw_only=True):
     timeout_ms: int
     parameters: dict[str, str]
     device: str = ""  # id of the resource, for its secrets
+    # After this time (BOOTTIME ns) the agent must not be started, and the answer has `is_refused`. 0 means no limit.
+    start_by: int = 0
 
 
 class KillAgent(msgspec.Struct, frozen=True, kw_only=True):

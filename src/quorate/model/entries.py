@@ -91,8 +91,11 @@ PROMISES = 10
 MEMBERS_PRIVACY = 11
 SHUTDOWN_LOCKS = 12  # The status section records which resources wait for a node that has shut down.
 LOST_HISTORIES = 12  # A cleanup keeps the history of a node that is lost and not fenced.
+# The delay in a fence race counts disabled devices and the stored times of fence agents, and may be counted from the
+# last heartbeats.
+STORED_FENCE_TIMES = 13
 # The newest rule version that this release supports. Each shared setting has a rule version too.
-RULES = max(SHUTDOWN_LOCKS, *(key.rules for key in SHARED_KEYS.values()))
+RULES = max(STORED_FENCE_TIMES, *(key.rules for key in SHARED_KEYS.values()))
 
 
 class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):

@@ -139,6 +139,9 @@ class SharedLoadTracker:
         # The last shared view had a member with an older quorate version, whose fencing delay leaves no time for
         # retries.
         self.has_older_version = False
+        # This process has shared a view with another member, and all members of the last such view knew the rules of
+        # `entries.STORED_FENCE_TIMES`.
+        self.shares_fence_times = False
         self._members: frozenset[int] = frozenset()
         self._snapshots: deque[_LoadSnapshot] = deque(maxlen=SNAPSHOTS_MAX)
         self._cib_version: tuple[int, ...] = ()
