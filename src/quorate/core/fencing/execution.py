@@ -142,6 +142,8 @@ class FenceExecution:
         self._leave_view_ns = LEAVE_VIEW_NS + LEAVE_VIEW_TOKENS * token_ms * MILLISECOND
         self.jobs: dict[str, FenceJob] = {}
         self.unapplied_results: dict[str, entries.FenceResult] = {}
+        # For the successes among `unapplied_results`: how long the devices took, also if the target was off already.
+        self.device_ms_by_request: dict[str, int] = {}
         # By target: the turns in the fence races in which this node has requested fencing.
         self.turns_by_target: dict[str, FenceRaceTurns] = {}
         self._agent_capabilities = agent_capabilities  # What each fence agent supports, by agent name.
@@ -272,6 +274,7 @@ class FenceExecution:
             fence = state.fences.get(key)
             if fence is None or not fence.is_open:
                 del self.unapplied_results[key]
+                self.device_ms_by_request.pop(key, None)
             else:
                 self._effects.append(fx.SubmitEntry(entry=result))
         for job in list(self.jobs.values()):
@@ -331,6 +334,7 @@ class FenceExecution:
         fence = state.fences.get(result.id)
         if pending_result is None or fence is None or not fence.is_open:
             self.unapplied_results.pop(result.id, None)
+            self.device_ms_by_request.pop(result.id, None)
             return []
         if self._situation is not None and self._situation.synced:
             return [fx.SubmitEntry(entry=pending_result)]
@@ -709,14 +713,15 @@ class FenceExecution:
         if is_alive and state.presence(job.request.target) is not Presence.ONLINE:
             self._fail_level(job, say("reasons.ran-on-device", device=device), now, state)
             return
-        took_ms = 0 if job.was_off else max(1, (job.success_reported_at - job.delay_ends_at) // MILLISECOND)
+        device_ms = max(1, (job.success_reported_at - job.delay_ends_at) // MILLISECOND)
+        self.device_ms_by_request[job.request.id] = device_ms
         self._submit_result(
             job,
             job.success_reported_at,
             confirmed=True,
             device=device,
             reason=say("reasons.ran-on") if is_alive else "",
-            took_ms=took_ms,
+            took_ms=0 if job.was_off else device_ms,
         )
         if job.step_index < len(job.steps):
             self._run_step(job, now, state)

@@ -78,12 +78,12 @@ CONFIRMATION_TIMER = "fencing-word"
 
 
 def _duration_s(request: entries.FenceRequest, result: entries.FenceResult) -> int:
-    """Return how long a fencing took, without its delay.
+    """Return how long a fencing took, without its delay. Use this if another node has executed it.
 
-    The delay is skipped if the target is already off. A first attempt checks that at once, so all its time counts.
+    The delay is skipped if the target is already off. The log does not say when, so all the time counts.
     """
     elapsed_s, delay_s = max(0, result.at - request.at), max(0, request.delay_ms) // 1000
-    is_delay_skipped = result.confirmed and not result.by_hand and request.attempt == 1 and elapsed_s < delay_s
+    is_delay_skipped = result.confirmed and not result.by_hand and elapsed_s < delay_s
     return elapsed_s if is_delay_skipped else max(0, elapsed_s - delay_s)
 
 
@@ -383,6 +383,7 @@ class Fencer(ManagerPart):
 
         An operator's request that became obsolete is retried if its target has not rebooted.
         """
+        device_ms = self._execution.device_ms_by_request.pop(result.id, None)
         self._effects += self._execution.on_result_applied(result, now)
         began_at = self._open_since.pop(result.id, now)
         if (
@@ -413,6 +414,8 @@ class Fencer(ManagerPart):
             severity, code = "notice", "fencing-void"
         fence = state.fences.get(result.id)
         took_s = _duration_s(fence.request, result) if fence is not None else 0
+        if device_ms is not None and result.confirmed and not result.by_hand:
+            took_s = round(device_ms / 1000)
         self._report(
             severity,
             code,
