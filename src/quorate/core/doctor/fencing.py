@@ -16,7 +16,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import combinations
 
 from quorate.core.fencing.last_owners import resource_priority
-from quorate.core.fencing.race import fencing_delay_ms
+from quorate.core.fencing.race import fencing_delay_ms, measured_durations
 from quorate.core.fencing.watchdog_fencing import WATCHDOG_DEVICE
 from quorate.core.replication.apply import SELF_FENCING_DEVICE
 from quorate.core.replication.state import ReplicatedState
@@ -547,8 +547,8 @@ def _check_fencing_delay(facts: DoctorFacts, protection: SplitBrainProtection) -
 
 
 def _is_delay_from_measurements(facts: DoctorFacts, devices: Sequence[FenceDevice]) -> bool:
-    """Return whether the fencing delay is derived from the durations in the running cluster's fencing history. A
-    configured delay overrides that.
+    """Return whether the fencing delay is derived from the durations in the running cluster's fencing history, or
+    from the stored ones. A configured delay overrides that.
     """
     if facts.options.priority_fencing_delay_ms is not None or any(device.has_delay for device in devices):
         return False
@@ -557,9 +557,10 @@ def _is_delay_from_measurements(facts: DoctorFacts, devices: Sequence[FenceDevic
         if facts.running_cluster is not None
         else set()
     )
-    return {device.agent for device in devices} <= {
-        device.agent for device in devices if device.id in successful_devices
-    }
+    measured_agents = {device.agent for device in devices if device.id in successful_devices}
+    if facts.cib is not None:
+        measured_agents.update(measured_durations(ReplicatedState(cib=facts.cib), devices, counts_stored=True))
+    return {device.agent for device in devices} <= measured_agents
 
 
 def _fence_race_lead_ms(facts: DoctorFacts, devices: Sequence[FenceDevice], names: Sequence[str]) -> int:
@@ -571,7 +572,7 @@ def _fence_race_lead_ms(facts: DoctorFacts, devices: Sequence[FenceDevice], name
     cib, options = facts.cib, facts.options
     assert cib is not None
     if not any(device.has_delay for device in devices):
-        return fencing_delay_ms(ReplicatedState(cib=cib), options, devices, facts.settings.token_ms)
+        return fencing_delay_ms(ReplicatedState(cib=cib), options, devices, facts.settings.token_ms, counts_stored=True)
     bounds = []
     for name in names:
         device_bounds = [device.delay_bounds_ms(name) for device in next(iter(ways_to_fence(cib, name, devices)), ())]

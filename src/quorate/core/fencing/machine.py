@@ -32,6 +32,7 @@ from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.apply import SELF_FENCING_DEVICE
+from quorate.core.replication.guard import INTERNAL_CLIENT_NAME
 from quorate.core.replication.outbox import NO_ROOM_CAUSES
 from quorate.core.replication.refuted import distrusted_devices_for, refuted_devices, result_reason
 from quorate.core.replication.state import FenceState, ReplicatedState
@@ -42,6 +43,7 @@ from quorate.model.cib.remotes import remote_names
 from quorate.model.dlm import FENCE_PROGRAM as DLM_CLIENT
 from quorate.model.engine import group
 from quorate.model.fencing.devices import AgentCapabilities, configured_agents, parse_agent_capabilities, read_devices
+from quorate.model.fencing.stored_times import fence_times_xml
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.model.options import ClusterOptions
@@ -61,6 +63,7 @@ from .due_requests import (
 from .execution import CONTROLLER_CLIENT, JOB_TIMER, FenceExecution
 from .failover_report import FailoverReporter
 from .last_owners import SharedLoadTracker
+from .learning import Measurements, measurement_of, times_to_store
 from .plan import FenceLevel, choose_executor, levels_for, may_self_fence, total_timeout_ms
 from .race import TIMER as LINKS_TIMER
 from .race import LateFenceCommands, LinkFaultTracker, busy_executors, late_command_deadline
@@ -85,6 +88,11 @@ def _duration_s(request: entries.FenceRequest, result: entries.FenceResult) -> i
     elapsed_s, delay_s = max(0, result.at - request.at), max(0, request.delay_ms) // 1000
     is_delay_skipped = result.confirmed and not result.by_hand and elapsed_s < delay_s
     return elapsed_s if is_delay_skipped else max(0, elapsed_s - delay_s)
+
+
+def _may_race(due_request: PendingFenceRequest, state: ReplicatedState) -> bool:
+    """Return whether the rules of a fence race apply to the request. A remote node fences no one."""
+    return not (due_request.by_operator or due_request.action == "on" or due_request.target in remote_names(state.cib))
 
 
 class Fencer(ManagerPart):
@@ -148,6 +156,7 @@ class Fencer(ManagerPart):
         # The CIB's `configuration_changes` when the devices' agents were last read.
         self._configuration_changes = -1
         self._agents: frozenset[str] = frozenset()  # The devices' agents as of `_configuration_changes`.
+        self._measurements: Measurements = {}  # Those that may not be stored in the configuration yet.
         self._effects: list[fx.Effect] = []
 
     def unfinished_requests(self) -> tuple[str, ...]:
@@ -303,6 +312,34 @@ class Fencer(ManagerPart):
         self._expire_open_requests(now, state)
         self._effects += self._link_faults.publish_faults(situation, now, state)
         self._submit_due(now, state)
+        self._store_fence_times(now, state)
+
+    def _store_fence_times(self, now: int, state: ReplicatedState) -> None:
+        """On the DC, store the measured times of fence agents, if two partitions could fence each other.
+
+        This waits until the fenced node is back, because a change of the configuration would delay the failover. A
+        write that the log loses is repeated in the next view.
+        """
+        situation = self._situation
+        if situation is None or not situation.synced or not self.load_tracker.shares_fence_times:
+            return
+        times = times_to_store(self._measurements, state)
+        if not times:
+            self._measurements = {}
+        elif situation.dc == self.node and situation.rights.may_write and len(situation.online) > 1:
+            self._request_count += 1
+            change = entries.Change(
+                request_id=f"fence-times:{self._new_id()}",
+                origin=self.node,
+                client=INTERNAL_CLIENT_NAME,
+                user="",
+                kind="modify",
+                section="crm_config",
+                xml=fence_times_xml(state.cib, times),
+                allow_create=True,
+                at=self._wall.seconds(now),
+            )
+            self._effects.append(fx.SubmitEntry(entry=change))
 
     def _on_entry_applied(self, entry: entries.Entry, now: int, state: ReplicatedState) -> None:
         match entry:
@@ -310,6 +347,8 @@ class Fencer(ManagerPart):
                 if state.cib.configuration_changes != self._configuration_changes:
                     self._end_backoff(now)
                 self._load_agent_metadata(state)
+                if self._measurements and not times_to_store(self._measurements, state):
+                    self._measurements = {}
             case entries.ActionResult(agent_class="stonith", operation="start", rc=0, status=0):
                 self._end_backoff(now)
             case entries.FenceRequest():
@@ -318,6 +357,9 @@ class Fencer(ManagerPart):
                 self._set_expiry_timer(now, state)
             case entries.FenceResult():
                 self._on_result(entry, now, state)
+                if self.load_tracker.shares_fence_times:
+                    self._measurements |= measurement_of(entry, state)
+                    self._store_fence_times(now, state)
                 self._self_fence_if_declared_fenced(entry, state)
             case entries.AttributeUpdate():
                 self._link_faults.on_attribute_applied(entry, now)
@@ -714,6 +756,7 @@ class Fencer(ManagerPart):
             # Submit it anyway. It fails on this node, so the operator gets a reply and the history gets an entry.
             executor, levels = self.node, ()
         if executor is None:
+            self._begin_turns(due_request, attempt, now, state, situation)
             self._failures[failure_key] = (attempt, now)
             self._schedule_retry(due_request, now + backoff_ns(attempt))
             context = {"target": due_request.target, "action": due_request.action, "cause": due_request.cause}
@@ -724,6 +767,33 @@ class Fencer(ManagerPart):
             return
         due_request = self._with_fencing_delay(due_request, attempt, now, state, situation)
         self._submit(due_request, executor, levels, attempt, now)
+
+    def _race_position(
+        self, target: str, now: int, state: ReplicatedState, situation: ev.ClusterSituation
+    ) -> race.RacePosition | None:
+        faulty_links, options = self._link_faults.faulty_count(now, state), self._options(state)
+        devices = read_devices(state.cib)
+        return race.race_position(
+            state, situation, target, devices, faulty_links, options, self.token_ms, self.load_tracker
+        )
+
+    def _begin_turns(
+        self,
+        due_request: PendingFenceRequest,
+        attempt: int,
+        now: int,
+        state: ReplicatedState,
+        situation: ev.ClusterSituation,
+    ) -> None:
+        """Begin the turns of a fence race although no node can use a device.
+
+        Each partition may get a usable device at any time, so the turns must count from the split.
+        """
+        if attempt == 1 and _may_race(due_request, state):
+            position = self._race_position(due_request.target, now, state, situation)
+            if position is not None:
+                turns = position.make_turns(due_request.boot_id, now, is_first_attempt=True)
+                self._execution.turns_by_target[due_request.target] = turns
 
     def _with_fencing_delay(
         self,
@@ -740,14 +810,9 @@ class Fencer(ManagerPart):
         different sum of priorities than `race` does. With the graph's delay, both partitions might wait and then fence
         each other.
         """
-        # A remote node fences no one.
-        if due_request.by_operator or due_request.action == "on" or due_request.target in remote_names(state.cib):
+        if not _may_race(due_request, state):
             return due_request
-        faulty_links, options = self._link_faults.faulty_count(now, state), self._options(state)
-        devices = read_devices(state.cib)
-        position = race.race_position(
-            state, situation, due_request.target, devices, faulty_links, options, self.token_ms, self.load_tracker
-        )
+        position = self._race_position(due_request.target, now, state, situation)
         if position is None:
             self._execution.turns_by_target.pop(due_request.target, None)
             return due_request

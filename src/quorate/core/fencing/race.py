@@ -26,13 +26,14 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.quorum.conditions import blocks_failover, is_present
-from quorate.core.replication.refuted import is_refuted
+from quorate.core.replication.refuted import is_refuted, refuted_devices
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.private import get_any_attribute
 from quorate.model.dlm import FENCE_PROGRAM as DLM_CLIENT
-from quorate.model.fencing.devices import FenceDevice, node_attributes, read_devices
+from quorate.model.fencing.devices import FenceDevice, disabled_devices, node_attributes, read_devices
+from quorate.model.fencing.stored_times import fingerprint_of, stored_fence_times
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.options import ClusterOptions
 from quorate.model.time import INTERVAL_MS_MAX, parse_interval_ms
@@ -128,6 +129,10 @@ class LinkFaultTracker:
 # device needs to power a node off. That time is taken from the fence history, per fence agent. Until an agent has been
 # seen to work, a typical BMC's time is assumed. Twice the duration of the device's monitor is added to that, as an
 # estimate of how slow the login is. Both partitions have the same history, so both compute the same delay.
+#
+# With `counts_stored`, the times in the configuration count too (`learning`). That needs a peer that has shared this
+# configuration and does the same. Disabled devices then count as well, because an operator may enable them during the
+# split.
 
 
 DETECTION_SKEW_TOKENS = 2  # After a one-way failure, one partition notices the loss this many token timeouts later.
@@ -144,35 +149,62 @@ MEASURED_FACTOR, MEASURED_MARGIN_MS = (
 )
 
 
-def required_lead_ms(state: ReplicatedState, devices: Sequence[FenceDevice], token_ms: int) -> int:
+def required_lead_ms(
+    state: ReplicatedState, devices: Sequence[FenceDevice], token_ms: int, *, counts_stored: bool = False
+) -> int:
     """Return the lead that the favored node needs in order to be certain to fence first."""
     return DETECTION_SKEW_TOKENS * token_ms + max(
-        (power_off_ms(state, device, devices) for device in devices), default=DEFAULT_POWER_OFF_MS
+        (power_off_ms(state, device, devices, counts_stored=counts_stored) for device in devices),
+        default=DEFAULT_POWER_OFF_MS,
     )
 
 
-def are_all_agents_measured(state: ReplicatedState, devices: Iterable[FenceDevice]) -> bool:
+def are_all_agents_measured(
+    state: ReplicatedState, devices: Sequence[FenceDevice], *, counts_stored: bool = False
+) -> bool:
     """Return whether the agent of every device has been seen to power a node off."""
-    durations = measured_durations(state, devices)
+    durations = measured_durations(state, devices, counts_stored=counts_stored)
     return all(device.agent in durations for device in devices)
 
 
-def power_off_ms(state: ReplicatedState, device: FenceDevice, devices: Iterable[FenceDevice]) -> int:
+def power_off_ms(
+    state: ReplicatedState, device: FenceDevice, devices: Sequence[FenceDevice], *, counts_stored: bool = False
+) -> int:
     """Return the longest time that this kind of device may need from the command until the power is off."""
-    longest_ms = measured_durations(state, devices).get(device.agent)
+    longest_ms = measured_durations(state, devices, counts_stored=counts_stored).get(device.agent)
     if longest_ms is not None:
-        return max(round(longest_ms * MEASURED_FACTOR), longest_ms + MEASURED_MARGIN_MS)
+        return _with_margin_ms(longest_ms)
     own_delay_ms = parse_interval_ms(device.parameters.get("delay"), 0) or 0
-    return DEFAULT_POWER_OFF_MS + 2 * _login_ms(state.cib, device.id) + max(0, own_delay_ms)
+    assumed_ms = DEFAULT_POWER_OFF_MS + 2 * _login_ms(state.cib, device.id) + max(0, own_delay_ms)
+    # A device that was slow is not assumed to be faster because its parameters have changed.
+    outdated_time = stored_fence_times(state.cib).get(device.agent) if counts_stored else None
+    return assumed_ms if outdated_time is None else max(assumed_ms, _with_margin_ms(outdated_time.longest_ms))
 
 
-def measured_durations(state: ReplicatedState, devices: Iterable[FenceDevice]) -> dict[str, int]:
+def _with_margin_ms(longest_ms: int) -> int:
+    return max(round(longest_ms * MEASURED_FACTOR), longest_ms + MEASURED_MARGIN_MS)
+
+
+def _valid_stored_durations(state: ReplicatedState) -> dict[str, int]:
+    """Return the stored times of the agents whose devices have neither changed nor falsely reported a success."""
+    devices, refuted_ids = (*read_devices(state.cib), *disabled_devices(state.cib)), refuted_devices(state)
+    refuted_agents = {device.agent for device in devices if device.id in refuted_ids}
+    return {
+        agent: time.longest_ms
+        for agent, time in stored_fence_times(state.cib).items()
+        if time.fingerprint == fingerprint_of(agent, devices) and agent not in refuted_agents
+    }
+
+
+def measured_durations(
+    state: ReplicatedState, devices: Iterable[FenceDevice], *, counts_stored: bool = False
+) -> dict[str, int]:
     """Return the duration of the slowest successful fencing for each agent, in milliseconds.
 
     Older quorate versions record only whole seconds, so one second is added for their results.
     """
     agents = {device.id: device.agent for device in devices}
-    durations: dict[str, int] = {}
+    durations = _valid_stored_durations(state) if counts_stored else {}
     for fence in state.fences.values():
         request, result = fence.request, fence.result
         if (
@@ -280,7 +312,10 @@ def race_position(
         return None
     if situation.view is not None and node_id(state, target) in situation.view.nodes:
         return None  # The node is reachable but its manager is gone, so it cannot fence.
-    delay_ms = fencing_delay_ms(state, options, devices, token_ms, has_older_version=load_tracker.has_older_version)
+    counts_stored = load_tracker.shares_fence_times
+    delay_ms = fencing_delay_ms(
+        state, options, devices, token_ms, has_older_version=load_tracker.has_older_version, counts_stored=counts_stored
+    )
     if not delay_ms:
         return None
     local_nodes, other_nodes = (*situation.online, *situation.nodes_in_grace_period), situation.absent
@@ -289,7 +324,13 @@ def race_position(
     is_favoured = partition_weight(state, local_nodes, load_tracker.shared_loads) > partition_weight(
         state, other_nodes, load_tracker.shared_loads
     )
-    spare_ms = max(0, delay_ms - required_lead_ms(state, devices, token_ms)) if is_favoured else 0
+    spare_devices = disabled_devices(state.cib) if counts_stored else ()
+    lead_ms = required_lead_ms(state, (*devices, *spare_devices), token_ms, counts_stored=counts_stored)
+    # A disabled device runs no monitor, so nothing hints at its speed. It gets the time that is meant for retries.
+    is_spare_time_needed = options.priority_fencing_delay_ms is None and not are_all_agents_measured(
+        state, spare_devices, counts_stored=counts_stored
+    )
+    spare_ms = max(0, delay_ms - lead_ms) if is_favoured and not is_spare_time_needed else 0
     return RacePosition(
         delay_ms=delay_ms,
         turn_length_ms=spare_ms
@@ -309,6 +350,7 @@ def fencing_delay_ms(
     token_ms: int,
     *,
     has_older_version: bool = False,
+    counts_stored: bool = False,
 ) -> int:
     """Return how long the partition that should lose waits before it fences.
 
@@ -319,8 +361,10 @@ def fencing_delay_ms(
         return 0
     if options.priority_fencing_delay_ms is not None:
         return options.priority_fencing_delay_ms
-    return required_lead_ms(state, devices, token_ms) + (
-        0 if has_older_version or are_all_agents_measured(state, devices) else UNMEASURED_RETRIES_MS
+    devices = (*devices, *disabled_devices(state.cib)) if counts_stored else devices
+    is_measured = are_all_agents_measured(state, devices, counts_stored=counts_stored)
+    return required_lead_ms(state, devices, token_ms, counts_stored=counts_stored) + (
+        0 if has_older_version or is_measured else UNMEASURED_RETRIES_MS
     )
 
 

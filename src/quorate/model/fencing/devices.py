@@ -67,7 +67,7 @@ UNKNOWN_AGENT = AgentCapabilities()
 
 
 class FenceDevice(msgspec.Struct, frozen=True, kw_only=True):
-    """An enabled primitive of the class stonith."""
+    """A primitive of the class stonith."""
 
     id: str
     agent: str
@@ -185,10 +185,19 @@ def timeout_message(action: str, timeout_ms: int, error_output: str = "") -> Sen
 
 def read_devices(cib: Cib) -> tuple[FenceDevice, ...]:
     """Return all enabled devices, by descending priority and then by ID."""
+    return _find_devices(cib, is_enabled=True)
+
+
+def disabled_devices(cib: Cib) -> tuple[FenceDevice, ...]:
+    """Return all disabled devices, in the order of `read_devices`."""
+    return _find_devices(cib, is_enabled=False)
+
+
+def _find_devices(cib: Cib, *, is_enabled: bool) -> tuple[FenceDevice, ...]:
     resources = cib.section("resources")
     devices: list[FenceDevice] = []
     for primitive in resources.iter("primitive") if resources is not None else ():
-        device = _parse_device(cib, primitive)
+        device = _parse_device(cib, primitive, is_enabled=is_enabled)
         if device is not None:
             devices.append(device)
     return tuple(sorted(devices, key=lambda device: (-device.priority, device.id)))

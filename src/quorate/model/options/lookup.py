@@ -69,6 +69,9 @@ def option_value(option: Option, pairs: Mapping[str, str]) -> OptionValue:
     return option.default_value
 
 
+FENCE_TIME_PREFIX = "fence-time-"  # The cluster writes these properties itself (`model/fencing/stored_times`).
+
+
 def check_cluster_option(name: str, value: str, place: Location = NO_LOCATION) -> Diagnostic | None:
     """Validate one cluster option, and return a diagnostic or None.
 
@@ -76,7 +79,7 @@ def check_cluster_option(name: str, value: str, place: Location = NO_LOCATION) -
     """
     option = CLUSTER_OPTIONS_BY_NAME.get(name)
     if option is None:
-        if name in SILENTLY_IGNORED_OPTIONS:
+        if name in SILENTLY_IGNORED_OPTIONS or name.startswith(FENCE_TIME_PREFIX):
             return None
         explanation = no_effect_reason(name)
         if explanation is not None:
