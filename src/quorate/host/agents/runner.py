@@ -29,6 +29,7 @@ import msgspec
 from quorate.base import directories
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.host import clock
 from quorate.host.optional_parts import OptionalPartGuard
 from quorate.host.secrets import SecretError, SecretStore, with_secrets
 from quorate.host.services.clearing import CleanupResult, format_processes
@@ -314,6 +315,9 @@ class AgentRunner:
             return
         except SecretError as error:
             self._deliver_soon(ev.AgentExited(key=effect.key, rc=OCF_ERROR, **reason_fields(error)))
+            return
+        if effect.start_by and clock.now() > effect.start_by:  # The other node of a pair may be fencing by now.
+            self._deliver_soon(ev.AgentExited(key=effect.key, rc=OCF_ERROR, is_refused=True))
             return
         self._start_agent_process(
             effect.key, command, effect.action, effect.timeout_ms, secret_values(effect.parameters, parameters)
