@@ -148,14 +148,15 @@ def test_the_log_has_the_time_of_the_device_after_a_skipped_delay() -> None:
 
 def test_the_log_has_the_time_of_the_device_after_a_retry_whose_delay_is_skipped() -> None:
     cluster = start_cluster(Path("/unused"), ("n1", "n2"))
-    cluster.fence_device.duration_range_ns = (2 * SECOND, 2 * SECOND)
+    cluster.fence_device.duration_range_ns = (SECOND // 10, SECOND // 10)
     cluster.fence_device.fail_probability = 1.0
     (owner,) = cluster.owners("web")
     cluster.nodes[owner].power_off()
-    wait(cluster, 8)
+    while not any("fencing-failed" in line for line in cluster.world.trace):
+        assert cluster.world.step(cluster.world.now + 60 * SECOND)
+    cluster.fence_device.duration_range_ns = (2 * SECOND, 2 * SECOND)
     cluster.fence_device.fail_probability = 0.0
     wait(cluster, 30)
-    assert any("fencing-failed" in line for line in cluster.world.trace)
     (line,) = (line for line in cluster.world.trace if " notice fenced " in line)
     assert int(line.partition("took_s=")[2].split()[0]) == 2
 
