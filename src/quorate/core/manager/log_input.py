@@ -124,3 +124,4 @@ class NodeLoadRecorder(ManagerPart):
             )
             if len(replica.hellos) > 1:  # `hellos` has one item for each current member
                 self._last_owners.has_older_version = bool(replica.members_older_than(entries.PROMISES))
+                self._last_owners.shares_fence_times = not replica.members_older_than(entries.STORED_FENCE_TIMES)
