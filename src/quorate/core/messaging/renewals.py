@@ -25,7 +25,7 @@ class HeartbeatRenewals:
 
     def __init__(self, delivery: OrderedDelivery) -> None:
         self._delivery = delivery
-        self._echoed_at: dict[int, int] = {}
+        self._echoed_at = delivery.echoed_at
         self._manager_confirmed_at = 0  # when an echo last arrived while this node's manager was a member of the view
 
     def on_echo(self, peer: int, beat: wire.Heartbeat, sent_at: int, now: int) -> None:

@@ -49,6 +49,9 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
 
 class ViewChanged(msgspec.Struct, frozen=True, kw_only=True, tag="view"):
     view: View
+    # For each peer outside the view: (peer, when it was last heard, when this node sent the last heartbeat that the
+    # peer echoed in a common view), in BOOTTIME ns and 0 for never. None if the engine cannot tell, as with Corosync.
+    last_contacts: tuple[tuple[int, int, int], ...] | None = None
 
 
 class MessageDelivered(msgspec.Struct, frozen=True, kw_only=True, tag="delivered"):

@@ -49,6 +49,8 @@ class EngineHost(Protocol):
 
     @property
     def id(self) -> int: ...
+    @property
+    def now(self) -> int: ...
     def on_engine_event(self, event: group.EngineEvent) -> None: ...
 
 
@@ -81,6 +83,7 @@ class _EngineState:
         self.down_since: int | None = 0  # Since when it has been stopped or stalled, or None while it runs.
         self.agreed_settings: AgreedSettings | None = None
         self.is_running = False
+        self.last_outage = (0, 0)  # When it last stopped or stalled for a token timeout or more, and when that ended.
         self.reset()
 
     def reset(self) -> None:
@@ -117,6 +120,7 @@ class ViewModel:
         engine = self._engines[node]
         engine.reset()
         engine.agreed_settings = agreed
+        engine.last_outage = (engine.down_since or 0, self.world.now)
         engine.is_running, engine.down_since = True, None
         self._update_views_after(self._random_delay(VIEW_AGREEMENT_RANGE_NS))
 
@@ -141,6 +145,8 @@ class ViewModel:
     def on_resumed(self, node: int) -> None:
         engine = self._engines[node]
         if engine.is_running:
+            if engine.down_since is not None and self.world.now - engine.down_since >= self.token_ns:
+                engine.last_outage = (engine.down_since, self.world.now)
             engine.down_since = None
             self._resume_traffic()
             self._update_views_after(self._random_delay(VIEW_AGREEMENT_RANGE_NS))
@@ -297,7 +303,22 @@ class ViewModel:
             members=members,
             transitional=tuple(node for node in members if node in transitional or node == own_id),
         )
-        engine.host.on_engine_event(group.ViewChanged(view=view))
+        absent_peers = (peer for peer in self._engines if peer not in ring.nodes)
+        last_contacts = tuple(self._last_contact(engine, peer) for peer in absent_peers)
+        is_corosync = engine.agreed_settings is not None and engine.agreed_settings.engine == "corosync"
+        engine.host.on_engine_event(group.ViewChanged(view=view, last_contacts=None if is_corosync else last_contacts))
+
+    def _last_contact(self, engine: _EngineState, peer: int) -> tuple[int, int, int]:
+        """Return an item of `ViewChanged.last_contacts`, as if heartbeats were sent without a pause."""
+        own_id, now = engine.host.id, self.world.now
+        silent_since = (self.network.unreachable_since(peer, own_id), self._engines[peer].down_since)
+        heard_at = min((now, *(at for at in silent_since if at is not None)))
+        echoed_at = min(heard_at, self.network.unreachable_since(own_id, peer) or now)
+        outage_began_at, outage_ended_at = engine.last_outage
+        if outage_ended_at + self.token_ns >= echoed_at:
+            echoed_at = min(echoed_at, outage_began_at)
+        clock_lag = now - engine.host.now
+        return peer, max(0, heard_at - clock_lag), max(0, echoed_at - clock_lag)
 
     def _can_hear(self, receiver: int, sender: int) -> bool:
         """Return whether a message from the sender would reach the receiver now."""
