@@ -1,4 +1,4 @@
-"""Check the Promela models of self-fencing with Spin: one search for each line of cases.txt.
+"""Check the Promela models of self-fencing and of the fence race with Spin: one search for each line of cases.txt.
 
 Spin translates a model into a C program that searches all its states. The program is compiled once and reads its case from the
 environment. docs/simulation.md says what the models cover.
@@ -107,7 +107,7 @@ def test_search_finds_what_the_case_expects(case: Case, compile_model: Callable[
 
 def test_cases_and_models_have_the_same_switches() -> None:
     """A misspelt switch would silently do nothing, and a rule without a case would not be checked."""
-    source = (MODELS / "node.pml").read_text()
+    source = "".join(model.read_text() for model in MODELS.glob("*.pml"))
     assert {rule for case in CASES for rule in case.removed_rules} == set(re.findall(r'WITHOUT\("([^"]+)"\)', source))
     assert {condition for case in CASES for condition in case.conditions} == set(
         re.findall(r'WITH\("([^"]+)"\)', source)

@@ -496,6 +496,9 @@ class SimulatedNode(SimulatedSupervisor):
                     )
                 )
 
+        if effect.start_by and self.now > effect.start_by:
+            self.deliver(ev.AgentExited(key=effect.key, rc=1, is_refused=True))
+            return
         self.environment.fence(self.name, effect, on_exit)
 
     def set_promotion_score(self, effect: fx.RunAgent, score: str | None) -> None:

@@ -117,6 +117,8 @@ class FenceJob(msgspec.Struct):
     level_failure_reasons: list[LocalizedText] = msgspec.field(name="reasons", default_factory=list)
     # The keys of running `status` probes that check whether the target is already off.
     status_probes: set[str] = msgspec.field(name="looks", default_factory=set)
+    # The next agent run begins a try: it is the first of a level, or repeats a failed action. It must begin in a turn.
+    begins_try: bool = True
 
     @property
     def is_irrevocable(self) -> bool:
@@ -347,6 +349,12 @@ class FenceExecution:
             return self._drain_effects()
         if job is None or event.key != job.agent_key:
             return []
+        if event.is_refused:  # The turn closed before the agent could be started.
+            job.agent_key = job.running_device = ""
+            job.begins_try = True
+            self._await_next_turn(job, now)
+            self._start_queued(now, state)
+            return self._drain_effects()
         succeeded = event.rc == 0 and not event.timed_out
         context = {"device": job.running_device, "step": job.action, "target": job.request.target}
         self._effects += fx.agent_reports(event.errors, failed=not succeeded, **context)
@@ -394,6 +402,7 @@ class FenceExecution:
             self._agent_capabilities,
         )
         job.step_index, job.step_tries, job.virtual_wait_until, job.step_began_at = 0, 0, 0, 0
+        job.begins_try = True
         wait_ns = (
             self._wait_for_turn_ns(job, now) if job.level_index and not job.steps[0].device.self_fence_wait_ms else 0
         )
@@ -410,10 +419,23 @@ class FenceExecution:
         """Return how long to wait after a failed device command, so that both partitions of a fence race do not fence
         at the same time.
         """
+        turns = self._turns_of(job)
+        return turns.wait_ns(now) if turns is not None else 0
+
+    def _turns_of(self, job: FenceJob) -> FenceRaceTurns | None:
         request = job.request
-        turns = self.turns_against(request.target, request.boot_id)
         is_race = job.was_absent and not job.was_off and request.client == CONTROLLER_CLIENT and request.action != "on"
-        return turns.wait_ns(now) if turns is not None and is_race else 0
+        return self.turns_against(request.target, request.boot_id) if is_race else None
+
+    def _await_next_turn(self, job: FenceJob, now: int) -> None:
+        """Put off the agent run that the job has just prepared, because this partition has missed its turn."""
+        wait_ns = self._wait_for_turn_ns(job, now)
+        device = job.steps[job.step_index].device.id
+        self._report("info", "fencing-delayed", job, device=device, delay_ms=str(wait_ns // MILLISECOND))
+        job.checked_device, job.check_tries, job.step_began_at = None, 0, 0
+        job.delay_ends_at = now + wait_ns  # Neither the lateness nor the wait is part of the device's time.
+        job.deadline += wait_ns
+        self._wait(job, now + wait_ns)
 
     def _self_fence_waits(self, target: str, state: ReplicatedState) -> SelfFenceWaits:
         return self_fence_waits(
@@ -566,6 +588,7 @@ class FenceExecution:
             and job.check_tries < device.attempt_count(check_action)
             and self._has_time(job, timeout_ms, event, now)
         ):
+            job.begins_try = True
             self._run_step(job, now, state)
             return
         job.check_tries = job.step_began_at = 0
@@ -600,11 +623,19 @@ class FenceExecution:
             job.queued_run = (device, action, timeout_ms)
             self._report("info", "fencing-queued", job, device=device.id, limit=str(device.action_limit))
             return
+        turns, start_by = self._turns_of(job) if job.begins_try else None, 0
+        if turns is not None and turns.is_anchored:
+            if turns.wait_ns(now):
+                self._await_next_turn(job, now)
+                return
+            start_by = turns.closes_at(now)
+        job.begins_try = False
         job.run_count += 1
         job.agent_key = f"fence:{job.request.id}:{job.run_count}"
         job.step_began_at = job.step_began_at or now
         job.running_device, job.action = device.id, action
-        self._effects.append(self._agent_effect(job.agent_key, device, action, timeout_ms, job, state))
+        effect = self._agent_effect(job.agent_key, device, action, timeout_ms, job, state)
+        self._effects.append(msgspec.structs.replace(effect, start_by=start_by))
 
     def _agent_effect(
         self, key: str, device: FenceDevice, action: str, timeout_ms: int, job: FenceJob, state: ReplicatedState
@@ -663,6 +694,7 @@ class FenceExecution:
             and not self._wait_for_turn_ns(job, now)
         ):
             job.step_tries += 1
+            job.begins_try = True
             self._run_step(job, now, state)
             return
         self._fail_level(job, reason, now, state)

@@ -50,7 +50,7 @@ from quorate.model.options import ClusterOptions
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.words import in_words
 
-from . import race
+from . import anchors, race
 from .due_requests import (
     BACKOFF_NS_MAX,
     PendingFenceRequest,
@@ -113,6 +113,7 @@ class Fencer(ManagerPart):
         ev.EntryLost,
         ev.AgentExited,
         ev.MetadataLoaded,
+        group.ViewChanged,
         group.LinkChanged,
         group.Diagnosis,
     )
@@ -156,6 +157,7 @@ class Fencer(ManagerPart):
         # The CIB's `configuration_changes` when the devices' agents were last read.
         self._configuration_changes = -1
         self._agents: frozenset[str] = frozenset()  # The devices' agents as of `_configuration_changes`.
+        self._last_contacts: anchors.LastContacts = {}
         self._measurements: Measurements = {}  # Those that may not be stored in the configuration yet.
         self._effects: list[fx.Effect] = []
 
@@ -269,6 +271,8 @@ class Fencer(ManagerPart):
                 self._on_metadata_loaded(event, now, state)
             case ev.TimerFired():
                 self._on_timer(event.name, now, state)
+            case group.ViewChanged():
+                self._last_contacts = anchors.contacts_at_loss(self._last_contacts, event)
             case group.LinkChanged():
                 self.failover_reporter.on_link_changed(moment.name_of(event.peer), event.link, event.up, now)
                 if event.up:
@@ -773,9 +777,13 @@ class Fencer(ManagerPart):
     ) -> race.RacePosition | None:
         faulty_links, options = self._link_faults.faulty_count(now, state), self._options(state)
         devices = read_devices(state.cib)
-        return race.race_position(
+        position = race.race_position(
             state, situation, target, devices, faulty_links, options, self.token_ms, self.load_tracker
         )
+        contact = self._last_contacts.get(race.node_id(state, target)) if self.load_tracker.shares_fence_times else None
+        if position is None or contact is None or not anchors.can_anchor_turns(state, options):
+            return position
+        return anchors.anchor_position(position, contact, self.token_ms)
 
     def _begin_turns(
         self,
@@ -792,7 +800,7 @@ class Fencer(ManagerPart):
         if attempt == 1 and _may_race(due_request, state):
             position = self._race_position(due_request.target, now, state, situation)
             if position is not None:
-                turns = position.make_turns(due_request.boot_id, now, is_first_attempt=True)
+                turns, _ = anchors.first_turns(position, due_request.boot_id, self.token_ms, now, is_first_attempt=True)
                 self._execution.turns_by_target[due_request.target] = turns
 
     def _with_fencing_delay(
@@ -821,11 +829,9 @@ class Fencer(ManagerPart):
         if attempt > 1 and turns is not None:
             delay_ms = turns.retry_delay_ms(now, is_faulty=position.is_faulty)
         else:
-            self._execution.turns_by_target[due_request.target] = position.make_turns(
-                due_request.boot_id, now, is_first_attempt=attempt == 1
+            self._execution.turns_by_target[due_request.target], delay_ms = anchors.first_turns(
+                position, due_request.boot_id, self.token_ms, now, is_first_attempt=attempt == 1
             )
-            # A retry without recorded turns means that another node made the first attempt, so skip one round.
-            delay_ms = position.first_delay_ms + (2 * position.delay_ms if attempt > 1 else 0)
         if delay_ms == due_request.delay_ms:
             return due_request
         if delay_ms:

@@ -259,6 +259,7 @@ class RacePosition(msgspec.Struct, frozen=True, kw_only=True):
     is_favoured: bool  # It was running more than the other partition.
     is_faulty: bool  # It knows of a fault of its own, or does not know what the target runs.
     is_target_faulty: bool  # The target has reported a fault of its own, and therefore waits.
+    anchor: int = 0  # The time from which the turns count (`anchors`), or 0 if they count from the first request.
 
     @property
     def first_delay_ms(self) -> int:

@@ -8,6 +8,10 @@ The partitions therefore take *turns*, each counting from its own first request.
 of the favored partition begin at 0 s, 20 s, 40 s and so on, and those of the other at 10 s, 30 s and 50 s. A fencing
 may begin only early in a turn, so that it is certain to finish before the other partition's next turn.
 
+If the engine reports the last heartbeats, the turns are *anchored*: they count from those instead of from the requests,
+and no agent starts after its turn has closed. A partition that is late then misses its turn, but cannot shift it. So
+the other partition's first turn can begin earlier.
+
 Source: docs/decisions/0122-how-long-the-head-start-is.md.
 """
 
@@ -30,22 +34,52 @@ class FenceRaceTurns(msgspec.Struct, frozen=True, kw_only=True):
     """This partition's turns in the race against one boot of a lost node."""
 
     boot_id: str
-    began_at: int = msgspec.field(name="began")  # The time of this partition's first request, in ns.
+    began_at: int = msgspec.field(name="began")  # The time of this partition's first request or its anchor, in ns.
     delay_ns: int  # The fencing delay at that time.
     turn_length_ns: int = msgspec.field(name="open_ns")
     is_favoured: bool  # This partition should win, unless it has a fault of its own.
     free_retry_until: int = msgspec.field(
         default=0, name="clear_until"
     )  # Until this time (ns) the other partition is known to wait, regardless of the turns.
+    # Both are 0 unless the turns are anchored.
+    first_turn_length_ns: int = 0  # The length of the favored partition's first turn.
+    early_ns: int = 0  # By how much the other partition's first turn begins before a whole delay has passed.
+
+    @property
+    def is_anchored(self) -> bool:
+        return bool(self.first_turn_length_ns)
+
+    @property
+    def _first_turn_closes_at(self) -> int:
+        """When the favored partition's first turn closes."""
+        return self.began_at + (self.first_turn_length_ns or self.turn_length_ns)
+
+    def closes_at(self, now: int) -> int:
+        """Return the last moment of the anchored turn that is open now."""
+        first_turn_at = self.began_at + (0 if self.is_favoured else self.delay_ns)
+        rounds = max(0, now - first_turn_at) // (2 * self.delay_ns)
+        if self.is_favoured and not rounds:
+            return max(self._first_turn_closes_at, self.free_retry_until)
+        return max(first_turn_at + 2 * rounds * self.delay_ns + self.turn_length_ns, self.free_retry_until)
 
     def wait_ns(self, now: int) -> int:
         """Return the time until this partition may send a command to a device, or 0 if it may do so now."""
+        if self.is_anchored and now > self.free_retry_until:
+            if self.is_favoured and now <= self._first_turn_closes_at:
+                return 0
+            if not self.is_favoured and now < self.began_at + self.delay_ns:
+                return max(0, self.began_at + self.delay_ns - self.early_ns - now)
         elapsed_in_turn_ns = (now - self.began_at - (0 if self.is_favoured else self.delay_ns)) % (2 * self.delay_ns)
         return (
             0
             if elapsed_in_turn_ns <= self.turn_length_ns or now <= self.free_retry_until
             else 2 * self.delay_ns - elapsed_in_turn_ns
         )
+
+    def delay_ms(self, now: int, not_before: int) -> int:
+        """Return the time until the first moment, from `not_before` on, at which this partition may send a command."""
+        earliest = max(now, not_before)
+        return -(-(earliest - now + self.wait_ns(earliest)) // MILLISECOND)
 
     def retry_delay_ms(self, now: int, *, is_faulty: bool) -> int:
         """Return the delay of a retry.
@@ -54,12 +88,12 @@ class FenceRaceTurns(msgspec.Struct, frozen=True, kw_only=True):
         favored, and otherwise a minute's worth of turns.
         """
         skipped_ns = 0 if not is_faulty else 2 * self.delay_ns if self.is_favoured else BACKOFF_NS_MAX
-        return -(-(skipped_ns + self.wait_ns(now + skipped_ns)) // MILLISECOND)
+        return self.delay_ms(now, now + skipped_ns)
 
     def backoff_ns(self, failures: int, failed_at: int) -> int:
         """Return the backoff after a failed attempt. It is shorter than the usual one if that would waste a turn."""
         usual_ns = backoff_ns(failures)
-        if failed_at <= max(self.free_retry_until, self.began_at + self.turn_length_ns if self.is_favoured else 0):
+        if failed_at <= max(self.free_retry_until, self._first_turn_closes_at if self.is_favoured else 0):
             return min(SECOND, RETRY_NS << min(failures - 1, 10))
         if self.is_favoured and failed_at < self.began_at + EVERY_TURN_PERIOD_NS:
             return min(usual_ns, self.wait_ns(failed_at) or usual_ns, self.delay_ns)
