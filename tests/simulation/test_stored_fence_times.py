@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from quorate.analysis.proof.times import ActionDurations
 from quorate.analysis.shell import run_crm
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
@@ -86,6 +87,10 @@ def test_the_time_is_ignored_with_an_older_release(monkeypatch: pytest.MonkeyPat
     monkeypatch.setattr(entries, "STORED_FENCE_TIMES", entries.RULES + 1)
     restart_both(cluster)
     assert delay_after_split_ms(cluster) >= UNMEASURED_MS
+
+
+def test_a_proof_without_a_recording_uses_the_stored_time() -> None:
+    assert ActionDurations(state_of(measured_pair()).cib).fencing_ms("power") == pytest.approx(300, abs=50)
 
 
 def test_the_time_is_state_and_causes_no_warning() -> None:
