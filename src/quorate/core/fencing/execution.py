@@ -352,7 +352,7 @@ class FenceExecution:
         if event.is_refused:  # The turn closed before the agent could be started.
             job.agent_key = job.running_device = ""
             job.begins_try = True
-            self._await_next_turn(job, now)
+            self._drop_job(job) if job.is_result_submitted else self._await_next_turn(job, now)
             self._start_queued(now, state)
             return self._drain_effects()
         succeeded = event.rc == 0 and not event.timed_out
