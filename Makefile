@@ -11,7 +11,7 @@ ENGINE ?= heartbeat
 LOWEST = tests/contract/test_lock_interfaces.py tests/unit/host/agents/test_systemd.py $(patsubst %,tests/unit/%,model/cib console arbiter_servers model/settings tools/shell)
 CHANGED = $(wildcard $(shell git ls-files --modified --others --exclude-standard))
 
-.PHONY: help help-all format setup demo pictures deb rpm demo-rpm demo-machines demo-storage bundles-podman booth soak-storage soak-watchdog soak-store soak-claims simulate-store simulate-services simulate-self-fencing soak-update test test-long test-all test-of unit test-again check lint bench bench-peer bench-commands bench-scheduler bench-locks bench-size bench-size-live bench-growth docs lowest soak soak-access soak-links soak-pair soak-reload truth simulate groups planted pairs fuzz matrix lock clean packages conformance
+.PHONY: help help-all format setup demo pictures deb rpm demo-rpm demo-machines demo-storage bundles-podman booth soak-storage soak-watchdog soak-store soak-claims simulate-store simulate-services simulate-self-fencing soak-update test test-long test-all test-of unit test-again check lint bench bench-alone bench-scale bench-peer bench-commands bench-scheduler bench-locks bench-size bench-size-live bench-growth docs lowest soak soak-access soak-links soak-pair soak-reload truth simulate groups planted pairs fuzz matrix lock clean packages conformance
 .DEFAULT_GOAL := help
 
 help:
@@ -24,7 +24,7 @@ help:
 	@echo "make format       format the code"
 	@echo "make docs         generate the reference pages, man pages and completions"
 	@echo "make simulate     run SEEDS=2000 simulated clusters with random faults"
-	@echo "make bench        measure failover times and resource use"
+	@echo "make bench        compare failover times and resource use with Corosync and Pacemaker"
 	@echo "make deb, rpm     build the packages, in dist/"
 	@echo "make help-all     list all targets: more demonstrations, soak tests, simulations and benchmarks (see docs/testing.md)"
 
@@ -44,7 +44,9 @@ help-all:
 	@echo "make lowest      test the code that uses dependencies, with the lowest versions that pyproject.toml allows"
 	@echo "make check       lint, types, imports, tests: what CI runs"
 	@echo "make conformance compares with recorded answers of Pacemaker and crmsh, where ../shared has them (SHARED=DIR)"
-	@echo "make bench       benchmark quorate with both engines (REPEAT=5 for the documented figures)"
+	@echo "make bench       quorate beside Corosync and Pacemaker, in turns; fails if a target is missed (REPEAT=7 ONLY=killed,cib)"
+	@echo "make bench-scale 2 to 16 complete nodes on both engines and beside Pacemaker (SIZES=2,32); with OTHER=DIR also 1,000 resources"
+	@echo "make bench-alone more measurements of quorate alone, with both engines"
 	@echo "make bench-peer  the same on Corosync and Pacemaker with equal timers, where they are installed"
 	@echo "make bench-commands   time each command with 100 resources, beside Pacemaker's if installed"
 	@echo "make bench-scheduler  time the scheduler by cluster size, beside Pacemaker's if installed"
@@ -239,7 +241,18 @@ check: lint test-all
 conformance: .venv/.ready
 	@$(if $(SHARED),QUORATE_SHARED=$(abspath $(SHARED))) $(BIN)/pytest -rs tests/conformance
 
+# Both benchmarks compile the modules first, as an installation does. Otherwise each start of Python may compile some.
 bench: .venv/.ready packages
+	@$(PYTHON) -Pm compileall -q src/quorate
+	@$(PYTHON) -m bench both $(if $(REPEAT),--repeat $(REPEAT)) $(if $(ONLY),--only $(ONLY)) $(if $(OUTPUT),--output $(OUTPUT))
+
+bench-scale: .venv/.ready packages
+	@$(PYTHON) -Pm compileall -q src/quorate $(if $(OTHER),$(wildcard $(OTHER)/src/quorate))
+	@$(PYTHON) -m bench.scale $(if $(SIZES),--sizes $(SIZES)) $(if $(REPEAT),--repeat $(REPEAT)) $(if $(ONLY),--only $(ONLY)) \
+		$(if $(OTHER),--other $(OTHER)) $(if $(PRIMITIVES),--primitives $(PRIMITIVES)) $(if $(RECOVERIES),--recoveries $(RECOVERIES)) \
+		$(if $(OUTPUT),--output $(OUTPUT))
+
+bench-alone: .venv/.ready packages
 	@$(PYTHON) -m bench quorate $(if $(REPEAT),--repeat $(REPEAT)) $(if $(ONLY),--only $(ONLY))
 
 bench-peer: .venv/.ready packages

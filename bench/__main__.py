@@ -1,48 +1,38 @@
 """Run the benchmarks and print each figure with its method.
 
-Usage: `python -m bench quorate|peer [--repeat N] [--only NAME,...]`
+Usage: `python -m bench both|quorate|peer [--repeat N] [--only NAME,...] [--output DIRECTORY]`
+
+`both` compares the two stacks in one run. A measurement that has no comparison runs on quorate alone. The exit code is 1
+if quorate misses a target, or if a measurement fails.
 """
 
 from __future__ import annotations
 
 import argparse
-import os
-import platform
 import sys
 import traceback
+from collections.abc import Sequence
+from pathlib import Path
 
-from bench.figures import NotHere
+from bench import comparison
+from bench.figures import NotHere, positive_count
 from bench.measures import LONG, MEASURES
+from bench.results import RESULTS_DIRECTORY, format_machine
 from quorate.lab import LaboratoryError, missing_prerequisite
 from quorate.lab.stacks import ClusterStack, QuorateStack, StackError
 from tests.machines.peer_stack import EqualTimersPeerStack
 
+REPEAT_ALONE = 3
 
-def main() -> int:
-    parser = argparse.ArgumentParser(prog="bench", description=__doc__)
-    parser.add_argument("stack", choices=("quorate", "peer"))
-    parser.add_argument("--repeat", type=int, default=3)
-    parser.add_argument(
-        "--only", default=",".join(name for name in MEASURES if name not in LONG), help=f"some of {', '.join(MEASURES)}"
-    )
-    options = parser.parse_args()
-    stack: ClusterStack = QuorateStack() if options.stack == "quorate" else EqualTimersPeerStack()
-    problem = missing_prerequisite() or stack.missing_prerequisite()
-    if problem:
-        print(problem, file=sys.stderr)
-        return 1
-    unknown = [name for name in options.only.split(",") if name not in MEASURES]
-    if unknown:
-        print(f"there is no measurement {', '.join(unknown)}; there are {', '.join(MEASURES)}", file=sys.stderr)
-        return 64
-    print(
-        f"{stack.name} on {os.cpu_count()} cores, Linux {platform.release()}, Python {platform.python_version()}",
-        flush=True,
-    )
+
+def measure_alone(stack: ClusterStack, names: Sequence[str], repeat: int) -> bool:
+    """Print the figures of one stack. Return whether all were measured, and quorate's are within their bars."""
+    print(f"{stack.name} on {format_machine()}", flush=True)
+    has_bars = isinstance(stack, QuorateStack)
     failed = False
-    for name in options.only.split(","):
+    for name in names:
         try:
-            figures = MEASURES[name](stack, options.repeat)
+            figures = MEASURES[name](stack, repeat)
         except NotHere as error:
             print(f"{name}: not compared: {error}", flush=True)
             continue
@@ -56,8 +46,43 @@ def main() -> int:
             failed = True
             continue
         for figure in figures:
-            print(figure.text(against_bar=options.stack == "quorate"), flush=True)
-    return 1 if failed else 0
+            print(figure.text(against_bar=has_bars), flush=True)
+            failed |= has_bars and figure.is_missed
+    return not failed
+
+
+def main() -> int:
+    all_names = list(dict.fromkeys([*comparison.NAMES, *MEASURES]))
+    parser = argparse.ArgumentParser(prog="bench", description=__doc__)
+    parser.add_argument("stack", choices=("both", "quorate", "peer"))
+    parser.add_argument(
+        "--repeat", type=positive_count, help=f"{comparison.REPEAT} for a comparison, otherwise {REPEAT_ALONE}"
+    )
+    parser.add_argument("--only", help=f"some of {', '.join(all_names)}")
+    parser.add_argument("--output", type=Path, default=RESULTS_DIRECTORY, help="where a comparison is saved")
+    options = parser.parse_args()
+    peer = EqualTimersPeerStack()
+    stack: ClusterStack = peer if options.stack == "peer" else QuorateStack()
+    if problem := missing_prerequisite() or stack.missing_prerequisite():
+        print(problem, file=sys.stderr)
+        return 1
+    is_comparing = options.stack == "both"
+    if is_comparing and (problem := peer.missing_prerequisite()):
+        print(f"{problem} Until then, quorate is measured alone, and no ratio is checked.", flush=True)
+        is_comparing = False
+    known = all_names if is_comparing else list(MEASURES)
+    usual = comparison.NAMES if is_comparing else [name for name in MEASURES if name not in LONG]
+    names = options.only.split(",") if options.only else usual
+    if unknown := [name for name in names if name not in known]:
+        print(f"there is no measurement {', '.join(unknown)}; there are {', '.join(known)}", file=sys.stderr)
+        return 64
+    compared = [name for name in names if is_comparing and name in comparison.NAMES]
+    is_met = True
+    if compared:
+        is_met &= comparison.compare(compared, options.repeat or comparison.REPEAT, options.output)
+    if alone := [name for name in names if name not in compared]:
+        is_met &= measure_alone(stack, alone, options.repeat or REPEAT_ALONE)
+    return 0 if is_met else 1
 
 
 if __name__ == "__main__":

@@ -131,7 +131,7 @@ def main() -> int:
     results = figures(ours, theirs)
     for figure in results:
         print(figure.text(against_bar=True), flush=True)
-    missed = [figure.name for figure in results if figure.bar is not None and figure.median > figure.bar]
+    missed = [figure.name for figure in results if figure.is_missed]
     print(
         f"{len(results) - len(missed)} of {len(results)} within their bars"
         + (f"; missed: {', '.join(missed)}" if missed else "")

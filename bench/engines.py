@@ -221,6 +221,6 @@ def _outages(repeat: int) -> list[Figure]:
     on_corosync = killed_node(ON_COROSYNC.stack, repeat)
     bars = {figure.name: round(figure.median, 2) for figure in on_corosync}
     return [
-        msgspec.structs.replace(figure, name=f"{EMBEDDED.name}: {figure.name}", bar=bars[figure.name], peer="")
+        msgspec.structs.replace(figure, name=f"{EMBEDDED.name}: {figure.name}", bar=bars[figure.name])
         for figure in killed_node(EMBEDDED.stack, repeat)
     ] + [msgspec.structs.replace(figure, name=f"{ON_COROSYNC.name}: {figure.name}", bar=None) for figure in on_corosync]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import argparse
 import statistics
 
 import msgspec
@@ -14,11 +15,17 @@ class NotHere(Exception):
     """
 
 
+def positive_count(text: str) -> int:
+    """Convert a command line argument that counts something."""
+    if not text.isdecimal() or not int(text):
+        raise argparse.ArgumentTypeError("give a whole number of at least 1")
+    return int(text)
+
+
 class Figure(msgspec.Struct, frozen=True, kw_only=True):
     """One measured quantity.
 
-    `bar` is the target for quorate. `peer` is what Corosync 3.1.7 with Pacemaker 2.1.5 achieved when the target was
-    set.
+    `bar` is the target for quorate. `peer` is what the peer achieved in the same run, if it was measured.
     """
 
     name: str
@@ -34,11 +41,16 @@ class Figure(msgspec.Struct, frozen=True, kw_only=True):
     def median(self) -> float:
         return statistics.median(self.samples)
 
+    @property
+    def is_missed(self) -> bool:
+        if self.bar is None:
+            return False
+        return self.median < self.bar if self.higher_is_better else self.median > self.bar
+
     def verdict(self) -> str:
         if self.bar is None:
             return ""
-        is_met = self.median >= self.bar if self.higher_is_better else self.median <= self.bar
-        return "within the bar" if is_met else "MISSES the bar"
+        return "MISSES the bar" if self.is_missed else "within the bar"
 
     def text(self, against_bar: bool) -> str:
         value = f"{self.median:.{self.digits}f} {self.unit}"
@@ -48,6 +60,6 @@ class Figure(msgspec.Struct, frozen=True, kw_only=True):
         if against_bar and self.bar is not None:
             word = "at least" if self.higher_is_better else "at most"
             line += f"\n    {self.verdict()}: {word} {self.bar:g} {self.unit}" + (
-                f" (peer then: {self.peer})" if self.peer else ""
+                f" (peer: {self.peer})" if self.peer else ""
             )
         return f"{line}\n    {self.method}"

@@ -104,16 +104,19 @@ CASES: tuple[tuple[str, int, Callable[[int], float], float | None], ...] = (
 )
 
 
-def main() -> None:
+def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--repeat", type=int, default=3)
     repeat = parser.parse_args().repeat
+    has_missed = False
     for name, size, measure, bar in CASES:
         for count in (size, TIMES * size):
             samples = tuple(measure(count) for _ in range(repeat))
             figure = Figure(name=name.format(f"{count:,}"), unit="s", samples=samples, method="processor time", bar=bar)
             print(figure.text(against_bar=True), flush=True)
+            has_missed |= figure.is_missed
+    return 1 if has_missed else 0
 
 
 if __name__ == "__main__":
-    main()
+    sys.exit(main())

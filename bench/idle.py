@@ -9,45 +9,25 @@ clocks. The exit code is 1 if this checkout needs over 5 % more.
 from __future__ import annotations
 
 import argparse
-import contextlib
 import os
-import subprocess
 import sys
 import time
 from pathlib import Path
 
-import msgspec
-
-from bench.nodes import THREE, usage
-from quorate.lab import Laboratory, LabPlan, missing_prerequisite
+from bench.nodes import THREE, cpu_times, missing_checkout, pinned_dummies, plan_of, python_of
+from quorate.lab import Laboratory, missing_prerequisite
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import QuorateStack
-from quorate.lab.stacks.configuration import dummy_configuration
 
 RESOURCES = 30
 SETTLED_S = 30
 GOAL = 1.05
-# This uses the former name of `quorate.lab`, which the other checkout has too.
-PLAN = f"from quorate.laboratory.stacks import QuorateStack; print(QuorateStack().plan({THREE!r}).to_json())"
-
-
-def plan_of(python: str) -> LabPlan:
-    """Return the plan of a lab whose nodes run the quorate that is installed for this Python."""
-    return LabPlan.from_json(subprocess.run([python, "-Pc", PLAN], capture_output=True, text=True, check=True).stdout)
 
 
 def cpu_seconds(lab: Laboratory) -> tuple[float, float]:
     """Return the CPU seconds of the stack's daemons and of their reaped children, summed over all nodes."""
-    daemons = children = 0.0
-    for node in THREE:
-        for pid in usage(lab, node):
-            with contextlib.suppress(OSError):  # an agent may have exited meanwhile
-                if b"/resource.d/" in Path(f"/proc/{pid}/cmdline").read_bytes():
-                    continue
-                ticks = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[13:15]
-                children += sum(map(int, ticks)) / os.sysconf("SC_CLK_TCK")
-                daemons += time.clock_gettime((~pid << 3) | 2)  # clock_getcpuclockid(3); includes exited threads
-    return daemons, children
+    times = [spent for node in THREE for spent in cpu_times(lab, node).values()]
+    return sum(spent.own for spent in times), sum(spent.children for spent in times)
 
 
 def main() -> int:
@@ -55,19 +35,15 @@ def main() -> int:
     parser.add_argument("other", type=Path)
     parser.add_argument("--seconds", type=int, default=600)
     options = parser.parse_args()
-    other = options.other.absolute() / ".venv/bin/python"
-    if problem := missing_prerequisite() or (
-        "" if other.exists() else f"There is no {other}: call `make .venv/.ready` in that checkout"
-    ):
+    if problem := missing_prerequisite() or missing_checkout(options.other):
         print(problem, file=sys.stderr)
         return 1
     stack, names = QuorateStack(), [f"d{n}" for n in range(1, RESOURCES + 1)]
-    here = tuple(f'<rsc_location id="here-{name}" rsc="{name}" node="n1" score="INFINITY"/>' for name in names)
-    with Laboratory(plan_of(sys.executable)) as own, Laboratory(plan_of(str(other))) as former:
+    with Laboratory(plan_of(sys.executable)) as own, Laboratory(plan_of(python_of(options.other))) as former:
         for lab in (own, former):
             lab.power_on()
             stack.wait_until_online(lab)
-            stack.configure(lab, "n1", msgspec.structs.replace(dummy_configuration(THREE, RESOURCES), constraints=here))
+            stack.configure(lab, "n1", pinned_dummies(RESOURCES, "n1"))
             stack.wait_until_running(lab, "n1", names, timeout=300)
         time.sleep(SETTLED_S)
         before, began = [cpu_seconds(lab) for lab in (own, former)], boottime_ns()

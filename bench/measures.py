@@ -13,16 +13,16 @@ import sys
 import time
 from collections.abc import Callable
 
-from bench import engines, pages
+from bench import engines
 from bench.console import console
 from bench.figures import Figure
-from bench.nodes import THREE, cluster, usage
+from bench.nodes import THREE, cluster, measure_idle_cost, pinned_dummies
 from bench.ordinary import ordinary_work
 from bench.outages import cut_links, killed_node, killed_steady, planned_move
 from bench.store import busy_store
 from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import ClusterStack, Configuration, QuorateStack, StackError
+from quorate.lab.stacks import ClusterStack, QuorateStack, StackError
 from quorate.lab.stacks.configuration import dummy_configuration
 from tests.machines import ROOT
 
@@ -58,7 +58,6 @@ def cib_writes(stack: ClusterStack, repeat: int) -> list[Figure]:
             unit="ms",
             samples=tuple(latencies),
             bar=30,
-            peer="36",
             digits=1,
             method=f"three nodes on disks; median of {count} whole processes, begun one after the other on one node",
         ),
@@ -69,7 +68,6 @@ def cib_writes(stack: ClusterStack, repeat: int) -> list[Figure]:
             higher_is_better=True,
             digits=0,
             bar=None if library else 300,
-            peer="33",
             method=f"four loops of {count} whole cibadmin processes each, on one node of three with two cores in all",
         ),
     ]
@@ -81,7 +79,6 @@ def cib_writes(stack: ClusterStack, repeat: int) -> list[Figure]:
                 samples=tuple(library),
                 higher_is_better=True,
                 bar=300,
-                peer="33, by cibadmin",
                 digits=0,
                 method="four processes, each one modification after the other through the commands' own library, for 3 s",
             )
@@ -114,7 +111,6 @@ def attribute(stack: ClusterStack, repeat: int) -> list[Figure]:
             unit="ms",
             samples=tuple(samples),
             bar=40,
-            peer="84",
             digits=1,
             method="begin of attrd_updater -U on n1 to the end of the first attrd_updater -Q on n2 that shows it (queries in a loop)",
         )
@@ -122,39 +118,25 @@ def attribute(stack: ClusterStack, repeat: int) -> list[Figure]:
 
 
 def idle(stack: ClusterStack, repeat: int) -> list[Figure]:
-    configuration = dummy_configuration(THREE, 30)
-    locations = tuple(f'<rsc_location id="here-d{n}" rsc="d{n}" node="n1" score="INFINITY"/>' for n in range(1, 31))
-    configuration = Configuration(
-        properties=configuration.properties,
-        resources=configuration.resources,
-        constraints=locations,
-        defaults=configuration.defaults,
-    )
-    with cluster(stack, THREE, configuration) as lab:
+    with cluster(stack, THREE, pinned_dummies(30, "n1")) as lab:
         stack.wait_until_running(lab, "n1", [f"d{n}" for n in range(1, 31)])
         time.sleep(15)
-        before, began = usage(lab, "n1"), boottime_ns()
-        time.sleep(IDLE_SECONDS)
-        after, seconds = usage(lab, "n1"), (boottime_ns() - began) / 1e9
-        daemons = [pid for pid in after if pid in before]
-        memory = pages.used(daemons)
+        (cost,) = measure_idle_cost([(lab, "n1")], IDLE_SECONDS)
     return [
         Figure(
             name="idle node with 30 resources monitored every 10 s: processor",
             unit="% of a core",
             bar=3,
-            peer="2.6",
-            samples=(100 * sum(after[pid][0] - before[pid][0] for pid in daemons) / seconds,),
+            samples=(cost.cpu_percent,),
             method=f"user and system time of the stack's lasting processes over {IDLE_SECONDS} s, agents left out",
         ),
         Figure(
             name="idle node with 30 resources monitored every 10 s: memory",
             unit="MB",
             bar=120,
-            peer="137 to 165",
             digits=0,
-            samples=(memory / 1e6,),
-            method=f"the pages of the same {len(daemons)} processes, each counted once",
+            samples=(cost.memory_mb,),
+            method="the pages of the same processes, each counted once",
         ),
     ]
 
@@ -199,7 +181,6 @@ def cold_start(stack: ClusterStack, repeat: int) -> list[Figure]:
             unit="s",
             samples=tuple(samples),
             bar=6,
-            peer="10.6 to 28",
             method="power on of all three nodes to the 32nd Dummy's state file (looked for from outside); defaults otherwise",
         )
     ]

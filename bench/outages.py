@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
+import random
 import time
 from collections.abc import Iterator, Sequence
 
@@ -16,6 +18,9 @@ from quorate.lab.stacks import VIRTUAL_IP, ClusterStack, StackError
 from quorate.lab.stacks.configuration import WEB_RESOURCES, cloned_server_configuration, web_group_configuration
 
 SHORTEST_MS = 200  # the lowest value that `token_min_ms` accepts
+CLIENT_EVERY_MS, MOVE_CLIENT_EVERY_MS = 5, 1
+# A fault comes after a random time in this range, so that it meets any phase of the heartbeats.
+WARM_UP_S = (0.3, 0.8)
 
 
 def serving(stack: ClusterStack, lab: Laboratory) -> str:
@@ -36,17 +41,61 @@ def outage_seconds(lab: Laboratory, since: int) -> float:
     return outage.duration_ns / 1e9
 
 
+@contextlib.contextmanager
+def watch_service(lab: Laboratory, every_ms: int = CLIENT_EVERY_MS) -> Iterator[str]:
+    """Run the client for one trial only, so that it takes no time from another cluster. Yield the node that serves it."""
+    began = boottime_ns()
+    lab.client_start(VIRTUAL_IP, every_ms=every_ms)
+    lab.await_answer(began, 30)
+    time.sleep(random.uniform(*WARM_UP_S))
+    node = lab.await_answer(boottime_ns(), 30).answer
+    assert node is not None
+    yield node
+    lab.client_stop()
+
+
+def kill_node(lab: Laboratory, victim: str) -> float:
+    """Cut the power of the serving node, and return the outage in seconds."""
+    fault_at = boottime_ns()
+    lab.power_off(victim)
+    return _await_failover(lab, fault_at, victim)
+
+
+def cut_node(lab: Laboratory, victim: str) -> float:
+    """Pull all cables of the serving node, and return the outage in seconds. The node ends up off, with its cables."""
+    fault_at = boottime_ns()
+    lab.set_fence_device_reachable(victim, False)
+    lab.cut(victim)
+    seconds = _await_failover(lab, fault_at, victim)
+    lab.power_off(victim)
+    lab.heal(victim)
+    lab.set_fence_device_reachable(victim, True)
+    return seconds
+
+
+def move_address(lab: Laboratory, source: str) -> float:
+    """Move the address to the next node, and return the outage in seconds."""
+    nodes = lab.plan.nodes
+    target = nodes[(nodes.index(source) + 1) % len(nodes)]
+    began = boottime_ns()
+    lab.run(source, ["crm_resource", "--resource", "address", "--move", "--node", target])
+    return _await_failover(lab, began, source)
+
+
+def _await_failover(lab: Laboratory, since: int, source: str) -> float:
+    lab.await_answer(since, 60, [node for node in lab.plan.nodes if node != source])
+    time.sleep(0.2)
+    return outage_seconds(lab, since)
+
+
 def killed_node(stack: ClusterStack, repeat: int) -> list[Figure]:
     outages, detections = [], []
     with cluster(stack, THREE, web_group_configuration(THREE)) as lab:
-        lab.client_start(VIRTUAL_IP, every_ms=5)
+        lab.client_start(VIRTUAL_IP, every_ms=CLIENT_EVERY_MS)
         for _ in range(repeat):
             victim = serving(stack, lab)
             fault_at = boottime_ns()
-            lab.power_off(victim)
-            lab.await_answer(fault_at, 60, [node for node in THREE if node != victim])
-            time.sleep(0.2)
-            outages.append(outage_seconds(lab, fault_at))
+            outages.append(kill_node(lab, victim))
             orders = [
                 event["t"] for event in lab.events() if event["event"] == "switch-order" and event["t"] > fault_at
             ]
@@ -94,15 +143,11 @@ def killed_steady(stack: ClusterStack, repeat: int) -> list[Figure]:
 
 def _steady_outage(stack: ClusterStack, nodes: Sequence[str], direct: tuple[str, ...]) -> float:
     with cluster(stack, nodes, web_group_configuration(nodes), two_node=len(nodes) == 2, direct=direct) as lab:
-        lab.client_start(VIRTUAL_IP, every_ms=5)
+        lab.client_start(VIRTUAL_IP, every_ms=CLIENT_EVERY_MS)
         victim = serving(stack, lab)
         lab.run("n1", ["quorate", "set", "--yes", f"token_min_ms={SHORTEST_MS}"])
         stack.wait_until("a short token", functools.partial(has_short_token, stack, lab), timeout=1000, interval_s=2)
-        fault_at = boottime_ns()
-        lab.power_off(victim)
-        lab.await_answer(fault_at, 60, [node for node in nodes if node != victim])
-        time.sleep(0.2)
-        return outage_seconds(lab, fault_at)
+        return kill_node(lab, victim)
 
 
 def has_short_token(stack: ClusterStack, lab: Laboratory) -> bool:
@@ -138,19 +183,10 @@ def _cut_outages(stack: ClusterStack, repeat: int, options: dict[str, str]) -> I
     configuration = web_group_configuration(TWO)
     configuration = msgspec.structs.replace(configuration, properties={**configuration.properties, **options})
     with cluster(stack, TWO, configuration, two_node=True) as lab:
-        lab.client_start(VIRTUAL_IP, every_ms=5)
+        lab.client_start(VIRTUAL_IP, every_ms=CLIENT_EVERY_MS)
         for _ in range(repeat):
             victim = serving(stack, lab)
-            (other,) = [node for node in TWO if node != victim]
-            fault_at = boottime_ns()
-            lab.set_fence_device_reachable(victim, False)
-            lab.cut(victim)
-            lab.await_answer(fault_at, 60, [other])
-            time.sleep(0.2)
-            yield outage_seconds(lab, fault_at)
-            lab.power_off(victim)
-            lab.heal(victim)
-            lab.set_fence_device_reachable(victim, True)
+            yield cut_node(lab, victim)
             lab.power_on(victim)
             stack.wait_until_online(lab)
 
@@ -158,15 +194,10 @@ def _cut_outages(stack: ClusterStack, repeat: int, options: dict[str, str]) -> I
 def planned_move(stack: ClusterStack, repeat: int) -> list[Figure]:
     outages = []
     with cluster(stack, THREE, cloned_server_configuration(THREE)) as lab:
-        lab.client_start(VIRTUAL_IP, every_ms=5)
+        lab.client_start(VIRTUAL_IP, every_ms=CLIENT_EVERY_MS)
         for _ in range(repeat):
             source = serving(stack, lab)
-            target = THREE[(THREE.index(source) + 1) % 3]
-            began = boottime_ns()
-            lab.run(source, ["crm_resource", "--resource", "address", "--move", "--node", target])
-            lab.await_answer(began, 30, [target])
-            time.sleep(0.2)
-            outages.append(outage_seconds(lab, began))
+            outages.append(move_address(lab, source))
             lab.run(source, ["crm_resource", "--resource", "address", "--clear"])
             time.sleep(1)
     return [
@@ -175,7 +206,6 @@ def planned_move(stack: ClusterStack, repeat: int) -> list[Figure]:
             unit="s",
             samples=tuple(outages),
             bar=0.10,
-            peer="0.09",
             digits=3,
             method="a web server on every node; crm_resource --move of the floating address to another; client as above",
         )

@@ -6,10 +6,9 @@ The whole process `crm_simulate -x FILE -R -Q -G GRAPH` is timed as a user would
 from a cold start and with one node lost. Then the scheduler alone is timed in a warm process, like the daemon's worker.
 The report has the median wall time, the lowest CPU time (which other load disturbs less) and the peak memory.
 
-The targets (bars) apply to the machine on which the peer took the times in PEER_THEN. If the peer is installed and is
-slower in this run, a time above its target is also compared with the target scaled by that factor, and both results are
-reported. The growth exponent is fitted to CPU time over nodes x resources, for sizes from 8x200 up. The peer runs the
-same files in alternation. A run that exceeds the limit is killed, and the larger sizes of its kind are skipped.
+The targets (bars) are times for two fast, idle cores. The growth exponent is fitted to CPU time over nodes x resources,
+for sizes from 8x200 up. The peer runs the same files in alternation. A run that exceeds the limit is killed, and the
+larger sizes of its kind are skipped.
 """
 
 from __future__ import annotations
@@ -29,9 +28,9 @@ import msgspec
 
 from bench import scheduler_cibs
 from quorate.core.scheduler import schedule_bytes
+from tests.machines.peer_stack import find_pacemaker_command
 
 SIZES = "3x30,8x200,16x500,32x1000,32x3000"
-PEER = "/usr/sbin/crm_simulate"
 # The target in wall seconds, by (nodes, resources, kind).
 BARS = {
     (3, 30, "cold"): 0.3,
@@ -42,15 +41,6 @@ BARS = {
     (32, 1000, "lost"): 4,
     (32, 3000, "cold"): 25,
     (32, 3000, "lost"): 14,
-}
-# The peer's median seconds on the machine where the targets were set.
-PEER_THEN = {
-    (3, 30, "cold"): 0.03,
-    (8, 200, "cold"): 0.19,
-    (16, 500, "cold"): 1.5,
-    (16, 500, "lost"): 0.9,
-    (32, 1000, "lost"): 4,
-    (32, 3000, "lost"): 23,
 }
 WARM_BARS_MS = {(3, 30): 25, (8, 200): 150}
 MEMORY_BAR_MB = 1400
@@ -106,19 +96,8 @@ def run(command: list[str], runs: Runs, limit: float) -> None:
     runs.memory.append(usage.ru_maxrss / 1024)
 
 
-def slowness(runs: Runs | None, then: float | None) -> float:
-    """Return how many times slower the peer is here than where the targets were set; 1 if faster or unknown."""
-    if runs is None or then is None or runs.stopped or not runs.wall:
-        return 1.0
-    return max(1.0, statistics.median(runs.wall) / then)
-
-
-def verdict(value: float, bar: float, slow: float, unit: str) -> str:
-    if value <= bar:
-        return f"bar {bar:g} {unit}: met"
-    if value <= bar * slow:
-        return f"bar {bar:g} {unit}: over it, as the peer is {slow:.1f} times slower than where it was set; met at that speed"
-    return f"bar {bar:g} {unit}: MISSED"
+def verdict(value: float, bar: float, unit: str) -> str:
+    return f"bar {bar:g} {unit}: {'met' if value <= bar else 'MISSED'}"
 
 
 def exponent(points: list[tuple[int, float]]) -> float | None:
@@ -166,10 +145,10 @@ def main() -> int:
         print(f"{ours} is missing: install the package first (make .venv/.ready)", file=sys.stderr)
         return 1
     commands = {"quorate": ours}
-    if os.path.exists(PEER):
-        commands["pacemaker"] = PEER
+    if peer := find_pacemaker_command("crm_simulate"):
+        commands["pacemaker"] = peer
     else:
-        print(f"the peer is not installed ({PEER}): ours only")
+        print("Pacemaker's crm_simulate is not installed: ours only")
     print(
         f"crm_simulate -x FILE -R -Q -G GRAPH on {os.cpu_count()} cores, Linux {platform.release()}, Python "
         f"{platform.python_version()}, {options.repeat} runs each: median wall, least processor time, most memory"
@@ -178,7 +157,6 @@ def main() -> int:
     has_missed = False
     points: dict[tuple[str, str], list[tuple[int, float]]] = {}
     left_out: set[tuple[str, str]] = set()
-    slow: dict[tuple[int, int], float] = {}
     with tempfile.TemporaryDirectory() as scratch:
         for nodes, resources in sizes:
             for kind in ("cold", "lost"):
@@ -193,8 +171,6 @@ def main() -> int:
                                 runs,
                                 options.limit,
                             )
-                factor = slowness(runs_by_stack.get("pacemaker"), PEER_THEN.get((nodes, resources, kind)))
-                slow[nodes, resources] = max(factor, slow.get((nodes, resources), 1.0))
                 for name, runs in runs_by_stack.items():
                     note = ""
                     if runs.stopped:
@@ -204,7 +180,7 @@ def main() -> int:
                     bar = BARS.get((nodes, resources, kind))
                     if name == "quorate" and bar is not None:
                         wall = math.inf if runs.stopped else statistics.median(runs.wall)
-                        note = "  " + verdict(wall, bar, factor, "s")
+                        note = "  " + verdict(wall, bar, "s")
                         if max(runs.memory, default=0) > MEMORY_BAR_MB:
                             note += f"; MISSED: more than {MEMORY_BAR_MB} MB"
                         has_missed = has_missed or "MISSED" in note
@@ -218,7 +194,7 @@ def main() -> int:
         for kind in ("cold", "lost"):
             span = warm_run_ms(getattr(scheduler_cibs, kind)(nodes, resources), 7)
             limit = WARM_BARS_MS.get((nodes, resources))
-            note = "  " + verdict(span, limit, slow[nodes, resources], "ms") if limit is not None else ""
+            note = "  " + verdict(span, limit, "ms") if limit is not None else ""
             has_missed = has_missed or "MISSED" in note
             print(f"{nodes:3}x{resources:<5} {kind}  {span:7.1f} ms{note}", flush=True)
     return 1 if has_missed else 0

@@ -152,7 +152,7 @@ def main() -> int:
     results = figures(options.primitives, int(options.megabytes * 1e6), options.repeat)
     for figure in results:
         print(figure.text(against_bar=True), flush=True)
-    return 1 if any(figure.bar is not None and figure.median > figure.bar for figure in results) else 0
+    return 1 if any(figure.is_missed for figure in results) else 0
 
 
 if __name__ == "__main__":

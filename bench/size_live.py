@@ -4,7 +4,8 @@ Usage: `python -m bench.size_live [--primitives N] [--megabytes N]`
 
 Three lab nodes get the Dummy primitives and a CIB of the given size in one change. The benchmark measures the time
 until all resources run, the failover time after one node's power is cut, and the memory of the node that uses the most.
-It aborts if a manager had to be killed. `bench.size` measures the same in simulated time.
+The exit code is 1 if a target is missed, or if a manager had to be killed. `bench.size` measures the same in simulated
+time.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from bench import pages, size_cibs
 from bench.figures import Figure
 from bench.nodes import THREE, usage
 from quorate.lab import Laboratory, missing_prerequisite
-from quorate.lab.stacks import QuorateStack
+from quorate.lab.stacks import QuorateStack, StackError
 from quorate.lab.stacks.configuration import fence_device_primitive
 
 LOST = "n2"
@@ -73,12 +74,12 @@ class Cluster:
             if running > most:
                 most, progress = running, _now()
             if _now() - progress > STANDSTILL_S:
-                raise SystemExit(f"NOT MEASURED: {running} of {self._count} run, and for {STANDSTILL_S} s no more")
-            time.sleep(0.5)
+                raise StackError(f"{running} of {self._count} run, and for {STANDSTILL_S} s no more")
+            time.sleep(0.2)
         took = _now() - began
         killed = [node for node in THREE if KILLED in self._stack.logs(self._lab, node)]
         if killed:
-            raise SystemExit(f"NOT MEASURED: a manager gave no sign of life and was killed on {', '.join(killed)}")
+            raise StackError(f"a manager gave no sign of life and was killed on {', '.join(killed)}")
         return took
 
     def _running(self) -> int:
@@ -139,13 +140,17 @@ def main() -> int:
     if missing := missing_prerequisite():
         print(f"NOT MEASURED: {missing}")
         return 1
-    results = figures(options.primitives, options.megabytes)
+    try:
+        results = figures(options.primitives, options.megabytes)
+    except StackError as error:
+        print(f"NOT MEASURED: {error}", file=sys.stderr)
+        return 1
     print(
         f"{os.cpu_count()} cores, load {os.getloadavg()[0]:.0f}, Linux {platform.release()}, Python {platform.python_version()}"
     )
     for figure in results:
         print(figure.text(against_bar=True), flush=True)
-    return 0
+    return 1 if any(figure.is_missed for figure in results) else 0
 
 
 if __name__ == "__main__":

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import re
 import secrets
 import shutil
+import subprocess
 from collections.abc import Sequence
+from pathlib import Path
 
 from quorate.lab import Laboratory, LabPlan, SerialCable
 from quorate.lab.lab import PATH
@@ -12,6 +15,18 @@ from quorate.lab.stacks.stack import FENCE_AGENT, ClusterStack
 from quorate.model.settings.corosync import format_timeout_lines
 
 from . import ROOT
+
+# The commands that the benchmarks time or depend on. quorate has commands of the same names.
+COMMANDS = ("cibadmin", "crm_mon", "crm_resource", "crm_simulate")
+
+
+def find_pacemaker_command(name: str, path: str = PATH) -> str | None:
+    """Return the file that a peer's node runs for this command, or None if there is none or it is not Pacemaker's."""
+    file = shutil.which(name, path=path)
+    if file is None:
+        return None
+    content = Path(file).read_bytes()
+    return file if content.startswith(b"\x7fELF") and b"libcrmcommon.so" in content else None
 
 
 class PeerStack(ClusterStack):
@@ -23,7 +38,17 @@ class PeerStack(ClusterStack):
         absent = [name for name in ("corosync", "pacemakerd", "cibadmin") if shutil.which(name, path=PATH) is None]
         if absent:
             return "The peers are not installed: as root, apt-get install --no-install-recommends corosync pacemaker pacemaker-cli-utils."
+        if foreign := [name for name in COMMANDS if find_pacemaker_command(name) is None]:
+            return f"Pacemaker's {', '.join(foreign)} must come first in {PATH}: install pacemaker-cli-utils, and remove others."
         return None
+
+    def format_versions(self) -> str:
+        versions = []
+        for name, argv in (("Corosync", ["corosync", "-v"]), ("Pacemaker", ["pacemakerd", "--version"])):
+            output = subprocess.run(argv, env={"PATH": PATH}, capture_output=True, text=True, check=True).stdout
+            number = re.search(r"\d[\d.]*", output)
+            versions.append(f"{name} {number[0] if number else 'of an unknown version'}")
+        return " with ".join(versions)
 
     def timer_lines(self, token_ms: int) -> list[str]:
         """Return the timers for corosync.conf.

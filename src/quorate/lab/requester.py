@@ -27,7 +27,7 @@ else:  # Import the modules without their package, which takes a third of the ti
     from observer import use_realtime_priority
 
 ATTEMPT_TIMEOUT_NS = 300_000_000  # The timeout of one attempt.
-ATTEMPTS_MAX = 256
+ATTEMPTS_MAX = 512  # More than time out together at one attempt a millisecond, so that an outage delays none.
 
 
 class Attempt:

@@ -10,7 +10,7 @@ def test_the_median_is_compared_with_the_target() -> None:
     assert figure.verdict() == "within the bar"
     assert figure.text(against_bar=True).splitlines() == [
         "outage: 1.50 s  (median of 3: 1.00 to 3.00)",
-        "    within the bar: at most 2.2 s (peer then: 3.7)",
+        "    within the bar: at most 2.2 s (peer: 3.7)",
         "    how",
     ]
     assert "bar" not in figure.text(against_bar=False)

@@ -1,0 +1,291 @@
+"""Compare quorate with the peer in one run, and judge each ratio by its target (`make bench`).
+
+Measurements that need the same kind of cluster form a group, and share its clusters.
+"""
+
+from __future__ import annotations
+
+import functools
+import json
+import math
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from pathlib import Path
+
+import msgspec
+
+from bench import outages, scheduler, scheduler_cibs
+from bench.measures import INSIDE
+from bench.nodes import THREE, TWO, IdleCost, measure_idle_cost, pinned_dummies
+from bench.results import Report, Row, format_machine, format_rows
+from bench.turns import Side, find_dc, restore, start_sides, take_turns, wait_until_idle
+from quorate.lab import LaboratoryError
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, StackError
+from quorate.lab.stacks.configuration import (
+    cloned_server_configuration,
+    primitive,
+    virtual_ip_primitive,
+    web_group_configuration,
+)
+from tests.machines.peer_stack import EqualTimersPeerStack, PeerStack, find_pacemaker_command
+
+REPEAT = 7
+WRITES_PER_NODE = 10
+MONITORS, MONITOR_INTERVAL_S = 30, 10
+IDLE_SETTLE_S, IDLE_WINDOW_S_MIN, IDLE_TOTAL_S_MIN = 20, 20, 60
+# Both stacks run these on the measured node before it idles, because a daemon may keep the memory that they need.
+IDLE_COMMANDS = (("crm_mon", "-1"), ("crm_mon", "-1", "--output-as=xml"), ("cibadmin", "--query"))
+SCHEDULER_SIZE, SCHEDULER_RUNS = (8, 210), 3
+PEER_DEADTIME = "3s"
+
+# A group takes the names that are wanted, in its own order, and the repeat count. It yields the rows for each name.
+Group = Callable[[Sequence[str], int], Iterator[list[Row]]]
+
+
+def compare_three_nodes(names: Sequence[str], repeat: int) -> Iterator[list[Row]]:
+    stacks = (QuorateStack(), EqualTimersPeerStack())
+    with start_sides(stacks, THREE, [web_group_configuration(THREE)] * 2) as sides:
+        if "cib" in names:
+            yield [_compare_writes(sides, repeat)]
+        if "killed" in names:
+            yield [_compare_kills(sides, repeat)]
+
+
+def _compare_writes(sides: Sequence[Side], repeat: int) -> Row:
+    def write(side: Side) -> float:
+        argv = [sys.executable, "-IS", INSIDE, "writes", str(WRITES_PER_NODE)]
+        durations = [duration for node in THREE for duration in json.loads(side.lab.run(node, argv).stdout)]
+        wait_until_idle(side.lab)
+        return float(statistics.median(durations)) / 1e6
+
+    restore(sides)
+    ours, theirs = take_turns(sides, repeat, write)
+    return Row(
+        name="`cibadmin --modify`",
+        unit="ms",
+        ours=ours,
+        theirs=theirs,
+        target=0.35,
+        digits=1,
+        method=f"Each stack's own command changes a cluster property, {WRITES_PER_NODE} times in a row on each of three "
+        "nodes. A sample is the median time of these whole processes.",
+    )
+
+
+def _compare_kills(sides: Sequence[Side], repeat: int) -> Row:
+    def kill(side: Side) -> tuple[float, bool]:
+        dc = find_dc(side)
+        with outages.watch_service(side.lab) as victim:
+            return outages.kill_node(side.lab, victim), victim == dc
+
+    ours, theirs = take_turns(sides, repeat, kill, functools.partial(restore, sides))
+    return Row(
+        name="Outage, active node killed; equal timers",
+        unit="s",
+        ours=tuple(seconds for seconds, _ in ours),
+        theirs=tuple(seconds for seconds, _ in theirs),
+        target=0.65,
+        must_beat_best=True,
+        method=f"Three nodes, IPaddr2 and nginx, a request every {outages.CLIENT_EVERY_MS} ms. Both stacks declare a "
+        f"loss after 1 s. The killed node was the DC in {sum(is_dc for _, is_dc in ours)} of quorate's {repeat} trials, "
+        f"and in {sum(is_dc for _, is_dc in theirs)} of the peer's.",
+    )
+
+
+def compare_two_nodes(names: Sequence[str], repeat: int) -> Iterator[list[Row]]:
+    """Cut the active node off. The targets apply to the peer with its default `consensus`."""
+    stacks = (QuorateStack(), PeerStack(), *([EqualTimersPeerStack()] if "cut" in names else []))
+    name = "Two nodes, all links of the active one cut"
+    method = (
+        f"IPaddr2 and nginx, a request every {outages.CLIENT_EVERY_MS} ms. The node also loses its cable to the fence "
+        'device. "Defaults" means a token of 1 s on both stacks, and no other timer set: quorate gives one node a head '
+        "start, and the peer has no fencing delay and waits 1.2 s for consensus. The first cut is the first use of the "
+        f"fence device. A restart cuts the power of both nodes; the peer then has `dc-deadtime={PEER_DEADTIME}`, to boot sooner."
+    )
+    row = functools.partial(Row, unit="s", method=method)
+    with start_sides(stacks, TWO, [web_group_configuration(TWO)] * len(stacks)) as sides:
+        pair = sides[:2]
+        ours, theirs = take_turns(pair, 1, _cut_active_node, functools.partial(restore, sides))
+        if "cut" in names:
+            first = row(name=f"{name}; defaults, the first cut", ours=ours, theirs=theirs)
+            ours, theirs, tuned = take_turns(sides, repeat, _cut_active_node, functools.partial(restore, sides))
+            sides[2].lab.close()
+            yield [
+                row(name=f"{name}; defaults", ours=ours, theirs=theirs, target=1.25),
+                first,
+                row(name=f"{name}; equal timers", ours=ours, theirs=tuned),
+            ]
+        if "restart" in names:
+            restore(pair)
+            pair[1].lab.run(TWO[0], ["crm_attribute", "--name", "dc-deadtime", "--update", PEER_DEADTIME])
+            wait_until_idle(pair[1].lab)
+            ours, theirs = take_turns(pair, repeat, _cut_active_node, functools.partial(_restart, pair))
+            yield [row(name=f"{name}; defaults, after a restart of both", ours=ours, theirs=theirs, target=1.25)]
+
+
+def _cut_active_node(side: Side) -> float:
+    with outages.watch_service(side.lab) as victim:
+        return outages.cut_node(side.lab, victim)
+
+
+def _restart(sides: Sequence[Side]) -> None:
+    for _, lab in sides:
+        for node in lab.plan.nodes:
+            lab.power_off(node)
+    restore(sides)
+
+
+def compare_moves(names: Sequence[str], repeat: int) -> Iterator[list[Row]]:
+    stock = cloned_server_configuration(THREE)
+    parameters = {"ip": VIRTUAL_IP, "cidr_netmask": "24"}
+    address = primitive("address", "ocf:quorate:address", parameters, [("monitor", "10s", "20s")])
+    resources = tuple(address if xml == virtual_ip_primitive() else xml for xml in stock.resources)
+    stacks = (QuorateStack(), EqualTimersPeerStack(), QuorateStack())
+    with start_sides(stacks, THREE, [stock, stock, msgspec.structs.replace(stock, resources=resources)]) as sides:
+        ours, theirs, own_agent = take_turns(sides, repeat, _move_address, functools.partial(restore, sides))
+    method = (
+        "Three nodes, each with a running nginx. `crm_resource --move` moves the address to the next node. The client "
+        f"starts a request every {outages.MOVE_CLIENT_EVERY_MS} ms. The peer's samples, with IPaddr2, are the same in both rows."
+    )
+    row = functools.partial(Row, unit="s", theirs=theirs, digits=3, method=method)
+    yield [
+        row(name="Outage, planned move, stock IPaddr2", ours=ours, target=0.75),
+        row(name="The same with `ocf:quorate:address`", ours=own_agent, target=0.2),
+    ]
+
+
+def _move_address(side: Side) -> float:
+    with outages.watch_service(side.lab, outages.MOVE_CLIENT_EVERY_MS) as source:
+        return outages.move_address(side.lab, source)
+
+
+def idle_window_seconds(repeat: int) -> int:
+    """Return the length of one sample. It has whole monitor intervals, so that each sample has as many monitors."""
+    return max(IDLE_WINDOW_S_MIN, math.ceil(IDLE_TOTAL_S_MIN / repeat / MONITOR_INTERVAL_S) * MONITOR_INTERVAL_S)
+
+
+def compare_idle_nodes(names: Sequence[str], repeat: int) -> Iterator[list[Row]]:
+    window_s = idle_window_seconds(repeat)
+    with start_sides((QuorateStack(), EqualTimersPeerStack()), THREE) as sides:
+        nodes = [(side.lab, side.stack.wait_until("a DC", functools.partial(_find_dc_yet, side))) for side in sides]
+        for (stack, lab), (_, dc) in zip(sides, nodes, strict=True):
+            stack.configure(lab, dc, pinned_dummies(MONITORS, dc))
+        for (stack, lab), (_, dc) in zip(sides, nodes, strict=True):
+            stack.wait_until_running(lab, dc, [f"d{number}" for number in range(1, MONITORS + 1)])
+            wait_until_idle(lab)
+        for lab, dc in nodes:
+            for command in IDLE_COMMANDS:
+                lab.run(dc, command)
+        time.sleep(IDLE_SETTLE_S)
+        windows = [measure_idle_cost(nodes, window_s) for _ in range(repeat)]
+    method = (
+        f"The DC of three nodes monitors {MONITORS} Dummy resources every {MONITOR_INTERVAL_S} s. Both stacks run the "
+        f"same `crm_mon` and `cibadmin` commands there, rest for {IDLE_SETTLE_S} s, and are then measured at the same "
+        f"time, {repeat} times for {window_s} s. CPU is in percent of a core. Memory is that of the daemons, each page counted once."
+    )
+
+    def row(name: str, unit: str, read: Callable[[IdleCost], float], target: float | None, digits: int) -> Row:
+        ours, theirs = (tuple(map(read, costs)) for costs in zip(*windows, strict=True))
+        return Row(name=name, unit=unit, ours=ours, theirs=theirs, target=target, digits=digits, method=method)
+
+    yield [
+        row(f"Idle node with {MONITORS} monitors: CPU of the daemons", "%", lambda cost: cost.cpu_percent, 0.8, 2),
+        row("The same with the agents", "%", lambda cost: cost.cpu_percent_with_agents, None, 2),
+        row("Idle node: memory", "MB", lambda cost: cost.memory_mb, 0.7, 0),
+    ]
+
+
+def _find_dc_yet(side: Side) -> str | None:
+    try:
+        return find_dc(side)
+    except StackError:
+        return None  # The nodes are online, but the election is not over.
+
+
+def compare_schedulers(names: Sequence[str], repeat: int) -> Iterator[list[Row]]:
+    programs = (str(Path(sys.executable).parent / "crm_simulate"), str(find_pacemaker_command("crm_simulate")))
+    with tempfile.TemporaryDirectory() as directory:
+        Path(directory, "cib.xml").write_bytes(scheduler_cibs.cold(*SCHEDULER_SIZE))
+
+        def run(program: str, count: int = SCHEDULER_RUNS) -> float:
+            runs = scheduler.Runs()
+            for _ in range(count):
+                argv = [program, "-x", f"{directory}/cib.xml", "-R", "-Q", "-G", f"{directory}/graph.xml"]
+                scheduler.run(argv, runs, math.inf)
+            return statistics.median(runs.wall)
+
+        for program in programs:
+            run(program, 1)  # This fills the page cache.
+        ours, theirs = take_turns(programs, repeat, run)
+    yield [
+        Row(
+            name="Scheduler, whole process, {} nodes x {} resources".format(*SCHEDULER_SIZE),
+            unit="s",
+            ours=ours,
+            theirs=theirs,
+            target=0.7,
+            digits=3,
+            method="Each stack's own `crm_simulate -x FILE -R -Q -G GRAPH` gets the same cluster, in which nothing has "
+            f"been probed yet. A sample is the median of {SCHEDULER_RUNS} runs.",
+        )
+    ]
+
+
+GROUPS: Mapping[tuple[str, ...], Group] = {
+    ("cib", "killed"): compare_three_nodes,
+    ("cut", "restart"): compare_two_nodes,
+    ("move",): compare_moves,
+    ("idle",): compare_idle_nodes,
+    ("scheduler",): compare_schedulers,
+}
+NAMES = ("killed", "cut", "restart", "move", "idle", "cib", "scheduler")  # This is the order of the table.
+
+
+def run_groups(groups: Mapping[tuple[str, ...], Group], wanted: Sequence[str], repeat: int, report: Report) -> bool:
+    """Run the wanted measurements, and save the report after each. Return whether all gave results that meet their targets.
+
+    If a measurement fails, the rest of its group gets new clusters.
+    """
+    rows_by_name: dict[str, list[Row]] = {}
+    began = boottime_ns()
+
+    def record(name: str) -> None:
+        nonlocal began
+        report.durations[name] = round((boottime_ns() - began) / 1e9, 1)
+        began = boottime_ns()
+        rows = [row for known in wanted for row in rows_by_name.get(known, ())]
+        report.save({"rows": [row.to_json() for row in rows]}, format_rows(rows, "Peer"))
+        for row in rows_by_name.get(name, ()):
+            print(" | ".join(row.to_cells()), flush=True)
+
+    for names, group in groups.items():
+        pending = [name for name in names if name in wanted]
+        while pending:
+            try:
+                for rows in group(tuple(pending), repeat):
+                    rows_by_name[pending[0]] = rows
+                    record(pending.pop(0))
+            except (LaboratoryError, StackError, OSError, subprocess.TimeoutExpired) as error:
+                name = pending.pop(0) if pending else f"the end of {names[-1]}"
+                report.failures[name] = str(error)
+                print(f"{name}: NOT MEASURED: {error}", flush=True)
+                record(name)
+    return not report.failures and not any(row.is_missed for rows in rows_by_name.values() for row in rows)
+
+
+def compare(wanted: Sequence[str], repeat: int, directory: Path) -> bool:
+    """Print the comparison and save it in `directory`. Return whether every target is met."""
+    heading = (
+        f"{format_machine()}. The peer is {PeerStack().format_versions()}. "
+        f"Each figure is the median of {repeat}, with the lowest and the highest value in brackets."
+    )
+    print(heading, flush=True)
+    report = Report(directory, "comparison", heading)
+    is_met = run_groups(GROUPS, [name for name in NAMES if name in wanted], repeat, report)
+    print(report.format_summary(), flush=True)
+    return is_met

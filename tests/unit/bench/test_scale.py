@@ -1,0 +1,50 @@
+"""Tests of the verdicts of `make bench-scale`."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+from bench.results import Report
+from bench.scale import Point, Results, judge
+from quorate.lab.stacks import StackError
+
+
+def point(nodes: int, cpu: float, failover: float = 1.3, stack: str = "quorate") -> Point:
+    return Point(
+        stack=stack, nodes=nodes, startup_s=3, failover_s=(failover,), cpu_percent=(cpu,), memory_mb=(100,), load=1
+    )
+
+
+def missed(*points: Point) -> list[str]:
+    return [verdict.measured for verdict in judge(points) if not verdict.is_met]
+
+
+def test_a_cost_may_grow_as_fast_as_the_nodes() -> None:
+    assert missed(point(2, 0.25), point(4, 0.5), point(16, 2.0)) == []
+
+
+def test_one_steep_step_misses_though_the_whole_range_is_flat_enough() -> None:
+    assert missed(point(2, 1.0), point(8, 1.0), point(16, 2.5)) == ["steepest step: 2.50 times from 8 to 16 nodes"]
+
+
+def test_growth_is_judged_on_both_engines_but_not_for_the_peer() -> None:
+    for stack, count in (("quorate on corosync", 1), ("corosync+pacemaker", 0)):
+        assert len(missed(point(2, 1.0, stack=stack), point(4, 9.0, stack=stack))) == count
+
+
+def test_the_aims_hold_up_to_sixteen_nodes() -> None:
+    assert missed(point(16, 3.0, 1.6), point(32, 5.0, 2.5)) == []
+    assert missed(point(16, 3.1, 1.7)) == ["highest: 3.10 % with 16 nodes", "highest: 1.70 s with 16 nodes"]
+
+
+def test_a_size_that_fails_is_saved_as_not_measured(tmp_path: Path) -> None:
+    results = Results(Report(tmp_path, "scale", "heading"))
+    with results.record("2 nodes"):
+        results.points.append(point(2, 1.0))
+    assert results.is_met
+    with results.record("4 nodes"):
+        raise StackError("not online")
+    assert not results.is_met
+    saved = json.loads(results.report.path.with_suffix(".json").read_text())
+    assert ([kept["nodes"] for kept in saved["points"]], saved["not_measured"]) == ([2], {"4 nodes": "not online"})
