@@ -1,6 +1,6 @@
 """Check whether the cluster loses members while other processes saturate the CPUs and heartbeats are dropped.
 
-Usage: `python -m bench.busy [--minutes 10] [--hogs 2] [--token-min 250] [--engine corosync] [--token 500] [--loss 1]`
+Usage: `python -m bench.busy [--minutes 10] [--hogs 2] [--token-min 250] [--engine corosync] [--token 500] [--loss 1] [--links 1]`
 
 Three nodes run the web server, with a client outside the cluster. Each core gets two hog processes: one computes, and
 one allocates and frees memory. No fault is injected, so every member that is lost after the start is a false positive,
@@ -75,13 +75,14 @@ def main() -> int:
     parser.add_argument("--engine", choices=sorted(STACKS), default="heartbeat")
     parser.add_argument("--token", type=int, default=1000, metavar="MS", help="how long a node may be silent")
     parser.add_argument("--loss", type=int, choices=range(100), default=0, metavar="PERCENT", help="of the heartbeats")
+    parser.add_argument("--links", type=int, choices=(1, 2), default=2, help="heartbeat links")
     options = parser.parse_args()
     stack = STACKS[options.engine]()
     problem = missing_prerequisite() or stack.missing_prerequisite()
     if problem:
         print(problem, file=sys.stderr)
         return 1
-    with cluster(stack, THREE, web_group_configuration(THREE), token_ms=options.token) as lab:
+    with cluster(stack, THREE, web_group_configuration(THREE), token_ms=options.token, links=options.links) as lab:
         lab.client_start(VIRTUAL_IP, every_ms=5)
         serving(stack, lab)
         if options.token_min:

@@ -22,7 +22,7 @@ from bench import outages, scheduler, scheduler_cibs
 from bench.measures import INSIDE
 from bench.nodes import THREE, TWO, IdleCost, measure_idle_cost, pinned_dummies
 from bench.results import Report, Row, format_machine, format_rows
-from bench.turns import Side, find_dc, restore, start_sides, take_turns, wait_until_idle
+from bench.turns import STEADY_S, Side, find_dc, restore, start_sides, take_turns, wait_until_idle
 from quorate.lab import LaboratoryError
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, StackError
@@ -83,7 +83,11 @@ def _compare_kills(sides: Sequence[Side], repeat: int) -> Row:
         with outages.watch_service(side.lab) as victim:
             return outages.kill_node(side.lab, victim), victim == dc
 
-    ours, theirs = take_turns(sides, repeat, kill, functools.partial(restore, sides))
+    def prepare() -> None:
+        restore(sides)
+        time.sleep(STEADY_S)
+
+    ours, theirs = take_turns(sides, repeat, kill, prepare)
     return Row(
         name="Outage, active node killed; equal timers",
         unit="s",
@@ -172,7 +176,7 @@ def idle_window_seconds(repeat: int) -> int:
 def compare_idle_nodes(names: Sequence[str], repeat: int) -> Iterator[list[Row]]:
     window_s = idle_window_seconds(repeat)
     with start_sides((QuorateStack(), EqualTimersPeerStack()), THREE) as sides:
-        nodes = [(side.lab, side.stack.wait_until("a DC", functools.partial(_find_dc_yet, side))) for side in sides]
+        nodes = [(side.lab, find_dc(side)) for side in sides]
         for (stack, lab), (_, dc) in zip(sides, nodes, strict=True):
             stack.configure(lab, dc, pinned_dummies(MONITORS, dc))
         for (stack, lab), (_, dc) in zip(sides, nodes, strict=True):
@@ -198,13 +202,6 @@ def compare_idle_nodes(names: Sequence[str], repeat: int) -> Iterator[list[Row]]
         row("The same with the agents", "%", lambda cost: cost.cpu_percent_with_agents, None, 2),
         row("Idle node: memory", "MB", lambda cost: cost.memory_mb, 0.7, 0),
     ]
-
-
-def _find_dc_yet(side: Side) -> str | None:
-    try:
-        return find_dc(side)
-    except StackError:
-        return None  # The nodes are online, but the election is not over.
 
 
 def compare_schedulers(names: Sequence[str], repeat: int) -> Iterator[list[Row]]:

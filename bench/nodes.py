@@ -51,9 +51,17 @@ def cluster(
     two_node: bool = False,
     direct: tuple[str, ...] = (),
     token_ms: int = 1000,
+    links: int = 2,
 ) -> Iterator[Laboratory]:
     """Start and configure a lab cluster. `direct` names the networks that are a direct cable between two nodes."""
-    plan = stack.plan(nodes, observe=[VIRTUAL_IP], files=web_server_files(), two_node=two_node, token_ms=token_ms)
+    plan = stack.plan(
+        nodes,
+        observe=[VIRTUAL_IP],
+        files=web_server_files(),
+        two_node=two_node,
+        token_ms=token_ms,
+        heartbeat_networks=("net0", "net1")[:links],
+    )
     with Laboratory(dataclasses.replace(plan, direct=direct)) as lab:
         lab.power_on()
         stack.wait_until_online(lab)

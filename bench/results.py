@@ -78,12 +78,15 @@ def format_table(heading: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
 
 
 def format_rows(rows: Sequence[Row], rival: str) -> str:
-    """Return the table of the rows, followed by their methods. Rows with the same method share a list item."""
+    """Return the table of the rows, followed by their methods. Rows with the same method are named by the first."""
     heading = ("Figure", "quorate", rival, "Ratio", "Target", "Result", "Load")
     names_by_method: dict[str, list[str]] = {}
     for row in rows:
         names_by_method.setdefault(row.method, []).append(row.name)
-    methods = [f"- **{' / '.join(names)}.** {method}" for method, names in names_by_method.items()]
+    methods = [
+        f"- **{names[0]}**{f' ({len(names)} rows)' if names[1:] else ''}. {method}"
+        for method, names in names_by_method.items()
+    ]
     return "\n".join([format_table(heading, [row.to_cells() for row in rows]), "", *methods])
 
 

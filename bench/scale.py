@@ -26,7 +26,7 @@ from bench import outages, size_cibs, size_live
 from bench.figures import positive_count
 from bench.nodes import measure_idle_cost, missing_checkout, plan_of, python_of
 from bench.results import RESULTS_DIRECTORY, Report, Row, format_machine, format_rows, format_samples, format_table
-from bench.turns import Side, restore, take_turns, wait_until_idle
+from bench.turns import STEADY_S, Side, restore, take_turns, wait_until_idle
 from quorate.lab import Laboratory, LaboratoryError, missing_prerequisite
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import (
@@ -42,14 +42,14 @@ from tests.machines.peer_stack import EqualTimersPeerStack
 
 PARTS = ("nodes", "recovery")
 NODES_MAX = 32
-SETTLE_S, IDLE_S = 5, 10  # The idle time is one monitor interval.
+IDLE_S = 10  # This is one monitor interval.
 # The aims are for the built-in engine, up to this number of nodes.
 AIM_NODES_MAX, AIM_CPU_PERCENT, AIM_FAILOVER_S = 16, 3.0, 1.6
-RECOVERY_TARGET, RECOVERY_CIB_BYTES = 0.5, 5_000_000
+RECOVERY_TARGET, CIB_BYTES_PER_PRIMITIVE = 0.5, 5_000
 METHOD = (
     "All nodes of a cluster share the machine's cores, and one cluster runs at a time. All stacks declare a loss after "
     "1 s. *Start-up* lasts from the first power-on until `crm_mon` shows all nodes online. The cluster then gets IPaddr2 "
-    f"and nginx, and rests for {SETTLE_S} s. *CPU* (percent of a core over {IDLE_S} s) and *memory* are those of the "
+    f"and nginx, and rests for {STEADY_S} s. *CPU* (percent of a core over {IDLE_S} s) and *memory* are those of the "
     "daemons of one node: the median node, and in brackets the lowest and the highest. *Failover* is the client's outage "
     "when the active node is killed."
 )
@@ -99,11 +99,13 @@ def measure_point(stack: ClusterStack, size: int, repeat: int) -> Point:
         startup_s = (boottime_ns() - began) / 1e9
         stack.configure(lab, nodes[0], web_group_configuration(nodes))
         restore([Side(stack, lab)])
-        time.sleep(SETTLE_S)
+        time.sleep(STEADY_S)
         costs = measure_idle_cost([(lab, node) for node in nodes], IDLE_S)
         failovers = []
-        for _ in range(repeat):
-            restore([Side(stack, lab)])
+        for number in range(repeat):
+            if number:
+                restore([Side(stack, lab)])
+                time.sleep(STEADY_S if stack.name == QuorateStack.name else 0)
             with outages.watch_service(lab) as victim:
                 failovers.append(outages.kill_node(lab, victim))
     return Point(
@@ -167,7 +169,7 @@ def compare_recovery(other: Path, primitives: int, repeat: int) -> Row:
             lab.power_on()
             stack.wait_until_online(lab)
             cluster = size_live.Cluster(lab, stack, primitives)
-            cluster.load(max(0, RECOVERY_CIB_BYTES - primitives * size_cibs.STATUS_BYTES))
+            cluster.load(primitives * (CIB_BYTES_PER_PRIMITIVE - size_cibs.STATUS_BYTES))
             wait_until_idle(lab)
             return cluster.lose()
 
@@ -179,8 +181,8 @@ def compare_recovery(other: Path, primitives: int, repeat: int) -> Row:
         theirs=theirs,
         target=RECOVERY_TARGET,
         digits=1,
-        method="Three nodes run Dummy resources from a CIB of 5 MB. The time lasts from the power cut of one node until "
-        "all resources run again, fencing included. Each sample has a new cluster.",
+        method=f"Three nodes run Dummy resources from a CIB of {primitives * CIB_BYTES_PER_PRIMITIVE / 1e6:g} MB. "
+        "The time lasts from the power cut of one node until all resources run again, fencing included. Each sample has a new cluster.",
     )
 
 
@@ -233,7 +235,7 @@ def _sizes(text: str) -> list[int]:
 
 
 def _installed_stacks() -> list[ClusterStack]:
-    stacks = []
+    stacks: list[ClusterStack] = []
     for stack in (QuorateStack(), QuorateCorosyncStack(), EqualTimersPeerStack()):
         if problem := stack.missing_prerequisite():
             print(f"{stack.name}: not compared: {problem}", flush=True)

@@ -7,11 +7,12 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple, TypeVar
 
 from quorate.lab import Laboratory
-from quorate.lab.stacks import VIRTUAL_IP, ClusterStack, Configuration, StackError, web_server_files
+from quorate.lab.stacks import VIRTUAL_IP, ClusterStack, Configuration, web_server_files
 from quorate.lab.stacks.configuration import WEB_RESOURCES
 
 T = TypeVar("T")
 R = TypeVar("R")
+STEADY_S = 7  # After a node has joined, the built-in engine needs this long to reach its usual pace of heartbeats.
 
 
 class Side(NamedTuple):
@@ -71,7 +72,10 @@ def wait_until_idle(lab: Laboratory) -> None:
 
 
 def find_dc(side: Side) -> str:
-    element = side.stack.status(side.lab, side.lab.plan.nodes[0]).find("./summary/current_dc")
-    if element is None or not (name := element.get("name")):
-        raise StackError(f"{side.stack.name} has no DC")
-    return name
+    """Return the name of the DC, as soon as the cluster has one."""
+
+    def read_name() -> str:
+        element = side.stack.status(side.lab, side.lab.plan.nodes[0]).find("./summary/current_dc")
+        return "" if element is None else element.get("name", "")
+
+    return side.stack.wait_until("a DC", read_name)

@@ -51,7 +51,7 @@ def test_the_table_has_spread_target_load_and_method() -> None:
     assert format_rows([row((1.0, 1.2, 1.3), (1.5, 2.0, 2.4), best=True)], "Peer").splitlines()[2:] == [
         "| outage | 1.20 s (1.00 to 1.30) | 2.00 s (1.50 to 2.40) | 0.600 | 0.65, and below the peer's best run | met | 1.0 |",
         "",
-        "- **outage.** How.",
+        "- **outage**. How.",
     ]
 
 
