@@ -175,7 +175,7 @@ def idle_window_seconds(repeat: int) -> int:
 
 def compare_idle_nodes(names: Sequence[str], repeat: int) -> Iterator[list[Row]]:
     window_s = idle_window_seconds(repeat)
-    with start_sides((QuorateStack(), EqualTimersPeerStack()), THREE) as sides:
+    with start_sides((QuorateStack(), EqualTimersPeerStack(), PeerStack()), THREE) as sides:
         nodes = [(side.lab, find_dc(side)) for side in sides]
         for (stack, lab), (_, dc) in zip(sides, nodes, strict=True):
             stack.configure(lab, dc, pinned_dummies(MONITORS, dc))
@@ -190,17 +190,29 @@ def compare_idle_nodes(names: Sequence[str], repeat: int) -> Iterator[list[Row]]
     method = (
         f"The DC of three nodes monitors {MONITORS} Dummy resources every {MONITOR_INTERVAL_S} s. Both stacks run the "
         f"same `crm_mon` and `cibadmin` commands there, rest for {IDLE_SETTLE_S} s, and are then measured at the same "
-        f"time, {repeat} times for {window_s} s. CPU is in percent of a core. Memory is that of the daemons, each page counted once."
+        f"time, in windows of {window_s} s. CPU is in percent of a core. Memory is that of the daemons, each page counted once. "
+        '"Defaults" means that the peer has a token of 1 s and no other timer set, so that its Corosync wakes less often.'
     )
 
-    def row(name: str, unit: str, read: Callable[[IdleCost], float], target: float | None, digits: int) -> Row:
-        ours, theirs = (tuple(map(read, costs)) for costs in zip(*windows, strict=True))
-        return Row(name=name, unit=unit, ours=ours, theirs=theirs, target=target, digits=digits, method=method)
+    ours, tuned, default = zip(*windows, strict=True)
 
+    def row(name: str, theirs: Sequence[IdleCost], field: str, unit: str, target: float | None = None) -> Row:
+        return Row(
+            name=name,
+            unit=unit,
+            ours=tuple(getattr(cost, field) for cost in ours),
+            theirs=tuple(getattr(cost, field) for cost in theirs),
+            target=target,
+            digits=0 if unit == "MB" else 2,
+            method=method,
+        )
+
+    name = f"Idle node with {MONITORS} monitors"
     yield [
-        row(f"Idle node with {MONITORS} monitors: CPU of the daemons", "%", lambda cost: cost.cpu_percent, 0.8, 2),
-        row("The same with the agents", "%", lambda cost: cost.cpu_percent_with_agents, None, 2),
-        row("Idle node: memory", "MB", lambda cost: cost.memory_mb, 0.7, 0),
+        row(f"{name}: CPU of the daemons; equal timers", tuned, "cpu_percent", "%", 0.8),
+        row(f"{name}: CPU of the daemons; defaults", default, "cpu_percent", "%", 0.8),
+        row(f"{name}: CPU with the agents; equal timers", tuned, "cpu_percent_with_agents", "%"),
+        row(f"{name}: memory", tuned, "memory_mb", "MB", 0.7),
     ]
 
 
