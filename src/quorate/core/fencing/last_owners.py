@@ -16,9 +16,11 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 
 import msgspec
 
+from quorate.core.replication.guard import INTERNAL_CLIENT_NAME, may_delete_status
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib, status
+from quorate.model.cib.document import CONFIGURATION_SECTIONS, element_xpath
 from quorate.model.cib.private import get_any_attribute
 from quorate.model.cib.remotes import remote_names
 from quorate.model.fencing.devices import service_state, started_resources
@@ -127,6 +129,34 @@ _LOAD_NEUTRAL_ENTRIES = (  # Entries that do not change what any node runs.
 )
 
 
+_priority_pairs = element_xpath("resources/descendant::nvpair[@name='priority']")
+
+
+def _keeps_histories(entry: entries.Entry) -> bool:
+    """Return whether an entry is certain to leave the operation history of every node as it is."""
+    if isinstance(entry, entries.Change):
+        return (
+            entry.section in CONFIGURATION_SECTIONS
+            and entry.xpath is None
+            and entry.kind in ("create", "modify", "replace", "delete")
+            and entry.client != INTERNAL_CLIENT_NAME  # The cluster's own changes may rename or remove a node.
+            and not may_delete_status(entry)
+        )
+    return isinstance(entry, _LOAD_NEUTRAL_ENTRIES)
+
+
+def _has_priorities(cib: Cib) -> bool:
+    return bool(_priority_pairs(cib.configuration))
+
+
+def _priority_changes(cib: Cib) -> int:
+    """Return a number that changes whenever the priority of a resource may have changed.
+
+    It is negative while there are no priorities, so that removing the last one changes it too.
+    """
+    return cib.section_changes("resources") if cib.derived(_has_priorities, "resources") else -cib.section_changes()
+
+
 class SharedLoadTracker:
     """Keeps the load of each node in the last state that all members are known to share."""
 
@@ -146,7 +176,7 @@ class SharedLoadTracker:
         self._snapshots: deque[_LoadSnapshot] = deque(maxlen=SNAPSHOTS_MAX)
         self._cib_version: tuple[int, ...] = ()
         self._counters: dict[str, _LoadCounter] = {}
-        self._counted_at_change = 0  # The CIB's `configuration_changes` when the loads were counted.
+        self._counted_at_change = 0  # The value of `_priority_changes` when the loads were counted.
         # The resources in the entries applied since the last `record_loads`; None if no entry was reported.
         self._changed_resources: set[str] | None = None
 
@@ -158,7 +188,7 @@ class SharedLoadTracker:
             self._changed_resources = set()
         if isinstance(entry, (entries.ActionRequest, entries.ActionResult)):
             self._changed_resources.add(entry.resource)  # Recount it on all nodes: a migration involves two.
-        elif not isinstance(entry, _LOAD_NEUTRAL_ENTRIES):
+        elif not _keeps_histories(entry):
             self._counters.clear()
 
     def record_loads(self, index: int, state: ReplicatedState, *, include_store_load: bool = True) -> None:
@@ -180,9 +210,10 @@ class SharedLoadTracker:
 
     def _loads(self, state: ReplicatedState) -> dict[str, NodeLoad]:
         cib, changed_resources = state.cib, self._changed_resources
-        if changed_resources is None or cib.configuration_changes != self._counted_at_change:
+        priority_changes = _priority_changes(cib)
+        if changed_resources is None or priority_changes != self._counted_at_change:
             self._counters.clear()
-        self._counted_at_change, self._changed_resources = cib.configuration_changes, None
+        self._counted_at_change, self._changed_resources = priority_changes, None
         for counter in self._counters.values():
             for resource in changed_resources or ():
                 counter.recount(cib, resource)

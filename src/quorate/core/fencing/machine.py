@@ -976,7 +976,7 @@ class Fencer(ManagerPart):
         if changes == self._configuration_changes:
             return
         self._configuration_changes = changes
-        previous_agents, self._agents = self._agents, configured_agents(state.cib)
+        previous_agents, self._agents = self._agents, state.cib.derived(configured_agents, "resources")
         # An agent whose metadata fails to load is asked again when it is needed.
         for agent in sorted(self._agents - previous_agents):
             if agent not in self._agent_capabilities and agent not in self._metadata_requested:

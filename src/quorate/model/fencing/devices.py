@@ -19,6 +19,7 @@ import msgspec
 from quorate.model.agents import parse_metadata
 from quorate.model.agents.error_output import candidate_lines, likeliest_cause
 from quorate.model.cib import Cib, node_names, status
+from quorate.model.cib.document import element_xpath
 from quorate.model.cib.nvpairs import ordered_sets
 from quorate.model.node_names import ByNodeName, canonical_name, is_same_name
 from quorate.model.patterns import lazy_pattern
@@ -183,6 +184,10 @@ def timeout_message(action: str, timeout_ms: int, error_output: str = "") -> Sen
     return say("reasons.late-after", seconds=seconds, option=option)
 
 
+# This query leaves out the ordinary services, of which there may be thousands.
+_possible_devices = element_xpath("descendant::primitive[@class='stonith' or @template]")
+
+
 def read_devices(cib: Cib) -> tuple[FenceDevice, ...]:
     """Return all enabled devices, by descending priority and then by ID."""
     return _find_devices(cib, is_enabled=True)
@@ -196,7 +201,7 @@ def disabled_devices(cib: Cib) -> tuple[FenceDevice, ...]:
 def _find_devices(cib: Cib, *, is_enabled: bool) -> tuple[FenceDevice, ...]:
     resources = cib.section("resources")
     devices: list[FenceDevice] = []
-    for primitive in resources.iter("primitive") if resources is not None else ():
+    for primitive in _possible_devices(resources) if resources is not None else ():
         device = _parse_device(cib, primitive, is_enabled=is_enabled)
         if device is not None:
             devices.append(device)
@@ -220,7 +225,7 @@ def configured_agents(cib: Cib) -> frozenset[str]:
     """Return the agents of all devices, including disabled ones."""
     resources = cib.section("resources")
     names = set()
-    for primitive in resources.iter("primitive") if resources is not None else ():
+    for primitive in _possible_devices(resources) if resources is not None else ():
         source = _template_or_self(cib, primitive)
         if (primitive.get("class") or source.get("class")) == "stonith":
             names.add(primitive.get("type") or source.get("type") or "")
