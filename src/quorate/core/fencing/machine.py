@@ -32,6 +32,7 @@ from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.apply import SELF_FENCING_DEVICE
+from quorate.core.replication.guard import INTERNAL_CLIENT_NAME
 from quorate.core.replication.outbox import NO_ROOM_CAUSES
 from quorate.core.replication.refuted import distrusted_devices_for, refuted_devices, result_reason
 from quorate.core.replication.state import FenceState, ReplicatedState
@@ -42,13 +43,14 @@ from quorate.model.cib.remotes import remote_names
 from quorate.model.dlm import FENCE_PROGRAM as DLM_CLIENT
 from quorate.model.engine import group
 from quorate.model.fencing.devices import AgentCapabilities, configured_agents, parse_agent_capabilities, read_devices
+from quorate.model.fencing.stored_times import fence_times_xml
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.model.options import ClusterOptions
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.words import in_words
 
-from . import race
+from . import anchors, race
 from .due_requests import (
     BACKOFF_NS_MAX,
     PendingFenceRequest,
@@ -61,6 +63,7 @@ from .due_requests import (
 from .execution import CONTROLLER_CLIENT, JOB_TIMER, FenceExecution
 from .failover_report import FailoverReporter
 from .last_owners import SharedLoadTracker
+from .learning import Measurements, measurement_of, times_to_store
 from .plan import FenceLevel, choose_executor, levels_for, may_self_fence, total_timeout_ms
 from .race import TIMER as LINKS_TIMER
 from .race import LateFenceCommands, LinkFaultTracker, busy_executors, late_command_deadline
@@ -78,13 +81,18 @@ CONFIRMATION_TIMER = "fencing-word"
 
 
 def _duration_s(request: entries.FenceRequest, result: entries.FenceResult) -> int:
-    """Return how long a fencing took, without its delay.
+    """Return how long a fencing took, without its delay. Use this if another node has executed it.
 
-    The delay is skipped if the target is already off. A first attempt checks that at once, so all its time counts.
+    The delay is skipped if the target is already off. The log does not say when, so all the time counts.
     """
     elapsed_s, delay_s = max(0, result.at - request.at), max(0, request.delay_ms) // 1000
-    is_delay_skipped = result.confirmed and not result.by_hand and request.attempt == 1 and elapsed_s < delay_s
+    is_delay_skipped = result.confirmed and not result.by_hand and elapsed_s < delay_s
     return elapsed_s if is_delay_skipped else max(0, elapsed_s - delay_s)
+
+
+def _may_race(due_request: PendingFenceRequest, state: ReplicatedState) -> bool:
+    """Return whether the rules of a fence race apply to the request. A remote node fences no one."""
+    return not (due_request.by_operator or due_request.action == "on" or due_request.target in remote_names(state.cib))
 
 
 class Fencer(ManagerPart):
@@ -105,6 +113,7 @@ class Fencer(ManagerPart):
         ev.EntryLost,
         ev.AgentExited,
         ev.MetadataLoaded,
+        group.ViewChanged,
         group.LinkChanged,
         group.Diagnosis,
     )
@@ -148,6 +157,8 @@ class Fencer(ManagerPart):
         # The CIB's `configuration_changes` when the devices' agents were last read.
         self._configuration_changes = -1
         self._agents: frozenset[str] = frozenset()  # The devices' agents as of `_configuration_changes`.
+        self._last_contacts: anchors.LastContacts = {}
+        self._measurements: Measurements = {}  # Those that may not be stored in the configuration yet.
         self._effects: list[fx.Effect] = []
 
     def unfinished_requests(self) -> tuple[str, ...]:
@@ -260,6 +271,8 @@ class Fencer(ManagerPart):
                 self._on_metadata_loaded(event, now, state)
             case ev.TimerFired():
                 self._on_timer(event.name, now, state)
+            case group.ViewChanged():
+                self._last_contacts = anchors.contacts_at_loss(self._last_contacts, event)
             case group.LinkChanged():
                 self.failover_reporter.on_link_changed(moment.name_of(event.peer), event.link, event.up, now)
                 if event.up:
@@ -303,6 +316,34 @@ class Fencer(ManagerPart):
         self._expire_open_requests(now, state)
         self._effects += self._link_faults.publish_faults(situation, now, state)
         self._submit_due(now, state)
+        self._store_fence_times(now, state)
+
+    def _store_fence_times(self, now: int, state: ReplicatedState) -> None:
+        """On the DC, store the measured times of fence agents, if two partitions could fence each other.
+
+        This waits until the fenced node is back, because a change of the configuration would delay the failover. A
+        write that the log loses is repeated in the next view.
+        """
+        situation = self._situation
+        if situation is None or not situation.synced or not self.load_tracker.shares_fence_times:
+            return
+        times = times_to_store(self._measurements, state)
+        if not times:
+            self._measurements = {}
+        elif situation.dc == self.node and situation.rights.may_write and len(situation.online) > 1:
+            self._request_count += 1
+            change = entries.Change(
+                request_id=f"fence-times:{self._new_id()}",
+                origin=self.node,
+                client=INTERNAL_CLIENT_NAME,
+                user="",
+                kind="modify",
+                section="crm_config",
+                xml=fence_times_xml(state.cib, times),
+                allow_create=True,
+                at=self._wall.seconds(now),
+            )
+            self._effects.append(fx.SubmitEntry(entry=change))
 
     def _on_entry_applied(self, entry: entries.Entry, now: int, state: ReplicatedState) -> None:
         match entry:
@@ -310,6 +351,8 @@ class Fencer(ManagerPart):
                 if state.cib.configuration_changes != self._configuration_changes:
                     self._end_backoff(now)
                 self._load_agent_metadata(state)
+                if self._measurements and not times_to_store(self._measurements, state):
+                    self._measurements = {}
             case entries.ActionResult(agent_class="stonith", operation="start", rc=0, status=0):
                 self._end_backoff(now)
             case entries.FenceRequest():
@@ -318,6 +361,9 @@ class Fencer(ManagerPart):
                 self._set_expiry_timer(now, state)
             case entries.FenceResult():
                 self._on_result(entry, now, state)
+                if self.load_tracker.shares_fence_times:
+                    self._measurements |= measurement_of(entry, state)
+                    self._store_fence_times(now, state)
                 self._self_fence_if_declared_fenced(entry, state)
             case entries.AttributeUpdate():
                 self._link_faults.on_attribute_applied(entry, now)
@@ -383,6 +429,7 @@ class Fencer(ManagerPart):
 
         An operator's request that became obsolete is retried if its target has not rebooted.
         """
+        device_ms = self._execution.device_ms_by_request.pop(result.id, None)
         self._effects += self._execution.on_result_applied(result, now)
         began_at = self._open_since.pop(result.id, now)
         if (
@@ -413,6 +460,8 @@ class Fencer(ManagerPart):
             severity, code = "notice", "fencing-void"
         fence = state.fences.get(result.id)
         took_s = _duration_s(fence.request, result) if fence is not None else 0
+        if device_ms is not None and result.confirmed and not result.by_hand:
+            took_s = round(device_ms / 1000)
         self._report(
             severity,
             code,
@@ -711,6 +760,7 @@ class Fencer(ManagerPart):
             # Submit it anyway. It fails on this node, so the operator gets a reply and the history gets an entry.
             executor, levels = self.node, ()
         if executor is None:
+            self._begin_turns(due_request, attempt, now, state, situation)
             self._failures[failure_key] = (attempt, now)
             self._schedule_retry(due_request, now + backoff_ns(attempt))
             context = {"target": due_request.target, "action": due_request.action, "cause": due_request.cause}
@@ -721,6 +771,37 @@ class Fencer(ManagerPart):
             return
         due_request = self._with_fencing_delay(due_request, attempt, now, state, situation)
         self._submit(due_request, executor, levels, attempt, now)
+
+    def _race_position(
+        self, target: str, now: int, state: ReplicatedState, situation: ev.ClusterSituation
+    ) -> race.RacePosition | None:
+        faulty_links, options = self._link_faults.faulty_count(now, state), self._options(state)
+        devices = read_devices(state.cib)
+        position = race.race_position(
+            state, situation, target, devices, faulty_links, options, self.token_ms, self.load_tracker
+        )
+        contact = self._last_contacts.get(race.node_id(state, target)) if self.load_tracker.shares_fence_times else None
+        if position is None or contact is None or not anchors.can_anchor_turns(state, options):
+            return position
+        return anchors.anchor_position(position, contact, self.token_ms)
+
+    def _begin_turns(
+        self,
+        due_request: PendingFenceRequest,
+        attempt: int,
+        now: int,
+        state: ReplicatedState,
+        situation: ev.ClusterSituation,
+    ) -> None:
+        """Begin the turns of a fence race although no node can use a device.
+
+        Each partition may get a usable device at any time, so the turns must count from the split.
+        """
+        if attempt == 1 and _may_race(due_request, state):
+            position = self._race_position(due_request.target, now, state, situation)
+            if position is not None:
+                turns, _ = anchors.first_turns(position, due_request.boot_id, self.token_ms, now, is_first_attempt=True)
+                self._execution.turns_by_target[due_request.target] = turns
 
     def _with_fencing_delay(
         self,
@@ -737,14 +818,9 @@ class Fencer(ManagerPart):
         different sum of priorities than `race` does. With the graph's delay, both partitions might wait and then fence
         each other.
         """
-        # A remote node fences no one.
-        if due_request.by_operator or due_request.action == "on" or due_request.target in remote_names(state.cib):
+        if not _may_race(due_request, state):
             return due_request
-        faulty_links, options = self._link_faults.faulty_count(now, state), self._options(state)
-        devices = read_devices(state.cib)
-        position = race.race_position(
-            state, situation, due_request.target, devices, faulty_links, options, self.token_ms, self.load_tracker
-        )
+        position = self._race_position(due_request.target, now, state, situation)
         if position is None:
             self._execution.turns_by_target.pop(due_request.target, None)
             return due_request
@@ -753,11 +829,9 @@ class Fencer(ManagerPart):
         if attempt > 1 and turns is not None:
             delay_ms = turns.retry_delay_ms(now, is_faulty=position.is_faulty)
         else:
-            self._execution.turns_by_target[due_request.target] = position.make_turns(
-                due_request.boot_id, now, is_first_attempt=attempt == 1
+            self._execution.turns_by_target[due_request.target], delay_ms = anchors.first_turns(
+                position, due_request.boot_id, self.token_ms, now, is_first_attempt=attempt == 1
             )
-            # A retry without recorded turns means that another node made the first attempt, so skip one round.
-            delay_ms = position.first_delay_ms + (2 * position.delay_ms if attempt > 1 else 0)
         if delay_ms == due_request.delay_ms:
             return due_request
         if delay_ms:
@@ -902,7 +976,7 @@ class Fencer(ManagerPart):
         if changes == self._configuration_changes:
             return
         self._configuration_changes = changes
-        previous_agents, self._agents = self._agents, configured_agents(state.cib)
+        previous_agents, self._agents = self._agents, state.cib.derived(configured_agents, "resources")
         # An agent whose metadata fails to load is asked again when it is needed.
         for agent in sorted(self._agents - previous_agents):
             if agent not in self._agent_capabilities and agent not in self._metadata_requested:
