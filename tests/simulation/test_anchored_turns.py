@@ -106,6 +106,17 @@ def test_a_late_active_node_misses_its_turn(process: str, gap_ms: int, pause_ms:
     assert len(Race().pause_active(gap_ms, pause_ms, process)) == 1
 
 
+@pytest.mark.parametrize("pause_ms", [2_000, 3_000, 3_600, 4_200, 9_200])
+def test_one_node_survives_if_both_are_paused_at_the_cut(pause_ms: int) -> None:
+    """A paused engine takes its peer as heard when it wakes. That must not shift the standby's turns."""
+    race = Race()
+    split(race.cluster)
+    for node in (race.active, race.standby):
+        node.stop_process("both", pause_ms * MILLISECOND)
+    race.wait_ms(pause_ms)
+    assert len(race.survivors()) == 1
+
+
 def test_a_mutant_whose_turns_do_not_expire_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:
     first_turns = anchors.first_turns
 

@@ -27,6 +27,10 @@ from .turns import FenceRaceTurns
 FIRST_TURN_TOKENS = 1.2
 # The turns of the other node. They are short, because its anchor may be more than a token timeout later.
 OTHER_TURN_TOKENS = 0.5
+# The other node counts from at most this long after its own last echo. The favored node's last echo is not later: its
+# heartbeats carry echoes too, and it gives a silent peer up after a token. Without this limit, a pause would shift the
+# other node's turns onto those of the favored node, because an engine that wakes takes its peer as just heard.
+HEARD_AFTER_ECHO_TOKENS = 1.25
 # With more primitives, the scheduler alone may use up so much of the first turn that the favored node would miss it.
 PRIMITIVES_MAX = 200
 
@@ -68,6 +72,8 @@ def anchor_position(position: RacePosition, contact: tuple[int, int], token_ms: 
     skips it.
     """
     heard_at, echoed_at = contact
+    if echoed_at:
+        heard_at = min(heard_at, echoed_at + round(HEARD_AFTER_ECHO_TOKENS * token_ms) * MILLISECOND)
     contact_at = echoed_at if position.is_favoured else heard_at
     if not contact_at:
         return msgspec.structs.replace(position, is_faulty=position.is_faulty or position.is_favoured)

@@ -314,9 +314,10 @@ class ViewModel:
         silent_since = (self.network.unreachable_since(peer, own_id), self._engines[peer].down_since)
         heard_at = min((now, *(at for at in silent_since if at is not None)))
         echoed_at = min(heard_at, self.network.unreachable_since(own_id, peer) or now)
-        outage_began_at, outage_ended_at = engine.last_outage
-        if outage_ended_at + self.token_ns >= echoed_at:
-            echoed_at = min(echoed_at, outage_began_at)
+        # An echo needs both engines, and a common view after an outage of either.
+        for outage_began_at, outage_ended_at in sorted((engine.last_outage, self._engines[peer].last_outage))[::-1]:
+            if outage_ended_at + self.token_ns >= echoed_at:
+                echoed_at = min(echoed_at, outage_began_at)
         clock_lag = now - engine.host.now
         return peer, max(0, heard_at - clock_lag), max(0, echoed_at - clock_lag)
 
