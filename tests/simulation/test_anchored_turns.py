@@ -10,6 +10,7 @@ import pytest
 
 from quorate.core.fencing import anchors
 from quorate.model import entries
+from quorate.model.fencing.devices import read_devices
 from quorate.model.ids import MILLISECOND
 from quorate.model.settings import Settings
 from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
@@ -17,7 +18,7 @@ from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.engines.heartbeat import HeartbeatEngines
 from quorate.simulation.world import World
 from tests.simulation.pair_race import NODES, boot_ids, measure_device, measured_pair, split, survivors
-from tests.unit.tools.served_cluster import format_settings, wait
+from tests.unit.tools.served_cluster import crm, format_settings, wait
 
 
 class Race:
@@ -115,6 +116,32 @@ def test_one_node_survives_if_both_are_paused_at_the_cut(pause_ms: int) -> None:
         node.stop_process("both", pause_ms * MILLISECOND)
     race.wait_ms(pause_ms)
     assert len(race.survivors()) == 1
+
+
+@pytest.mark.parametrize(
+    "commands",
+    [
+        ["-F resource param power set pcmk_host_check status"],
+        [
+            "-F configure primitive second stonith:AGENT params pcmk_host_list=n1,n2",
+            "-F configure fencing_topology power,second",
+        ],
+    ],
+    ids=["host-check", "two-devices"],
+)
+def test_a_fencing_of_several_agent_runs_keeps_the_longer_delay(commands: list[str]) -> None:
+    """Only the first run has a deadline, so a stall after it must not meet an earlier turn of the standby."""
+    cluster = Race().cluster
+    manager = cluster.nodes["n1"].manager
+    assert manager is not None
+    for command in commands:
+        crm(cluster, command.replace("AGENT", read_devices(manager.state.cib)[0].agent))
+    wait(cluster, 5)
+    race = Race(measure_device(cluster))
+    assert race.fenced_after_ms() >= 3_500
+    standby_manager = race.standby.manager
+    assert standby_manager is not None
+    assert not standby_manager.fencer._execution.turns_by_target[race.active.name].is_anchored
 
 
 def test_a_mutant_whose_turns_do_not_expire_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -9,17 +9,20 @@ Source: docs/decisions/0122-how-long-the-head-start-is.md.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from itertools import islice
 
 import msgspec
 
 from quorate.core.replication.state import ReplicatedState
+from quorate.model.cib import Cib
 from quorate.model.engine import group
-from quorate.model.fencing.devices import disabled_devices, read_devices
+from quorate.model.fencing.devices import UNKNOWN_AGENT, FenceDevice, disabled_devices, read_devices
 from quorate.model.ids import MILLISECOND
 from quorate.model.options import ClusterOptions
 from quorate.model.settings.agreed import AgreedSettingsError, agreed_settings
 
+from .plan import host_check_actions
 from .race import DETECTION_SKEW_TOKENS, RacePosition, are_all_agents_measured
 from .turns import FenceRaceTurns
 
@@ -60,8 +63,20 @@ def can_anchor_turns(state: ReplicatedState, options: ClusterOptions) -> bool:
     return (
         options.priority_fencing_delay_ms is None
         and bool(devices)
+        and _is_one_agent_run(state.cib, devices)
         and are_all_agents_measured(state, devices, counts_stored=True)
         and next(islice(state.cib.configuration.iter("primitive"), PRIMITIVES_MAX, None), None) is None
+    )
+
+
+def _is_one_agent_run(cib: Cib, devices: Iterable[FenceDevice]) -> bool:
+    """Return whether the first agent run of every try is the one that switches the target off.
+
+    Only that run has a deadline. After a host check or another device, a node that stalls could begin too late.
+    """
+    levels = cib.configuration.iterfind("fencing-topology/fencing-level")
+    return not any(host_check_actions(device, UNKNOWN_AGENT) for device in devices) and all(
+        len(level.get("devices", "").replace(",", " ").split()) <= 1 for level in levels
     )
 
 
