@@ -76,6 +76,11 @@ def test_the_standby_fences_three_seconds_after_the_cut() -> None:
     assert 2_700 <= Race(measured_pair()).fenced_after_ms() <= 3_100  # This is the engine that `quorate prove` uses.
 
 
+def test_the_longer_delay_holds_with_a_short_token(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("quorate.core.fencing.anchors.TOKEN_MS_MIN", 1_001)
+    assert Race().fenced_after_ms() >= 3_500
+
+
 def test_the_longer_delay_holds_with_an_older_release(monkeypatch: pytest.MonkeyPatch) -> None:
     race = Race()
     monkeypatch.setattr(entries, "STORED_FENCE_TIMES", entries.RULES + 1)

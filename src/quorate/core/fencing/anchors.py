@@ -36,6 +36,7 @@ OTHER_TURN_TOKENS = 0.5
 HEARD_AFTER_ECHO_TOKENS = 1.25
 # With more primitives, the scheduler alone may use up so much of the first turn that the favored node would miss it.
 PRIMITIVES_MAX = 200
+TOKEN_MS_MIN = 1_000  # With a shorter token timeout, the first turn is too short for the same reason.
 
 # For each peer outside the view: when it was last heard, and when the last heartbeat that it echoed was sent.
 LastContacts = dict[int, tuple[int, int]]
@@ -62,6 +63,7 @@ def can_anchor_turns(state: ReplicatedState, options: ClusterOptions) -> bool:
     devices = (*read_devices(state.cib), *disabled_devices(state.cib))
     return (
         options.priority_fencing_delay_ms is None
+        and settings.token_ms >= TOKEN_MS_MIN
         and bool(devices)
         and _is_one_agent_run(state.cib, devices)
         and are_all_agents_measured(state, devices, counts_stored=True)
