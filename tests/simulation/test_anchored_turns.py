@@ -10,6 +10,7 @@ import pytest
 
 from quorate.core.fencing import anchors
 from quorate.model import entries
+from quorate.model.fencing.devices import read_devices
 from quorate.model.ids import MILLISECOND
 from quorate.model.settings import Settings
 from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
@@ -17,7 +18,7 @@ from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.engines.heartbeat import HeartbeatEngines
 from quorate.simulation.world import World
 from tests.simulation.pair_race import NODES, boot_ids, measure_device, measured_pair, split, survivors
-from tests.unit.tools.served_cluster import format_settings, wait
+from tests.unit.tools.served_cluster import crm, format_settings, wait
 
 
 class Race:
@@ -75,6 +76,11 @@ def test_the_standby_fences_three_seconds_after_the_cut() -> None:
     assert 2_700 <= Race(measured_pair()).fenced_after_ms() <= 3_100  # This is the engine that `quorate prove` uses.
 
 
+def test_the_longer_delay_holds_with_a_short_token(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("quorate.core.fencing.anchors.TOKEN_MS_MIN", 1_001)
+    assert Race().fenced_after_ms() >= 3_500
+
+
 def test_the_longer_delay_holds_with_an_older_release(monkeypatch: pytest.MonkeyPatch) -> None:
     race = Race()
     monkeypatch.setattr(entries, "STORED_FENCE_TIMES", entries.RULES + 1)
@@ -104,6 +110,43 @@ def test_the_retry_of_the_active_node_fits() -> None:
 @pytest.mark.parametrize(("gap_ms", "pause_ms"), [(0, 1_800), (0, 2_500), (0, 3_200), (900, 0), (900, 1_900)])
 def test_a_late_active_node_misses_its_turn(process: str, gap_ms: int, pause_ms: int) -> None:
     assert len(Race().pause_active(gap_ms, pause_ms, process)) == 1
+
+
+@pytest.mark.parametrize("pause_ms", [2_000, 3_000, 3_600, 4_200, 9_200])
+def test_one_node_survives_if_both_are_paused_at_the_cut(pause_ms: int) -> None:
+    """A paused engine takes its peer as heard when it wakes. That must not shift the standby's turns."""
+    race = Race()
+    split(race.cluster)
+    for node in (race.active, race.standby):
+        node.stop_process("both", pause_ms * MILLISECOND)
+    race.wait_ms(pause_ms)
+    assert len(race.survivors()) == 1
+
+
+@pytest.mark.parametrize(
+    "commands",
+    [
+        ["-F resource param power set pcmk_host_check status"],
+        [
+            "-F configure primitive second stonith:AGENT params pcmk_host_list=n1,n2",
+            "-F configure fencing_topology power,second",
+        ],
+    ],
+    ids=["host-check", "two-devices"],
+)
+def test_a_fencing_of_several_agent_runs_keeps_the_longer_delay(commands: list[str]) -> None:
+    """Only the first run has a deadline, so a stall after it must not meet an earlier turn of the standby."""
+    cluster = Race().cluster
+    manager = cluster.nodes["n1"].manager
+    assert manager is not None
+    for command in commands:
+        crm(cluster, command.replace("AGENT", read_devices(manager.state.cib)[0].agent))
+    wait(cluster, 5)
+    race = Race(measure_device(cluster))
+    assert race.fenced_after_ms() >= 3_500
+    standby_manager = race.standby.manager
+    assert standby_manager is not None
+    assert not standby_manager.fencer._execution.turns_by_target[race.active.name].is_anchored
 
 
 def test_a_mutant_whose_turns_do_not_expire_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:

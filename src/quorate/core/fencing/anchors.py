@@ -9,17 +9,20 @@ Source: docs/decisions/0122-how-long-the-head-start-is.md.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from itertools import islice
 
 import msgspec
 
 from quorate.core.replication.state import ReplicatedState
+from quorate.model.cib import Cib
 from quorate.model.engine import group
-from quorate.model.fencing.devices import disabled_devices, read_devices
+from quorate.model.fencing.devices import UNKNOWN_AGENT, FenceDevice, disabled_devices, read_devices
 from quorate.model.ids import MILLISECOND
 from quorate.model.options import ClusterOptions
 from quorate.model.settings.agreed import AgreedSettingsError, agreed_settings
 
+from .plan import host_check_actions
 from .race import DETECTION_SKEW_TOKENS, RacePosition, are_all_agents_measured
 from .turns import FenceRaceTurns
 
@@ -27,8 +30,13 @@ from .turns import FenceRaceTurns
 FIRST_TURN_TOKENS = 1.2
 # The turns of the other node. They are short, because its anchor may be more than a token timeout later.
 OTHER_TURN_TOKENS = 0.5
+# The other node counts from at most this long after its own last echo. The favored node's last echo is not later: its
+# heartbeats carry echoes too, and it gives a silent peer up after a token. Without this limit, a pause would shift the
+# other node's turns onto those of the favored node, because an engine that wakes takes its peer as just heard.
+HEARD_AFTER_ECHO_TOKENS = 1.25
 # With more primitives, the scheduler alone may use up so much of the first turn that the favored node would miss it.
 PRIMITIVES_MAX = 200
+TOKEN_MS_MIN = 1_000  # With a shorter token timeout, the first turn is too short for the same reason.
 
 # For each peer outside the view: when it was last heard, and when the last heartbeat that it echoed was sent.
 LastContacts = dict[int, tuple[int, int]]
@@ -55,9 +63,22 @@ def can_anchor_turns(state: ReplicatedState, options: ClusterOptions) -> bool:
     devices = (*read_devices(state.cib), *disabled_devices(state.cib))
     return (
         options.priority_fencing_delay_ms is None
+        and settings.token_ms >= TOKEN_MS_MIN
         and bool(devices)
+        and _is_one_agent_run(state.cib, devices)
         and are_all_agents_measured(state, devices, counts_stored=True)
         and next(islice(state.cib.configuration.iter("primitive"), PRIMITIVES_MAX, None), None) is None
+    )
+
+
+def _is_one_agent_run(cib: Cib, devices: Iterable[FenceDevice]) -> bool:
+    """Return whether the first agent run of every try is the one that switches the target off.
+
+    Only that run has a deadline. After a host check or another device, a node that stalls could begin too late.
+    """
+    levels = cib.configuration.iterfind("fencing-topology/fencing-level")
+    return not any(host_check_actions(device, UNKNOWN_AGENT) for device in devices) and all(
+        len(level.get("devices", "").replace(",", " ").split()) <= 1 for level in levels
     )
 
 
@@ -68,6 +89,8 @@ def anchor_position(position: RacePosition, contact: tuple[int, int], token_ms: 
     skips it.
     """
     heard_at, echoed_at = contact
+    if echoed_at:
+        heard_at = min(heard_at, echoed_at + round(HEARD_AFTER_ECHO_TOKENS * token_ms) * MILLISECOND)
     contact_at = echoed_at if position.is_favoured else heard_at
     if not contact_at:
         return msgspec.structs.replace(position, is_faulty=position.is_faulty or position.is_favoured)
