@@ -85,6 +85,12 @@ class ActionLedger:
                 return True
         return False
 
+    def forget_pid(self, path: Path | None) -> None:
+        """Remove the PID from an entry, because another process will run the action. This works on a full disk too."""
+        if path is not None:
+            with contextlib.suppress(OSError), open(path, "r+b") as file:
+                file.truncate(len(file.readline()))
+
     def remove_entry(self, path: Path | None) -> None:
         """Remove an entry. A failure does no harm: the next manager will find that the process is gone."""
         if path is not None:

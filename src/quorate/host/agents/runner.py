@@ -450,6 +450,7 @@ class AgentRunner:
                 return
             if keeper is not None:
                 keeper.discard()
+                self.ledger.forget_pid(ledger_entry)
             if is_over:
                 on_exit(Exit(code=-signal.SIGKILL, killed=is_killed, timed_out=not is_killed))
             else:

@@ -128,6 +128,22 @@ def test_a_keeper_that_dies_before_its_action_is_replaced(rig: AgentRig) -> None
     assert (exited.rc, exited.output, run_count(rig)) == (0, "new\n", 1)
 
 
+def test_the_next_manager_finds_the_keeper_that_replaced_a_dead_one(
+    rig: AgentRig, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def restart_manager(runner: AgentRunner) -> None:
+        await come(lambda: run_count(rig))
+        (entry,) = runner.ledger.directory.iterdir()
+        action = ActionLedger(runner.ledger.directory)._read_entry(entry)
+        keeper = runner._running_processes["k"].pid
+        runner.perform(fx.KillAgent(key="k"))
+        assert action is not None and action[2] == keeper
+
+    monkeypatch.setattr(loaded_keeper.ForkedKeeper, "begin", lambda _: False)
+    rig.ocf(f"{AGENT}; sleep 600")
+    assert rig.exited(agent("start"), after=restart_manager).killed
+
+
 def test_a_running_start_survives_the_loaded_keeper(rig: AgentRig) -> None:
     rig.ocf(f"kill -KILL $(cat loaded); sleep 0.1; {AGENT}")
     exited = rig.exited(
