@@ -83,6 +83,7 @@ _SUCCESS_CODES = (OCF_OK, OCF_PROMOTED)
 
 EventCallback = Callable[[ev.AgentExited | ev.MetadataLoaded | ev.ServiceStopHint | ev.AgentSlow], None]
 MetadataCallback = Callable[[ev.MetadataLoaded], None]
+StartCheck = Callable[[fx.RunAgent], ev.AgentExited | None]  # It returns the refusal, or None if the action may begin.
 
 
 class AgentRunner:
@@ -97,8 +98,14 @@ class AgentRunner:
         deliver: EventCallback,
         settings: AgentSettings,
         service_event_guard: OptionalPartGuard | None = None,
+        check_start: StartCheck = lambda _: None,
     ) -> None:
-        """Set up the runner. The guard disables the watching of service events if that code has an internal error."""
+        """Set up the runner. The guard disables the watching of service events if that code has an internal error.
+
+        `check_start` is called right before an action that has waited for its keeper begins, because the node may have
+        lost its right to start services in that time.
+        """
+        self._check_start = check_start
         self.settings = settings
         self.ledger = ActionLedger(settings.run_directory / "ledger")
         self.services = ServiceTracker(
@@ -439,12 +446,15 @@ class AgentRunner:
             else:
                 track(process, is_supervised=argv != list(command.argv))
 
+        def find_refusal() -> ev.AgentExited | None:
+            return None if action is None else self._check_start(action)
+
         def on_forked(keeper: ForkedKeeper | None, waited_s: float) -> None:
             process_options["timeout_s"] -= waited_s
             is_killed = self._is_killed_by_forking_key.pop(key)
             is_over = is_killed or process_options["timeout_s"] <= 0  # This process may have been paused meanwhile.
             # The next manager could not find a forked keeper by its mark, so its PID must be in the ledger first.
-            if keeper is not None and not is_over and record_pid(keeper.pid) and keeper.begin():
+            if keeper is not None and not is_over and record_pid(keeper.pid) and not find_refusal() and keeper.begin():
                 run = ForkedKeeperRun(self._loop, keeper, before_kill=before_kill, **process_options)
                 track(run, is_supervised=True)
                 return
@@ -453,6 +463,10 @@ class AgentRunner:
                 self.ledger.forget_pid(ledger_entry)
             if is_over:
                 on_exit(Exit(code=-signal.SIGKILL, killed=is_killed, timed_out=not is_killed))
+            elif refusal := find_refusal():
+                self.ledger.remove_entry(ledger_entry)
+                self.services.on_action_finished(service, operation)
+                self._deliver(refusal)
             else:
                 start_new_process()
 

@@ -130,6 +130,10 @@ class AgentExecutor(Protocol):
     def close(self) -> None: ...
 
 
+StartCheck = Callable[[effects.RunAgent], events.AgentExited | None]
+AgentExecutorFactory = Callable[[asyncio.AbstractEventLoop, Callable[[events.Event], None], StartCheck], AgentExecutor]
+
+
 class Daemon:
     """One run of the manager. Create it inside the running event loop. The future `finished` yields the exit code."""
 
@@ -139,7 +143,7 @@ class Daemon:
         local_settings: settings.Settings,
         paths: places.Places,
         log: Log,
-        make_agent_runner: Callable[[asyncio.AbstractEventLoop, Callable[[events.Event], None]], AgentExecutor],
+        make_agent_runner: AgentExecutorFactory,
         store: StateStore,
         checks: Iterable[LocalCheck] = (),
         guards: OptionalPartGuards | None = None,
@@ -181,7 +185,9 @@ class Daemon:
         self._storage_writer = StorageWriter(store, self._post_from_thread, self._report_from_thread, history)
         # warns about configuration changes that were discarded after a split brain; their saved copies are "forks"
         self._lost_changes = LostChangesCheck(paths.state_dir / "cib" / FORKS_DIRECTORY, self.post)
-        self._agent_runner = make_agent_runner(self._loop, self.post)
+        # the client of the process that keeps the watchdog from resetting the node
+        self._watchdog_feeder = FeederClient(paths, self.post)
+        self._agent_runner = make_agent_runner(self._loop, self.post, self._watchdog_feeder.check_start)
         # arbiters are external tie-breakers, such as a quorum disk or a witness
         self._arbiters = ArbiterClient(local_settings.arbiters, lambda: node_context(local_settings, paths), self.post)
         crash_inputs = CrashInputStore(paths.state_dir / "pengine", self._report_from_thread)
@@ -206,8 +212,6 @@ class Daemon:
         # checks that this node resets when a fence device revokes its disk access
         self._disk_fencing_check = DiskFencingResetCheck(self.post)
         self._lockspace_check = LockspaceCheck(self.post)
-        # the client of the process that keeps the watchdog from resetting the node
-        self._watchdog_feeder = FeederClient(paths, self.post)
         self._watchdog_check = WatchdogCheck(paths.run, self.post) if local_settings.watchdog.device else None
         self._run_directory_check = RunDirectoryCheck(paths.run, self.post, log.write)
         self._checks: tuple[LocalCheck, ...] = (
@@ -668,7 +672,7 @@ def _agent_runner_factory(
     checks: list[LocalCheck],
     guards: OptionalPartGuards,
     addresses: AddressDriver | None,
-) -> Callable[[asyncio.AbstractEventLoop, Callable[[events.Event], None]], AgentExecutor]:
+) -> AgentExecutorFactory:
     """Return a factory for the agent runner.
 
     The factory first kills the actions that a previous manager left running. It adds the checks that monitor services
@@ -686,9 +690,11 @@ def _agent_runner_factory(
         bundle_key_provider=lambda container, node: remote_key.render(remote_key_of(local_settings, node)),
     )
 
-    def make_runner(loop: asyncio.AbstractEventLoop, post: Callable[[events.Event], None]) -> AgentExecutor:
+    def make_runner(
+        loop: asyncio.AbstractEventLoop, post: Callable[[events.Event], None], check_start: StartCheck
+    ) -> AgentExecutor:
         agent_times = AgentDurationRecorder(loop, paths.state_dir, post)
-        runner = AgentRunner(loop, agent_times.on_event, agent_settings, guards["events"])
+        runner = AgentRunner(loop, agent_times.on_event, agent_settings, guards["events"], check_start)
         for orphan in runner.prepare():
             severity = "error" if orphan.outcome == "survives" else "notice"
             log.write(

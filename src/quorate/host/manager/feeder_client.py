@@ -55,11 +55,15 @@ class FeederClient:
         """Refuse a resource start that is not allowed now, and return whether it was refused. In that case the core
         gets a refusal event instead of the agent's exit.
         """
-        if self._terms is None or not is_promise_covered_start(effect):
-            return False
-        refusal = start_refusal_event(
-            effect.key, self._terms, self._renewals_reader.read() or Renewals(), self._state_reader.read(), clock.now()
-        )
+        refusal = self.check_start(effect)
         if refusal is not None:
             self._post(refusal)
         return refusal is not None
+
+    def check_start(self, effect: effects.RunAgent) -> events.AgentExited | None:
+        """Return the refusal event for a resource start that is not allowed now, and otherwise None."""
+        if self._terms is None or not is_promise_covered_start(effect):
+            return None
+        return start_refusal_event(
+            effect.key, self._terms, self._renewals_reader.read() or Renewals(), self._state_reader.read(), clock.now()
+        )

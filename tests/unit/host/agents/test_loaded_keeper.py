@@ -22,6 +22,7 @@ from quorate.host.agents import AgentRunner, loaded_keeper
 from quorate.host.agents.ledger import ActionLedger
 from quorate.host.services import keeper_copy, keeper_program
 from quorate.host.services.processes import children
+from quorate.model.cib.status import RC_REFUSED
 from tests.waiting import PATIENCE_SECONDS, come, growing, until
 
 from .conftest import AgentRig, agent
@@ -162,6 +163,45 @@ def test_a_start_never_begins_after_its_timeout(rig: AgentRig) -> None:
     """The manager was paused after it had asked for the keeper."""
     rig.ocf(AGENT)
     assert rig.exited(agent("start", timeout_ms=100), after=lambda _: time.sleep(0.2)).timed_out
+    assert run_count(rig) == 0
+
+
+@pytest.mark.parametrize("operation", ["start", "promote"])
+@pytest.mark.parametrize("fault", ["none", "loaded keeper hangs", "forked keeper dies"])
+def test_an_action_that_is_forbidden_while_its_keeper_is_forked_never_runs(
+    rig: AgentRig, monkeypatch: pytest.MonkeyPatch, operation: str, fault: str
+) -> None:
+    refusal = ev.AgentExited(key="k", rc=RC_REFUSED, is_refused=True)
+    is_forbidden = fault != "forked keeper dies"
+
+    def fail_to_begin(_: object) -> bool:
+        nonlocal is_forbidden
+        is_forbidden = True
+        return False
+
+    async def main() -> None:
+        answers: list[object] = []
+        runner = AgentRunner(
+            asyncio.get_running_loop(),
+            answers.append,
+            rig.settings,
+            check_start=lambda _: refusal if is_forbidden else None,
+        )
+        runner.prepare()
+        try:
+            if fault == "loaded keeper hangs":
+                monkeypatch.setattr(loaded_keeper, "FORK_TIMEOUT_S", 0.05)
+                os.kill(runner._loaded_keeper.pid, signal.SIGSTOP)
+            elif fault == "forked keeper dies":
+                monkeypatch.setattr(loaded_keeper.ForkedKeeper, "begin", fail_to_begin)
+            runner.perform(agent(operation))
+            assert await come(lambda: [answer for answer in answers if isinstance(answer, ev.AgentExited)]) == [refusal]
+            assert runner.running_count == 0 and not any(runner.ledger.directory.iterdir())
+        finally:
+            runner.close()
+
+    rig.ocf(AGENT)
+    asyncio.run(main())
     assert run_count(rig) == 0
 
 

@@ -20,6 +20,7 @@ from quorate.model.engine import group
 from quorate.model.entries import Position
 from quorate.model.ids import MILLISECOND, ViewId
 from quorate.model.messages import protocol
+from quorate.model.promises import FeederTerms, Promise
 from quorate.model.settings import Settings
 from tests import build
 from tests.waiting import PATIENCE_SECONDS
@@ -98,7 +99,10 @@ class House:
         """Count the call, in place of a local check that publishes its result to the cluster."""
         self.forgotten += 1
 
-    def _make(self, loop: asyncio.AbstractEventLoop, post: Callable[[events.Event], None]) -> FakeAgents:
+    def _make(
+        self, loop: asyncio.AbstractEventLoop, post: Callable[[events.Event], None], check_start: daemon.StartCheck
+    ) -> FakeAgents:
+        self.check_start = check_start
         self.agents = FakeAgents(post)
         return self.agents
 
@@ -153,6 +157,22 @@ def test_a_start_brings_boot_id_clock_and_facts_and_the_next_manager_gets_what_w
         assert (started.boot_id, started.stored, started.facts) == (clock.boot_id(), NOTHING_STORED, b"")
         assert isinstance(house.script.events[0], events.WallClock)
         assert places.load_facts(house.daemon._facts_file) == b"facts"
+
+    inside(test, tmp_path, monkeypatch)
+
+
+def test_the_runner_can_check_a_start_against_the_newest_terms(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def test(house: House) -> None:
+        assert house.check_start(run_agent("k")) is None
+        promise = Promise(off_ms=5000)  # No feeder runs that would enforce it.
+        terms = FeederTerms(
+            node_id=1, binding_promise=promise, requested=promise, needs_watchdog=False, fresh_ms=1000, is_serving=True
+        )
+        house.script.replies[events.ManagerStarted] = [effects.SetFeederTerms(terms=terms)]
+        house.daemon.start(NOTHING_STORED)
+        await house.until(lambda: bool(house.script.seen(events.ManagerStarted)))
+        refusal = house.check_start(run_agent("k"))
+        assert refusal is not None and (refusal.key, refusal.is_refused) == ("k", True)
 
     inside(test, tmp_path, monkeypatch)
 
