@@ -69,6 +69,7 @@ EXCEPTIONS: dict[str, dict[str, str]] = {
         **dict.fromkeys(("checks/sandbox_init.py", "checks/trusted_paths.py"), "must open files by their exact names"),
         "base/kernel.py": "the way",
         "_build.py": "must find the installed package by its exact path",
+        "host/services/keeper_program.py": "must start the agent by its exact path, and imports only built-in modules",
         "host/web/access.py": "hashes the bytes of a token",
         "model/escaping.py": "writes a command's arguments back as they came",
         "tools/store/guardian.py": "puts a path back into an environment",
