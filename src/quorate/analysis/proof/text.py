@@ -71,7 +71,6 @@ def format_proof(inputs: ProofInputs, proof: Proof, remedies: dict[str, Remedy],
         *(f"{'FENCING':<{LABEL_WIDTH}}{broken_group.reason}" for broken_group in inputs.broken_devices),
     ]
     output += [f"{'MEMORY':<{LABEL_WIDTH}}{in_words(shortage.message)}" for shortage in inputs.memory_shortages]
-    output += [f"{'MEMORY':<{LABEL_WIDTH}}not measured: {line}" for line in inputs.unmeasured_memory]
     output += [f"{'DRBD':<{LABEL_WIDTH}}{in_words(message)}" for message in drbd_messages(inputs)]
     # a promise is a node's guarantee to self-fence within a known time after it loses contact
     output += [f"{'PROMISE':<{LABEL_WIDTH}}{in_words(message)}" for message in summarize_promises(inputs.promises)]
@@ -153,6 +152,7 @@ def format_proof(inputs: ProofInputs, proof: Proof, remedies: dict[str, Remedy],
         )
     if any(verdict.is_advisory and verdict.outcome > FaultOutcome.OUTAGE for verdict in faults):
         output.append(f"{'':<{LABEL_WIDTH}}{in_words(say('proving.advisory'))}")
+    output += [f"{'MEMORY':<{LABEL_WIDTH}}not measured: {line}" for line in inputs.unmeasured_memory]
     output.append(
         _format_footer(
             inputs,
