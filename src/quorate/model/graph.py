@@ -9,6 +9,7 @@ from __future__ import annotations
 import enum
 import re
 from collections.abc import Iterator
+from functools import cache
 
 import msgspec
 from lxml import etree
@@ -180,7 +181,10 @@ def iter_xml_chunks(graph: Graph) -> Iterator[bytes]:
         yield head.encode() + b"\n"
         return
     yield head.removesuffix("/>").encode() + b">\n"
-    start_tags = {action.id: _start_tag(action) for synapse in graph.synapses for action in synapse.actions}
+    writer = _ActionWriter()
+    start_tags = {
+        action.id: writer.format_start_tag(action) for synapse in graph.synapses for action in synapse.actions
+    }
     for synapse in graph.synapses:
         priority = f' priority="{synapse.priority}"' if synapse.priority else ""
         rows = [
@@ -189,7 +193,7 @@ def iter_xml_chunks(graph: Graph) -> Iterator[bytes]:
             else f'  <synapse id="{synapse.id}"{priority}>\n    <action_set/>\n'
         ]
         for action in synapse.actions:
-            _append_action(rows, start_tags[action.id], action)
+            rows.append(writer.format_element(start_tags[action.id], action))
         if synapse.actions:
             rows.append("    </action_set>\n")
         input_tags = [start_tags[number] for number in synapse.inputs if number in start_tags]
@@ -203,55 +207,80 @@ def iter_xml_chunks(graph: Graph) -> Iterator[bytes]:
     yield b"</transition_graph>\n"
 
 
-def _start_tag(action: Action) -> str:
-    """Return the action's start tag, without the closing bracket."""
-    text = (
-        f'<{action.kind.value} id="{action.id}" operation="{_escape_value(action.operation)}" '
-        f'operation_key="{_escape_value(action.key)}"'
+class _ActionWriter:
+    """Writes the actions of one graph. They share most names and values, so each is checked and escaped only once."""
+
+    def __init__(self) -> None:
+        self._escape = cache(_escape_value)
+        self._format_target = cache(_format_target)
+        self._format_primitive = cache(_format_primitive)
+        self._format_attribute = cache(_format_attribute)
+
+    def format_start_tag(self, action: Action) -> str:
+        """Return the action's start tag, without the closing bracket."""
+        escape = self._escape
+        internal_key = ""
+        if (
+            action.resource_long_id is not None
+            and action.kind is not ActionKind.CLUSTER
+            and action.resource is not None
+        ):
+            long_key = action.resource_long_id + action.key[len(action.resource) :]
+            internal_key = f' internal_operation_key="{escape(long_key)}"'
+        return (
+            f'<{action.kind._value_} id="{action.id}" operation="{escape(action.operation)}" '
+            f'operation_key="{escape(action.key)}"{internal_key}'
+            f"{self._format_target(action.node, action.node_uuid, action.router_node)}"
+        )
+
+    def format_element(self, start_tag: str, action: Action) -> str:
+        """Return the action's whole element, given its start tag."""
+        primitive = downed = ""
+        if action.resource_class is not None and action.resource is not None and action.kind is not ActionKind.PSEUDO:
+            primitive = self._format_primitive(
+                action.resource,
+                action.resource_long_id,
+                action.resource_class,
+                action.resource_provider,
+                action.resource_type,
+            )
+        values = action.attributes
+        names = sorted(values)
+        attributes = list(map(self._format_attribute, names, map(values.__getitem__, names)))
+        attributes_end = "/>"
+        if not all(attributes):
+            params = "".join(
+                f'          <param name="{_escape_value(name)}" value="{_escape_value(values[name])}"/>\n'
+                for name, attribute in zip(names, attributes, strict=True)
+                if not attribute
+            )
+            attributes_end = f">\n{params}        </attributes>"
+        if action.downed_nodes:
+            nodes = "".join(f'          <node id="{_escape_value(node)}"/>\n' for node in action.downed_nodes)
+            downed = f"        <downed>\n{nodes}        </downed>\n"
+        return (
+            f"      {start_tag}>\n{primitive}        <attributes{''.join(attributes)}{attributes_end}\n"
+            f"{downed}      </{action.kind._value_}>\n"
+        )
+
+
+def _format_target(node: str | None, node_uuid: str | None, router_node: str | None) -> str:
+    """Return the attributes that say where an action runs."""
+    values = {"on_node": node, "on_node_uuid": node_uuid, "router_node": router_node if router_node != node else None}
+    return "".join(_format_attribute(name, value) for name, value in values.items() if value is not None)
+
+
+def _format_primitive(
+    resource: str, long_id: str | None, agent_class: str, provider: str | None, agent_type: str | None
+) -> str:
+    long_id_text = f' long-id="{_escape_value(long_id)}"' if long_id is not None else ""
+    provider_text = f' provider="{_escape_value(provider)}"' if provider is not None else ""
+    return (
+        f'        <primitive id="{_escape_value(resource)}"{long_id_text} class="{_escape_value(agent_class)}"'
+        f'{provider_text} type="{_escape_value(agent_type or "")}"/>\n'
     )
-    if action.resource_long_id is not None and action.kind is not ActionKind.CLUSTER and action.resource is not None:
-        text += (
-            f' internal_operation_key="{_escape_value(action.resource_long_id + action.key[len(action.resource) :])}"'
-        )
-    if action.node is not None:
-        text += f' on_node="{_escape_value(action.node)}"'
-    if action.node_uuid is not None:
-        text += f' on_node_uuid="{_escape_value(action.node_uuid)}"'
-    if action.router_node is not None and action.router_node != action.node:
-        text += f' router_node="{_escape_value(action.router_node)}"'
-    return text
 
 
-def _append_action(rows: list[str], start_tag: str, action: Action) -> None:
-    rows.append(f"      {start_tag}>\n")
-    if action.kind is not ActionKind.PSEUDO and action.resource is not None and action.resource_class is not None:
-        long_id = f' long-id="{_escape_value(action.resource_long_id)}"' if action.resource_long_id is not None else ""
-        provider = (
-            f' provider="{_escape_value(action.resource_provider)}"' if action.resource_provider is not None else ""
-        )
-        rows.append(
-            f'        <primitive id="{_escape_value(action.resource)}"{long_id} class="{_escape_value(action.resource_class)}"'
-            f'{provider} type="{_escape_value(action.resource_type or "")}"/>\n'
-        )
-    attributes = action.attributes
-    search = _NEEDS_ESCAPE.search
-    rows.append("        <attributes")
-    is_name = _ATTRIBUTE_NAME.fullmatch
-    params: list[str] = []
-    for name in sorted(attributes):
-        value = attributes[name]
-        if search(value) is not None:
-            value = _escape_value(value)
-        if is_name(name) is None:
-            params.append(f'          <param name="{_escape_value(name)}" value="{value}"/>\n')
-        else:
-            rows.append(f' {name}="{value}"')
-    if params:
-        rows += [">\n", *params, "        </attributes>\n"]
-    else:
-        rows.append("/>\n")
-    if action.downed_nodes:
-        rows.append("        <downed>\n")
-        rows += [f'          <node id="{_escape_value(node)}"/>\n' for node in action.downed_nodes]
-        rows.append("        </downed>\n")
-    rows.append(f"      </{action.kind.value}>\n")
+def _format_attribute(name: str, value: str) -> str:
+    """Return an XML attribute with a leading space, or "" if an attribute cannot have this name."""
+    return f' {name}="{_escape_value(value)}"' if _ATTRIBUTE_NAME.fullmatch(name) is not None else ""
