@@ -7,7 +7,6 @@ builds these localized messages from their codes. The status section is not vali
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterable
 from itertools import islice
 
@@ -21,7 +20,7 @@ from quorate.model.values import parse_digits
 
 from .document import SCHEMA_DEFAULT, Cib, Element, attributes_of, id_and_references, line_of
 from .edit import Edit
-from .grammar import GRAMMAR_BY_TAG, NON_UNIQUE_ID_TAGS, ROOT_GRAMMAR, SCHEMA_NAME_PATTERN, ElementGrammar
+from .grammar import GRAMMAR_BY_TAG, NON_UNIQUE_ID_TAGS, ROOT_GRAMMAR, SCHEMA_NAME_PATTERN, TEXT, ElementGrammar
 
 DIAGNOSTICS_MAX = 200
 
@@ -85,6 +84,11 @@ class _IdOwners:
             cached = self._cache[id] = tuple(islice(owners, 2))
         return cached
 
+    def is_only_element_with(self, id: str, element: Element) -> bool:
+        """Return whether no other element has this ID, which is the usual case and needs no list of owners."""
+        elements = self._index.get(id, ())
+        return len(elements) == 1 and element in elements
+
 
 def _is_validation_disabled(cib: Cib) -> bool:
     return cib.root.get("validate-with") == "none"
@@ -123,14 +127,23 @@ def _check_element(id_owners: _IdOwners, element: Element, *, is_new: bool = Fal
     if grammar is None:
         return []  # The check of its parent reports the unknown element.
     diagnostics = _check_grammar(element, grammar)
-    diagnostics += _check_id(id_owners, element, is_new=is_new)
-    diagnostics += _check_references(id_owners, element, grammar)
+    id = element.get("id")
+    if id is not None and not id_owners.is_only_element_with(id, element):
+        diagnostics += _check_id(id_owners, element, id, is_new=is_new)
+    for name, attribute_type in grammar.attributes.items():
+        if attribute_type.is_reference and (target := element.get(name)) is not None and not id_owners.owners(target):
+            message, remedy = (
+                say("configuration.reference", name=name, id=target),
+                say("configuration.define-first", id=target),
+            )
+            diagnostics.append(_schema_error(element, "cib-reference", message, remedy))
     return diagnostics
 
 
 def _check_grammar(element: Element, grammar: ElementGrammar) -> list[Diagnostic]:
     diagnostics: list[Diagnostic] = []
-    for name, value in attributes_of(element):
+    attributes = dict(attributes_of(element))
+    for name, value in attributes.items():
         if len(diagnostics) >= DIAGNOSTICS_MAX:
             break
         attribute_type = grammar.attributes.get(name)
@@ -141,13 +154,13 @@ def _check_grammar(element: Element, grammar: ElementGrammar) -> list[Diagnostic
             diagnostics.append(
                 _schema_error(element, "cib-attribute", say("configuration.attribute", name=name, value=value), remedy)
             )
-        elif not attribute_type.matches(value):
+        elif attribute_type is not TEXT and not attribute_type.matches(value):
             remedy = say("configuration.must-be", name=name, kind=attribute_type.display_name)
             diagnostics.append(
                 _schema_error(element, "cib-value", say("configuration.value", name=name, value=value), remedy)
             )
     for name in grammar.required:
-        if name not in element.attrib:
+        if name not in attributes:
             message = say("configuration.attribute-missing", name=name)
             diagnostics.append(
                 _schema_error(element, "cib-missing", message, say("configuration.add-attribute", name=name))
@@ -160,8 +173,8 @@ def _check_grammar(element: Element, grammar: ElementGrammar) -> list[Diagnostic
 
 def _check_children(element: Element, grammar: ElementGrammar) -> list[Diagnostic]:
     diagnostics = []
-    counts: Counter[str] = Counter()
-    for child in element.iterchildren(etree.Element):
+    counts: dict[str, int] = {}
+    for child in element.iterchildren(etree.Element) if len(element) else ():
         tag = str(child.tag)
         if tag not in grammar.children:
             parent_text = (
@@ -173,26 +186,26 @@ def _check_children(element: Element, grammar: ElementGrammar) -> list[Diagnosti
             diagnostics.append(
                 _schema_error(child, "cib-element", say("configuration.misplaced", element=parent_text), remedy)
             )
-        counts[tag] += 1
+        counts[tag] = counts.get(tag, 0) + 1
     for tag, (minimum, maximum) in grammar.children.items():
-        if counts[tag] < minimum:
+        count = counts.get(tag, 0)
+        if count < minimum:
             message, remedy = (
                 say("configuration.child-missing", element=tag),
                 say("configuration.add-child", element=tag),
             )
             diagnostics.append(_schema_error(element, "cib-missing", message, remedy))
-        elif counts[tag] > maximum:
-            message = say("configuration.too-many", count=counts[tag], element=tag, most=maximum)
+        elif count > maximum:
+            message = say("configuration.too-many", count=count, element=tag, most=maximum)
             diagnostics.append(_schema_error(element, "cib-element", message, say("configuration.merge")))
     return diagnostics
 
 
-def _check_id(id_owners: _IdOwners, element: Element, *, is_new: bool) -> Iterable[Diagnostic]:
+def _check_id(id_owners: _IdOwners, element: Element, id: str, *, is_new: bool) -> Iterable[Diagnostic]:
     """Report an ID that two elements define. The error is reported for the later one, or, with `is_new`, always for
     this element.
     """
-    id = element.get("id")
-    if id is None or element.tag in NON_UNIQUE_ID_TAGS:
+    if element.tag in NON_UNIQUE_ID_TAGS:
         return
     owners = id_owners.owners(id)
     other_owner = next((other for other in owners if other is not element), None)
@@ -201,14 +214,6 @@ def _check_id(id_owners: _IdOwners, element: Element, *, is_new: bool) -> Iterab
         if line:
             message = say("configuration.id-twice-at", element=str(other_owner.tag), line=line)
         yield _schema_error(element, "cib-id-twice", message, say("configuration.other-id"))
-
-
-def _check_references(id_owners: _IdOwners, element: Element, grammar: ElementGrammar) -> Iterable[Diagnostic]:
-    for name, attribute_type in grammar.attributes.items():
-        target = element.get(name) if attribute_type.is_reference else None
-        if target is not None and not id_owners.owners(target):
-            message = say("configuration.reference", name=name, id=target)
-            yield _schema_error(element, "cib-reference", message, say("configuration.define-first", id=target))
 
 
 def _check_dangling(id_owners: _IdOwners, edit: Edit) -> Iterable[Diagnostic]:
