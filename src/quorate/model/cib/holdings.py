@@ -11,13 +11,16 @@ such knowledge:
 from __future__ import annotations
 
 from collections.abc import Collection
+from typing import TYPE_CHECKING
 
-from quorate.model.entries import ActionRequest
 from quorate.model.values import is_true
 
 from .document import Cib, Element
 from .status import COMPLETE, NOT_INSTALLED, PENDING, find_history, find_node_state, is_failed_result, set_attribute
 from .status_marks import is_awaiting_probe, mark_awaiting_probe
+
+if TYPE_CHECKING:
+    from quorate.model.entries import ActionRequest
 
 HOLDING_ATTRIBUTE = "holding"  # An attribute of a holder's node_state. Its value is the boot ID.
 UNKNOWN_BOOT = "unknown"
@@ -227,7 +230,7 @@ def is_stop_of_never_started(cib: Cib, node: str, resource: str, operation: str)
     """
     if operation != "stop":
         return False
-    history = _history(cib, node, resource)
+    history = find_history(cib, node, resource)
     if history is None or len(history) == 0 or ARRIVING_FROM_ATTRIBUTE in history.attrib:
         return False
     return not any(_suggests_activity(record) for record in history.iterchildren("lrm_rsc_op"))
@@ -239,7 +242,7 @@ def mark_never_started(cib: Cib, node: str, resource: str) -> None:
     Only the earlier records showed that the resource never started, and the stop's record replaces them. The mark
     preserves that fact.
     """
-    history = _history(cib, node, resource)
+    history = find_history(cib, node, resource)
     for record in history.iterchildren("lrm_rsc_op") if history is not None else ():
         if record.get("operation") == "stop":
             record.set(NEVER_STARTED_ATTRIBUTE, "true")
@@ -250,11 +253,11 @@ def is_first_probe(cib: Cib, request: ActionRequest) -> bool:
     recorded.
     """
     is_probe = request.operation == "monitor" and not request.interval_ms
-    return is_probe and _history(cib, request.node, request.resource) is None
+    return is_probe and find_history(cib, request.node, request.resource) is None
 
 
 def mark_first_probe(cib: Cib, request: ActionRequest) -> None:
-    history = _history(cib, request.node, request.resource)
+    history = find_history(cib, request.node, request.resource)
     for record in history.iterchildren("lrm_rsc_op") if history is not None else ():
         record.set(FIRST_PROBE_ATTRIBUTE, "true")
 
@@ -282,12 +285,6 @@ def newest_record(history: Element) -> Element | None:
         key=lambda record: (numeric_attribute(record, "call-id"), record.get("id", "").endswith("_last_0")),
         default=None,
     )
-
-
-def _history(cib: Cib, node: str, resource: str) -> Element | None:
-    state = find_node_state(cib, node)
-    histories = state.findall("lrm/lrm_resources/lrm_resource") if state is not None else []
-    return next((history for history in histories if history.get("id") == resource), None)
 
 
 def _suggests_activity(record: Element) -> bool:
