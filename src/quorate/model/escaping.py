@@ -20,10 +20,10 @@ _DIRECTIONAL = "\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069"  # Source: Unicode
 _SEPARATORS = "\u2028\u2029"  # The line and paragraph separators.
 # Non-characters, from bytes that were not UTF-8. A terminal may take those for control characters.
 _NON_CHARACTERS = "\ud800-\udfff\ufffe\uffff"
-UNSAFE_CHARACTERS = re.compile(f"[{_CONTROL}{_DIRECTIONAL}{_SEPARATORS}{_NON_CHARACTERS}]")
-_UNSAFE_IN_LINE = re.compile(f"[\n{_CONTROL}{_DIRECTIONAL}{_SEPARATORS}{_NON_CHARACTERS}]")
+UNSAFE_CHARACTERS = lazy_pattern(f"[{_CONTROL}{_DIRECTIONAL}{_SEPARATORS}{_NON_CHARACTERS}]")
+_UNSAFE_IN_LINE = lazy_pattern(f"[\n{_CONTROL}{_DIRECTIONAL}{_SEPARATORS}{_NON_CHARACTERS}]")
 # Also matches the colour codes that quorate's own commands use, so that they can be kept.
-_UNSAFE_OR_COLOUR = re.compile(rf"\x1b\[(?:0|1|3[1-6]|1;31)m|{UNSAFE_CHARACTERS.pattern}")
+_UNSAFE_OR_COLOUR = lazy_pattern(rf"\x1b\[(?:0|1|3[1-6]|1;31)m|{UNSAFE_CHARACTERS.pattern}")
 _NAMED_ESCAPES = {"\n": "\\n", "\r": "\\r"}
 
 

@@ -11,12 +11,12 @@ a version too, so that an old copy cannot bring the secret back.
 from __future__ import annotations
 
 import fnmatch
-import hashlib
 import re
 from collections.abc import Iterable
 
 import msgspec
 
+from quorate.model.hashes import md5_hex
 from quorate.model.ids import SECOND
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
@@ -133,4 +133,4 @@ def validate_secret(secret: Secret) -> Sentence | None:
 
 
 def digest(value: str) -> str:
-    return hashlib.md5(value.encode(), usedforsecurity=False).hexdigest()
+    return md5_hex(value.encode())

@@ -10,8 +10,9 @@ Source: the status sections of Pacemaker's scheduler corpus and `crm_resource --
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Collection, Mapping
+
+from quorate.model.hashes import md5_hex
 
 META_PREFIX = "CRM_meta_"
 META_TIMEOUT = "CRM_meta_timeout"
@@ -38,7 +39,7 @@ def parameters_digest(parameters: Mapping[str, str]) -> str:
     pairs = "".join(
         f' {name}="{value.translate(_ESCAPES)}"' for name, value in sorted(parameters.items(), key=_name_as_bytes)
     )
-    return hashlib.md5(f" <parameters{pairs}/>\n".encode(), usedforsecurity=False).hexdigest()
+    return md5_hex(f" <parameters{pairs}/>\n".encode())
 
 
 def _name_as_bytes(pair: tuple[str, str]) -> bytes:

@@ -9,7 +9,6 @@ Source: Pacemaker Explained, "Configuration"; digests as `cibadmin --md5-sum` an
 from __future__ import annotations
 
 import copy
-import hashlib
 import itertools
 import re
 from collections.abc import Callable, Iterator
@@ -18,6 +17,7 @@ from typing import TypeVar, cast
 import msgspec
 from lxml import etree
 
+from quorate.model.hashes import md5_hex, sha256_hex
 from quorate.model.options import ParsedOptions
 from quorate.model.patterns import lazy_pattern
 from quorate.model.reports import Diagnostic, ExitCode, Location
@@ -409,12 +409,12 @@ class Cib:
 
     def disk_digest(self) -> str:
         """Return the digest that Pacemaker keeps beside a stored CIB (cibadmin --md5-sum)."""
-        return hashlib.md5(b" " + serialize_compact(self._root) + b"\n", usedforsecurity=False).hexdigest()
+        return md5_hex(b" " + serialize_compact(self._root) + b"\n")
 
     def config_digest(self) -> str:
         """Return a digest of the configuration section alone. It is cached until the section changes."""
         if self._digest_cache is None or self._digest_cache[0] != self._configuration_changes:
-            self._digest_cache = (self._configuration_changes, hashlib.sha256(self.configuration_text()).hexdigest())
+            self._digest_cache = (self._configuration_changes, sha256_hex(self.configuration_text()))
         return self._digest_cache[1]
 
     def configuration_text(self) -> bytes:
@@ -470,9 +470,12 @@ def id_and_references(element: Element) -> tuple[str | None, list[str]]:
     if tag in _REFERRING_BY_ID:
         target = element.get("id")
         return None, [target] if target is not None else []
+    if _REFERENCE_NAMES.isdisjoint(element.keys()):  # Most elements refer to nothing.
+        return element.get("id"), []
     return element.get("id"), [value for name in REFERENCE_ATTRIBUTES if (value := element.get(name)) is not None]
 
 
+_REFERENCE_NAMES = frozenset(REFERENCE_ATTRIBUTES)
 # In these elements, `id` refers to another element instead of defining an ID.
 _REFERRING_BY_ID = frozenset({"obj_ref", "resource_ref", "role", "role_ref"})
 
@@ -533,7 +536,7 @@ def document_digest(root: Element) -> str:
     text = serialize_compact(root)
     if any(name in text for name in _VOLATILE_ATTRIBUTES):
         text = _TAG_OR_COMMENT_PATTERN.sub(_without_volatile, text)
-    return hashlib.md5(text, usedforsecurity=False).hexdigest()
+    return md5_hex(text)
 
 
 def _without_volatile(match: re.Match[bytes]) -> bytes:

@@ -17,11 +17,10 @@ Source: status sections of Pacemaker 2.1.5 clusters; Pacemaker Explained, "Statu
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator
-from typing import cast
+from typing import TYPE_CHECKING, cast
 
 from lxml import etree
 
-from quorate.model.entries import ActionCancel, ActionRequest, ActionResult
 from quorate.model.options import operation_option_value
 from quorate.model.patterns import lazy_pattern
 from quorate.model.posix import PatternError, compile_pattern
@@ -32,6 +31,9 @@ from .digests import META_TIMEOUT, operation_digest
 from .document import Cib, Element, detach, parse_fragment
 from .options import options_at
 from .status_marks import PENDING_ORIGIN, clear_sought, is_awaiting_probe, mark_awaiting_probe
+
+if TYPE_CHECKING:
+    from quorate.model.entries import ActionCancel, ActionRequest, ActionResult
 
 FEATURE_SET = "3.16.1"  # That of Pacemaker 2.1.5. Agents see it, and it is stored with each operation.
 

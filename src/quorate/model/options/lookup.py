@@ -7,7 +7,6 @@ and `LocalizedText` is such a message or plain text.
 
 from __future__ import annotations
 
-import difflib
 import functools
 import re
 from collections.abc import Iterable, Iterator, Mapping
@@ -90,7 +89,7 @@ def check_cluster_option(name: str, value: str, place: Location = NO_LOCATION) -
                 severity=Severity.WARNING,
                 exit_code=78,  # EX_CONFIG, here and below
             )
-        close_matches = difflib.get_close_matches(name, CLUSTER_OPTIONS_BY_NAME, n=1, cutoff=0.75)
+        close_matches = _find_close_matches(name, CLUSTER_OPTIONS_BY_NAME)
         message = (
             say("values.perhaps", name=name, near=close_matches[0])
             if close_matches
@@ -207,11 +206,17 @@ def check_resource_option(name: str, value: str, owner: str) -> Diagnostic | Non
     return None
 
 
+def _find_close_matches(name: str, known_names: Iterable[str]) -> list[str]:
+    import difflib  # imported late, because only an unknown name needs it
+
+    return difflib.get_close_matches(name, known_names, n=1, cutoff=0.75)
+
+
 def misspelling_hint(name: str, known_names: Iterable[str]) -> Sentence | None:
     """Return a hint if an unknown name closely resembles a known one. Other unknown names may be user-defined, and get
     none.
     """
-    close_matches = difflib.get_close_matches(name, known_names := list(known_names), n=1, cutoff=0.75)
+    close_matches = _find_close_matches(name, known_names := list(known_names))
     return (
         None if name in known_names or not close_matches else say("values.misspelt", name=name, near=close_matches[0])
     )

@@ -4,7 +4,6 @@ and the inner clone).
 
 from __future__ import annotations
 
-import ipaddress
 from copy import deepcopy
 
 from lxml import etree
@@ -105,6 +104,8 @@ def _add_replicas(ws: WorkingSet, bundle: Resource, info: BundleInfo, address: s
     addresses: list[str | None] = [None] * info.replicas_max
     host_options = ""
     if address:
+        import ipaddress  # imported late, because most clusters have no bundle
+
         try:
             start = ipaddress.ip_address(address)
             addresses = [str(start + offset) for offset in range(info.replicas_max)]

@@ -8,7 +8,6 @@ import enum
 from typing import TYPE_CHECKING
 
 from quorate.model.cib.digests import parameters_digest
-from quorate.model.fencing.devices import is_cluster_parameter
 from quorate.model.rules import RuleInput
 from quorate.model.secrets import MASKED
 from quorate.model.sentences import say
@@ -385,6 +384,8 @@ def add_fencing_digests(ws: WorkingSet, action: Action, node: Node) -> None:
     """Add the parameter digests of the unfencing devices to a fencing action. Changed parameters require a new
     unfencing.
     """
+    from quorate.model.fencing.devices import is_cluster_parameter  # imported late, because only unfencing needs it
+
     all_digests, secure_digests = "", ""
     recorded_all = (node.attributes.get("#digests-all") or "").split(",")
     recorded_secure = (node.attributes.get("#digests-secure") or "").split(",")
