@@ -352,13 +352,14 @@ class NvpairSets:
                 continue
             rules, pairs = [], []
             for child in pair_set:
-                if child.tag == "nvpair":
+                tag = child.tag
+                if tag == "nvpair":
                     pairs += _read_nvpair(child, resolve)
-                elif child.tag == "rule":
+                elif tag == "rule":
                     resolved_rule = resolve(child)
                     if resolved_rule is not None:
                         rules.append(resolved_rule)
-                elif child.tag == "attributes":
+                elif tag == "attributes":
                     for grandchild in child:
                         pairs += _read_nvpair(grandchild, resolve)
             score = parse_score(pair_set.get("score"), 0) or 0

@@ -14,14 +14,17 @@ from quorate.model.values import INFINITY
 from ..constraints.new_actions import new_action, pseudo_action
 from ..placement import assignment
 from ..placement.instances import assign_all_to_no_node, find_compatible_instance
-from ..working_set import Action, Node, Resource, ResourceVariant, WorkingSet
+from ..working_set import Action, Node, Resource, WorkingSet
 from ..working_set.actions import find_action, op_key, order_actions, split_key
 from ..working_set.parts import VARIANT_METHODS, containers_of, instances_of, is_interleaved, resource_in_container
 from ..working_set.terms import (
+    BUNDLE,
+    CLONE,
     COMPLETION_PSEUDO_ACTIONS,
     FIRST_IMPLIES_THEN,
     MIGRATABLE,
     OPTIONAL,
+    PRIMITIVE,
     PSEUDO,
     RUNNABLE,
     UNRUNNABLE_FIRST_BLOCKS,
@@ -79,9 +82,7 @@ def group_flags(group_rsc: Resource, action: Action, node: Node | None) -> int:
         member_action = find_action(member, None, task, node)
         if member_action is not None:
             member_flags = (
-                member_action.flags
-                if member.kind is ResourceVariant.PRIMITIVE
-                else action_flags(member, member_action, node)
+                member_action.flags if member.kind is PRIMITIVE else action_flags(member, member_action, node)
             )
             if flags & OPTIONAL and not member_flags & OPTIONAL:
                 flags &= ~OPTIONAL
@@ -100,22 +101,14 @@ def _collective_flags(instances: list[Resource], action: Action, node: Node | No
     """
     flags = OPTIONAL | RUNNABLE | PSEUDO
     # A group has its own completion action; a primitive is complete when the task itself is.
-    task = (
-        _member_task(action)
-        if not instances or instances[0].kind is ResourceVariant.PRIMITIVE
-        else _announced_task(action)
-    )
+    task = _member_task(action) if not instances or instances[0].kind is PRIMITIVE else _announced_task(action)
     any_runnable = False
     for instance in instances:
-        instance_action = find_action(
-            instance, None, task, node if instance.kind is ResourceVariant.PRIMITIVE else None
-        )
+        instance_action = find_action(instance, None, task, node if instance.kind is PRIMITIVE else None)
         if instance_action is None:
             continue
         instance_flags = (
-            instance_action.flags
-            if instance.kind is ResourceVariant.PRIMITIVE
-            else action_flags(instance, instance_action, node)
+            instance_action.flags if instance.kind is PRIMITIVE else action_flags(instance, instance_action, node)
         )
         if flags & OPTIONAL and not instance_flags & OPTIONAL:
             flags &= ~OPTIONAL
@@ -167,7 +160,7 @@ def _create_instance_actions(
     stopped = pseudo_action(ws, collective, "stopped", not state & STOPPING, True)
     if not state & RESTARTING:
         stop.flags |= MIGRATABLE
-    if collective.kind is ResourceVariant.CLONE:
+    if collective.kind is CLONE:
         create_start_stop_notifiers(ws, collective, start, started, stop, stopped)
 
 
@@ -266,7 +259,7 @@ class RelationUpdaterProtocol(Protocol):
 def can_interleave(first: Action, then: Action) -> bool:
     if first.rsc is None or then.rsc is None or first.rsc is then.rsc:
         return False
-    collective_kinds = (ResourceVariant.CLONE, ResourceVariant.BUNDLE)
+    collective_kinds = (CLONE, BUNDLE)
     if first.rsc.kind not in collective_kinds or then.rsc.kind not in collective_kinds:
         return False
     deciding_rsc = first.rsc if then.key.endswith(("_stop_0", "_demote_0")) else then.rsc
@@ -321,7 +314,7 @@ def _instance_action(action: Action, instance: Resource, node: Node | None, is_f
     """
     task = _member_task(action)
     rsc = instance
-    if instance.parent is not None and instance.parent.kind is ResourceVariant.BUNDLE:
+    if instance.parent is not None and instance.parent.kind is BUNDLE:
         inner_rsc = resource_in_container(instance)
         if inner_rsc is not None and (task != "stop" if is_first else task in ("promote", "demote")):
             rsc, node = inner_rsc, None
@@ -343,7 +336,7 @@ def _unassign_if_mandatory(
         return False
     ws = updater.ws
     was_assigned = _is_assigned_anywhere(instance)
-    if instance.kind is ResourceVariant.PRIMITIVE:
+    if instance.kind is PRIMITIVE:
         if instance.assigned_node is None and not instance.provisional:
             return False
         assignment.set_assignment(ws, instance, None, True, True)

@@ -10,17 +10,20 @@ from collections.abc import Iterator
 
 from ..facts.nodes import is_quorate_cib
 from ..placement.instances import find_compatible_instance
-from ..working_set import Action, Resource, ResourceVariant, WorkingSet
+from ..working_set import Action, Resource, WorkingSet
 from ..working_set.actions import find_actions, op_key, order_actions
 from ..working_set.parts import is_interleaved, primitives_below
 from ..working_set.terms import (
+    CLONE,
     FIRST_IMPLIES_THEN,
+    GROUP,
     IF_FIRST_UNMIGRATABLE,
     IF_ON_SAME_NODE,
     IF_ON_SAME_NODE_OR_TARGET,
     IF_REQUIRED_ON_SAME_NODE,
     OPTIONAL,
     ORDERED,
+    PRIMITIVE,
     PSEUDO,
 )
 
@@ -68,7 +71,7 @@ def _order_refresh_probes(ws: WorkingSet, refreshed_histories: set[tuple[int, st
             and key
             and key.endswith(("_start_0", "_promote_0"))
         ):
-            depends_on_any_node = first.top.kind is not ResourceVariant.CLONE
+            depends_on_any_node = first.top.kind is not CLONE
             dependents.setdefault(first.index, []).append((then, depends_on_any_node))
     for probe_action in probes:
         assert probe_action.rsc is not None
@@ -92,9 +95,7 @@ def _all_dependents(
             visited_indexes.add(ancestor.index)
             for dependent, depends_on_any_node in dependents.get(ancestor.index, ()):
                 group = (
-                    dependent.parent
-                    if dependent.parent is not None and dependent.parent.kind is ResourceVariant.GROUP
-                    else dependent
+                    dependent.parent if dependent.parent is not None and dependent.parent.kind is GROUP else dependent
                 )
                 if (group.index, depends_on_any_node) in visited_groups:
                     continue
@@ -225,7 +226,7 @@ def _order_probes_before_restarts(ws: WorkingSet, rsc: Resource) -> None:
         for child in rsc.children:
             _order_probes_before_restarts(ws, child)
         return
-    if rsc.kind is not ResourceVariant.PRIMITIVE:
+    if rsc.kind is not PRIMITIVE:
         return
     # A cache, because the probes on all nodes lead to the same stops.
     stops_by_starts: dict[tuple[int, ...], list[Action]] = {}
@@ -239,7 +240,8 @@ def _order_probes_before_restarts(ws: WorkingSet, rsc: Resource) -> None:
             stops = stops_by_starts[key] = [
                 stop for start in starts for stop in _implied_stops(ws, rsc, start, visited_ids)
             ]
-        _order_before_stops(ws, probe_action, stops)
+        if stops:
+            _order_before_stops(ws, probe_action, stops)
 
 
 def _promote_actions(ws: WorkingSet, rsc: Resource) -> list[Action]:
@@ -273,9 +275,9 @@ def _implied_stops(ws: WorkingSet, probed_rsc: Resource, start: Action, visited_
         compatible_instance: Resource | None = None
         if rsc is not None:
             undoing_task = _UNDOING_TASK.get(action.task)
-            if undoing_task is not None and rsc.kind is ResourceVariant.PRIMITIVE and rsc is not probed_rsc:
+            if undoing_task is not None and rsc.kind is PRIMITIVE and rsc is not probed_rsc:
                 stops += [stop for stop in find_actions(rsc, op_key(rsc.id, undoing_task)) if not stop.flags & PSEUDO]
-            if rsc.kind is ResourceVariant.CLONE:
+            if rsc.kind is CLONE:
                 interleave = is_interleaved(rsc)
                 if interleave:
                     compatible_instance = find_compatible_instance(ws, probed_rsc, rsc, False)
@@ -284,15 +286,15 @@ def _implied_stops(ws: WorkingSet, probed_rsc: Resource, start: Action, visited_
                 next_rsc = relation.action.rsc
                 if (
                     rsc is None
-                    or rsc.kind is ResourceVariant.PRIMITIVE
+                    or rsc.kind is PRIMITIVE
                     or probed_rsc.parent is rsc
                     or next_rsc is None
-                    or next_rsc.kind > ResourceVariant.GROUP
+                    or next_rsc.kind > GROUP
                     or next_rsc.parent is not rsc
                 ):
                     continue
                 if (
-                    rsc.kind > ResourceVariant.GROUP
+                    rsc.kind > GROUP
                     and interleave
                     and (compatible_instance is None or compatible_instance is not next_rsc)
                 ):

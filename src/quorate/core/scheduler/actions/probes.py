@@ -12,10 +12,10 @@ from ..constraints.orders import add_ordering, order_tasks
 from ..facts.activity import needs_removed_resource_probe
 from ..facts.fencing import fence_node
 from ..facts.nodes import is_guest_being_probed, is_quorate_cib
-from ..working_set import Discovery, Node, Resource, ResourceVariant, Role, WorkingSet
+from ..working_set import Discovery, Node, Resource, Role, WorkingSet
 from ..working_set.actions import cluster_action, find_action, op_key
 from ..working_set.parts import VARIANT_METHODS, assigned_nodes, guest_connection_in
-from ..working_set.terms import IF_ON_SAME_NODE, NESTED_REMOTE_PROBE, OPTIONAL, ORDERED, UNRUNNABLE_FIRST_BLOCKS
+from ..working_set.terms import CLONE, IF_ON_SAME_NODE, NESTED_REMOTE_PROBE, OPTIONAL, ORDERED, UNRUNNABLE_FIRST_BLOCKS
 from . import fencing
 from .remote import RemoteConnectionState, connection_state
 
@@ -151,12 +151,14 @@ def probe_primitive(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
         action.meta["op_target_rc"] = "7"  # OCF_NOT_RUNNING
     elif rsc.role is Role.PROMOTED:
         action.meta["op_target_rc"] = "8"  # OCF_RUNNING_PROMOTED
-    top = rsc.top if rsc.top.kind is ResourceVariant.CLONE else rsc
+    top = rsc.top
+    if top.kind is not CLONE:
+        top = rsc
     flags = ORDERED
     if not action.runnable:
         if not _is_any_running(top):
             flags |= UNRUNNABLE_FIRST_BLOCKS
-        elif top.kind is ResourceVariant.CLONE:  # No further instance may start while that node may run one.
+        elif top.kind is CLONE:  # No further instance may start while that node may run one.
             for instance in top.children:
                 if not _is_any_running(instance):
                     add_ordering(

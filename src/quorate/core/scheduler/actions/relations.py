@@ -21,7 +21,8 @@ def apply_orderings(ws: WorkingSet) -> None:
         _expand_ordering(ws, ordering)
     updater = RelationUpdater(ws)
     for action in ws.actions[::-1]:
-        block_colocation_dependents(ws, action, updater)
+        if not action.flags & RUNNABLE:
+            block_colocation_dependents(ws, action, updater)
     order_probes(ws)
     updater.run(ws.actions[::-1])
 

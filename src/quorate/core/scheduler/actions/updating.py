@@ -15,16 +15,19 @@ from collections.abc import Iterator
 from quorate.model.values import INFINITY
 
 from ..constraints.colocations import with_this_colocations
-from ..working_set import Action, Node, Relation, Resource, ResourceVariant, Role, WorkingSet
+from ..working_set import Action, Node, Relation, Resource, Role, WorkingSet
 from ..working_set.actions import find_action, op_key, order_actions, split_key
 from ..working_set.parts import VARIANT_METHODS, assigned_nodes, current_role, instances_of, is_descendant_of
 from ..working_set.terms import (
     ALWAYS_IN_GRAPH,
     ASYMMETRIC,
+    BUNDLE,
+    CLONE,
     COMPLETION_PSEUDO_ACTIONS,
     FIRST_IMPLIES_SAME_NODE_THEN,
     FIRST_IMPLIES_THEN,
     FIRST_IMPLIES_THEN_GRAPHED,
+    GROUP,
     IF_FIRST_UNMIGRATABLE,
     IF_ON_SAME_NODE,
     INTERMEDIATE_STOP,
@@ -34,6 +37,7 @@ from ..working_set.terms import (
     NESTED_REMOTE_PROBE,
     OPTIONAL,
     ORDERED,
+    PRIMITIVE,
     PROMOTED_THEN_IMPLIES_FIRST,
     PSEUDO,
     RUNNABLE,
@@ -54,7 +58,7 @@ def completion_key(key: str, rsc: Resource) -> str:
     """Return the key of the action that marks the completion of a collective's action. Other keys are returned
     unchanged.
     """
-    if rsc.kind is ResourceVariant.PRIMITIVE or "notify" in key:
+    if rsc.kind is PRIMITIVE or "notify" in key:
         return key
     _, task, interval = split_key(key)
     if interval:
@@ -62,7 +66,7 @@ def completion_key(key: str, rsc: Resource) -> str:
     completion_task = COMPLETION_PSEUDO_ACTIONS.get(task, task)
     if completion_task not in COMPLETION_PSEUDO_ACTIONS.values():
         return key
-    if rsc.notify and (rsc.kind is ResourceVariant.CLONE or rsc.top_with_bundle.kind is ResourceVariant.BUNDLE):
+    if rsc.notify and (rsc.kind is CLONE or rsc.top_with_bundle.kind is BUNDLE):
         return f"{rsc.id}_confirmed-post_notify_{completion_task}_0"
     return op_key(rsc.id, completion_task)
 
@@ -172,20 +176,20 @@ class RelationUpdater:
         checks_origin_only = (
             changed_predecessor is not None and len(incoming_relations) > _MANY_RELATIONS and not needs_min_runnable
         )
-        is_primitive = then.rsc is None or then.rsc.kind is ResourceVariant.PRIMITIVE
+        is_primitive = then.rsc is None or then.rsc.kind is PRIMITIVE
         for relation in incoming_relations:
             first = relation.action
             if (
                 is_primitive
                 and relation.flags <= ORDERED
-                and (first.rsc is None or first.rsc.kind is ResourceVariant.PRIMITIVE)
+                and (first.rsc is None or first.rsc.kind is PRIMITIVE)
                 and not self.changed_members
             ):
                 continue  # A plain ordering changes neither action.
             if (
                 checks_origin_only
                 and first is not changed_predecessor
-                and (first.rsc is None or first.rsc.kind is ResourceVariant.PRIMITIVE)
+                and (first.rsc is None or first.rsc.kind is PRIMITIVE)
             ):
                 continue
             relation_change_bits, first = self._apply_relation(then, relation)
@@ -216,10 +220,10 @@ class RelationUpdater:
         """
         first = relation.action
         first_node, then_node = first.node, then.node
-        if first.rsc is not None and first.rsc.kind is ResourceVariant.GROUP and first.task == "start":
+        if first.rsc is not None and first.rsc.kind is GROUP and first.task == "start":
             nodes = assigned_nodes(first.rsc)
             first_node = nodes[0] if nodes else None
-        if then.rsc is not None and then.rsc.kind is ResourceVariant.GROUP and then.task == "start":
+        if then.rsc is not None and then.rsc.kind is GROUP and then.task == "start":
             nodes = assigned_nodes(then.rsc)
             then_node = nodes[0] if nodes else None
         if (
@@ -241,7 +245,7 @@ class RelationUpdater:
             and then.rsc is not None
             and first.rsc is not then.rsc
             and (not is_descendant_of(then.rsc, first.rsc))
-            and first.rsc.kind is not ResourceVariant.PRIMITIVE
+            and first.rsc.kind is not PRIMITIVE
         ):
             completion_action = find_action(first.rsc, completion_key(first.key, first.rsc), None, None)
             if completion_action is not None:
@@ -258,11 +262,11 @@ class RelationUpdater:
     def effective_flags(self, action: Action, node: Node | None) -> int:
         """Return an action's effective flags for a relation with an action on `node`."""
         rsc = action.rsc
-        if rsc is None or rsc.kind is ResourceVariant.PRIMITIVE:
+        if rsc is None or rsc.kind is PRIMITIVE:
             return action.flags
         flags_of = VARIANT_METHODS[rsc.kind].action_flags
         flags = flags_of(rsc, action, None)
-        if node is None or rsc.kind not in (ResourceVariant.CLONE, ResourceVariant.BUNDLE):
+        if node is None or rsc.kind not in (CLONE, BUNDLE):
             return flags
         is_runnable = bool(flags & RUNNABLE)
         flags = flags_of(rsc, action, node)
@@ -359,9 +363,9 @@ class RelationUpdater:
 
         The caller passes the effective flags of `first`. `mask` selects the action flags that may be affected.
         """
-        if rsc.kind is ResourceVariant.PRIMITIVE:
+        if rsc.kind is PRIMITIVE:
             return self.apply_to_pair(first, then, first_flags, mask, relation_type)
-        if rsc.kind is ResourceVariant.GROUP:
+        if rsc.kind is GROUP:
             changed = self.apply_to_pair(first, then, first_flags, mask, relation_type)
             if then.rsc is not None:
                 for member in then.rsc.children:

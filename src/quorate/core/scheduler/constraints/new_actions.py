@@ -24,18 +24,19 @@ def new_action(ws: WorkingSet, rsc: Resource, key: str, task: str, node: Node | 
     candidates = rsc.action_by_key.get(key)
     action = find_existing_action(candidates, node) if candidates else None
     if action is None:
-        action = Action(ws.next_action_id, task, key, rsc, node)
+        settings = operation_settings(ws, rsc, node, task, int(key.rpartition("_")[2]))
+        flags = RUNNABLE | OPTIONAL if optional else RUNNABLE
+        action = Action(
+            ws.next_action_id, task, key, rsc, node, flags, settings, settings.meta.copy(), settings.parameters.copy()
+        )
         ws.next_action_id += 1
-        if optional:
-            action.flags |= OPTIONAL
         ws.actions.append(action)
         rsc.actions.append(action)
-        rsc.action_by_key.setdefault(key, []).append(action)
+        if candidates is None:
+            rsc.action_by_key[key] = [action]
+        else:
+            candidates.append(action)
         rsc.actions_by_task.setdefault(task, []).append(action)
-        action.settings = operation_settings(ws, rsc, node, task, int(key.rpartition("_")[2]))
-        action.meta = dict(action.settings.meta)
-        if action.settings.parameters:
-            action.extra_parameters = dict(action.settings.parameters)
     if (
         node is not None
         and not rsc.managed

@@ -145,4 +145,4 @@ def _report_rule_problems(ws: WorkingSet, problems: Iterable[LocalizedText]) -> 
 
 def attribute_sets_of(ws: WorkingSet, element: etree._Element, tag: str, first_id: str | None = None) -> AttributeSets:
     """Return the attribute sets among the children of `element` that have this tag."""
-    return AttributeSets(ws, (child for child in element if child.tag == tag), first_id)
+    return AttributeSets(ws, element.iterchildren(tag), first_id)

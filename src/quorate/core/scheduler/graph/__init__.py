@@ -6,6 +6,8 @@ attributes it carries. As in Pacemaker, a synapse is an action together with the
 
 from __future__ import annotations
 
+from functools import cache
+
 import msgspec
 
 from quorate.core.scheduler.actions import remote
@@ -23,12 +25,15 @@ from ..actions.unseen import stop_or_reprobe_unseen
 from ..constraints.new_actions import relaxed_start_requirement
 from ..facts.failcounts import strip_instance_number
 from ..facts.resource_options import parameters
-from ..working_set import Action, Node, Relation, Resource, ResourceVariant, WorkingSet
+from ..working_set import Action, Node, Relation, Resource, WorkingSet
 from ..working_set.actions import notify_key, op_key
 from ..working_set.parts import current_node
 from ..working_set.terms import (
     ADDED_TO_GRAPH,
     ALWAYS_IN_GRAPH,
+    BUNDLE,
+    CLONE,
+    GROUP,
     GUEST_ALLOWED,
     IF_ON_SAME_NODE_OR_TARGET,
     IF_REQUIRED_ON_SAME_NODE,
@@ -37,12 +42,19 @@ from ..working_set.terms import (
     ON_DC,
     OPTIONAL,
     ORDERED,
+    PRIMITIVE,
     PSEUDO,
     RUNNABLE,
     UNLESS_FIRST_MIGRATES,
     UNMIGRATABLE_THEN_BLOCKS,
 )
 
+# Python 3.11 takes several times as long to look up a member in its enumeration as to read a constant.
+_RESOURCE_KIND, _PSEUDO_KIND, _CLUSTER_KIND = (
+    model.ActionKind.RESOURCE,
+    model.ActionKind.PSEUDO,
+    model.ActionKind.CLUSTER,
+)
 _CLUSTER_TASKS = frozenset(
     ("stonith", "do_shutdown", "lrm_delete", "clear_failcount", "maintenance_nodes", "probe_complete")
 )
@@ -111,14 +123,16 @@ class _GraphBuilder:
         # A cache of the agents' parameters, by (resource index, node index or -1).
         self.parameter_cache: dict[tuple[int, int], dict[str, str]] = {}
         self.fields_by_resource: dict[int, _ResourceFields] = {}
+        # Most actions have the same meta-attributes as many others, such as the probes of one resource on all nodes.
+        self.meta_attributes = cache(_meta_attributes)
 
     def add_resource(self, rsc: Resource) -> None:
         """Add the actions of a resource and of all its descendants."""
-        if rsc.kind is ResourceVariant.BUNDLE:
+        if rsc.kind is BUNDLE:
             for child in resources_in_graph_order(rsc):
                 self.add_resource(child)
             return
-        if rsc.kind is ResourceVariant.CLONE:
+        if rsc.kind is CLONE:
             for action in rsc.actions:
                 action_flags(rsc, action, None)
             create_notifications(self.ws, rsc)
@@ -139,6 +153,8 @@ class _GraphBuilder:
         is a cycle of live migrations, each waiting for another to free capacity.
         """
         for action in reversed(self.ws.actions):
+            if action.task != "migrate_to" and (action.rsc is None or not action.rsc.contained_resources):
+                continue
             for relation in action.before:
                 if self._is_invalid_ordering(action, relation):
                     relation.flags = 0
@@ -186,18 +202,15 @@ class _GraphBuilder:
         if action.flags & ADDED_TO_GRAPH or not self.should_add_action(action):
             return
         action.flags |= ADDED_TO_GRAPH
-        inputs: list[int] = []
         input_ids: set[int] = set()
         for relation in action.before:
             if relation.action.id not in input_ids and self.should_add_input(action, relation):
                 input_ids.add(relation.action.id)
-                inputs.append(relation.action.id)
-        inputs.sort()
         self.synapses.append(
             model.Synapse(
                 id=len(self.synapses),
                 actions=(self.to_graph_action(action),),
-                inputs=tuple(inputs),
+                inputs=tuple(sorted(input_ids)),
                 priority=action.synapse_priority,
             )
         )
@@ -225,9 +238,7 @@ class _GraphBuilder:
             return False
         if flags & ON_DC:
             return True
-        if node.is_guest and not node.remote_requires_reset:
-            return True
-        return node.online and not node.unclean
+        return (node.online and not node.unclean) or (node.is_guest and not node.remote_requires_reset)
 
     def should_add_input(self, action: Action, relation: Relation) -> bool:
         """Return whether the ordering `relation` becomes an input of `action` in the graph."""
@@ -259,7 +270,7 @@ class _GraphBuilder:
             and not first.rsc.managed
             and first.task == "stop"
             and action.rsc is not None
-            and action.rsc.kind is ResourceVariant.CLONE
+            and action.rsc.kind is CLONE
         ):
             return False
         if first.flags & OPTIONAL and not first.flags & ALWAYS_IN_GRAPH:
@@ -280,20 +291,22 @@ class _GraphBuilder:
         """Convert a scheduler action to a graph action with its node, agent parameters and meta-attributes."""
         flags, rsc, node, task = action.flags, action.rsc, action.node, action.task
         if flags & PSEUDO:
-            kind = model.ActionKind.PSEUDO
+            kind = _PSEUDO_KIND
         elif rsc is None or task in _CLUSTER_TASKS:
-            kind = model.ActionKind.CLUSTER
+            kind = _CLUSTER_KIND
         else:
-            kind = model.ActionKind.RESOURCE
+            kind = _RESOURCE_KIND
+        is_on_remote = node is not None and node.is_remote_or_guest
         attributes: dict[str, str] = {}
         meta = action.meta
         fields = _NO_RESOURCE
         if rsc is not None:
             fields = self.fields_by_resource.get(rsc.index) or self._build_fields(rsc)
-            meta = {**meta, **fields.meta}
-            if fields.is_primitive and kind is not model.ActionKind.PSEUDO:
+            meta = meta | fields.meta
+            if fields.is_primitive and kind is not _PSEUDO_KIND:
                 attributes = self._parameters(action, rsc)
-                add_host_meta(self.ws, rsc, meta, node, task)
+                if is_on_remote:
+                    add_host_meta(self.ws, rsc, meta, node, task)
                 if start_requires := relaxed_start_requirement(self.ws, rsc, task):
                     meta[START_REQUIRES_META] = start_requires
                 if rsc.skips_fencing:
@@ -301,18 +314,15 @@ class _GraphBuilder:
                 if task == "stop" and node is not None and node is rsc.lock_node and not node.is_guest:
                     # A remote node whose connection is disabled has no time of shutdown.
                     meta[SHUTDOWN_LOCK_META] = str(rsc.lock_time or int(self.ws.now))
-        needs_node_attributes = (
-            kind is model.ActionKind.CLUSTER or fields.is_primitive and kind is model.ActionKind.RESOURCE
-        )
+        needs_node_attributes = kind is _CLUSTER_KIND or fields.is_primitive and kind is _RESOURCE_KIND
         if node is not None and needs_node_attributes:
             attributes["CRM_meta_on_node"] = node.name
             attributes["CRM_meta_on_node_uuid"] = node.id
-        for name in sorted(meta):
-            attributes[_meta_name(name)] = meta[name]
+        attributes.update(self.meta_attributes(*meta.items()))
         for name, value in action.extra_parameters.items():
             attributes.setdefault(name, value)
         router: str | None = None
-        if node is not None and node.is_remote_or_guest and not flags & PSEUDO:
+        if is_on_remote and not flags & PSEUDO:
             host = remote.router_node(self.ws, action)
             router = host.name if host is not None else None
         downed_ids: tuple[str, ...] = ()
@@ -342,7 +352,7 @@ class _GraphBuilder:
 
     def _build_fields(self, rsc: Resource) -> _ResourceFields:
         """Build and cache the fields that all actions of a resource share."""
-        is_primitive = rsc.kind is ResourceVariant.PRIMITIVE
+        is_primitive = rsc.kind is PRIMITIVE
         short_id = rsc.id
         if is_primitive and not rsc.unique:
             short_id = rsc.history_id if rsc.removed else strip_instance_number(rsc.id)
@@ -385,12 +395,8 @@ class _GraphBuilder:
     def _graph_meta(self, rsc: Resource) -> dict[str, str]:
         """Return the meta-attributes that every action of the resource carries."""
         meta: dict[str, str] = {}
-        if rsc.kind is ResourceVariant.PRIMITIVE:
-            if (
-                rsc.instance_number >= 0
-                and rsc.parent is not None
-                and rsc.parent.kind in (ResourceVariant.CLONE, ResourceVariant.GROUP)
-            ):
+        if rsc.kind is PRIMITIVE:
+            if rsc.instance_number >= 0 and rsc.parent is not None and rsc.parent.kind in (CLONE, GROUP):
                 meta["clone"] = str(rsc.instance_number)
             guest = rsc.meta.get("remote-node")
             if guest is not None:
@@ -402,7 +408,7 @@ class _GraphBuilder:
                 if ancestor.container is not None and not (ancestor.is_bundled and not ancestor.is_remote_connection):
                     meta["container"] = ancestor.container.id
                 ancestor = ancestor.parent
-        clone = rsc if rsc.kind is ResourceVariant.CLONE else rsc.enclosing_clone
+        clone = rsc if rsc.kind is CLONE else rsc.enclosing_clone
         if clone is not None and clone.clone is not None:
             clone_info = clone.clone
             meta["globally_unique"] = "true" if clone.unique else "false"
@@ -415,6 +421,11 @@ class _GraphBuilder:
                 for name in ("promoted_node_max", "master_node_max"):
                     meta[name] = str(clone_info.promoted_node_max)
         return meta
+
+
+def _meta_attributes(*meta: tuple[str, str]) -> dict[str, str]:
+    """Return the `CRM_meta_` attributes for the (name, value) pairs of meta-attributes, sorted by name."""
+    return {_meta_name(name): value for name, value in sorted(meta)}
 
 
 _META_NAMES: dict[str, str] = {}

@@ -10,9 +10,10 @@ from __future__ import annotations
 from quorate.model.values import INFINITY, add_scores
 
 from ..constraints.colocations import has_influence, this_with_colocations, with_this_colocations
-from ..working_set import Colocation, Node, Resource, ResourceVariant, Role, WorkingSet
+from ..working_set import Colocation, Node, Resource, Role, WorkingSet
 from ..working_set.parts import role_bearing_resource
 from ..working_set.reasons import Cause, Reason
+from ..working_set.terms import CLONE, GROUP
 
 # Flags for `add_colocated_scores`.
 SELECT_ACTIVE = 1  # Ignore a resource whose scores would leave no node available.
@@ -78,7 +79,7 @@ def _is_colocated_by_host(rsc: Resource) -> bool:
     Nothing else can run on a bundle node, so a colocation with the node itself would be useless.
     """
     top = rsc.top
-    return top.kind is ResourceVariant.CLONE and top.parent is not None
+    return top.kind is CLONE and top.parent is not None
 
 
 class ColocationEffect:
@@ -166,7 +167,7 @@ def add_promotion_priority(instance: Resource, score: int) -> None:
     too.
     """
     instance.priority = add_scores(score, instance.priority)
-    if instance.parent is not None and instance.parent.kind is ResourceVariant.GROUP:
+    if instance.parent is not None and instance.parent.kind is GROUP:
         instance.parent.priority = add_scores(score, instance.parent.priority)
 
 
@@ -198,7 +199,7 @@ def node_scores_for_colocation(ws: WorkingSet, rsc: Resource, constraint: Coloca
         or not constraint.explicit
         or rsc is not constraint.dependent
         or group is None
-        or group.kind is not ResourceVariant.GROUP
+        or group.kind is not GROUP
         or group.children[0] is rsc
     ):
         return rsc.allowed_node_scores
@@ -251,6 +252,8 @@ def merge_scores(
             if value not in cache:
                 cache[value] = _best_matching_score(ws, source, name, value, constraint)
             score = cache[value]
+        if score == 0 and -INFINITY <= current_score <= INFINITY:
+            continue  # The usual case: the source has no preference for this node.
         if factor < 0 and score < 0 and (constraint is None or not _can_displace_primary(constraint, score)):
             continue
         if current_score == FILTERED_SCORE:
@@ -284,7 +287,7 @@ def add_colocated_scores(
 
     If no scores are given, start from the source's own. A result of None means that there is nothing to change.
     """
-    if source.kind is ResourceVariant.GROUP:
+    if source.kind is GROUP:
         return _add_group_scores(ws, source, target, base_scores, constraint, factor, flags)
     if source.is_merging_scores:
         return base_scores
@@ -346,7 +349,7 @@ def add_dependent_scores(ws: WorkingSet, constraint: Colocation, target: Resourc
     if not has_influence(constraint):
         return
     factor = constraint.score / INFINITY
-    flags = SELECT_ACTIVE | (SELECT_NONNEGATIVE if target.kind is ResourceVariant.CLONE else 0)
+    flags = SELECT_ACTIVE | (SELECT_NONNEGATIVE if target.kind is CLONE else 0)
     merged_scores = add_colocated_scores(
         ws, constraint.dependent, target, target.allowed_node_scores, constraint, factor, flags
     )

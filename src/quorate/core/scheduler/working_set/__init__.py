@@ -27,7 +27,7 @@ from quorate.model.values import INFINITY
 from quorate.model.words import in_words
 
 from .reasons import Reason, ScoreLedger
-from .terms import OPTIONAL, PSEUDO, RUNNABLE, HoldLevel
+from .terms import BUNDLE, CLONE, OPTIONAL, PSEUDO, RUNNABLE, HoldLevel
 from .terms import ROLE_TEXT as ROLE_TEXT
 from .terms import Discovery as Discovery
 from .terms import MultipleActive as MultipleActive
@@ -42,6 +42,7 @@ if TYPE_CHECKING:
     from lxml import etree
 
 DEFAULT_TIMEOUT_MS = 20_000
+_REMOTE = NodeKind.REMOTE  # A constant is faster to read than a member of an enumeration.
 
 
 class OperationSettings(msgspec.Struct, kw_only=True):
@@ -105,27 +106,24 @@ class Node(msgspec.Struct, eq=False, kw_only=True):
 
     @property
     def is_remote_or_guest(self) -> bool:
-        return self.kind is NodeKind.REMOTE
+        return self.kind is _REMOTE
 
     @property
     def is_guest(self) -> bool:
         """Whether the node is hosted by a cluster resource, that is, its connection resource has a container."""
-        return (
-            self.kind is NodeKind.REMOTE
-            and self.remote_resource is not None
-            and (self.remote_resource.container is not None)
-        )
+        connection = self.remote_resource
+        return connection is not None and connection.container is not None and self.kind is _REMOTE
 
     @property
     def is_remote(self) -> bool:
-        return self.kind is NodeKind.REMOTE and (self.remote_resource is None or self.remote_resource.container is None)
+        return self.kind is _REMOTE and (self.remote_resource is None or self.remote_resource.container is None)
 
     @property
     def is_bundle_node(self) -> bool:
         return (
             self.is_guest
             and self.remote_resource is not None
-            and (self.remote_resource.parent is not None and self.remote_resource.parent.kind is ResourceVariant.BUNDLE)
+            and (self.remote_resource.parent is not None and self.remote_resource.parent.kind is BUNDLE)
         )
 
     def __repr__(self) -> str:
@@ -365,7 +363,7 @@ class Resource(msgspec.Struct, eq=False):
         implicit clone.
         """
         rsc = self
-        while rsc.parent is not None and rsc.parent.kind is not ResourceVariant.BUNDLE:
+        while rsc.parent is not None and rsc.parent.kind is not BUNDLE:
             rsc = rsc.parent
         return rsc
 
@@ -381,14 +379,14 @@ class Resource(msgspec.Struct, eq=False):
     def enclosing_clone(self) -> Resource | None:
         rsc = self.parent
         while rsc is not None:
-            if rsc.kind is ResourceVariant.CLONE:
+            if rsc.kind is CLONE:
                 return rsc
             rsc = rsc.parent
         return None
 
     @property
     def is_bundled(self) -> bool:
-        return self.top_with_bundle.kind is ResourceVariant.BUNDLE and self.kind is not ResourceVariant.BUNDLE
+        return self.top_with_bundle.kind is BUNDLE and self.kind is not BUNDLE
 
     @property
     def agent(self) -> str:

@@ -11,7 +11,7 @@ import msgspec
 from quorate.model.values import is_true
 
 from . import Action, BundleReplica, Colocation, Node, Resource, WorkingSet
-from .terms import Requires, ResourceVariant, Role
+from .terms import BUNDLE, PRIMITIVE, Requires, Role
 
 
 def current_node(rsc: Resource) -> Node | None:
@@ -28,7 +28,7 @@ def current_node_and_counts(rsc: Resource) -> tuple[Node | None, int, int]:
     current_host: Node | None = None
     clean_count = 0
     running_nodes = rsc.running_on
-    if rsc.kind is not ResourceVariant.PRIMITIVE:
+    if rsc.kind is not PRIMITIVE:
         running_nodes = []
         for child in rsc.children:
             for node in child.running_on:
@@ -55,7 +55,7 @@ def current_node_and_counts(rsc: Resource) -> tuple[Node | None, int, int]:
 
 def is_active_now(rsc: Resource) -> bool:
     """Return whether the resource is active on a node that is online or unclean, or on any node if it is unmanaged."""
-    if rsc.kind is not ResourceVariant.PRIMITIVE:
+    if rsc.kind is not PRIMITIVE:
         return any(is_active_now(child) for child in rsc.children)
     return any(node.unclean or node.online or not rsc.managed for node in rsc.running_on)
 
@@ -84,7 +84,7 @@ def _collect_nodes(rsc: Resource, use_current_nodes: bool, nodes: list[Node]) ->
 
 def sole_node(rsc: Resource, use_current_node: bool) -> Node | None:
     """Return the resource's current or assigned node if all its members are on the same one, otherwise None."""
-    if rsc.kind is ResourceVariant.PRIMITIVE:
+    if rsc.kind is PRIMITIVE:
         if not use_current_node:
             return rsc.assigned_node
         return rsc.running_on[0] if len(rsc.running_on) == 1 else None
@@ -105,7 +105,7 @@ def is_blocked(rsc: Resource) -> bool:
 
 
 def current_role(rsc: Resource) -> Role:
-    if rsc.kind is ResourceVariant.PRIMITIVE:
+    if rsc.kind is PRIMITIVE:
         return rsc.role
     highest_role = Role.UNKNOWN
     for child in rsc.children:
@@ -123,14 +123,14 @@ def is_colocated(group: Resource) -> bool:
 
 def instances_of(rsc: Resource) -> list[Resource]:
     """Return the instances of a clone, or the containers of a bundle."""
-    if rsc.kind is ResourceVariant.BUNDLE and rsc.bundle is not None:
+    if rsc.kind is BUNDLE and rsc.bundle is not None:
         return [replica.container for replica in rsc.bundle.replicas]
     return rsc.children
 
 
 def primitives_below(rsc: Resource) -> Iterator[Resource]:
     """Yield the resource itself if it is a primitive, and all primitives among its descendants."""
-    if rsc.kind is ResourceVariant.PRIMITIVE:
+    if rsc.kind is PRIMITIVE:
         yield rsc
     for child in rsc.children:
         yield from primitives_below(child)

@@ -15,6 +15,14 @@ class ResourceVariant(enum.IntEnum):
     BUNDLE = 3
 
 
+# For the scheduler's inner loops: Python 3.11 takes several times as long to look up a member in its enumeration as to
+# read a constant.
+PRIMITIVE: Final = ResourceVariant.PRIMITIVE
+GROUP: Final = ResourceVariant.GROUP
+CLONE: Final = ResourceVariant.CLONE
+BUNDLE: Final = ResourceVariant.BUNDLE
+
+
 class Role(enum.IntEnum):
     """A resource's role. The order matters: a higher role includes the lower ones."""
 
