@@ -1,7 +1,7 @@
 """Derives the address table's plan from the manager's state.
 
-The driver asks after each batch of events, so the work is cached. The configuration is read only when it has changed,
-and a cluster without virtual IPs costs one comparison.
+The driver asks after each batch of events, so the work is cached. The configuration is read only when a section that
+matters has changed, and a cluster without virtual IPs costs one comparison.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from quorate.model.cib import Cib
 from quorate.model.cib.document import Element, element_xpath
 from quorate.model.cib.holdings import may_be_running, newest_record, numeric_attribute
 from quorate.model.cib.meta import find_meta
-from quorate.model.cib.overlap import cached_overlap_declarations
+from quorate.model.cib.overlap import cached_overlap_declarations, overlap_sections
 from quorate.model.cib.status import COMPLETE, find_history, get_attribute, transient_attributes
 from quorate.model.rules import IdIndex, NvpairSets, RuleInput
 
@@ -68,7 +68,7 @@ class AddressPlanner:
             return None
         self._status_key = status_key
         maintenance = get_attribute(cib, self._node, "maintenance") if self._tracked else None
-        configuration_key = (cib.configuration_changes, maintenance, minute)
+        configuration_key = (self._count_relevant_changes(cib), maintenance, minute)
         if configuration_key != self._configuration_key:
             self._configuration_key = configuration_key
             self._load_configuration(cib, wall_time)
@@ -96,6 +96,16 @@ class AddressPlanner:
         )
         previous_plan, self._plan = self._plan, plan
         return None if plan == previous_plan else plan
+
+    def _count_relevant_changes(self, cib: Cib) -> int:
+        """Return a counter that changes with everything that `_load_configuration` reads.
+
+        Whether a tracked address is managed depends on the cluster options and the nodes, and a rule may depend on the
+        nodes. Otherwise only the resources and their defaults matter, unless they refer to other sections.
+        """
+        if self._tracked or cib.derived(_has_resource_rules, "resources"):
+            return cib.configuration_changes
+        return cib.section_changes(*overlap_sections(cib))
 
     def _is_unproven(self, name: str, state: ReplicatedState, situation: ClusterSituation) -> bool:
         """Return whether another node is absent and may still hold addresses. Being presumed off is no proof."""
@@ -179,6 +189,10 @@ class AddressPlanner:
             releases=frozenset(release for release in releases if release[0] != self._node),
             peer_reports=reports,
         )
+
+
+def _has_resource_rules(cib: Cib) -> bool:
+    return cib.configuration.find("resources//rule") is not None
 
 
 def _valid_parameters(agent: str, values: Mapping[str, str]) -> AddressParameters | None:
