@@ -120,23 +120,21 @@ class HistoryWriter:
 
     def _append(self, record: HistoryRecord) -> None:
         assert self._file is not None
-        try:
-            is_full = self._file.stat().st_size >= HISTORY_FILE_BYTES
-        except FileNotFoundError:
-            is_full = False
-        if is_full and isinstance(record, HistorySnapshot):
+        if isinstance(record, HistorySnapshot) and _is_full(self._file):
             number = int(self._file.name.rpartition("-")[2]) + 1
             self._file = self._directory / f"changes-{number:08}"
             self._delete_old_files(record.at)
+        # This makes few system calls, because each one passes the interpreter lock to the event loop and back.
+        frame, written_bytes = memoryview(encode_frame(record)), 0
         descriptor = os.open(self._file, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o600)
-        with open(descriptor, "wb", buffering=0) as file:
-            old_size, data = os.fstat(descriptor).st_size, memoryview(encode_frame(record))
-            try:
-                while data:
-                    data = data[file.write(data) :]
-            except OSError:
-                os.ftruncate(descriptor, old_size)
-                raise
+        try:
+            while written_bytes < len(frame):
+                written_bytes += os.write(descriptor, frame[written_bytes:])
+        except OSError:
+            os.ftruncate(descriptor, os.fstat(descriptor).st_size - written_bytes)
+            raise
+        finally:
+            os.close(descriptor)
 
     def _delete_old_files(self, now: int) -> None:
         *older_files, newest_file = self._files()
@@ -146,6 +144,13 @@ class HistoryWriter:
             remaining_bytes -= status.st_size
             if remaining_bytes < 0 or status.st_mtime < now - HISTORY_AGE_S_MAX:
                 path.unlink()
+
+
+def _is_full(file: Path) -> bool:
+    try:
+        return file.stat().st_size >= HISTORY_FILE_BYTES
+    except FileNotFoundError:
+        return False
 
 
 def _lineages_after(lineages: Lineages, position: Position, change: bytes) -> Lineages:

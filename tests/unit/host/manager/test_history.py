@@ -109,6 +109,24 @@ def test_a_full_disk_loses_only_the_changes_made_meanwhile(tmp_path: Path, monke
     assert [record.position.index for record in kept(tmp_path) if not isinstance(record, UnreadableRecord)] == [1, 4]
 
 
+def test_a_half_written_change_is_removed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    writer = HistoryWriter(tmp_path)
+    writer.add_snapshot(Position(1, 1), stored(1), b"", "", NOW)
+    (file,) = tmp_path.iterdir()
+    content, write = file.read_bytes(), os.write
+
+    def write_until_full(descriptor: int, data: bytes) -> int:
+        if file.stat().st_size >= len(content) + 10:
+            raise OSError("no space left on device")
+        return write(descriptor, data[:5])
+
+    with monkeypatch.context() as full:
+        full.setattr(os, "write", write_until_full)
+        with pytest.raises(OSError, match="no space"):
+            writer.add_changes([(Position(1, 2), change(2))])
+    assert file.read_bytes() == content
+
+
 class Later(msgspec.Struct, tag="later"):
     what: int
 
