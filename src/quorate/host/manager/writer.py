@@ -13,6 +13,8 @@ The thread stores the CIB, its journal, and three things for the replication pro
 
 from __future__ import annotations
 
+import contextlib
+import os
 import queue
 import threading
 from collections.abc import Callable, Sequence
@@ -104,7 +106,9 @@ class StorageWriter:
         self._post = post
         self._report = report
         self._jobs: queue.SimpleQueue[_Job] = queue.SimpleQueue()
-        self._thread = threading.Thread(target=self._run_jobs, name="storage", daemon=True)
+        self._thread = threading.Thread(
+            target=self._run_jobs, args=(os.getpriority(os.PRIO_PROCESS, 0),), name="storage", daemon=True
+        )
         self._thread.start()
 
     def put(
@@ -136,7 +140,11 @@ class StorageWriter:
         self._jobs.put(None)
         self._thread.join()
 
-    def _run_jobs(self) -> None:
+    def _run_jobs(self, nice: int) -> None:
+        # A new thread loses the manager's raised priority, but every commit waits for this one. On Linux the call
+        # affects only this thread. If it is refused, the writes are merely slower under load.
+        with contextlib.suppress(PermissionError):
+            os.setpriority(os.PRIO_PROCESS, 0, nice)
         while True:
             jobs = [self._jobs.get()]
             while not self._jobs.empty():

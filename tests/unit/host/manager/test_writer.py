@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import os
 import queue
 import threading
 from collections.abc import Sequence
 from pathlib import Path
 
+import pytest
+
 from quorate.core import effects, events
+from quorate.host import realtime
 from quorate.host.manager.writer import StorageWriter
 from quorate.model.cib import Cib
 from quorate.model.entries import Position
@@ -144,3 +148,25 @@ def test_a_history_write_error_is_logged_once_and_affects_nothing_else() -> None
     writer.close()
     assert [event.error for event in listener.everything() if isinstance(event, events.SaveFinished)] == ["", ""]
     assert listener.told == [("warning", "history-failed", {"error": "no room for the history"})]
+
+
+def test_the_thread_has_the_raised_priority_of_the_manager() -> None:
+    refusals: list[str] = []
+    nice_values: list[int] = []
+
+    def note_priority(*_: object) -> None:
+        nice_values.append(os.getpriority(os.PRIO_PROCESS, 0))
+
+    def run_manager() -> None:
+        refusals.extend(realtime.raise_priority())
+        note_priority()
+        writer = StorageWriter(FakeDisk(), note_priority, Listener().tell)
+        writer.put(effects.SavePromisedEpoch(key=1, promised_epoch=9, lineage=1))
+        writer.close()
+
+    manager = threading.Thread(target=run_manager)  # Its priority ends with it.
+    manager.start()
+    manager.join(PATIENCE_SECONDS)
+    if refusals:
+        pytest.skip(refusals[0])
+    assert nice_values == [-10, -10]
