@@ -103,7 +103,8 @@ class AddressPlanner:
         Whether a tracked address is managed depends on the cluster options and the nodes, and a rule may depend on the
         nodes. Otherwise only the resources and their defaults matter, unless they refer to other sections.
         """
-        if self._tracked or cib.derived(_has_resource_rules, "resources"):
+        has_rules = cib.derived(_has_resource_rules, "resources")
+        if self._tracked or has_rules:
             return cib.configuration_changes
         return cib.section_changes(*overlap_sections(cib))
 
