@@ -74,13 +74,13 @@ def test_no_architecture_specific_request_number_is_hard_coded() -> None:
 
 @pytest.mark.parametrize("order", ["little", "big"])
 def test_corosync_values_are_read_in_native_byte_order(order: Order, monkeypatch: pytest.MonkeyPatch) -> None:
-    def cmap_get(handle: object, key: bytes, buffer: Any, length: Any, kind: object) -> int:  # noqa: ANN401 - of ctypes
-        buffer.raw, length._obj.value = (1000).to_bytes(4, order), 4
+    def cmap_get(handle: object, key: bytes, buffer: Any, length: Any, kind: Any) -> int:  # noqa: ANN401 - of ctypes
+        buffer.raw, length._obj.value, kind._obj.value = (1000).to_bytes(4, order), 4, 6
         return corosync.OK
 
     monkeypatch.setattr(corosync, "sys", SimpleNamespace(byteorder=order))
     reader = SimpleNamespace(_library=SimpleNamespace(cmap_get=cmap_get), _handle=0)
-    assert corosync.MapHandle._read_value(reader, b"totem.token", 4, 6) == 1000  # type: ignore[arg-type]
+    assert corosync.MapHandle._read_value(reader, b"totem.token", 4) == 1000  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize("order", ["little", "big"])

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import ctypes
 import sys
+from collections.abc import Iterable
 from ctypes import CFUNCTYPE, POINTER, byref, c_char, c_char_p, c_int, c_size_t, c_uint, c_uint32, c_uint64, c_void_p
 from typing import Any
 
@@ -39,6 +40,8 @@ _INITIAL_TOTEM_CONF = 1
 _TRACK_CURRENT_AND_CHANGES = 3
 _CPG_TYPE_AGREED = 2
 _NAME_MAX = 128
+_INTEGER_BYTES_MAX = 8
+_UNUSED_PREFIX = "quorate.unused."
 
 
 class CorosyncError(Exception):
@@ -309,20 +312,29 @@ class MapHandle:
             size, kind = c_size_t(0), c_int(0)
             while library.cmap_iter_next(self._handle, iterator, name, byref(size), byref(kind)) == OK:
                 key = name.value
-                value = self._read_value(key, size.value, kind.value)
+                value = self._read_value(key, size.value)
                 if value is not None:
                     values[key.decode(errors="replace")] = value
         finally:
             library.cmap_iter_finalize(self._handle, iterator)
         return values
 
-    def _read_value(self, key: bytes, size: int, kind: int) -> int | float | str | None:
-        buffer = ctypes.create_string_buffer(max(size, 8) + 1)
+    def get_integers(self, keys: Iterable[str]) -> dict[str, int]:
+        """Return the values of those of the keys that exist and hold an integer. Raises CorosyncError.
+
+        This takes one request for each key, whereas `read` takes two for each key that has the prefix.
+        """
+        self.read(_UNUSED_PREFIX)  # Unlike a failed read of one key, this fails only if Corosync itself does.
+        values = {key: self._read_value(key.encode(), _INTEGER_BYTES_MAX) for key in keys}
+        return {key: value for key, value in values.items() if isinstance(value, int)}
+
+    def _read_value(self, key: bytes, size: int) -> int | float | str | None:
+        buffer = ctypes.create_string_buffer(max(size, _INTEGER_BYTES_MAX) + 1)
         length, actual_kind = c_size_t(len(buffer)), c_int(0)
         code = self._library.cmap_get(self._handle, key, buffer, byref(length), byref(actual_kind))
         if code != OK:
-            return None  # the key was deleted after it was listed
-        raw = buffer.raw[: length.value]
+            return None  # the key does not exist, or was deleted after it was listed
+        raw, kind = buffer.raw[: length.value], actual_kind.value
         if 1 <= kind <= 8:  # int8, uint8, ... int64, uint64
             return int.from_bytes(raw, sys.byteorder, signed=kind % 2 == 1)
         if kind in (9, 10):

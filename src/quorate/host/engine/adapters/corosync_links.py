@@ -15,7 +15,9 @@ from quorate.model.ids import NodeId
 
 from .corosync import MapHandle
 
-_KNET_STATS_PREFIX = "stats.knet."
+# Corosync has dozens of statistics for each peer and link, and each costs it a request. So only these are read.
+_POLLED_STATISTICS = ("connected",)
+_STATUS_STATISTICS = (*_POLLED_STATISTICS, "latency_ave", "rx_total_packets", "tx_total_errors")
 
 
 class _LocalEnd(msgspec.Struct):
@@ -63,7 +65,7 @@ class LinkMonitor:
     def poll(self) -> list[group.LinkChanged]:
         """Return the link changes since the last call. Raises CorosyncError."""
         changes: list[group.LinkChanged] = []
-        for status, number in self._read_statuses():
+        for status, number in self._read_statuses(_POLLED_STATISTICS):
             key = (int(status.peer), number)
             was_up = self._was_link_up.get(key)
             self._was_link_up[key] = status.up
@@ -78,7 +80,7 @@ class LinkMonitor:
 
     def statuses(self) -> tuple[group.LinkStatus, ...]:
         """Return the state of each link, as Corosync reports it. Raises CorosyncError."""
-        return tuple(status for status, _ in self._read_statuses())
+        return tuple(status for status, _ in self._read_statuses(_STATUS_STATISTICS))
 
     def close(self) -> None:
         if self._cmap is not None:
@@ -86,16 +88,21 @@ class LinkMonitor:
             self._cmap = None
         self._was_link_up.clear()
 
-    def _read_statuses(self) -> list[tuple[group.LinkStatus, int]]:
-        """Return (status, link number) for every peer and link."""
+    def _read_statuses(self, names: tuple[str, ...]) -> list[tuple[group.LinkStatus, int]]:
+        """Return (status, link number) for every peer and link. Statistics that are not in `names` count as 0."""
         if self._cmap is None:
             self._cmap = MapHandle(statistics=True)
         statuses: list[tuple[group.LinkStatus, int]] = []
-        statistics = self._cmap.read(_KNET_STATS_PREFIX)
+        statistics = self._cmap.get_integers(
+            _statistics_prefix(peer.id, number) + name
+            for peer in self._peers
+            for number, _ in self._links
+            for name in names
+        )
         for peer in self._peers:
             for number, link in self._links:
-                prefix = f"{_KNET_STATS_PREFIX}node{peer.id}.link{number}."
-                latency = int(statistics.get(prefix + "latency_ave", 0))
+                prefix = _statistics_prefix(peer.id, number)
+                latency = statistics.get(prefix + "latency_ave", 0)
                 statuses.append(
                     (
                         group.LinkStatus(
@@ -104,11 +111,15 @@ class LinkMonitor:
                             up=statistics.get(prefix + "connected") == 1,
                             kind="udp",
                             address=f"{link.addresses[peer.name]}:{link.port}",
-                            received=int(statistics.get(prefix + "rx_total_packets", 0)),
-                            lost=int(statistics.get(prefix + "tx_total_errors", 0)),
+                            received=statistics.get(prefix + "rx_total_packets", 0),
+                            lost=statistics.get(prefix + "tx_total_errors", 0),
                             rtt_us=latency or None,
                         ),
                         number,
                     )
                 )
         return statuses
+
+
+def _statistics_prefix(node_id: int, link_number: int) -> str:
+    return f"stats.knet.node{node_id}.link{link_number}."
