@@ -11,13 +11,14 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import functools
 import itertools
 import os
 import statistics
 import subprocess
 import sys
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 import msgspec
@@ -26,7 +27,7 @@ from bench import outages, size_cibs, size_live
 from bench.figures import positive_count
 from bench.nodes import measure_idle_cost, missing_checkout, plan_of, python_of
 from bench.results import RESULTS_DIRECTORY, Report, Row, format_machine, format_rows, format_samples, format_table
-from bench.turns import STEADY_S, Side, restore, take_turns, wait_until_idle
+from bench.turns import STEADY_S, Side, find_dc, restore, take_turns, wait_until_idle
 from quorate.lab import Laboratory, LaboratoryError, missing_prerequisite
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import (
@@ -42,6 +43,7 @@ from tests.machines.peer_stack import EqualTimersPeerStack
 
 PARTS = ("nodes", "recovery")
 NODES_MAX = 32
+STARTUP_TIMEOUT_S = 120
 IDLE_S = 10  # This is one monitor interval.
 # The aims are for the built-in engine, up to this number of nodes.
 AIM_NODES_MAX, AIM_CPU_PERCENT, AIM_FAILOVER_S = 16, 3.0, 1.6
@@ -51,7 +53,8 @@ METHOD = (
     "1 s. *Start-up* lasts from the first power-on until `crm_mon` shows all nodes online. The cluster then gets IPaddr2 "
     f"and nginx, and rests for {STEADY_S} s. *CPU* (percent of a core over {IDLE_S} s) and *memory* are those of the "
     "daemons of one node: the median node, and in brackets the lowest and the highest. *Failover* is the client's outage "
-    "when the active node is killed."
+    "when the active node is killed, each time after the same rest. *DC killed* counts the failovers in which that node "
+    "was the DC. CPU does not include the agents."
 )
 
 
@@ -62,6 +65,7 @@ class Point(msgspec.Struct, frozen=True, kw_only=True):
     nodes: int
     startup_s: float
     failover_s: tuple[float, ...]
+    dc_kills: int
     cpu_percent: tuple[float, ...]
     memory_mb: tuple[float, ...]
     load: float
@@ -72,6 +76,7 @@ class Point(msgspec.Struct, frozen=True, kw_only=True):
             self.stack,
             f"{self.startup_s:.1f} s",
             format_samples(self.failover_s, "s", 2),
+            f"{self.dc_kills} of {len(self.failover_s)}",
             format_samples(self.cpu_percent, "%", 2),
             format_samples(self.memory_mb, "MB", 0),
             f"{self.load:.1f}",
@@ -92,7 +97,7 @@ def measure_point(stack: ClusterStack, size: int, repeat: int) -> Point:
         stack.wait_until(
             "all nodes online",
             lambda: stack.online_nodes(lab, nodes[0]) >= set(nodes),
-            timeout=300,
+            timeout=STARTUP_TIMEOUT_S,
             interval_s=0.2,
             backs_off=False,
         )
@@ -101,18 +106,21 @@ def measure_point(stack: ClusterStack, size: int, repeat: int) -> Point:
         restore([Side(stack, lab)])
         time.sleep(STEADY_S)
         costs = measure_idle_cost([(lab, node) for node in nodes], IDLE_S)
-        failovers = []
+        failovers, dc_kills = [], 0
         for number in range(repeat):
             if number:
                 restore([Side(stack, lab)])
-                time.sleep(STEADY_S if stack.name == QuorateStack.name else 0)
+                time.sleep(STEADY_S)
+            dc = find_dc(Side(stack, lab))
             with outages.watch_service(lab) as victim:
+                dc_kills += victim == dc
                 failovers.append(outages.kill_node(lab, victim))
     return Point(
         stack=stack.name,
         nodes=size,
         startup_s=startup_s,
         failover_s=tuple(failovers),
+        dc_kills=dc_kills,
         cpu_percent=tuple(cost.cpu_percent for cost in costs),
         memory_mb=tuple(cost.memory_mb for cost in costs),
         load=os.getloadavg()[0],
@@ -205,7 +213,7 @@ class Results:
         began = boottime_ns()
         try:
             yield
-        except (LaboratoryError, StackError, subprocess.SubprocessError) as error:
+        except (LaboratoryError, StackError, OSError, subprocess.SubprocessError) as error:
             self.report.failures[name] = str(error)
             print(f"{name}: NOT MEASURED: {error}", flush=True)
         self.report.durations[name] = round((boottime_ns() - began) / 1e9, 1)
@@ -215,7 +223,16 @@ class Results:
     def _format(self) -> str:
         parts = []
         if self.points:
-            heading = ("Nodes", "Stack", "Start-up", "Failover", "Idle CPU per node", "Memory per node", "Load")
+            heading = (
+                "Nodes",
+                "Stack",
+                "Start-up",
+                "Failover",
+                "DC killed",
+                "Idle CPU per node",
+                "Memory per node",
+                "Load",
+            )
             points = sorted(
                 self.points, key=lambda point: (point.nodes, not point.stack.startswith("quorate"), point.stack)
             )
@@ -226,6 +243,31 @@ class Results:
         if self.rows:
             parts.append(format_rows(self.rows, "The other checkout"))
         return "\n\n".join(parts)
+
+
+def measure_sizes(
+    stacks: Sequence[ClusterStack],
+    sizes: Sequence[int],
+    measure: Callable[[ClusterStack, int], Point],
+    results: Results,
+) -> None:
+    """Measure the stacks at each size, in alternating order.
+
+    A stack that fails at one size gets no larger one, because a cluster that overloads the machine takes minutes to fail.
+    """
+    failed_size_by_stack: dict[str, int] = {}
+    order = list(stacks)
+    for size in sizes:
+        for stack in order:
+            name = f"{size} nodes of {stack.name}"
+            with results.record(name):
+                if failed_size := failed_size_by_stack.get(stack.name):
+                    raise StackError(f"not tried, because {failed_size} nodes have failed")
+                results.points.append(measure(stack, size))
+                print(" | ".join(results.points[-1].to_cells()), flush=True)
+            if name in results.report.failures:
+                failed_size_by_stack.setdefault(stack.name, size)
+        order.reverse()
 
 
 def _sizes(text: str) -> list[int]:
@@ -268,13 +310,8 @@ def main() -> int:
     if not options.other:
         print("recovery: not compared: name another checkout with OTHER=DIR", flush=True)
     if "nodes" in parts:
-        stacks = _installed_stacks()
-        for size in options.sizes:
-            for stack in stacks:
-                with results.record(f"{size} nodes of {stack.name}"):
-                    results.points.append(measure_point(stack, size, options.repeat))
-                    print(" | ".join(results.points[-1].to_cells()), flush=True)
-            stacks.reverse()
+        measure = functools.partial(measure_point, repeat=options.repeat)
+        measure_sizes(_installed_stacks(), options.sizes, measure, results)
     if "recovery" in parts:
         with results.record("recovery"):
             results.rows.append(compare_recovery(options.other, options.primitives, options.recoveries))

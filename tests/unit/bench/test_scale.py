@@ -6,13 +6,20 @@ import json
 from pathlib import Path
 
 from bench.results import Report
-from bench.scale import Point, Results, judge
-from quorate.lab.stacks import StackError
+from bench.scale import Point, Results, judge, measure_sizes
+from quorate.lab.stacks import ClusterStack, QuorateCorosyncStack, QuorateStack, StackError
 
 
 def point(nodes: int, cpu: float, failover: float = 1.3, stack: str = "quorate") -> Point:
     return Point(
-        stack=stack, nodes=nodes, startup_s=3, failover_s=(failover,), cpu_percent=(cpu,), memory_mb=(100,), load=1
+        stack=stack,
+        nodes=nodes,
+        startup_s=3,
+        failover_s=(failover,),
+        dc_kills=0,
+        cpu_percent=(cpu,),
+        memory_mb=(100,),
+        load=1,
     )
 
 
@@ -48,3 +55,21 @@ def test_a_size_that_fails_is_saved_as_not_measured(tmp_path: Path) -> None:
     assert not results.is_met
     saved = json.loads(results.report.path.with_suffix(".json").read_text())
     assert ([kept["nodes"] for kept in saved["points"]], saved["not_measured"]) == ([2], {"4 nodes": "not online"})
+
+
+def test_a_stack_that_fails_gets_no_larger_size_while_the_others_do(tmp_path: Path) -> None:
+    tried = []
+
+    def measure(stack: ClusterStack, size: int) -> Point:
+        tried.append((stack.name, size))
+        if stack.name == QuorateCorosyncStack.name and size == 4:
+            raise StackError("not online")
+        return point(size, 1.0, stack=stack.name)
+
+    results = Results(Report(tmp_path, "scale", "heading"))
+    measure_sizes([QuorateStack(), QuorateCorosyncStack()], [2, 4, 8], measure, results)
+    assert [name for name, size in tried if size == 8] == ["quorate"]
+    assert results.report.failures == {
+        "4 nodes of quorate on corosync": "not online",
+        "8 nodes of quorate on corosync": "not tried, because 4 nodes have failed",
+    }
