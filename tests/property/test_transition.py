@@ -97,3 +97,32 @@ def test_a_refused_action_is_offered_again(graph: Graph) -> None:
     offered.clear()
     assert list(transition.fire(never)) == []
     assert sorted(offered) == first
+
+
+@given(st.integers(1, 12), st.integers(1, 3), st.booleans())
+def test_waiting_starts_go_before_the_monitors_of_started_resources(count: int, limit: int, is_batch: bool) -> None:
+    synapses = []
+    for number in range(0, 2 * count, 2):
+        start = Action(id=number, kind=ActionKind.RESOURCE, operation="start", key=f"k{number}", node="n1")
+        monitor = Action(
+            id=number + 1,
+            kind=ActionKind.RESOURCE,
+            operation="monitor",
+            key=f"k{number + 1}",
+            node="n1",
+            attributes={"CRM_meta_interval": "10000"},
+        )
+        synapses += [
+            Synapse(id=start.id, actions=(start,), inputs=(), priority=0),
+            Synapse(id=monitor.id, actions=(monitor,), inputs=(start.id,), priority=0),
+        ]
+    graph = Graph(synapses=tuple(synapses), batch_limit=limit if is_batch else 0)
+    transition = Transition(graph, 1, "uuid", 64 if is_batch else limit)
+    operations = []
+    for _ in range(2 * count):
+        for action in transition.fire(lambda action: True):
+            operations.append(action.operation)
+            transition.begin(InFlightAction(action=action, key=transition.key(action)))
+        transition.confirm(next(iter(transition.in_flight_actions.values())).action)
+    assert operations == ["start"] * count + ["monitor"] * count
+    assert transition.is_over

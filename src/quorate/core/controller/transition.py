@@ -28,7 +28,7 @@ INFINITY = 1_000_000
 MIGRATION_OPERATIONS = ("migrate_to", "migrate_from")
 
 
-_HeapEntry = tuple[int, int, int, Action]  # -priority, synapse, action id, action
+_HeapEntry = tuple[int, int, int, Action]  # -priority, rank (see `_make_ready`), action id, action
 
 
 class InFlightAction(msgspec.Struct, frozen=True, kw_only=True):
@@ -84,7 +84,7 @@ class Transition:
         self._waiting_for_slot: dict[tuple[str, bool], list[_HeapEntry]] = {}
         self._missing_inputs: list[int] = []  # unconfirmed inputs, by synapse
         self._dependents: dict[int, list[int]] = {}
-        self._ready: list[_HeapEntry] = []  # heap: highest priority, then the graph's order
+        self._ready: list[_HeapEntry] = []  # heap: highest priority, then lowest rank
         # a second such heap for pseudo-actions, to which no limit applies
         self._ready_pseudo: list[_HeapEntry] = []
         self._unfired_count = sum(len(synapse.actions) for synapse in graph.synapses)
@@ -151,7 +151,7 @@ class Transition:
             (action.node, action.resource)
             for synapse in self.graph.synapses
             for action in synapse.actions
-            if action.operation == "monitor" and parse_int(action.attributes.get("CRM_meta_interval"), 0)
+            if _is_recurring_monitor(action)
         }
         return not self._role_changes <= monitored
 
@@ -282,9 +282,14 @@ class Transition:
             self._push(heapq.heappop(parked))
 
     def _make_ready(self, index: int) -> None:
+        """Queue a synapse's actions in the graph's order, but recurring monitors behind all others of their priority.
+
+        On a node at its limit, services that are still down thus start before the first monitors of those that run.
+        """
         synapse = self.graph.synapses[index]
         for action in [action for action in synapse.actions if action.id not in self._adopted_action_ids]:
-            self._push((-synapse.priority, index, action.id, action))
+            rank = index + len(self.graph.synapses) if _is_recurring_monitor(action) else index
+            self._push((-synapse.priority, rank, action.id, action))
 
     def _has_fireable(self) -> bool:
         return any(-heap[0][0] >= self.abort_priority for heap in (self._ready_pseudo, self._ready) if heap)
@@ -312,6 +317,10 @@ class Transition:
             for request in self.external_operations.values()
         )
         return migration_count < self.graph.migration_limit
+
+
+def _is_recurring_monitor(action: Action) -> bool:
+    return action.operation == "monitor" and parse_int(action.attributes.get("CRM_meta_interval"), 0) != 0
 
 
 def _is_probe(action: Action) -> bool:
