@@ -190,7 +190,9 @@ def compare_recovery(other: Path, primitives: int, repeat: int) -> Row:
         target=RECOVERY_TARGET,
         digits=1,
         method=f"Three nodes run Dummy resources from a CIB of {primitives * CIB_BYTES_PER_PRIMITIVE / 1e6:g} MB. "
-        "The time lasts from the power cut of one node until all resources run again, fencing included. Each sample has a new cluster.",
+        "The time lasts from the power cut of one node until all resources run again, fencing included. Fencing reboots "
+        "the node, which takes only seconds here. If it rejoins before the last start, the time also includes its probes "
+        "of all resources. Each sample has a new cluster.",
     )
 
 
