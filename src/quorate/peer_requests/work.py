@@ -5,6 +5,8 @@ They arrive through the peer RPC service (`service`). If a request fails, the an
 
 from __future__ import annotations
 
+import importlib
+import threading
 from pathlib import Path
 
 import msgspec
@@ -27,15 +29,32 @@ from quorate.model.state.drills import StoreDrillRecordRequest
 from quorate.model.state.history import FetchForkRequest
 from quorate.model.words import error_message
 from quorate.tools import drills
-from quorate.tools.changes.fitness import check_proposed_settings
-from quorate.tools.changes.leave import remove_leaving_node
-from quorate.tools.doctor import gathering
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history.reader import read_fork_and_mark_seen
 from quorate.tools.masks import MaskError
 from quorate.tools.node_files import read_settings
 from quorate.tools.pacemaker_commands import execute
-from quorate.tools.report import collection
+
+# These take megabytes, and only an administrator's command needs them. So the first such request imports them.
+LATE_MODULES = (
+    "quorate.tools.changes.fitness",
+    "quorate.tools.changes.leave",
+    "quorate.tools.doctor.gathering",
+    "quorate.tools.report.collection",
+)
+_LATE_REQUESTS = (
+    peer_requests.CollectFilesRequest,
+    peer_requests.ExamineNodeRequest,
+    CheckSettingsRequest,
+    RemoveNodeRequest,
+)
+_IMPORT_LOCK = threading.Lock()  # Threads that import the same packages at once can see them half loaded.
+
+
+def _import_late_modules() -> None:
+    with _IMPORT_LOCK:
+        for name in LATE_MODULES:
+            importlib.import_module(name)
 
 
 class PeerRequestExecutor:
@@ -47,8 +66,10 @@ class PeerRequestExecutor:
 
     def execute_request(self, request: peer_requests.PeerTask) -> peer_requests.NodeAnswer:
         try:
+            if isinstance(request, _LATE_REQUESTS):
+                _import_late_modules()
             data = peer_requests.encode(self._dispatch(request))
-        except (SecretError, MaskError, SettingsError, OSError, UnicodeError) as error:
+        except (SecretError, MaskError, SettingsError, OSError, UnicodeError, ImportError) as error:
             return peer_requests.refusal_answer(error_message(error))
         except CommandFailed as failure:
             return peer_requests.NodeAnswer(problem=failure.message)
@@ -66,12 +87,18 @@ class PeerRequestExecutor:
             case peer_requests.ListSecretsRequest():
                 return self.store.all_secrets()
             case peer_requests.CollectFilesRequest():  # collect this node's material for a report
+                from quorate.tools.report import collection
+
                 return collection.collect_node_report(str(self._config), request, execute)
             case peer_requests.ExamineNodeRequest():
+                from quorate.tools.doctor import gathering
+
                 return gathering.examine_for_peer(self._config)
             case CheckSettingsRequest():  # check this node against cluster-wide settings
                 return self._check_settings(request.agreed)
             case RemoveNodeRequest():  # drain and stop this node, and remove it from the settings
+                from quorate.tools.changes.leave import remove_leaving_node
+
                 return remove_leaving_node(self._config, request.node, request.force)
             case RewriteSettingsFileRequest():  # rewrite quorate.toml to the agreed settings
                 return update_config_file(self._config, request.agreed)
@@ -92,6 +119,8 @@ class PeerRequestExecutor:
         A node writes its settings file shortly after the cluster has agreed. Until then the file is merely out of date,
         not edited by hand, and the result says so with `is_file_outdated`.
         """
+        from quorate.tools.changes.fitness import check_proposed_settings
+
         result = check_proposed_settings(self._config, agreed)
         try:
             is_behind = result.file_settings is not None and matches_agreed_settings(read_settings(self._config))

@@ -65,6 +65,7 @@ def check_can_take_over(config: Path, format: int) -> settings.Settings:
             *store_modules,
         )
     )
+    _import_modules(importlib.import_module("quorate.peer_requests.work").LATE_MODULES)
     _check_stored_cib(paths.state_dir / "cib")
     return node_settings
 

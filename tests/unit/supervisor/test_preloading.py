@@ -81,3 +81,15 @@ def test_the_commands_of_agents_import_nothing_so_a_fresh_tool_server_does_not_w
 def test_a_console_that_cannot_be_loaded_does_not_crash_the_supervisor() -> None:
     preloading.preload_for_one_fork(("quorate.supervisor.preloading", "quorate.no_such_module"))
     assert "quorate.no_such_module" not in sys.modules
+
+
+def test_what_only_an_administrators_request_needs_is_not_preloaded() -> None:
+    script = """
+import sys
+from quorate.supervisor import preloading
+preloading.preload_modules(preloading._SHARED_MODULES)
+from quorate.peer_requests.work import LATE_MODULES
+assert "quorate.core.doctor" in sys.modules, "crm_mon needs it"
+print([name for name in LATE_MODULES if name in sys.modules])
+"""
+    assert subprocess.check_output([sys.executable, "-c", script], text=True, timeout=PATIENCE_SECONDS) == "[]\n"
