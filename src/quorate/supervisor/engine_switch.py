@@ -38,9 +38,8 @@ def engine_programs(engine: str, config: Path) -> Programs:
 
 
 def engine_command(engine: str, config: Path) -> list[str]:
-    return module_command(
-        "quorate.host.engine.heartbeat" if engine == "heartbeat" else "quorate.host.engine.corosync", config
-    )
+    module = "quorate.host.engine.heartbeat" if engine == "heartbeat" else "quorate.host.engine.corosync"
+    return python.module("quorate.host.lean_imports", module, "--config", str(config))
 
 
 def module_command(module: str, config: Path, *args: str) -> list[str]:

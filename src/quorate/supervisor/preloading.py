@@ -17,7 +17,7 @@ import sys
 from collections.abc import Iterable
 from pathlib import Path
 
-from quorate.host import places
+from quorate.host import lean_imports, places
 from quorate.model import settings
 from quorate.model.arbiters import Nature
 
@@ -96,8 +96,9 @@ def preload_modules(modules: Iterable[str]) -> None:
     """
     gc.disable()
     try:
-        for module in modules:
-            importlib.import_module(module)
+        with lean_imports.without_docstrings():
+            for module in modules:
+                importlib.import_module(module)
     finally:
         _clear_type_cache()
         gc.freeze()
