@@ -18,6 +18,8 @@ CHECK_INTERVAL_SECONDS = 10.0
 TRIM_GROWTH_BYTES = 2 * 1024 * 1024  # growth in bytes since the last trim that makes another trim worthwhile
 LARGE_DOCUMENT_BYTES = 1024 * 1024  # handling a CIB of this size makes a trim worthwhile
 _M_MMAP_THRESHOLD = -3
+_FILLER_SIZES = (2040, 1016, 504, 248, 120, 56, 24)  # With its header, each block takes a power of two.
+_FILLERS_PER_SIZE_MAX = 1000
 
 
 def set_mmap_threshold() -> None:
@@ -33,6 +35,23 @@ def trim_heap() -> None:
     """
     if trim := _libc_function("malloc_trim"):
         trim(0)
+
+
+def fill_heap_gaps() -> None:
+    """Occupy the free gaps of the heap for good, before this process forks.
+
+    A fork would put its first allocations into the gaps, and get a private copy of a whole page for each of them.
+    """
+    malloc, mallinfo2 = _libc_function("malloc"), _libc_function("mallinfo2")
+    if not (malloc and mallinfo2):
+        return
+    malloc.argtypes, malloc.restype, mallinfo2.restype = (ctypes.c_size_t,), ctypes.c_void_p, _Mallinfo2
+    trim_heap()  # This also merges adjacent gaps.
+    for size in _FILLER_SIZES:
+        top_bytes = mallinfo2().keepcost  # The free end of the heap, which malloc uses only if no gap fits.
+        for _ in range(_FILLERS_PER_SIZE_MAX):
+            if not malloc(size) or mallinfo2().keepcost != top_bytes:
+                break
 
 
 def keep_small() -> None:

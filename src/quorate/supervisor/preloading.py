@@ -17,7 +17,7 @@ import sys
 from collections.abc import Iterable
 from pathlib import Path
 
-from quorate.host import lean_imports, places
+from quorate.host import lean_imports, memory, places
 from quorate.model import settings
 from quorate.model.arbiters import Nature
 
@@ -100,6 +100,7 @@ def preload_modules(modules: Iterable[str]) -> None:
             for module in modules:
                 importlib.import_module(module)
     finally:
+        memory.fill_heap_gaps()
         _clear_type_cache()
         gc.freeze()
         gc.enable()
