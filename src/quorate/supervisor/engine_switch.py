@@ -39,7 +39,9 @@ def engine_programs(engine: str, config: Path) -> Programs:
 
 def engine_command(engine: str, config: Path) -> list[str]:
     module = "quorate.host.engine.heartbeat" if engine == "heartbeat" else "quorate.host.engine.corosync"
-    return python.module("quorate.host.lean_imports", module, "--config", str(config))
+    interpreter, *arguments = python.module("quorate.host.lean_imports", module, "--config", str(config))
+    # The option drops the column numbers of all code. Tracebacks keep their line numbers.
+    return [interpreter, "-Xno_debug_ranges", *arguments]
 
 
 def module_command(module: str, config: Path, *args: str) -> list[str]:
