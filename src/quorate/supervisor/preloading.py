@@ -17,7 +17,7 @@ import sys
 from collections.abc import Iterable
 from pathlib import Path
 
-from quorate.host import places
+from quorate.host import lean_imports, memory, places
 from quorate.model import settings
 from quorate.model.arbiters import Nature
 
@@ -27,7 +27,9 @@ _SHARED_MODULES = (
     "encodings.ascii",
     "encodings.idna",
     "lxml.etree",
+    "quorate.core.doctor",  # crm_mon imports this late, and a fresh tool server must not have to load it.
     "quorate.core.manager",
+    "quorate.core.prediction.text",
     "quorate.core.scheduler.actions.in_flight",
     "quorate.core.scheduler.facts.configuration",
     "quorate.core.scheduler.facts.nodes",
@@ -94,9 +96,11 @@ def preload_modules(modules: Iterable[str]) -> None:
     """
     gc.disable()
     try:
-        for module in modules:
-            importlib.import_module(module)
+        with lean_imports.without_docstrings():
+            for module in modules:
+                importlib.import_module(module)
     finally:
+        memory.fill_heap_gaps()
         _clear_type_cache()
         gc.freeze()
         gc.enable()
