@@ -25,6 +25,7 @@ _UNSAFE_IN_LINE = lazy_pattern(f"[\n{_CONTROL}{_DIRECTIONAL}{_SEPARATORS}{_NON_C
 # Also matches the colour codes that quorate's own commands use, so that they can be kept.
 _UNSAFE_OR_COLOUR = lazy_pattern(rf"\x1b\[(?:0|1|3[1-6]|1;31)m|{UNSAFE_CHARACTERS.pattern}")
 _NAMED_ESCAPES = {"\n": "\\n", "\r": "\\r"}
+_ENTITIES = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;", "'": "&#x27;"})
 
 
 def escape_one_line(text: str) -> str:
@@ -57,6 +58,11 @@ def escape_xml(text: str) -> str:
     text.
     """
     return UNSAFE_CHARACTERS.sub(_character_reference, text)
+
+
+def escape_markup(text: str) -> str:
+    """Escape text for XML or HTML like `html.escape`, whose import costs a daemon half a megabyte of entity tables."""
+    return text.translate(_ENTITIES)
 
 
 def _backslash_escape(match: re.Match[str]) -> str:

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping
-from html import escape
 from pathlib import Path
 
 import msgspec
@@ -18,6 +17,7 @@ import msgspec
 from quorate.core.effects import RunAgent
 from quorate.model.agents import format_fence_agent_input
 from quorate.model.agents.programs import find_program
+from quorate.model.escaping import escape_markup
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import say
 from quorate.model.words import LocalizedError
@@ -129,10 +129,10 @@ def service_metadata(
     """Return OCF metadata XML for an agent without parameters. `actions` are (name, timeout in seconds) pairs."""
     lines = [
         '<?xml version="1.0"?>',
-        f'<resource-agent name="{escape(name)}" version="0.1">',
+        f'<resource-agent name="{escape_markup(name)}" version="0.1">',
         "  <version>1.0</version>",
-        f'  <longdesc lang="en">{escape(long_description or short_description)}</longdesc>',
-        f'  <shortdesc lang="en">{escape(short_description)}</shortdesc>',
+        f'  <longdesc lang="en">{escape_markup(long_description or short_description)}</longdesc>',
+        f'  <shortdesc lang="en">{escape_markup(short_description)}</shortdesc>',
         "  <parameters/>",
         "  <actions>",
         *(

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping
-from html import escape
 from pathlib import Path
 
 from quorate import _build
@@ -25,6 +24,7 @@ from quorate.model.agents.programs import (
     is_valid_name,
     search_path,
 )
+from quorate.model.escaping import escape_markup
 
 from ..failure import CommandFailed, Exit
 
@@ -225,8 +225,8 @@ def _metadata_without_parameters(
         )
     )
     return (
-        f'<?xml version="1.0"?>\n<resource-agent name="{escape(name)}" version="0.1">\n  <version>1.0</version>\n'
-        f'  <longdesc lang="en">{escape(description)}</longdesc>\n'
-        f'  <shortdesc lang="en">{escape(short_description or description)}</shortdesc>\n  <parameters/>\n  <actions>\n{actions}'
+        f'<?xml version="1.0"?>\n<resource-agent name="{escape_markup(name)}" version="0.1">\n  <version>1.0</version>\n'
+        f'  <longdesc lang="en">{escape_markup(description)}</longdesc>\n'
+        f'  <shortdesc lang="en">{escape_markup(short_description or description)}</shortdesc>\n  <parameters/>\n  <actions>\n{actions}'
         f'  </actions>\n  <special tag="{standard.upper()}"/>\n</resource-agent>\n'
     )

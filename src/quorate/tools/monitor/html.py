@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import html
+from quorate.model.escaping import escape_markup
 
 from .status import ClusterStatus
 from .text import render as render_text
@@ -19,13 +19,13 @@ def render(
     cgi: bool = False,
     refresh_s: int = 0,
 ) -> str:
-    lines = ["<!DOCTYPE html>", "<html>", "<head>", '<meta charset="utf-8"/>', f"<title>{html.escape(title)}</title>"]
+    lines = ["<!DOCTYPE html>", "<html>", "<head>", '<meta charset="utf-8"/>', f"<title>{escape_markup(title)}</title>"]
     if refresh_s:
         lines.append(f'<meta http-equiv="refresh" content="{refresh_s}"/>')
     lines.append(f"<style>{_STYLE}</style>")
     if stylesheet:
-        lines.append(f'<link rel="stylesheet" href="{html.escape(stylesheet, quote=True)}"/>')
-    lines += ["</head>", "<body>", f"<h1>{html.escape(title)}</h1>"]
+        lines.append(f'<link rel="stylesheet" href="{escape_markup(stylesheet)}"/>')
+    lines += ["</head>", "<body>", f"<h1>{escape_markup(title)}</h1>"]
     depth = 0
     for line in render_text(status).splitlines():
         item = line.lstrip(" ")
@@ -34,13 +34,13 @@ def render(
             depth = _change_list_depth(lines, depth, max(level, 1))
             item_text = item[2:].expandtabs(2)
             class_attribute = ' class="bad"' if any(word in item_text for word in _PROBLEM_WORDS) else ""
-            lines.append(f"<li{class_attribute}>{html.escape(item_text)}</li>")
+            lines.append(f"<li{class_attribute}>{escape_markup(item_text)}</li>")
             continue
         depth = _change_list_depth(lines, depth, 0)
         if line.startswith("!! "):
-            lines.append(f'<p class="banner">{html.escape(line[3:])}</p>')
+            lines.append(f'<p class="banner">{escape_markup(line[3:])}</p>')
         elif line:
-            lines.append(f"<h2>{html.escape(line.rstrip(':').strip())}</h2>")
+            lines.append(f"<h2>{escape_markup(line.rstrip(':').strip())}</h2>")
     _change_list_depth(lines, depth, 0)
     lines += ["</body>", "</html>"]
     cgi_header = "Content-Type: text/html\n\n" if cgi else ""
