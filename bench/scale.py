@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import dataclasses
 import functools
 import itertools
 import os
@@ -47,6 +48,7 @@ STARTUP_TIMEOUT_S = 120
 IDLE_S = 10  # This is one monitor interval.
 # The aims are for the built-in engine, up to this number of nodes.
 AIM_NODES_MAX, AIM_CPU_PERCENT, AIM_FAILOVER_S = 16, 3.0, 1.6
+REBOOT_S = 120  # A fenced server is back after minutes. A lab node would boot at once, on the survivors' cores.
 RECOVERY_TARGET, CIB_BYTES_PER_PRIMITIVE = 0.5, 5_000
 METHOD = (
     "All nodes of a cluster share the machine's cores, and one cluster runs at a time. All stacks declare a loss after "
@@ -173,7 +175,7 @@ def _judge_aim(name: str, samples_by_size: dict[int, tuple[float, ...]], aim: fl
 def compare_recovery(other: Path, primitives: int, repeat: int) -> Row:
     def recover(python: str) -> float:
         stack = QuorateStack()
-        with Laboratory(plan_of(python)) as lab:
+        with Laboratory(dataclasses.replace(plan_of(python), boot_s=REBOOT_S)) as lab:
             lab.power_on()
             stack.wait_until_online(lab)
             cluster = size_live.Cluster(lab, stack, primitives)
@@ -190,9 +192,8 @@ def compare_recovery(other: Path, primitives: int, repeat: int) -> Row:
         target=RECOVERY_TARGET,
         digits=1,
         method=f"Three nodes run Dummy resources from a CIB of {primitives * CIB_BYTES_PER_PRIMITIVE / 1e6:g} MB. "
-        "The time lasts from the power cut of one node until all resources run again, fencing included. Fencing reboots "
-        "the node, which takes only seconds here. If it rejoins before the last start, the time also includes its probes "
-        "of all resources. Each sample has a new cluster.",
+        "The time lasts from the power cut of one node until all resources run again, fencing included. Like a "
+        f"server, the fenced node needs {REBOOT_S} s to boot. Each sample has a new cluster.",
     )
 
 
