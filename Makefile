@@ -26,7 +26,7 @@ help:
 	@echo "make simulate     run SEEDS=2000 simulated clusters with random faults"
 	@echo "make bench        compare failover times and resource use with Corosync and Pacemaker"
 	@echo "make deb, rpm     build the packages, in dist/"
-	@echo "make help-all     list all targets: more demonstrations, soak tests, simulations and benchmarks (see docs/testing.md)"
+	@echo "make help-all     list all targets: more demonstrations, soak tests, simulations and benchmarks (see docs/dev/testing.md)"
 
 help-all:
 	@echo "make demo        three nodes in namespaces, a web server, the active node is killed (KEEP=1 leaves it up, CONSOLE=1 with a link to its console)"
@@ -37,7 +37,7 @@ help-all:
 	@echo "make demo-confinement  the Debian packages in two virtual machines that enforce SELinux and AppArmor; needs root"
 	@echo "make unit        the quick tests: tests/unit, without root"
 	@echo "make test-of     the quick tests of a file or directory, FILE=src/...; without FILE: of the files that you changed"
-	@echo "make test        tests of every part; the cluster tests need root (docs/testing.md: which directory tests what)"
+	@echo "make test        tests of every part; the cluster tests need root (docs/dev/testing.md: which directory tests what)"
 	@echo "make test-long   the long tests, which make test leaves out"
 	@echo "make test-all    both in one run"
 	@echo "make test-again  repeat the failed tests, one at a time"
@@ -67,7 +67,7 @@ help-all:
 	@echo "make nemesis     FAULTS=1000 random faults on live clusters of each recipe, judged from outside (RECIPES=lock-lapse,fencing SEED=1 JOBS=9 MUTANT=name)"
 	@echo "make truth       checks the predictions of quorate prove for five clusters on live nodes (CLUSTER=web, lock, disk, database or unstoppable: one)"
 	@echo "make predictions every predicting command and all advice, on five live clusters with a past (CLUSTER=patroni ONLY=\"stop drill\" JOBS=2)"
-	@echo "make demo-machines  two machines with systemd are set up by docs/install.md; then what a client notices when they are upgraded, rebooted or lost"
+	@echo "make demo-machines  two machines with systemd are set up by docs/setup/install.md; then what a client notices when they are upgraded, rebooted or lost"
 	@echo "make demo-migration  three machines with systemd go from Debian's Pacemaker with diskless SBD to quorate, and back; needs root"
 	@echo "make demo-ansible  an Ansible play takes three empty nodes to a served address; needs root (ALL=1: also bad input, a new node and lost ones; ANSIBLE=newest)"
 	@echo "make soak-update  quorate update on three machines with systemd: a reboot, a broken package, power cuts in each step (ONLY=\"reboot broken\")"
@@ -385,9 +385,9 @@ matrix: .venv/.ready
 
 docs: .venv/.ready
 	@$(PYTHON) -Pm quorate.model.options > docs/reference/options.md
-	@$(PYTHON) -Pm quorate.tools.reference.settings docs/configuration.md
-	@$(PYTHON) -Pm quorate.tools.reference.access docs/access.md
-	@$(PYTHON) -Pm quorate.console.api.reference docs/reference/console-api.json docs/console-api.md
+	@$(PYTHON) -Pm quorate.tools.reference.settings docs/reference/configuration.md
+	@$(PYTHON) -Pm quorate.tools.reference.access docs/operate/access.md
+	@$(PYTHON) -Pm quorate.console.api.reference docs/reference/console-api.json docs/reference/console-api.md
 	@$(PYTHON) -Pm quorate.cli.man_pages share
 
 pictures: .venv/.ready

@@ -1,4 +1,4 @@
-"""The tests. docs/testing.md describes the directories."""
+"""The tests. docs/dev/testing.md describes the directories."""
 
 from pathlib import Path
 

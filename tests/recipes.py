@@ -1,4 +1,4 @@
-"""The ACL roles that docs/access.md recommends, parsed from that page, and CIB changes that probe what a role
+"""The ACL roles that docs/operate/access.md recommends, parsed from that page, and CIB changes that probe what a role
 allows.
 """
 
@@ -10,7 +10,7 @@ from pathlib import Path
 
 from tests.build import primitive
 
-PAGE = Path(__file__).parents[1] / "docs" / "access.md"
+PAGE = Path(__file__).parents[1] / "docs" / "operate/access.md"
 READER = "reader"
 
 

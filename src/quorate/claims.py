@@ -6,7 +6,7 @@
         if held:
             ...  # runs only on this node, and only in this program
 
-The claim is released at the end of the block. Claims need quorate's two-node key-value store (docs/store.md), and the
+The claim is released at the end of the block. Claims need quorate's two-node key-value store (docs/recipes/claims.md), and the
 privileges of root or of the group haclient.
 """
 

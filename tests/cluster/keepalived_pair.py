@@ -1,4 +1,4 @@
-"""Two lab nodes that run a real keepalived and nginx, and the commands of docs/keepalived-import.md on them."""
+"""Two lab nodes that run a real keepalived and nginx, and the commands of docs/recipes/keepalived-import.md on them."""
 
 from __future__ import annotations
 
@@ -32,7 +32,9 @@ def pair_plan(confs: Mapping[str, str], ips: list[str], scripts: Mapping[str, st
 
 def documented_commands(heading: str) -> list[tuple[str, list[str]]]:
     """Return the node and the words of each command in a section of the page, with the lab's addresses."""
-    section = (REPO_ROOT / "docs/keepalived-import.md").read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    section = (
+        (REPO_ROOT / "docs/recipes/keepalived-import.md").read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    )
     section = section.replace("10.0.0.", "10.77.0.").replace(" lb2-keepalived", f" {COPY}")
     return [
         (node, [f"{BIN}/quorate", *shlex.split(rest)])

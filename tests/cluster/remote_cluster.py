@@ -1,4 +1,4 @@
-"""Two cluster nodes and a remote node, set up as in docs/remote.md: `quorate remote` with only its own key file."""
+"""Two cluster nodes and a remote node, set up as in docs/recipes/remote.md: `quorate remote` with only its own key file."""
 
 from __future__ import annotations
 

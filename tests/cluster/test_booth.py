@@ -1,4 +1,4 @@
-"""Run Debian's booth with two two-node clusters and an arbitrator, set up as in docs/booth.md.
+"""Run Debian's booth with two two-node clusters and an arbitrator, set up as in docs/recipes/booth.md.
 
 The service must run at only one site at a time. `make booth` unpacks booth and runs these tests. The package with its
 resource agent cannot be installed, because it depends on Pacemaker.
@@ -28,7 +28,7 @@ EAST, WEST = SITES
 ARBITRATOR = "judge"
 NODES = (*SITES[EAST], *SITES[WEST], ARBITRATOR)
 # The page uses the addresses of the lab.
-_, CONF, SITE_SCRIPT = code_blocks((DOCS / "booth.md").read_text(), "Set it up")
+_, CONF, SITE_SCRIPT = code_blocks((DOCS / "recipes/booth.md").read_text(), "Set it up")
 CONFIGURATION = f"""\
 property stonith-enabled=true stonith-action=reboot
 op_defaults timeout=120s

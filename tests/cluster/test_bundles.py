@@ -1,4 +1,4 @@
-"""Run a promotable service in a bundle as in docs/bundles.md, and kill the service, its container and its host.
+"""Run a promotable service in a bundle as in docs/recipes/bundles.md, and kill the service, its container and its host.
 
 `make bundles-podman` runs the same tests with real podman and an image that contains the Debian package.
 """

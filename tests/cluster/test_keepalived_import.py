@@ -1,4 +1,4 @@
-"""Migrate a real keepalived pair with the commands of docs/keepalived-import.md, while a client uses its address."""
+"""Migrate a real keepalived pair with the commands of docs/recipes/keepalived-import.md, while a client uses its address."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Run the lab examples of README.md and docs/install.md line by line, exactly as written.
+"""Run the lab examples of README.md and docs/setup/install.md line by line, exactly as written.
 
 A comment such as `web runs on n2` is checked as an assertion.
 """
@@ -78,7 +78,7 @@ def test_the_first_cluster_and_its_rehearsal(reader: Reader) -> None:
     assert sum(bool(RUNS.search(line)) for line in lines) >= 2
     for line in lines:
         reader.sees(line)
-    save, *lines = block("docs/install.md", "Rehearse")
+    save, *lines = block("docs/setup/install.md", "Rehearse")
     assert "# on a node of your real cluster" in save
     reader.types(f"quorate lab enter n1 {save}")
     reader.types(last)

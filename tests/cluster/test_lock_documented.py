@@ -1,4 +1,4 @@
-"""Run the example of docs/lock-service.md as written, on two nodes with no other split-brain protection.
+"""Run the example of docs/setup/lock-service.md as written, on two nodes with no other split-brain protection.
 
 The lock service grants nothing in the first minute after it starts. A node that is refused must retry by itself, both
 after the first start and after a power cut of all three machines. The same holds for any resource that depends on
@@ -21,7 +21,7 @@ from .lock_cluster import ARBITER, NODES, LockCluster, explained
 
 pytestmark = pytest.mark.namespaces
 
-PAGE = Path(__file__).resolve().parents[2] / "docs/lock-service.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs/setup/lock-service.md"
 # The default maximum lease; the service waits this long after a start, in case it has lost its store.
 LONGEST_MS = 60_000
 SERVED_SECONDS = 300  # a refused start costs its whole timeout on each node

@@ -1,4 +1,4 @@
-"""Add and remove live nodes with the commands of docs/operations.md while a client is served."""
+"""Add and remove live nodes with the commands of docs/operate/changes.md while a client is served."""
 
 from __future__ import annotations
 

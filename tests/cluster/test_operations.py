@@ -1,4 +1,4 @@
-"""Run every command of docs/operations.md as written, section by section, on live nodes.
+"""Run every command of docs/operate/changes.md as written, section by section, on live nodes.
 
 A command runs on n1, or where its comment says (`# on n2`, `# on every node`). Questions are answered with yes, and a
 printed `quorate join` line is run on the invited machine. Each section starts with a cluster of n1 and n2 and a bare
@@ -28,7 +28,7 @@ from tests.contract.lock_service import write_certificate
 
 pytestmark = pytest.mark.namespaces
 
-PAGE = Path(__file__).resolve().parents[2] / "docs/operations.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs/operate/changes.md"
 NODES = ("n1", "n2", "n3")
 LOCKS = "locks"  # the machine of the lock service
 FILE = "/etc/quorate/quorate.toml"

@@ -20,7 +20,7 @@ from tests.waiting import until
 pytestmark = pytest.mark.namespaces
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
-PAGES = ("doctor", "history", "prove", "replay")
+PAGES = ("troubleshoot/doctor", "operate/history", "operate/prove", "troubleshoot/incidents")
 TYPED = re.compile(r"(?:quorate|crm|cibadmin|cp) .*")
 LEFT_OUT = re.compile(r"quorate init|systemctl")  # the nodes are already configured and running
 # These commands may exit non-zero, because they have a finding or would need a confirmation.

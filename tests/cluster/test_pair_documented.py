@@ -1,4 +1,4 @@
-"""Type the commands of docs/keepalived.md on two empty machines, with the lab's addresses in place of the page's.
+"""Type the commands of docs/recipes/keepalived.md on two empty machines, with the lab's addresses in place of the page's.
 
 The lab's machines have a stand-in for systemctl that knows only quorate's unit. So the OCF agent of nginx takes the
 place of `systemd:nginx`. The tests build on each other, in the order of the page.
@@ -20,7 +20,7 @@ from tests.waiting import PATIENCE_SECONDS, until
 
 pytestmark = pytest.mark.namespaces
 
-PAGE = Path(__file__).resolve().parents[2] / "docs/keepalived.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs/recipes/keepalived.md"
 NODES = ("n1", "n2")
 # What `--start` looks for on a machine with systemd and the package.
 LIKE_INSTALLED = "mkdir -p /run/systemd/system /etc/systemd/system; touch /etc/systemd/system/quorate.service"

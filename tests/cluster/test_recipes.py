@@ -1,4 +1,4 @@
-"""Test on a live node that each role recommended in docs/access.md allows what the page promises and nothing else."""
+"""Test on a live node that each role recommended in docs/operate/access.md allows what the page promises and nothing else."""
 
 from __future__ import annotations
 

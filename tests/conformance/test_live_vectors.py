@@ -31,7 +31,7 @@ clone ms2 de2 meta promotable=true notify=true
 primitive de3 ocf:pacemaker:Dummy
 clone c3 de3
 """
-# Intended differences (docs/commands.md): malformed XML is refused as such, and the other options came with later
+# Intended differences (docs/reference/commands.md): malformed XML is refused as such, and the other options came with later
 # releases of Pacemaker.
 OTHERWISE = {
     "cibadmin -R --xml-text <bad": 78,

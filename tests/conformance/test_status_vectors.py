@@ -1,7 +1,7 @@
 """Run recorded Pacemaker commands on CIB files in this process, and compare the exit codes and output per command.
 
 The recordings are not part of the project. Without them the test is skipped and reports their number.
-`status_floor.json` holds the numbers of matches, which must not fall. docs/commands.md lists the intended differences.
+`status_floor.json` holds the numbers of matches, which must not fall. docs/reference/commands.md lists the intended differences.
 """
 
 from __future__ import annotations

@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 QUORATE = str(Path(sys.executable).parent / "quorate")
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "store.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs" / "recipes/claims.md"
 WORKER = "echo $$ >pid.new; mv pid.new pid; while [ -e alive ]; do sleep 0.05; done\n"  # it runs until the test deletes `alive`
 
 

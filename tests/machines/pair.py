@@ -1,4 +1,4 @@
-"""Try docs/keepalived-import.md and docs/keepalived.md on two virtual machines with systemd, while a client asks nginx.
+"""Try docs/recipes/keepalived-import.md and docs/recipes/keepalived.md on two virtual machines with systemd, while a client asks nginx.
 
 The machines are shut down at the end, unless $KEEP is set.
 """

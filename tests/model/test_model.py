@@ -1,7 +1,7 @@
 """Check the Promela models of self-fencing and of the fence race with Spin: one search for each line of cases.txt.
 
 Spin translates a model into a C program that searches all its states. The program is compiled once and reads its case from the
-environment. docs/simulation.md says what the models cover.
+environment. docs/dev/simulation.md says what the models cover.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Compare this scheduler's actions with the distribution's crm_simulate (Pacemaker 2.1) on random clusters.
 
 The tests are skipped if that is not installed. Two changes between Pacemaker 2.1 and 3 show here, both in clusters with
-a colocation that is negative or whose primary is a clone (docs/conformance.md). A few decisions may differ in those
+a colocation that is negative or whose primary is a clone (docs/dev/conformance.md). A few decisions may differ in those
 clusters, and none in the others.
 """
 
@@ -96,7 +96,7 @@ def test_the_same_actions_as_pacemaker(kind: str, tmp_path: Path) -> None:
 def test_the_same_actions_for_richer_shapes(kind: str, tmp_path: Path) -> None:
     """Use bundles, tickets, date and attribute rules, utilization and sets.
 
-    Of 999 such clusters 15 differed, mostly in the placement of bundle replicas (docs/conformance.md).
+    Of 999 such clusters 15 differed, mostly in the placement of bundle replicas (docs/dev/conformance.md).
     """
     differences: dict[int, tuple[Decision, Decision]] = {}
     for seed in range(SHAPES):

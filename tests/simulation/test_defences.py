@@ -88,7 +88,7 @@ def test_a_few_of_all_pairs(script: FaultScript) -> None:
 )
 def test_the_surviving_node_is_as_the_page_says(recipe: str, situation: str, expected: str) -> None:
     assert format_cell(recipe, situation) == expected
-    page = (Path(__file__).parents[2] / "docs" / "split-brain.md").read_text()
+    page = (Path(__file__).parents[2] / "docs" / "setup/protection.md").read_text()
     head, row = (
         next(line for line in page.splitlines() if line.startswith(start))
         for start in ("| Defence |", f"| `{recipe}`:")

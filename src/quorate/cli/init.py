@@ -110,7 +110,7 @@ def init(
 ) -> int:
     """Write the first quorate.toml of a cluster.
 
-    With --virtual-ip and --start, this node serves the address when the command ends (docs/keepalived.md).
+    With --virtual-ip and --start, this node serves the address when the command ends (docs/recipes/keepalived.md).
 
     With --engine corosync, it also writes Corosync's file and key."""
     if not cluster or not nodes:
@@ -126,7 +126,7 @@ def init(
         return print_error_and_return(
             Exit.EXISTS,
             f"{settings_path} exists, so this node is set up already; to go on: `{start_command()}` if it does not run, "
-            "then `quorate invite`; to add an address, see docs/keepalived.md",
+            "then `quorate invite`; to add an address, see docs/recipes/keepalived.md",
         )
     if settings_path.exists() and not force:
         return print_error_and_return(

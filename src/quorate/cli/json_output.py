@@ -1,4 +1,4 @@
-"""The `--json` option of the commands that report. docs/commands.md lists the keys of each document."""
+"""The `--json` option of the commands that report. docs/reference/commands.md lists the keys of each document."""
 
 from __future__ import annotations
 

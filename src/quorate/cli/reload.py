@@ -27,7 +27,7 @@ _POLL_SECONDS = 0.1
 _STEP_TIMEOUT_NS = 300 * SECOND  # no step of a reload takes this long
 _TOO_OLD_MESSAGE = (
     "The quorate that runs here cannot be replaced while it runs: it is older than `quorate reload`. Upgrade this node with maintenance "
-    "once (docs/upgrade.md)"
+    "once (docs/operate/upgrade.md)"
 )
 
 

@@ -37,7 +37,7 @@ def remote_key_command(name: str, config: str | None) -> int:
         return ExitCode.CONFIG
     if sys.stdout.isatty():
         click.echo(
-            "warning: this is a secret, and the terminal shows it; docs/remote.md has a line that sends it to the machine",
+            "warning: this is a secret, and the terminal shows it; docs/recipes/remote.md has a line that sends it to the machine",
             err=True,
         )
     click.echo(remote_key.render(key), nl=False)

@@ -1,5 +1,5 @@
 """The settings that all nodes share, each declared once. To add one, add a field to `SharedSettings`
-(docs/extending.md).
+(docs/dev/extending.md).
 
 `Settings` (one node's settings) and `AgreedSettings` (the replicated, cluster-wide settings) inherit the fields. The
 quorate.toml parser, `quorate set`, the settings digest and the reference page use the declarations. `cluster`, `engine`

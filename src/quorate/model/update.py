@@ -1,5 +1,5 @@
 """The data types of a rolling update of the nodes: the replicated run, and the reports of each node's updater
-(docs/update.md).
+(docs/operate/patching.md).
 
 A *run* updates the whole cluster, one node after another, and one node's part is its *turn*. The run goes through
 *steps* (`UpdateStep`). A step may give the nodes an *order*, such as to download or install, which the *updater*

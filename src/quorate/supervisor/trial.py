@@ -42,7 +42,7 @@ def check_can_take_over(config: Path, format: int) -> settings.Settings:
         raise TrialError(
             f"The running quorate cannot be replaced by version {__version__} while it runs: their handover formats "
             f"differ (format {format}, "
-            f"here {reloading.HANDOVER_FORMAT}). Use maintenance (docs/upgrade.md)"
+            f"here {reloading.HANDOVER_FORMAT}). Use maintenance (docs/operate/upgrade.md)"
         )
     try:
         node_settings = kept_settings.node_settings(config)

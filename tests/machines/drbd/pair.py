@@ -55,8 +55,8 @@ IN_SYNC = drbd_shows("cs:Connected*ds:UpToDate/UpToDate")
 
 
 def fencing_sections(policy: str) -> str:
-    """Return the sections of docs/drbd.md with this fencing policy, and with a resync rate that suits the machines."""
-    (sections,) = code_blocks((DOCS / "drbd.md").read_text(), "Set-up", "text")
+    """Return the sections of docs/recipes/postgresql-drbd.md with this fencing policy, and with a resync rate that suits the machines."""
+    (sections,) = code_blocks((DOCS / "recipes/postgresql-drbd.md").read_text(), "Set-up", "text")
     before, after = sections.split("fencing resource-and-stonith;")
     return textwrap.indent(f"{before}fencing {policy}; c-plan-ahead 0; resync-rate 50M;{after}", "  ")
 

@@ -1,4 +1,4 @@
-"""Set up GFS2 with the commands of docs/gfs2.md, and apply random faults while both nodes append to one file.
+"""Set up GFS2 with the commands of docs/recipes/gfs2.md, and apply random faults while both nodes append to one file.
 
 After each fault exactly one node must have kept running, and no acknowledged write may be lost. At the end, fsck.gfs2
 must find nothing. The machines are shut down at the end, unless $KEEP is set.
@@ -68,7 +68,7 @@ def set_up(site: Site) -> None:
     site.start_quorate("corosync")
     site.configure(FENCE_DEVICES.format(delay="") + "property stonith-action=off")
     # The image has what the first block installs.
-    _, *blocks = code_blocks((DOCS / "gfs2.md").read_text(), "Set it up")
+    _, *blocks = code_blocks((DOCS / "recipes/gfs2.md").read_text(), "Set it up")
     for block in blocks:
         for placeholder, value in _PLACEHOLDERS.items():
             block = block.replace(placeholder, value)

@@ -1,4 +1,4 @@
-"""Migrate three machines from Debian's Pacemaker to quorate and back, as docs/migration.md describes.
+"""Migrate three machines from Debian's Pacemaker to quorate and back, as docs/recipes/pacemaker.md describes.
 
 The cluster has diskless SBD, a virtual IP, and a drop-in for pacemaker.service. The machines are containers, so sbd has
 no watchdog device and resets its machine by itself. No step may reset a machine or interrupt the address.

@@ -1,4 +1,4 @@
-"""Set up two machines with the commands of docs/install.md, as a reader would, until they serve a virtual IP."""
+"""Set up two machines with the commands of docs/setup/install.md, as a reader would, until they serve a virtual IP."""
 
 from __future__ import annotations
 
@@ -69,8 +69,8 @@ class Pair:
         return text in self.machines.ask(machine, command)[1]
 
     def follow(self) -> None:
-        """Run the steps of docs/install.md. Raise `Trouble` at the first command that fails."""
-        for step in steps((DOCS / "install.md").read_text(), "Two machines"):
+        """Run the steps of docs/setup/install.md. Raise `Trouble` at the first command that fails."""
+        for step in steps((DOCS / "setup/install.md").read_text(), "Two machines"):
             targets = CONTROLLERS if step.machine == BOTH else (VALUES[step.machine],)
             for command in map(for_here, step.commands):
                 if command.startswith(("stonith_admin", "quorate doctor")):

@@ -1,4 +1,4 @@
-"""Add a third machine as a remote node that serves a virtual IP, as docs/remote.md describes."""
+"""Add a third machine as a remote node that serves a virtual IP, as docs/recipes/remote.md describes."""
 
 from __future__ import annotations
 
@@ -19,13 +19,13 @@ _DEVICE = f"crm configure primitive off-{REMOTE} stonith:fence_laboratory params
 
 
 def add(pair: Pair) -> None:
-    """Run the steps of docs/remote.md. Raise `Trouble` at the first command that fails."""
+    """Run the steps of docs/recipes/remote.md. Raise `Trouble` at the first command that fails."""
     pair.machines.order("up", REMOTE)
     until(f"{REMOTE} has booted", lambda: pair.says(REMOTE, "systemctl is-system-running", "running"))
     pair.copy(REMOTE)
     pair.type(REMOTE, "apt-get install ./quorate_*.deb")  # the first step asks for this in prose
     _install_ssh_key(pair)
-    for step in steps((DOCS / "remote.md").read_text(), "Add a remote node"):
+    for step in steps((DOCS / "recipes/remote.md").read_text(), "Add a remote node"):
         machine = CONTROLLERS[0] if step.machine == MEMBER else REMOTE
         for command in [for_here(line, _VALUES) for line in step.commands]:
             pair.say(f"{step.number}. {machine}: {command}")

@@ -109,7 +109,7 @@ class Rounds:
 
 
 def format_table(rounds: list[Round]) -> str:
-    """Format the rounds as a Markdown table for docs/benchmarks.md."""
+    """Format the rounds as a Markdown table for docs/reference/figures.md."""
     rows = [f"| {round_.name} | {_format_gap(round_.gap)} | {round_.load:.0f} |" for round_ in rounds]
     return "\n".join(["| What happened | Time without an answer | Load of the host |", "|---|---:|---:|", *rows])
 

@@ -1,4 +1,4 @@
-"""The clusters that the nemesis test runs, and what docs/split-brain.md promises for each.
+"""The clusters that the nemesis test runs, and what docs/setup/protection.md promises for each.
 
 The arbiters and quorum settings are those of the simulator's recipes, from which the table of that page is made.
 """
@@ -14,7 +14,7 @@ from quorate.simulation.campaigns.random_faults.plan import RECIPES as SIMULATED
 from quorate.simulation.campaigns.random_faults.plan import DefenceRecipe as Defence
 from tests.machines import ROOT
 
-MANUAL = Path(ROOT, "docs", "split-brain.md")
+MANUAL = Path(ROOT, "docs", "setup/protection.md")
 # The manual's times for a fence device come from the simulator, where agents take almost no time. Here a fence agent,
 # the fence device and the service's start are real processes.
 AGENTS_S = 3.0

@@ -1,4 +1,4 @@
-"""Bring up the cluster of docs/patroni.md in a lab, for other tests to use."""
+"""Bring up the cluster of docs/recipes/patroni.md in a lab, for other tests to use."""
 
 from __future__ import annotations
 

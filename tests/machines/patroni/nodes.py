@@ -43,7 +43,7 @@ done
 
 
 def plan(patroni: str, *, with_etcd: bool = False, rate: int = 0) -> LabPlan:
-    """Return the plan of the nodes of docs/patroni.md. `patroni` is the path of the executable.
+    """Return the plan of the nodes of docs/recipes/patroni.md. `patroni` is the path of the executable.
 
     With `with_etcd`, etcd runs instead of quorate. `rate` is pgbench's transactions per second, or 0 for no pgbench.
     """

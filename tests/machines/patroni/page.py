@@ -1,4 +1,4 @@
-"""The files and commands of docs/patroni.md, with a lab's addresses and paths in place of the page's."""
+"""The files and commands of docs/recipes/patroni.md, with a lab's addresses and paths in place of the page's."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from quorate.lab import LabPlan
 from quorate.lab.stacks import VIRTUAL_IP
 from tests.machines.installation.guide import DOCS, code_blocks, put
 
-PAGE = DOCS / "patroni.md"
+PAGE = DOCS / "recipes/patroni.md"
 CONFIG = "/etc/patroni/config.yml"
 
 

@@ -1,4 +1,4 @@
-"""Check what docs/patroni.md says about a diverged primary, an orderly shutdown and a pause.
+"""Check what docs/recipes/patroni.md says about a diverged primary, an orderly shutdown and a pause.
 
 Each scenario starts and ends with two working databases. It returns a line for the report, or raises `Trouble`.
 """

@@ -1,1 +1,1 @@
-"""`make predictions`: judge quorate's predictions and advice on live clusters with a past (docs/testing.md)."""
+"""`make predictions`: judge quorate's predictions and advice on live clusters with a past (docs/dev/testing.md)."""

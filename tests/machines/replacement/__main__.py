@@ -1,4 +1,4 @@
-"""Migrate clusters from Pacemaker to quorate and back, as docs/migration.md describes, while a client writes.
+"""Migrate clusters from Pacemaker to quorate and back, as docs/recipes/pacemaker.md describes, while a client writes.
 
 Each cluster is migrated, has Pacemaker removed, is rebooted node by node, loses the power of its active node, goes back
 to Pacemaker, and loses that power again. The machines are shut down at the end, unless $KEEP is set.
@@ -81,7 +81,7 @@ class RoundTrip:
     def _type(self, steps: Sequence[page.Step]) -> None:
         """Type each command on its nodes, and repeat it where it says so."""
         if not steps:
-            raise Trouble("docs/migration.md lacks the steps")
+            raise Trouble("docs/recipes/pacemaker.md lacks the steps")
         for step in steps:
             nodes = list(self._site.nodes) if step.is_for_every_node else ["c1"]
             if step.command == "quorate import hold --undo":

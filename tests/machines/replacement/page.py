@@ -1,4 +1,4 @@
-"""The commands of docs/migration.md, so that the test types what the manual says."""
+"""The commands of docs/recipes/pacemaker.md, so that the test types what the manual says."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ class Step(NamedTuple):
 
 
 def _section(heading: str) -> str:
-    text = (DOCS / "migration.md").read_text()
+    text = (DOCS / "recipes/pacemaker.md").read_text()
     return text[text.index(f"# {heading}\n") :].partition("\n#")[0]
 
 

@@ -1,4 +1,4 @@
-"""The case `bare`: machines with Debian's default configuration, plus only what docs/storage.md prescribes.
+"""The case `bare`: machines with Debian's default configuration, plus only what docs/recipes/storage.md prescribes.
 
 The other cases are tuned for speed: udev ignores RAID arrays and volumes there, and the client detects a dead path
 sooner than it does by default.
@@ -24,7 +24,7 @@ sed -i 's/event_activation = 0/# event_activation = 1/' /etc/lvm/lvm.conf
 systemctl unmask -q lvm2-monitor blk-availability
 systemctl enable -q lvm2-monitor blk-availability rtslib-fb-targetctl
 """
-# The steps of "Prepare both controllers" in docs/storage.md.
+# The steps of "Prepare both controllers" in docs/recipes/storage.md.
 _DOCUMENTED_SETUP = """set -e
 modprobe -a dm_multipath iscsi_target_mod
 echo 'AUTO -all' >> /etc/mdadm/mdadm.conf
@@ -35,7 +35,7 @@ systemctl disable -q --now rtslib-fb-targetctl
 sync
 """
 # Restore the defaults of open-iscsi and the kernel, and install the multipath.conf of "Connect a client".
-# The script reads docs/storage.md from its standard input.
+# The script reads docs/recipes/storage.md from its standard input.
 _CLIENT = """set -e
 sed -i -E 's/(noop_out_interval|noop_out_timeout) = .*/\\1 = 5/; s/(replacement_timeout) = .*/\\1 = 120/' /etc/iscsi/iscsid.conf
 sed -n '/^# .etc.multipath.conf/,/^```/p' | grep -v '^```' > /etc/multipath.conf
@@ -72,7 +72,7 @@ def _prepare(stack: Stack) -> None:
     on_both(lambda controller: machines.run(controller, _DEBIAN_DEFAULTS + _DOCUMENTED_SETUP))
     for action in ("off", "on"):
         on_both(partial(machines.order, action))
-    machines.run("client", _CLIENT, data=(TOP / "docs/storage.md").read_bytes())
+    machines.run("client", _CLIENT, data=(TOP / "docs/recipes/storage.md").read_bytes())
     until(
         "both controllers are online", lambda: stack.prints("c1", "crm_mon -1", f"Online: [ {' '.join(CONTROLLERS)} ]")
     )

@@ -1,4 +1,4 @@
-"""Run the commands of "Change a set" in docs/storage.md while the client writes, and check that each one worked."""
+"""Run the commands of "Change a set" in docs/recipes/storage.md while the client writes, and check that each one worked."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""RAID sets as the client uses them: created as docs/storage.md describes, connected, and written to.
+"""RAID sets as the client uses them: created as docs/recipes/storage.md describes, connected, and written to.
 
 `Volume` is a set that is exported over iSCSI. The module `files` has the NFS variant.
 """
@@ -90,7 +90,7 @@ class Export(abc.ABC):
 
     @abc.abstractmethod
     def size(self) -> int:
-        """Return the volume's size as the client sees it, after any rescan that docs/storage.md prescribes."""
+        """Return the volume's size as the client sees it, after any rescan that docs/recipes/storage.md prescribes."""
 
     def make(self) -> None:
         """Create the set, or adopt it if a kept lab already has it, even under another name.

@@ -1,4 +1,4 @@
-"""A second set whose write cache DRBD mirrors between the controllers (D5 in docs/scenarios.md), and the mirror's
+"""A second set whose write cache DRBD mirrors between the controllers (D5 in docs/dev/scenarios.md), and the mirror's
 loss.
 """
 

@@ -138,7 +138,7 @@ class RareEvents:
     def reserve_with_foreign_key(self) -> None:
         """Put a foreign reservation on a disk that is to become a spare.
 
-        The disk must be refused, and then accepted once the reservation is cleared as docs/agents.md describes.
+        The disk must be refused, and then accepted once the reservation is cleared as docs/reference/agents.md describes.
         """
         disk = self._disks.take_blank_disk()
         register = f"sg_persist --out --register-ignore --param-sark={FOREIGN_KEY} {disk}"

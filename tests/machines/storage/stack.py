@@ -1,4 +1,4 @@
-"""Set up a cluster of two storage controllers as docs/storage.md describes, and query the status of its sets."""
+"""Set up a cluster of two storage controllers as docs/recipes/storage.md describes, and query the status of its sets."""
 
 from __future__ import annotations
 

@@ -43,7 +43,7 @@ class Takeovers:
                 raise Trouble(f"{controller} was fenced although it was healthy")
 
     def fail_port(self) -> None:
-        """Take down the home controller's client port, and restore it after the takeover (D3 in docs/scenarios.md)."""
+        """Take down the home controller's client port, and restore it after the takeover (D3 in docs/dev/scenarios.md)."""
         with self.expect_no_fencing():
             self._machines.run("c1", "ip link set san1 down")
             self.wait_for_sets_on("c2")
@@ -52,9 +52,9 @@ class Takeovers:
             self._stack.await_paths()
 
     def give_back(self) -> None:
-        """Return all sets to c1 (D4 in docs/scenarios.md).
+        """Return all sets to c1 (D4 in docs/dev/scenarios.md).
 
-        `give-back` refuses a degraded set, so such a set is moved as docs/storage.md describes.
+        `give-back` refuses a degraded set, so such a set is moved as docs/recipes/storage.md describes.
         """
         with self.expect_no_fencing():
             for export in self._stack.exports:
@@ -78,7 +78,7 @@ class Takeovers:
         export.node = target
 
     def cut_power(self, victim: str = "c1") -> None:
-        """Cut the power of a controller, and wait until its partner serves alone (D2 in docs/scenarios.md)."""
+        """Cut the power of a controller, and wait until its partner serves alone (D2 in docs/dev/scenarios.md)."""
         other = other_than(victim)
         with self.expect_no_fencing(other):
             self._machines.order("off", victim)

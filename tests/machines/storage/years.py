@@ -25,10 +25,10 @@ LAST_RELEASE = "6d994e32"
 MINUTES_PER_COUNT = 3  # the default count of 20 gives an hour
 
 (_ADD_CLIENTS,) = (
-    block for block in code_blocks((DOCS / "storage.md").read_text(), "Make a set") if "NfsClients" in block
+    block for block in code_blocks((DOCS / "recipes/storage.md").read_text(), "Make a set") if "NfsClients" in block
 )
 _CLIENTS = f"set -e\n{_ADD_CLIENTS}crm_resource --wait\nchmod 777 /srv/md11/home\n".replace("md11", "{name}")
-# This follows "When a disk is missing" in docs/storage.md.
+# This follows "When a disk is missing" in docs/recipes/storage.md.
 _ADD_PARITY_LOG = """mdadm --wait /dev/{name}
 set -e
 crm resource stop {name}
@@ -113,7 +113,7 @@ def released(rounds: Rounds, count: int, words: Sequence[str] = ()) -> None:
 
 
 def _upgrade(stack: Stack, takeovers: Takeovers, controller: str) -> None:
-    """Upgrade a controller as "Update a controller" in docs/storage.md describes."""
+    """Upgrade a controller as "Update a controller" in docs/recipes/storage.md describes."""
     with takeovers.expect_no_fencing():
         for export in stack.exports:
             if export.node == controller:

@@ -50,7 +50,7 @@ def run(line: str) -> tuple[int, Any]:
     text_code, json_code = (result.return_value or result.exit_code for result in results)
     assert text_code == json_code
     document = json.loads(results[1].stdout)
-    manual = (REPO_ROOT / "docs/commands.md").read_text().partition("## JSON")[2]
+    manual = (REPO_ROOT / "docs/reference/commands.md").read_text().partition("## JSON")[2]
     row = next(row for row in manual.splitlines() if row.startswith(f"| `quorate {line}"))
     assert [name for name in document if f"`{name}`" not in row] == []
     return json_code, document

@@ -135,5 +135,6 @@ def test_a_report_has_the_same_words_in_colour_and_none_in_json(tmp_path: Path) 
     ],
 )
 def test_the_verdicts_in_the_manual_are_coloured(command: str, start: str, coloured: str) -> None:
-    lines = (REPO_ROOT / f"docs/{command}.md").read_text().splitlines()
+    (page,) = (REPO_ROOT / "docs").glob(f"*/{command}.md")
+    lines = page.read_text().splitlines()
     assert coloured in add_colour(next(line for line in lines if line.startswith(start)), command)

@@ -172,7 +172,7 @@ def test_bad_edits_get_one_clear_message(site: Site) -> None:
 
 
 def test_the_example_of_the_manual(site: Site) -> None:
-    example = (REPO_ROOT / "docs/console-api.md").read_text().partition("```json\n")[2].partition("```")[0]
+    example = (REPO_ROOT / "docs/reference/console-api.md").read_text().partition("```json\n")[2].partition("```")[0]
     site.commit(site.edit(*json.loads(example)["edits"]))
     assert value(site, "web", "resource-stickiness") == ["100"] and site.stored("//rsc_location/@node") == ["n1"]
 

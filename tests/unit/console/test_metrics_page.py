@@ -403,7 +403,9 @@ def test_the_commands_in_alerts_and_dashboard_exist() -> None:
 
 def test_the_page_in_the_manual_has_each_metric_with_its_labels() -> None:
     lines = re.findall(
-        r"^\| `((?:ha_cluster|quorate)_\w+)` \|([^|]*)\|", (REPO_ROOT / "docs/metrics.md").read_text(), re.MULTILINE
+        r"^\| `((?:ha_cluster|quorate)_\w+)` \|([^|]*)\|",
+        (REPO_ROOT / "docs/reference/metrics.md").read_text(),
+        re.MULTILINE,
     )
     assert {name: tuple(re.findall(r"`(\w+)`", labels)) for name, labels in lines} == {
         name: family.labels for name, family in FAMILIES.items()
@@ -413,7 +415,9 @@ def test_the_page_in_the_manual_has_each_metric_with_its_labels() -> None:
 def test_the_page_in_the_manual_has_each_alert_with_its_severity() -> None:
     alerts = re.findall(r"- alert: (\w+)[\s\S]*?severity: (\w+)", ALERTS.read_text())
     assert (
-        re.findall(r"^\| `(Quorate\w+)` \| (\w+) \|", (REPO_ROOT / "docs/metrics.md").read_text(), re.MULTILINE)
+        re.findall(
+            r"^\| `(Quorate\w+)` \| (\w+) \|", (REPO_ROOT / "docs/reference/metrics.md").read_text(), re.MULTILINE
+        )
         == alerts
     )
 

@@ -1,4 +1,4 @@
-"""docs/install.md can be followed by a program: each step names its machine and its commands."""
+"""docs/setup/install.md can be followed by a program: each step names its machine and its commands."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ ANSWER = "[{at}] 64 bytes from 10.77.0.100: icmp_seq={number} ttl=64 time=0.05 m
 
 
 def test_the_steps_for_two_machines() -> None:
-    parsed = steps((DOCS / "install.md").read_text(), "Two machines")
+    parsed = steps((DOCS / "setup/install.md").read_text(), "Two machines")
     assert [step.number for step in parsed] == list(range(1, len(parsed) + 1))
     assert all(step.commands for step in parsed)
     assert {step.machine for step in parsed} == {"n1", "n2", BOTH}

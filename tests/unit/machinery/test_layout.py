@@ -1,4 +1,4 @@
-"""Checks the layout of the tests (docs/testing.md)."""
+"""Checks the layout of the tests (docs/dev/testing.md)."""
 
 from __future__ import annotations
 

@@ -20,7 +20,7 @@ from quorate.simulation.campaigns.random_faults.mutants import MUTANTS
 from quorate.simulation.campaigns.watching.mutants import BUGS as SERVICES_BUGS
 from tests import REPO_ROOT
 
-PAGES = ("docs/rules.md", "docs/scenarios.md", "docs/SECURITY.md", "docs/extending.md")
+PAGES = ("docs/dev/rules.md", "docs/dev/scenarios.md", "docs/concepts/security.md", "docs/dev/extending.md")
 PATH = re.compile(r"`((?:src|tests|docs|agents|demo|bench)/[\w./-]+)(?:::(\w+))?`")
 BUG = re.compile(r"`([a-z]+(?:-[a-z]+)+)`")
 
@@ -49,7 +49,7 @@ def test_mutants_exist_and_each_is_named():
     assert mutants_promises.wait_too_short.__name__.replace("_", "-") in MUTANTS
     known = set(MUTANTS) | set(BUGS) | set(LIFE_BUGS) | set(SERVICES_BUGS) | {mutant.name for mutant in GROUP_MUTANTS}
     known |= set(ADDRESS_BUGS)
-    rows = [line for line in (REPO_ROOT / "docs/rules.md").read_text().splitlines() if line.startswith("|")]
+    rows = [line for line in (REPO_ROOT / "docs/dev/rules.md").read_text().splitlines() if line.startswith("|")]
     named = {bug for row in rows for bug in BUG.findall(row.rsplit("|", 2)[1])}
     assert named <= known, named - known
     assert {*BUGS, *SERVICES_BUGS, *ADDRESS_BUGS} <= named, {*BUGS, *SERVICES_BUGS, *ADDRESS_BUGS} - named
@@ -58,7 +58,7 @@ def test_mutants_exist_and_each_is_named():
 
 
 def test_every_scenario_has_a_row():
-    text = (REPO_ROOT / "docs/scenarios.md").read_text()
+    text = (REPO_ROOT / "docs/dev/scenarios.md").read_text()
     groups = {"M": 7, "C": 3, "R": 12, "S": 13, "D": 5, "X": 4}
     for letter, count in groups.items():
         for number in range(1, count + 1):

@@ -1,4 +1,4 @@
-"""The product has one implementation of each of these jobs (docs/ARCHITECTURE.md).
+"""The product has one implementation of each of these jobs (docs/dev/architecture.md).
 
 Any other one fails here unless it is listed with a reason.
 """

@@ -1,4 +1,4 @@
-"""docs/commands.md names every command."""
+"""docs/reference/commands.md names every command."""
 
 from __future__ import annotations
 
@@ -7,5 +7,5 @@ from tests import REPO_ROOT
 
 
 def test_every_command_is_documented() -> None:
-    text = (REPO_ROOT / "docs" / "commands.md").read_text()
+    text = (REPO_ROOT / "docs" / "reference/commands.md").read_text()
     assert [name for name in COMPAT_COMMANDS if f"`{name}`" not in text] == []

@@ -34,7 +34,7 @@ def test_every_printed_command_is_one() -> None:
 def test_every_documented_command_is_valid() -> None:
     root = SOURCE.parents[1]
     mentions = [
-        mention for page in [root / "README.md", *sorted((root / "docs").glob("*.md"))] for mention in documented(page)
+        mention for page in [root / "README.md", *sorted((root / "docs").rglob("*.md"))] for mention in documented(page)
     ]
     assert len(mentions) > 300
     mistakes = [(mention.place, mention.text, wrong(mention.text)) for mention in mentions]

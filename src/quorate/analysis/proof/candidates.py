@@ -267,7 +267,7 @@ def _quorum_disk_candidates(
     quorum = msgspec.structs.replace(settings.quorum, two_node=False)
     lines = [] if settings.watchdog.device else [WATCHDOG_LINE]
     lines += [
-        f"quorate arbiter add disk disk device={DISK_BY_ID_PREFIX}DISK  # a shared disk, as in docs/quorum-disk.md"
+        f"quorate arbiter add disk disk device={DISK_BY_ID_PREFIX}DISK  # a shared disk, as in docs/setup/quorum-disk.md"
     ]
     commands = ("configure primitive fence-disk stonith:fence_quorate_disk op monitor interval=60s", *enable_commands)
     new_settings = msgspec.structs.replace(

@@ -21,7 +21,7 @@ from quorate.simulation.world import World
 
 from .present_state import PresentState
 
-# These times begin when the leader key is released, and fit Patroni with loop_wait = 2 (docs/patroni.md).
+# These times begin when the leader key is released, and fit Patroni with loop_wait = 2 (docs/recipes/patroni.md).
 KEY_TAKEOVER_MS = 1_500  # until the standby has the key, and its node has the attribute
 SWITCHOVER_KEY_MS = 250  # the same in a switchover, in which the standby is told to expect the key
 ELECTION_MS = 3_000  # until the new primary accepts writes

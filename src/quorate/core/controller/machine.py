@@ -21,7 +21,7 @@ briefly for operations in flight, and not at all if the membership has changed.
 
 The state names are Pacemaker's, because crmadmin and the shells wait for them.
 
-Source: Pacemaker Development, "Controller"; docs/rules.md, "Rules of the log", rules 4, 5, 7, 8 and 9.
+Source: Pacemaker Development, "Controller"; docs/dev/rules.md, "Rules of the log", rules 4, 5, 7, 8 and 9.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The findings of `quorate doctor` about the configuration of the DLM (docs/gfs2.md).
+"""The findings of `quorate doctor` about the configuration of the DLM (docs/recipes/gfs2.md).
 
 `services` checks `interleave` for all ordered clones, and `tools/doctor/dlm` inspects the machine.
 """

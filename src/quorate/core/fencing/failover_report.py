@@ -6,7 +6,7 @@ there), when the failover is complete, and the text of the report. Every node re
 at the end reports them. No cluster decision depends on them.
 
 The steps are: heartbeats lost on every path; reset sent; power is off; no access by the old node; resources start;
-gratuitous ARP. They follow scenario S2 of docs/scenarios.md.
+gratuitous ARP. They follow scenario S2 of docs/dev/scenarios.md.
 """
 
 from __future__ import annotations

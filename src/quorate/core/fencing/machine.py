@@ -16,7 +16,7 @@ A request names the target's boot id, so that a node that has since rebooted is 
 But a command that was already sent to a device cannot be revoked, and may hit the new boot. A node that goes down
 because of such a stale request (a *late command*) is given time to boot again instead of being fenced (`race`).
 
-Source: docs/rules.md, "Rules of the log", rules 4 and 8.
+Source: docs/dev/rules.md, "Rules of the log", rules 4 and 8.
 """
 
 from __future__ import annotations

@@ -13,7 +13,7 @@ the outage, unless the device reports that the node is already off (`execution`)
 different delay, even if no resource has a priority, or disables it (0). If any device has `pcmk_delay_base` or
 `pcmk_delay_max`, that applies instead.
 
-Source: scenario S3 of docs/scenarios.md; Pacemaker Explained, priority-fencing-delay.
+Source: scenario S3 of docs/dev/scenarios.md; Pacemaker Explained, priority-fencing-delay.
 """
 
 from __future__ import annotations

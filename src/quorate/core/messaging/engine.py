@@ -17,7 +17,7 @@ Terms:
 - changeover: the period in which both the old and the new settings are in use. Settings are numbered by their epoch.
 
 Source of the design: view-synchronous group communication with a coordinator that numbers the messages of each view
-(extended virtual synchrony). docs/engine.md describes it.
+(extended virtual synchrony). docs/dev/engine.md describes it.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Authorizes the requests of remote and guest nodes (docs/remote.md).
+"""Authorizes the requests of remote and guest nodes (docs/recipes/remote.md).
 
 Such a node may change its own attributes, report its own results, and make the requests that resource agents need
 there. If its connection has the meta attribute `remote-trusted`, it may make every request listed in `OPEN`. Root on

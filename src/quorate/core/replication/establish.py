@@ -12,7 +12,7 @@ Each view gets a number, its *epoch*, which every member records on disk (`promi
 if it held the state of its previous view; a member whose manager (main cluster process) has just started is not.
 
 A test such as `plan.rules_version >= entries.PROMISES` enables a newer behaviour only if all members support it. See
-also rules 4, 5, 6 and 8 of the log, in docs/rules.md.
+also rules 4, 5, 6 and 8 of the log, in docs/dev/rules.md.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ from .unseen import is_still_followed, set_followed_since_boot
 
 # The functions below compute the plan for a view: the source, the new epoch, which members need a snapshot, what
 # happens to each member's own history, and the DC. They depend only on the hellos, so every member gets the same
-# result. See rules 2 (epoch), 3 (synced) and 6 (merge) of the log in docs/rules.md.
+# result. See rules 2 (epoch), 3 (synced) and 6 (merge) of the log in docs/dev/rules.md.
 
 
 def _feature_set_sort_key(feature_set: str) -> tuple[int, ...]:

@@ -18,7 +18,7 @@ This module decides when this node is synced, and when a view continues without 
 state is adopted), `apply.py` (what an entry does), `entry_log.py` (commits), `replica.py` (write permission and the
 DC), `outbox.py` (the send queue), `saving.py` (disk writes) and `core/quorum` (the partition's permissions).
 
-Source: the project's rules of the log 1 to 6 (docs/rules.md).
+Source: the project's rules of the log 1 to 6 (docs/dev/rules.md).
 """
 
 from __future__ import annotations

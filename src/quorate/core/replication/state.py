@@ -2,7 +2,7 @@
 
 This module makes no decisions. `apply.py` changes the state, and all other code only reads it.
 
-The CIB holds the configuration (durable; see the rules of the log in docs/rules.md) and the status section (volatile).
+The CIB holds the configuration (durable; see the rules of the log in docs/dev/rules.md) and the status section (volatile).
 The other fields hold what Pacemaker's format has no place for: the boot ids and presence (status) of nodes, pending
 actions, fencing, and the outcomes of client requests.
 """

@@ -2,7 +2,7 @@
 container.
 
 A bundle that contains a primitive makes one guest node of each replica. `quorate remote` is the main process of its
-container (docs/bundles.md). Source: Pacemaker Explained, "Bundles".
+container (docs/recipes/bundles.md). Source: Pacemaker Explained, "Bundles".
 """
 
 from __future__ import annotations

@@ -60,7 +60,7 @@ def _rkt_resources(top: Element) -> Iterator[tuple[str, Sentence]]:
             yield primitive.get("id") or "", say("configuration.in-bundle")
 
 
-# The functions below find resources that are the DLM or need it. dlm_controld needs Corosync (docs/gfs2.md).
+# The functions below find resources that are the DLM or need it. dlm_controld needs Corosync (docs/recipes/gfs2.md).
 
 
 def dlm_daemons(top: Element) -> Iterator[tuple[str, Sentence]]:

@@ -28,7 +28,7 @@ PORT_DEFAULT = 5405
 _COEFFICIENT_DEFAULT = 650  # Corosync's default for `token_coefficient`, in ms.
 _INVALID_NAME_CHARACTERS = lazy_pattern(r"[^A-Za-z0-9_.-]+")
 _QUORUM_DEVICE_TEMPLATE = """
-# In place of Corosync's quorum device: a lock service on the same machine ({host}), see docs/lock-service.md.{more}
+# In place of Corosync's quorum device: a lock service on the same machine ({host}), see docs/setup/lock-service.md.{more}
 # [[arbiters]]
 # name = "outside"
 # kind = "lock"

@@ -1,7 +1,7 @@
 """The table of cluster options, which are the name-value pairs of crm_config. Names and defaults are those of Pacemaker
 2.1 and 3.
 
-Each row needs a field in `reading.ClusterOptions`, and code that reads the field (docs/extending.md).
+Each row needs a field in `reading.ClusterOptions`, and code that reads the field (docs/dev/extending.md).
 """
 
 from __future__ import annotations

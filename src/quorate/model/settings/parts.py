@@ -117,7 +117,7 @@ class WatchdogSettings(msgspec.Struct, frozen=True, kw_only=True):
 # - [alerts]: the user that runs alert agents, and the address at which operators can answer alerts. These are not in
 #   the CIB, because a user who may write the CIB must not control them.
 # - [console]: where this node serves the web console and its API.
-# - [store]: the two nodes that hold the cluster's key-value store, and where etcd clients reach it (docs/store.md).
+# - [store]: the two nodes that hold the cluster's key-value store, and where etcd clients reach it (docs/recipes/claims.md).
 #
 # [alerts] and [console] may differ between nodes.
 

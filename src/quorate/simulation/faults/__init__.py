@@ -2,7 +2,7 @@
 
 A fault is an immutable value, such as a `PowerCut` with a node and a duration. Its `inject(cluster)` applies it.
 Campaigns (the kinds of runs of `quorate simulate`), `quorate prove`, `quorate what-if` and tests all inject these
-values. Campaigns can also draw them at random from the seed. docs/extending.md explains how to add one.
+values. Campaigns can also draw them at random from the seed. docs/dev/extending.md explains how to add one.
 """
 
 from __future__ import annotations

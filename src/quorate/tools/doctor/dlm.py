@@ -1,4 +1,4 @@
-"""Finds what on this machine keeps the DLM from having a node fenced, or from using all links (docs/gfs2.md).
+"""Finds what on this machine keeps the DLM from having a node fenced, or from using all links (docs/recipes/gfs2.md).
 
 Source: dlm.conf(5).
 """

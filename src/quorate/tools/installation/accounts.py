@@ -3,7 +3,7 @@ changed or deleted.
 
 haclient and hacluster are Pacemaker's accounts, with the same values as in its Debian package, so that both packages
 can be installed in either order. The other users are for processes that face a network: they own no files and may send
-no requests to the cluster (docs/SECURITY.md).
+no requests to the cluster (docs/concepts/security.md).
 """
 
 from __future__ import annotations

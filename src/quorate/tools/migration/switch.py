@@ -49,7 +49,7 @@ _SBD_MARKER = "imported-sbd"  # an empty file in the state directory: sbd was en
 _NO_DIVERSIONS_WARNING = (
     "warning: Pacemaker's commands keep their names on this system, so DRBD's handlers and monitoring checks do not "
     "reach quorate. Remove the packages pacemaker and pacemaker-cli before `quorate import manage`, but first check "
-    "that no agent in use is removed with them (docs/migration.md)."
+    "that no agent in use is removed with them (docs/recipes/pacemaker.md)."
 )
 
 
@@ -275,7 +275,7 @@ def _check_no_dlm() -> None:
         raise CommandFailed(
             Exit.UNSAFE,
             "the DLM runs here (dlm_controld), and could not have a node fenced after the switch; let Pacemaker stop it and all that "
-            "needs it, import with `--engine corosync`, and start it again after `quorate import manage` (docs/gfs2.md)",
+            "needs it, import with `--engine corosync`, and start it again after `quorate import manage` (docs/recipes/gfs2.md)",
         )
 
 

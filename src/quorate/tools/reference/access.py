@@ -1,4 +1,4 @@
-"""Generates the tables in docs/access.md from the authorization table: who may send which request on which socket, and
+"""Generates the tables in docs/operate/access.md from the authorization table: who may send which request on which socket, and
 the limits.
 
 `make docs` writes each table between its two marker comments. A test checks that the tables are up to date.

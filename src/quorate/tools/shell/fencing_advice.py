@@ -31,8 +31,8 @@ if TYPE_CHECKING:
 _COMMANDS_MAX = 6
 _WAYS_FOR_DATA = (
     "A service with data needs proof that a lost node is off. Configure one of these first:",
-    "    a fence device (`crm ra list stonith`, docs/fencing.md)",
-    '    a watchdog and, for two nodes, a lock service (docs/split-brain.md, "Failover without a fence device")',
+    "    a fence device (`crm ra list stonith`, docs/setup/fencing.md)",
+    '    a watchdog and, for two nodes, a lock service (docs/setup/protection.md, "Failover without a fence device")',
 )
 
 
@@ -54,7 +54,7 @@ def format_missing_device(
     if eligible_ids:
         lines.append(
             "A service without data, such as a virtual IP or nginx, needs none if two copies of it do no harm "
-            "(docs/keepalived.md):"
+            "(docs/recipes/keepalived.md):"
         )
         lines += (
             f"    {_format_command(trial, name, registry, is_staged=name in changed_ids)}"

@@ -228,7 +228,13 @@ def test_two_copies_of_a_harmless_service_are_a_notice() -> None:
 
 def test_an_empty_cluster_is_told_the_ways_without_a_fence_device() -> None:
     report = doctor(pair(resources=""))[2]
-    for words in ("overlap=harmless", "docs/keepalived.md", "lock service", "HOST:5480", "docs/split-brain.md"):
+    for words in (
+        "overlap=harmless",
+        "docs/recipes/keepalived.md",
+        "lock service",
+        "HOST:5480",
+        "docs/setup/protection.md",
+    ):
         assert words in report
 
 

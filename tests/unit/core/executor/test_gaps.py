@@ -326,7 +326,7 @@ def test_a_regular_monitor_that_checked_before_the_event_does_not_end_the_wait()
 
 
 def test_the_manuals_command_turns_events_off():
-    page = (REPO_ROOT / "docs/services.md").read_text()
+    page = (REPO_ROOT / "docs/concepts/failure-detection.md").read_text()
     (command,) = [line for line in page.splitlines() if line.startswith("crm ") and "monitor-on-event" in line]
     day = SimulatedDay(
         1,

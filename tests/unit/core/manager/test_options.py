@@ -166,7 +166,7 @@ def test_an_option_that_is_documented_has_a_reader(option: Option) -> None:
     field = field_name(option)
     has_reader = field in of_options or copied().get(field) in of_anything
     assert has_reader, (
-        f"nothing reads {option.name}: read `options.{field}` where it has its effect (docs/extending.md), or remove its row"
+        f"nothing reads {option.name}: read `options.{field}` where it has its effect (docs/dev/extending.md), or remove its row"
     )
 
 

@@ -1,4 +1,4 @@
-"""Tests for what each role in docs/access.md must not allow, and for what the broader ACLs of earlier releases
+"""Tests for what each role in docs/operate/access.md must not allow, and for what the broader ACLs of earlier releases
 allow.
 """
 

@@ -12,13 +12,13 @@ from quorate.host import arbiters
 from quorate.model.arbiters import POWER_BY_KIND, Nature
 from tests import REPO_ROOT
 
-PAGE = REPO_ROOT / "docs" / "split-brain.md"
+PAGE = REPO_ROOT / "docs" / "setup/protection.md"
 
 
 @pytest.mark.parametrize("kind", [kind for kind, nature in POWER_BY_KIND.items() if nature is not Nature.POSTPONE])
 def test_each_kind_that_is_asked_has_a_driver(kind: str) -> None:
     module = f"{arbiters.__name__}.{kind}"
-    assert find_spec(module), f"write src/quorate/host/arbiters/{kind}.py with a class Driver (docs/extending.md)"
+    assert find_spec(module), f"write src/quorate/host/arbiters/{kind}.py with a class Driver (docs/dev/extending.md)"
     driver = import_module(module).Driver
     assert list(inspect.signature(driver).parameters) == ["arbiter", "local_node"]
     assert all(inspect.iscoroutinefunction(getattr(driver, name)) for name in ("ask", "close"))
@@ -27,4 +27,4 @@ def test_each_kind_that_is_asked_has_a_driver(kind: str) -> None:
 def test_the_page_about_split_brain_says_what_each_kind_can_do() -> None:
     top = PAGE.read_text().partition("\n## ")[0]
     missing = [kind for kind in POWER_BY_KIND if f"`{kind}`" not in top]
-    assert not missing, "add them to the table of kinds at the top of docs/split-brain.md"
+    assert not missing, "add them to the table of kinds at the top of docs/setup/protection.md"

@@ -1,4 +1,4 @@
-"""Tests that docs/configuration.md matches the declared options, and that its example is a valid file."""
+"""Tests that docs/reference/configuration.md matches the declared options, and that its example is a valid file."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from quorate.model.settings import SETTINGS_KEYS, Settings
 from quorate.tools.reference.settings import format_page
 from tests import REPO_ROOT
 
-PAGE = REPO_ROOT / "docs" / "configuration.md"
+PAGE = REPO_ROOT / "docs" / "reference/configuration.md"
 
 
 def test_the_page_is_current() -> None:

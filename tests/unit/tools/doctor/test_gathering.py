@@ -175,7 +175,7 @@ def test_what_may_not_be_read_is_named_and_nothing_follows_from_it(
 
 def test_every_finding_is_in_the_list_and_on_the_page(quorate: Run) -> None:
     code, out, _ = quorate("doctor", "--codes")
-    page = (REPO_ROOT / "docs" / "doctor.md").read_text()
+    page = (REPO_ROOT / "docs" / "troubleshoot/doctor.md").read_text()
     assert code == 0
     for line in out.splitlines():
         name, _, meaning = line.partition("  ")

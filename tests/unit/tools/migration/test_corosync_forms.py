@@ -169,7 +169,7 @@ def test_a_quorum_device_becomes_an_arbiter_to_be_set_up(text: str, two_node: bo
     )
     assert (
         "quorum.device: the quorum device on q.example.net does not vote here; in its place run a lock service there and enable the "
-        f"[[arbiters]] at the end of quorate.toml (docs/lock-service.md), {until}; its heuristics become an arbiter of "
+        f"[[arbiters]] at the end of quorate.toml (docs/setup/lock-service.md), {until}; its heuristics become an arbiter of "
         "kind command"
     ) in said(imported)
     assert '# url = "https://q.example.net:5480"' in imported.text

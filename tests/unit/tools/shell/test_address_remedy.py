@@ -42,4 +42,4 @@ def test_the_command_changes_only_the_agent(shell: Shell, lines: list[str], name
 
 def test_the_manual_shows_this_command() -> None:
     command = agent_change_command(etree.Element("primitive", id="vip"))
-    assert command in (REPO_ROOT / "docs/doctor.md").read_text().splitlines()
+    assert command in (REPO_ROOT / "docs/troubleshoot/doctor.md").read_text().splitlines()

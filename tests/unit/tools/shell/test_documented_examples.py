@@ -25,10 +25,10 @@ AGENTS = {
 @pytest.mark.parametrize(
     ("page", "heading", "path"),
     [
-        ("install", "A service with data", "group[@id='database']/primitive[@id='db']"),
-        ("patroni", "How clients find the primary", "rsc_location[@rsc='pg-address']/rule"),
-        ("booth", "Set it up", "group[@id='booth-site']/primitive[@id='booth']"),
-        ("bundles", "Run a service inside a bundle", "bundle[@id='cache']/primitive[@id='redis']"),
+        ("setup/install", "A service with data", "group[@id='database']/primitive[@id='db']"),
+        ("recipes/patroni", "How clients find the primary", "rsc_location[@rsc='pg-address']/rule"),
+        ("recipes/booth", "Set it up", "group[@id='booth-site']/primitive[@id='booth']"),
+        ("recipes/bundles", "Run a service inside a bundle", "bundle[@id='cache']/primitive[@id='redis']"),
     ],
 )
 def test_the_example_is_one_change(shell: Shell, page: str, heading: str, path: str) -> None:

@@ -12,7 +12,7 @@ It is not enough that the node has left cleanly, is presumed off, or has rejoine
 Both partitions of a two-node cluster ask at the same moment. So the fencing is of the cluster's own kind, with this
 partition's permission and fencing delay, and not of an operator's. The other nodes need not know this request.
 
-Source: docs/gfs2.md.
+Source: docs/recipes/gfs2.md.
 """
 
 from __future__ import annotations

@@ -115,7 +115,7 @@ def untrusted_device_banners(state: ReplicatedState) -> Iterator[Sentence]:
             yield say("manager.device-lied", device=device.id, node=false_confirmations[device.id])
 
 
-# The status of quorate's two-node key-value store (docs/store.md). Each node publishes in a node attribute whether its
+# The status of quorate's two-node key-value store (docs/recipes/claims.md). Each node publishes in a node attribute whether its
 # programs hold keys or claims there. A claim is a name that a program has reserved for its node. If the store is
 # *closed* (refuses requests) until an operator acts, the attribute also says why.
 

@@ -32,7 +32,7 @@ SENTENCES: Mapping[str, str] = {
     "too-large": "每个实例或同步组最多导入 {addresses} 个地址和 {checks} 个带权重的检查；请将其拆分",
     "members-disagree": "{name} 的各实例可能选出不同的主节点；请让它们在两个节点上的地址相同，并在每个节点上使用同一个优先级",
     "unknown": "此处无法识别 {keyword}，不会导入",
-    "mail": "配置告警之前不会发送邮件（docs/alerts.md）",
+    "mail": "配置告警之前不会发送邮件（docs/operate/alerts.md）",
     "announcements": "quorate 按自己的次数和间隔通告地址，不会定期重复",
     "monitoring": "keepalived 的 SNMP 和 D-Bus 接口将不再存在；请改为监控 `quorate status`",
     "strict": "在严格模式下 keepalived 可能丢弃发往虚拟 IP 的数据包；quorate 会接收它们，请检查防火墙",

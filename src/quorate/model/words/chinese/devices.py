@@ -21,7 +21,7 @@ SENTENCES: Mapping[str, str] = {
     "of-device": "{device}：{what}",
     "letter-unread": (
         "{agent} 写入的磁盘只有 SBD 守护进程会读取，而本集群没有它。节点会继续运行，因此不使用此设备；请改用 "
-        "stonith:fence_quorate_disk 和 disk 类型的仲裁器（docs/quorum-disk.md）"
+        "stonith:fence_quorate_disk 和 disk 类型的仲裁器（docs/setup/quorum-disk.md）"
     ),
     "only-checks": "{agent} 只检查隔离是否有意义，因此不单独使用；请把它放在能关闭节点的设备之前，并在同一隔离级别中",
     "only-tells": "{agent} 只告诉 OpenStack 节点已关闭，因此不单独使用；请把它放在能关闭节点的设备之后，并在同一隔离级别中",

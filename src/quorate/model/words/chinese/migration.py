@@ -8,15 +8,15 @@ SENTENCES: Mapping[str, str] = {
     "node": "节点 {node}",
     "ring": "环 {ring}",
     "rests": "{problem}；它保留在配置中，但不起作用",
-    "bundle": "它的容器会重新启动，以 `quorate remote` 代替 pacemaker-remoted；请先把 quorate 装入镜像（docs/bundles.md）",
-    "remote-node": "远程节点由 `quorate remote` 服务，而不是 pacemaker_remote；那里需要单独的密钥（docs/remote.md）",
+    "bundle": "它的容器会重新启动，以 `quorate remote` 代替 pacemaker-remoted；请先把 quorate 装入镜像（docs/recipes/bundles.md）",
+    "remote-node": "远程节点由 `quorate remote` 服务，而不是 pacemaker_remote；那里需要单独的密钥（docs/recipes/remote.md）",
     "node-left-out": "只在配置中，不在 corosync.conf 中；不予采用",
     "no-effect": "在此不起作用：{why}",
     "moved-default": "变为 {section} 中的 {name}",
-    "calls-program": "让 crm_mon 调用程序，在此不支持：请为该程序配置告警（docs/alerts.md）",
+    "calls-program": "让 crm_mon 调用程序，在此不支持：请为该程序配置告警（docs/operate/alerts.md）",
     "sbd": (
         "此处不使用 SBD；由于 /etc/default/sbd 和 /etc/sysconfig/sbd 中没有找到看门狗，也无法转换它；"
-        "请配置隔离设备，或配置看门狗和仲裁盘（docs/quorum-disk.md）"
+        "请配置隔离设备，或配置看门狗和仲裁盘（docs/setup/quorum-disk.md）"
     ),
     "agent-missing": "没有安装在此节点上；安装之前 {resources:row} 不能在此运行",
     "other-name": "{given!r} 不能用作此处的名称；改为 {name}",
@@ -41,7 +41,7 @@ SENTENCES: Mapping[str, str] = {
     "device": "仲裁设备",
     "device-on": "{host} 上的仲裁设备",
     "device-idle": (
-        "{device} 在此不投票；请在那里改为运行锁服务，并启用 quorate.toml 末尾的 [[arbiters]]（docs/lock-service.md），{until}"
+        "{device} 在此不投票；请在那里改为运行锁服务，并启用 quorate.toml 末尾的 [[arbiters]]（docs/setup/lock-service.md），{until}"
     ),
     "until-fenced": "在此之前，每个节点在另一个被隔离后都可以继续（two_node）",
     "until-voted": "在此之前只有节点投票",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-_REMEDY = "请删除该属性，只在不保存数据的服务上设置它（docs/keepalived.md）"
+_REMEDY = "请删除该属性，只在不保存数据的服务上设置它（docs/recipes/keepalived.md）"
 
 SENTENCES: Mapping[str, str] = {
     "holds-data": "overlap=harmless 不适用于 {resource}：{agent} 保存数据，同时运行两份会损坏数据。\n" + _REMEDY,
@@ -12,7 +12,7 @@ SENTENCES: Mapping[str, str] = {
     "guest": "overlap=harmless 不适用于 {resource}：它是客户机节点，或在 bundle 中运行。\n" + _REMEDY,
     "needs-device": (
         "没有隔离设备，因此 {resources:listed} 无法启动；只有设置了 overlap=harmless 的服务不需要隔离设备。\n"
-        "请配置隔离（docs/fencing.md），或使用看门狗实现故障转移（docs/split-brain.md）"
+        "请配置隔离（docs/setup/fencing.md），或使用看门狗实现故障转移（docs/setup/protection.md）"
     ),
     "fence-device": "overlap=harmless 不适用于 {resource}：它是隔离设备。\n请删除该属性",
     "has-rule": "{resource} 的 overlap 不能依赖规则。\n请把它移到不带规则的元属性中",

@@ -80,7 +80,7 @@ SENTENCES: Mapping[str, str] = {
         "priority on each node"
     ),
     "unknown": "{keyword} is not known in this place, and is not imported",
-    "mail": "no mail is sent until you configure an alert (docs/alerts.md)",
+    "mail": "no mail is sent until you configure an alert (docs/operate/alerts.md)",
     "announcements": (
         "quorate announces an address with its own count and interval, and does not repeat that periodically"
     ),

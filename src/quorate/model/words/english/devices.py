@@ -30,7 +30,7 @@ SENTENCES: Mapping[str, str] = {
     "letter-unread": (  # the agent writes an SBD poison pill, but this cluster runs no SBD daemon to read it
         "{agent} writes to a disk that only an SBD daemon reads, and none belongs to this cluster. The node would "
         "keep running, so the device is not used; use stonith:fence_quorate_disk with an arbiter of kind disk "
-        "(docs/quorum-disk.md)"
+        "(docs/setup/quorum-disk.md)"
     ),
     "only-checks": (
         "{agent} only checks whether a fencing makes sense, so it is not used alone; put it in the same fencing "

@@ -17,18 +17,18 @@ SENTENCES: Mapping[str, str] = {
     "rebooted-with-lockspaces": "{node} has rebooted and has lockspaces again; waiting until the DLM accepts it",
     "stop-refused": (
         "the cluster would not stop the DLM on {node}, so the node would be fenced; first end the maintenance, and let "
-        "the cluster manage the DLM and all that uses it (docs/gfs2.md)"
+        "the cluster manage the DLM and all that uses it (docs/recipes/gfs2.md)"
     ),
     "engine-refused": (
-        "the DLM runs on {nodes:listed}, and needs Corosync; stop and delete its resources first (docs/gfs2.md)"
+        "the DLM runs on {nodes:listed}, and needs Corosync; stop and delete its resources first (docs/recipes/gfs2.md)"
     ),
-    "engine-needed": "the DLM ({names:listed}) needs Corosync; delete its resources first (docs/gfs2.md)",
+    "engine-needed": "the DLM ({names:listed}) needs Corosync; delete its resources first (docs/recipes/gfs2.md)",
     "address-refused": (
-        "the DLM runs on {nodes:listed}, and uses the addresses of the links; stop its resources first (docs/gfs2.md)"
+        "the DLM runs on {nodes:listed}, and uses the addresses of the links; stop its resources first (docs/recipes/gfs2.md)"
     ),
     "port-purpose": "the locks of the DLM",
     "no-fencing": "{name} runs the DLM, but no lost node can be fenced, so its locks would block all nodes",
-    "add-fencing": "configure a fence device, and leave stonith-enabled at true (docs/fencing.md)",
+    "add-fencing": "configure a fence device, and leave stonith-enabled at true (docs/setup/fencing.md)",
     "no-freeze": "no-quorum-policy is {policy}, but GFS2 and lvmlockd cannot be stopped without quorum",
     "freeze": "let a partition without quorum wait",
     "no-on-fail": "no monitor of {name} has on-fail=fence, so a node whose DLM has failed first tries stops that hang",
@@ -41,5 +41,5 @@ SENTENCES: Mapping[str, str] = {
     "tcp-on-links": "the DLM uses TCP, with which the kernel refuses several links or uses only the first",
     "use-sctp": "write protocol=sctp into this file on all nodes, then stop the DLM on all of them and start it again",
     "unit-enabled": "systemd starts dlm_controld at boot, and that daemon does not find quorate's dlm_stonith",
-    "start-by-cluster": "let only the cluster start it (docs/gfs2.md)",
+    "start-by-cluster": "let only the cluster start it (docs/recipes/gfs2.md)",
 }

@@ -102,7 +102,7 @@ SENTENCES: Mapping[str, str] = {
     "only-concerns": "{problem}. This concerns {names:several}, and no service with overlap=harmless",
     "or-without-device": (
         "{remedy}. There are two ways without a fence device. A service without data, such as a virtual IP in "
-        "front of a load balancer, needs only overlap=harmless (docs/keepalived.md). For data, use watchdogs and, "
-        "with two nodes, a lock service on a third machine (docs/split-brain.md)"
+        "front of a load balancer, needs only overlap=harmless (docs/recipes/keepalived.md). For data, use watchdogs and, "
+        "with two nodes, a lock service on a third machine (docs/setup/protection.md)"
     ),
 }

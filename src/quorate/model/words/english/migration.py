@@ -16,18 +16,18 @@ SENTENCES: Mapping[str, str] = {
     "rests": "{problem}; it stays in the configuration but is inactive",
     "bundle": (
         "its containers are restarted, with `quorate remote` in place of pacemaker-remoted; put quorate into the "
-        "image first (docs/bundles.md)"
+        "image first (docs/recipes/bundles.md)"
     ),
     "remote-node": (
-        "remote nodes are served by `quorate remote`, not by pacemaker_remote; it needs a key of its own there (docs/remote.md)"
+        "remote nodes are served by `quorate remote`, not by pacemaker_remote; it needs a key of its own there (docs/recipes/remote.md)"
     ),
     "node-left-out": "is in the configuration only, not in corosync.conf; it is left out",
     "no-effect": "has no effect here: {why}",
     "moved-default": "becomes {name} in {section}",
-    "calls-program": "has crm_mon call a program, which it does not do here: configure an alert with this program (docs/alerts.md)",
+    "calls-program": "has crm_mon call a program, which it does not do here: configure an alert with this program (docs/operate/alerts.md)",
     "sbd": (
         "SBD is not used here, and is not converted, because no watchdog was found in /etc/default/sbd or "
-        "/etc/sysconfig/sbd; set up a fence device, or a watchdog and a quorum disk (docs/quorum-disk.md)"
+        "/etc/sysconfig/sbd; set up a fence device, or a watchdog and a quorum disk (docs/setup/quorum-disk.md)"
     ),
     "agent-missing": "is not installed on this node; {resources:row} cannot run here until it is",
     "other-name": "{given!r} is not a valid name here; it becomes {name}",
@@ -61,7 +61,7 @@ SENTENCES: Mapping[str, str] = {
     "device-on": "the quorum device on {host}",
     "device-idle": (  # the quorum device is not imported as a voter
         "{device} does not vote here; in its place run a lock service there and enable the [[arbiters]] at the end "
-        "of quorate.toml (docs/lock-service.md), {until}"
+        "of quorate.toml (docs/setup/lock-service.md), {until}"
     ),
     # Inserted into "device-idle" as {until}.
     "until-fenced": "until then each node may continue once the other is fenced (two_node)",

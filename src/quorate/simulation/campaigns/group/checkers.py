@@ -38,7 +38,7 @@ ViewKey = tuple[int, int]  # a view id without its minor part
 LINK_RECOVERY_TOKEN_TIMEOUTS = 200  # after a network fault, links may need this long to prove that they are stable
 DISCOVERY_TOKEN_TIMEOUTS = 2  # a node that has run this long is known to all others
 STALL_TOKEN_TIMEOUTS = 8  # a node is stalled if its messages wait this long and nothing is delivered to it
-# A node that resumes after a pause may wait this long to be readmitted (docs/engine.md).
+# A node that resumes after a pause may wait this long to be readmitted (docs/dev/engine.md).
 REJOIN_TIMEOUT_NS = 32 * SECOND
 
 

@@ -1,6 +1,6 @@
 """Checkers for the invariants that must hold throughout a run with random faults.
 
-Each checker observes the simulated cluster and raises `Violation`. docs/simulation.md lists the violation codes.
+Each checker observes the simulated cluster and raises `Violation`. docs/dev/simulation.md lists the violation codes.
 
 A node's manager is its main daemon, and its engine is its membership layer. A view is the membership that the nodes of
 a partition have agreed on. A `SeedPlan` holds the size, settings and fault kinds of the run.

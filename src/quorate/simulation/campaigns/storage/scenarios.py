@@ -7,7 +7,7 @@ Terms:
 - holder process: the process that drives the export of the volume on a controller. Scenario names and trace messages
   call it the keeper.
 - journal: the set's write journal, which normally has two copies.
-- D2, D3, D4: scenarios in docs/scenarios.md. In D2 a controller dies. In D3 a port fails, and sets move while clients
+- D2, D3, D4: scenarios in docs/dev/scenarios.md. In D2 a controller dies. In D3 a port fails, and sets move while clients
   write. In D4 a controller comes back, and then gets its sets back.
 
 The name of a scenario's function is its name on the command line. Most scenarios add a second fault during the
