@@ -23,6 +23,7 @@ help:
 	@echo "make lint         check style, formatting, types and imports"
 	@echo "make format       format the code"
 	@echo "make docs         generate the reference pages, man pages and completions"
+	@echo "make manual       build the manual as a web site, in build/manual"
 	@echo "make simulate     run SEEDS=2000 simulated clusters with random faults"
 	@echo "make bench        compare failover times and resource use with Corosync and Pacemaker"
 	@echo "make deb, rpm     build the packages, in dist/"
@@ -382,6 +383,11 @@ properties: .venv/.ready
 
 matrix: .venv/.ready
 	@$(PYTHON) -m tests.matrix
+
+.PHONY: manual
+manual: .venv/.ready
+	@$(BIN)/mkdocs build --strict
+	@echo "The manual is in build/manual/index.html"
 
 docs: .venv/.ready
 	@$(PYTHON) -Pm quorate.model.options > docs/reference/options.md
