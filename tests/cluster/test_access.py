@@ -1,4 +1,4 @@
-"""Check the table in docs/operate/access.md on a live node: a Unix user of each role sends each request."""
+"""Check the table in docs/dev/access.md on a live node: a Unix user of each role sends each request."""
 
 from __future__ import annotations
 

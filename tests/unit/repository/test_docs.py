@@ -20,7 +20,7 @@ from quorate.simulation.campaigns.random_faults.mutants import MUTANTS
 from quorate.simulation.campaigns.watching.mutants import BUGS as SERVICES_BUGS
 from tests import REPO_ROOT
 
-PAGES = ("docs/dev/rules.md", "docs/dev/scenarios.md", "docs/concepts/security.md", "docs/dev/extending.md")
+PAGES = ("docs/dev/rules.md", "docs/dev/scenarios.md", "docs/dev/security.md", "docs/dev/extending.md")
 PATH = re.compile(r"`((?:src|tests|docs|agents|demo|bench)/[\w./-]+)(?:::(\w+))?`")
 BUG = re.compile(r"`([a-z]+(?:-[a-z]+)+)`")
 

@@ -15,7 +15,7 @@ import msgspec
 
 
 class Role(enum.Enum):
-    """The role of a request's sender on the socket that receives it. The value is the role's name in docs/operate/access.md."""
+    """The role of a request's sender on the socket that receives it. The value is the role's name in docs/dev/access.md."""
 
     ROOT = "root"  # Also the user who runs the server, if that is not root.
     MEMBER = "unrestricted member"  # hacluster, and every other member of haclient while ACLs are off.
@@ -29,7 +29,7 @@ class Role(enum.Enum):
 class Share(enum.Enum):
     """How far a restricted member (a member of haclient whom ACLs limit) may use a request.
 
-    The values are the texts in docs/operate/access.md.
+    The values are the texts in docs/dev/access.md.
     """
 
     READABLE = "what their ACLs let them read"
@@ -43,7 +43,7 @@ class Share(enum.Enum):
 class Rule(msgspec.Struct, frozen=True):
     """The roles that may send one type of request."""
 
-    what: str  # The description of the request, for docs/operate/access.md.
+    what: str  # The description of the request, for docs/dev/access.md.
     roles: frozenset[Role]
     share: Share = Share.NOTHING  # The further limit for restricted members, which the server enforces.
 

@@ -1,5 +1,5 @@
 """The authorization table: every socket on which quorate listens, who may send which request there, and the limits for
-each user. docs/operate/access.md is generated from it.
+each user. docs/dev/access.md is generated from it.
 
 For example, `MANAGER` is the socket of the main cluster daemon. Its rule for "CibChange" lets every *member* (a user in
 the group haclient) change the CIB. A *restricted* member, one whom ACLs limit, may change only what the ACLs allow.
@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from .rules import Limit, Listener, Role, Rule, Share
 
-# The names of the limits, as docs/operate/access.md shows them.
+# The names of the limits, as docs/dev/access.md shows them.
 CONNECTIONS, LEASES, WATCHES, CLAIMS = "connections", "leases", "watches", "claims"
 CHANGES, OPEN_CHANGES = "changes a second", "changes at once"  # The rate of writes, and the writes in flight.
 KEYS, BYTES = "keys", "bytes of keys and values"

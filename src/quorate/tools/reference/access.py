@@ -1,4 +1,4 @@
-"""Generates the tables in docs/operate/access.md from the authorization table: who may send which request on which socket, and
+"""Generates the tables in docs/dev/access.md from the authorization table: who may send which request on which socket, and
 the limits.
 
 `make docs` writes each table between its two marker comments. A test checks that the tables are up to date.
@@ -21,7 +21,7 @@ from quorate.model.messages.permissions import REQUEST_RIGHTS, format_grants
 _COLUMN_TITLES = (
     "Request",
     "root, hacluster",
-    "member of haclient, lists off",  # "lists" are ACLs
+    "member of haclient, ACLs disabled",
     "reader",
     "limited operator",
     "other user",

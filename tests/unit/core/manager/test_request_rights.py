@@ -1,4 +1,4 @@
-"""Tests the table in docs/operate/access.md: each role sends each request, and the answer must match the table."""
+"""Tests the table in docs/dev/access.md: each role sends each request, and the answer must match the table."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from .request_rights_helpers import OPTION, example
 from .requests_helpers import change
 from .rig import ManagerRig
 
-PAGE = REPO_ROOT / "docs" / "operate/access.md"
+PAGE = REPO_ROOT / "docs" / "dev/access.md"
 LISTS = b"""<acls><acl_role id="reader"><acl_permission id="r" kind="read" xpath="/cib"/><acl_permission id="d" kind="deny" xpath="//acls"/>
 </acl_role><acl_role id="operator"><acl_permission id="w" kind="write" xpath="//nvpair[@name='batch-limit']"/></acl_role>
 <acl_target id="rita"><role id="reader"/></acl_target>
