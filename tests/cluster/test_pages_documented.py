@@ -1,7 +1,7 @@
-"""Run the commands of the doctor, history, prove and replay pages on live nodes, one of which has lost power once.
+"""Run the commands of the doctor, history, prove and incident pages on live nodes, one of which has lost power once.
 
 Like a reader, the test substitutes its own cluster's times, change numbers and file names. The other pages with
-commands have their own tests: operations.md, access.md, lock-service.md, install.md and README.md.
+commands have their own tests.
 """
 
 from __future__ import annotations
@@ -28,7 +28,9 @@ FOUND = {"quorate doctor": 1, "quorate history diff": 1, "quorate history restor
 
 
 def lines(page: str) -> list[str]:
-    blocks = re.findall(r"^```\n(.*?)^```$", (DOCS / f"{page}.md").read_text(), re.MULTILINE | re.DOTALL)
+    """Return the commands in the page's plain and `sh` blocks."""
+    fenced = re.findall(r"^```(\w*)\n(.*?)^```$", (DOCS / f"{page}.md").read_text(), re.MULTILINE | re.DOTALL)
+    blocks = [block for language, block in fenced if language in ("", "sh")]
     commands = [
         line.partition("  #")[0].strip() for block in blocks for line in block.splitlines() if TYPED.fullmatch(line)
     ]
