@@ -22,7 +22,8 @@ pytestmark = pytest.mark.namespaces
 DOCS = Path(__file__).resolve().parents[2] / "docs"
 PAGES = ("troubleshoot/doctor", "operate/history", "operate/prove", "troubleshoot/incidents")
 TYPED = re.compile(r"(?:quorate|crm|cibadmin|cp) .*")
-LEFT_OUT = re.compile(r"quorate init|systemctl")  # the nodes are already configured and running
+# The nodes are already configured and running. They have no virtual IP; test_address_remedy.py runs that filter.
+LEFT_OUT = re.compile(r"quorate init|systemctl|crm configure filter .* vip$")
 # These commands may exit non-zero, because they have a finding or would need a confirmation.
 FOUND = {"quorate doctor": 1, "quorate history diff": 1, "quorate history restore": 1, "quorate prove": 1}
 
