@@ -4,6 +4,7 @@ That is either the installed package or a copy of it, which a package upgrade le
 one such copy per build, with this layout:
 
     site-packages/.quorate-builds/ID/quorate/       the package
+                                    /quorate/COMMIT the commit that the package was made from (see `_commit`)
                                     /__main__.py    runs a module of this copy: python .quorate-builds/ID MODULE
                                     /origin         the path of the installed package that was copied
                                     /lock           every user of the copy holds a shared lock on this file

@@ -14,7 +14,7 @@ import pytest
 
 from quorate import _build
 
-PINNING_MODULES = ("__init__.py", "_build.py", "_former_names.py", "host/builds.py", "model/python.py")
+PINNING_MODULES = ("__init__.py", "_build.py", "_commit.py", "_former_names.py", "host/builds.py", "model/python.py")
 PROCESS = """
 import importlib, subprocess, sys
 from quorate import _build

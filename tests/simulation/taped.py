@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from quorate import __version__
+from quorate._version import FULL_VERSION
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import Manager, ManagerConfiguration
@@ -73,7 +73,7 @@ class Tapes:
                 number += 1
                 frames = FrameEncoder()
                 header = RecordingHeader(
-                    release=__version__,
+                    release=FULL_VERSION,
                     cluster="simulated",
                     node=node,
                     boot_id="",

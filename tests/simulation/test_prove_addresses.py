@@ -112,5 +112,5 @@ def test_without_a_device_the_other_ways_are_named_as_comments():
     assert remedy.lines[-3:] == (
         "# or, for each service that has no data and may run twice:",
         "#   crm resource meta web set overlap harmless",
-        "# or, for services with data: a lock service and watchdogs, as in docs/setup/protection.md",
+        "# or, for services with data: a lock service and watchdogs, as in docs/recipes/no-fence-device.md",
     )

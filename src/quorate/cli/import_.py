@@ -76,7 +76,7 @@ class ImportPlan(msgspec.Struct, frozen=True, kw_only=True):
     context_settings={"help_option_names": ["-h", "--help"]},
     epilog="\b\nSteps:\n"
     + "\n".join(f"  {name:<7} {text}" for name, text in STEPS.items())
-    + "\n\nSee docs/recipes/pacemaker.md. With --from keepalived there is no step hold; see docs/recipes/keepalived-import.md.",
+    + "\n\n\b\nSee docs/recipes/pacemaker.md.\nWith --from keepalived there is no step hold;\nsee docs/recipes/keepalived-import.md.",
 )
 @click.argument("step", type=click.Choice(list(STEPS)), default="files")
 @click.option(

@@ -82,7 +82,7 @@ def build_first_cib(settings: Settings, addresses: Sequence[VirtualIp], unit: st
             raise CommandFailed(
                 Exit.USAGE,
                 f"--service {unit}: it holds data, so it must not run on all nodes at once; leave it out, and add it "
-                "when the cluster has fencing (docs/setup/install.md)",
+                "when the cluster has fencing (docs/start/tutorial.md)",
             )
         if staged.agent_registry.metadata(f"systemd:{unit}") is None:
             raise CommandFailed(Exit.NOSUCH, f"--service {unit}: systemd has no such unit; install it on all nodes")

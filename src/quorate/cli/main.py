@@ -14,6 +14,8 @@ from typing import NoReturn
 
 import click
 
+from quorate._version import FULL_VERSION
+
 from .wrapper import run_and_exit
 
 # heading in `quorate --help` -> name -> (module, attribute, one line of help)
@@ -159,7 +161,7 @@ class _LazyGroup(click.Group):
 
 
 @click.command(cls=_LazyGroup, context_settings={"help_option_names": ["-h", "--help"]})
-@click.version_option(None, "-V", "--version", package_name="quorate", prog_name="quorate")
+@click.version_option(FULL_VERSION, "-V", "--version", prog_name="quorate")
 def quorate() -> None:
     """Run and administer a high-availability cluster.
 

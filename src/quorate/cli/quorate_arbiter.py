@@ -18,6 +18,7 @@ from urllib.parse import urlsplit
 
 import click
 
+from quorate._version import FULL_VERSION
 from quorate.arbiter_servers.lock_service import access, config
 from quorate.arbiter_servers.lock_service.config import ArbiterConfig
 from quorate.base import atomic_file, directories
@@ -47,7 +48,7 @@ def load_config(path: Path) -> ArbiterConfig:
 
 
 @click.group(context_settings={"help_option_names": ["-h", "--help"]})
-@click.version_option(None, "-V", "--version", package_name="quorate", prog_name="quorate-arbiter")
+@click.version_option(FULL_VERSION, "-V", "--version", prog_name="quorate-arbiter")
 def arbiter() -> None:
     """The lock service of quorate clusters; it runs on a machine outside the cluster."""
 

@@ -15,6 +15,7 @@ from typing import NoReturn
 
 import click
 
+from quorate._version import FULL_VERSION
 from quorate.arbiter_servers.lock_service import access
 from quorate.arbiter_servers.witness import config
 from quorate.arbiter_servers.witness.config import WitnessConfig
@@ -45,7 +46,7 @@ def load_config(path: Path) -> WitnessConfig:
 
 
 @click.group(context_settings={"help_option_names": ["-h", "--help"]})
-@click.version_option(None, "-V", "--version", package_name="quorate", prog_name="quorate-witness")
+@click.version_option(FULL_VERSION, "-V", "--version", prog_name="quorate-witness")
 def witness() -> None:
     """The third-party witness of quorate clusters: it gives its grant to one partition and controls the fence devices."""
 

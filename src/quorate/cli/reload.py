@@ -13,7 +13,7 @@ from pathlib import Path
 
 import click
 
-from quorate import __version__
+from quorate._version import FULL_VERSION
 from quorate.host import clock, last_exit, places
 from quorate.host.kept_settings import node_settings
 from quorate.model import settings
@@ -97,10 +97,10 @@ def reload(config: str | None, timeout_s: int, force: bool) -> int:
 
 
 def _format_outcome(node: str, old_version: str) -> str:
-    """Return the message that says which version runs after a reload. Two builds may have the same version number."""
-    return f"{node} runs version {__version__}" + (
+    """Return the message that says which version runs after a reload. Two builds may have the same version."""
+    return f"{node} runs version {FULL_VERSION}" + (
         ", as before, from the build that is installed now"
-        if old_version == __version__
+        if old_version == FULL_VERSION
         else f" (before: {old_version})"
     )
 

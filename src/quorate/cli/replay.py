@@ -20,7 +20,7 @@ from typing import Literal
 import click
 import msgspec
 
-from quorate import __version__
+from quorate._version import FULL_VERSION
 from quorate.analysis.replay import sources, terminal
 from quorate.analysis.replay.player import CheckpointError, ReplayedEvent, SegmentPlayer
 from quorate.analysis.replay.sources import FoundRecordings, RecordingSegment, find_recordings
@@ -321,9 +321,9 @@ def _segments_at(
 def _replay_node(segment: RecordingSegment, until_ns: int, command: str | None, *, is_last: bool) -> NodeReplay:
     """Replay one node up to a moment, and return its state or the output of the command."""
     header, notes = segment.header, []
-    if header.release != __version__:
+    if header.release != FULL_VERSION:
         notes.append(
-            f"== {header.node}: recorded by release {header.release}, replayed by {__version__}: what it would do may differ"
+            f"== {header.node}: recorded by release {header.release}, replayed by {FULL_VERSION}: what it would do may differ"
         )
     try:
         player = SegmentPlayer(segment)

@@ -13,6 +13,7 @@ from typing import Any, NoReturn, TextIO, TypeVar
 
 import click
 
+from quorate.base.manual import with_installed_pages
 from quorate.model.escaping import (
     allows_colour,
     escape_for_terminal,
@@ -35,8 +36,8 @@ config_option = click.option(
 class EscapingStream:
     """Wraps a standard stream and escapes the text written to it, which is meant for people.
 
-    Documents for programs are written as bytes and pass unchanged. At a terminal, the text is coloured by the rules
-    that `colours.py` has for `colour_key`.
+    Pages of the manual get their installed path. Documents for programs are written as bytes and pass unchanged. At a
+    terminal, the text is coloured by the rules that `colours.py` has for `colour_key`.
     """
 
     def __init__(self, stream: TextIO, colour_key: str = "") -> None:
@@ -45,7 +46,7 @@ class EscapingStream:
         self._escape = escape_for_terminal if stream.isatty() else escape_lines
 
     def write(self, text: str) -> int:
-        escaped_text = self._escape(text)
+        escaped_text = self._escape(with_installed_pages(text))
         if self._colour_key and escaped_text:
             from .colours import add_colour  # imported late, because only a terminal needs it
 

@@ -24,7 +24,7 @@ from starlette.responses import Response
 from starlette.routing import BaseRoute, Route
 from starlette.types import Message, Scope
 
-from quorate import __version__
+from quorate._version import FULL_VERSION
 from quorate.host import clock, places, unprivileged
 from quorate.host.arbiters import tls
 from quorate.host.listening import CONSOLE_LISTENER, METRICS_LISTENER
@@ -133,7 +133,7 @@ class Console:
             if self.authenticator.is_plain
             else await self._retry(lambda: tls.server_context(path, path, checks_time=False))
         )
-        self._log.write("notice", "started", {"process": f"The console at {self.base_url}", "version": __version__})
+        self._log.write("notice", "started", {"process": f"The console at {self.base_url}", "version": FULL_VERSION})
         # `limit_listener` wraps the socket to enforce the connection limits.
         listener = web.limit_listener(bound_socket, CONNECTIONS_MAX, CONNECTIONS_PER_CLIENT_MAX)
         await web.make_server(pages, context, (path, path), self._log_start_error, checks_validity_period=False).serve(

@@ -26,6 +26,7 @@ from pathlib import Path
 from types import ModuleType
 
 from quorate import _build
+from quorate._commit import COMMIT_FILE, read_commit
 
 FREE_BYTES_MIN = 256 * 1024 * 1024  # a copy takes about 30 MB, and must not take the last space from the node's state
 _BYTECODE_DIRECTORY = "__pycache__"
@@ -94,10 +95,10 @@ def _acquire_copy(package_dir: Path, copies_dir: Path) -> Path:
 
 
 def _build_id(package_dir: Path) -> str:
-    """Return a name that changes whenever a file of the package is written or replaced. Hashing the contents would take
-    too long.
+    """Return a name that changes with the commit, and whenever a file of the package is written or replaced. Hashing the
+    contents would take too long.
     """
-    digest = hashlib.sha256(os.fsencode(package_dir))
+    digest = hashlib.sha256(os.fsencode(f"{package_dir}\0{read_commit(str(package_dir))}"))
     for name, status in _source_files(str(package_dir), ""):
         digest.update(os.fsencode(f"\0{name} {status.st_size} {status.st_mtime_ns} {status.st_ctime_ns}"))
     return digest.hexdigest()[:16]
@@ -158,11 +159,13 @@ def _make_copy(package_dir: Path, copy: Path) -> None:
     try:
         staging_dir.mkdir(mode=0o700)
         _copy_tree(str(package_dir), str(staging_dir / "quorate"))
+        commit = read_commit(str(package_dir))  # The copy of a checkout has no `.git` to read it from.
         if _build_id(package_dir) != copy.name:
             raise OSError(errno.EBUSY, "its files changed meanwhile")
         for name, content, mode in (
             ("__main__.py", _MAIN_SCRIPT.encode(), 0o644),
             (_build.ORIGIN_FILE, os.fsencode(package_dir), 0o644),
+            (f"quorate/{COMMIT_FILE}", f"{commit}\n".encode(), 0o644),
             (_build.LOCK_FILE, b"", 0o600),
         ):
             (staging_dir / name).write_bytes(content)

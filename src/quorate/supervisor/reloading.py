@@ -13,7 +13,7 @@ from typing import TypeVar
 
 import msgspec
 
-from quorate import __version__
+from quorate._version import FULL_VERSION
 from quorate.base import atomic_file
 from quorate.host import run_reserve
 from quorate.host.places import file_version
@@ -37,7 +37,7 @@ class SupervisorStatus(msgspec.Struct, frozen=True):
     """The supervisor's status. The fields from `request_id` on describe the last reload."""
 
     pid: int = msgspec.field(name="process")  # The supervisor's PID.
-    version: str = __version__
+    version: str = FULL_VERSION
     format: int = HANDOVER_FORMAT
     # When the engine (the membership and messaging process) was last restarted, in BOOTTIME ns; 0 if never.
     engine_replaced_at: int = msgspec.field(default=0, name="engine_at")

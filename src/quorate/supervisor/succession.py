@@ -21,7 +21,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import __version__
+from quorate._version import FULL_VERSION
 from quorate.host.log import Log
 from quorate.host.spare import START_SIGNAL, WAIT, is_ready
 from quorate.host.stamp import StampReader
@@ -406,7 +406,7 @@ class ReloadCoordinator:
         if problems:
             self._log.write("error", "reload-incomplete", {"problems": "; ".join(problems)})
         else:
-            self._log.write("notice", "reloaded", {"version": __version__})
+            self._log.write("notice", "reloaded", {"version": FULL_VERSION})
 
     def _report_status(
         self, request_id: str, *, step: str = "", problems: tuple[str, ...] = (), is_finished: bool = True

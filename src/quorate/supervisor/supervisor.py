@@ -36,7 +36,7 @@ import sys
 import traceback
 from collections.abc import Callable, Collection
 
-from quorate import __version__
+from quorate._version import FULL_VERSION
 from quorate.host import clock, last_exit, memory, places, realtime
 from quorate.host.log import STANDARD_ERROR, Log
 from quorate.host.spare import START_SIGNAL, WAIT
@@ -135,7 +135,7 @@ class Supervisor:
         """Supervise until the node has left the cluster or cannot continue. Return the exit code."""
         self._install_signal_handlers()
         realtime.set_oom_score(_OOM_SCORE)
-        self._log.write("notice", "started", {"process": "The node", "version": __version__})
+        self._log.write("notice", "started", {"process": "The node", "version": FULL_VERSION})
         # After a reload, the previous supervisor's children are already running.
         if self._reload_coordinator is not None:
             self._reload_coordinator.take_over(self._children, self._start_child, self._liveness)

@@ -12,7 +12,7 @@ import importlib
 import sys
 from pathlib import Path
 
-from quorate import __version__
+from quorate._version import FULL_VERSION
 from quorate.core.replication.stored import replay_journal
 from quorate.host import builds, kept_settings, keys, places, state_format
 from quorate.host.engine import corosync_process
@@ -40,7 +40,7 @@ def check_can_take_over(config: Path, format: int) -> settings.Settings:
         raise TrialError(f"quorate needs Python 3.11 or later, and {sys.executable} is {sys.version.split()[0]}")
     if format != reloading.HANDOVER_FORMAT:
         raise TrialError(
-            f"The running quorate cannot be replaced by version {__version__} while it runs: their handover formats "
+            f"The running quorate cannot be replaced by version {FULL_VERSION} while it runs: their handover formats "
             f"differ (format {format}, "
             f"here {reloading.HANDOVER_FORMAT}). Use maintenance (docs/operate/upgrade.md)"
         )
@@ -94,11 +94,11 @@ def _check_stored_cib(directory: Path) -> None:
                 replay_journal(generation.xml, ())
             except CibError as error:
                 raise TrialError(
-                    f"{directory}/cib-{number}.xml: version {__version__} cannot read it: {error}"
+                    f"{directory}/cib-{number}.xml: version {FULL_VERSION} cannot read it: {error}"
                 ) from None
             return
     if generation_numbers:
-        raise TrialError(f"{directory}: version {__version__} can read none of the stored configurations")
+        raise TrialError(f"{directory}: version {FULL_VERSION} can read none of the stored configurations")
 
 
 def main(arguments: list[str] | None = None) -> int:

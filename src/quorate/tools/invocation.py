@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, BinaryIO, Protocol
 
 import msgspec
 
+from quorate.base.manual import with_installed_pages
 from quorate.model.escaping import allows_colour, escape_for_terminal, escape_lines, escape_one_line
 from quorate.model.zones import LocalTime, Zone, find_zone
 
@@ -136,7 +137,7 @@ class Invocation(msgspec.Struct, kw_only=True):
         self.out.write((escape_one_line(text) if self.out_is_tty else text) + "\n")
 
     def print_error(self, text: str) -> None:
-        self.err.write(escape_lines(text) + "\n")
+        self.err.write(escape_lines(with_installed_pages(text)) + "\n")
 
     def for_command(
         self, name: str, args: list[str], *, out: TextSink | None = None, err: TextSink | None = None

@@ -18,7 +18,7 @@ from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response
 from starlette.routing import BaseRoute, Route
 
-from quorate import __version__
+from quorate._version import FULL_VERSION
 from quorate.host.clock import wall
 from quorate.model.messages.visits import HistoryChange
 
@@ -158,7 +158,7 @@ class _PageHandlers:
         return Status(
             cluster="",
             node="",
-            version=__version__,
+            version=FULL_VERSION,
             at=wall(),
             etag="",
             verdict=Text(text=""),

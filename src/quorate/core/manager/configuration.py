@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import msgspec
 
+from quorate import __version__
 from quorate.core.promises.choice import PromiseTiming
 from quorate.core.quorum.agreement import arbiters_to_ask, incoming_arbiters, leaving_arbiters
 from quorate.core.quorum.rights import Electorate
@@ -45,7 +46,7 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     last_man_standing_ms: int = -1  # as Corosync's last_man_standing_window; -1 disables the feature
     token_ms: int = 1_000  # the silence after which a node is declared lost, as in Corosync
     feature_set: str = "3.16.1"
-    version: str = "0.1.0"
+    version: str = __version__  # the release, and after a "+" the commit if it is known
     engine: str = "heartbeat"  # the membership and messaging layer: "heartbeat" or "corosync"
     # The cluster-wide settings as this node's file has them. None turns off the cluster-wide agreement on settings.
     file_settings: AgreedSettings | None = msgspec.field(default=None, name="file")

@@ -21,7 +21,8 @@ def initial_cib(configuration: ManagerConfiguration) -> Cib:
     assert options is not None
     for name, value in (
         ("have-watchdog", "false"),
-        ("dc-version", f"quorate-{configuration.version}"),
+        # The commit is left out, so that all builds of a release begin with the same CIB.
+        ("dc-version", f"quorate-{configuration.version.partition('+')[0]}"),
         # quorate's own membership layer is called "heartbeat" internally, but Pacemaker's tools would take that name
         # for the old Heartbeat stack.
         ("cluster-infrastructure", "quorate" if configuration.engine == "heartbeat" else configuration.engine),

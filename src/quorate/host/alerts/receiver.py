@@ -27,7 +27,7 @@ from urllib.parse import urlsplit
 import h11
 import msgspec
 
-from quorate import __version__
+from quorate._version import FULL_VERSION
 from quorate.host import places, unprivileged
 from quorate.host.listening import ANSWERS
 from quorate.host.log import Log
@@ -265,7 +265,7 @@ async def serve(
         log.write(
             "notice",
             "started",
-            {"process": f"The receiver of answers at {alert_settings.base}", "version": __version__},
+            {"process": f"The receiver of answers at {alert_settings.base}", "version": FULL_VERSION},
         )
     # without a server, just wait: the supervisor restarts this process when the port is free
     async with server or contextlib.nullcontext():

@@ -38,7 +38,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 import msgspec
 
-from quorate import __version__
+from quorate._version import FULL_VERSION
 from quorate.core import effects, events
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.manager.settings.meeting import EngineChangeBarrier
@@ -243,7 +243,7 @@ class Daemon:
         self._loop.add_reader(self._stop_signals, self._read_stop_signals)
         self._loop.add_signal_handler(signal.SIGHUP, self._log.reopen)
         self._loop.add_signal_handler(REPLACEMENT_SIGNAL, self._make_way_for_successor)
-        self._log.write("notice", "started", {"process": "The manager", "version": __version__})
+        self._log.write("notice", "started", {"process": "The manager", "version": FULL_VERSION})
         self._busy_heartbeat.start()
         self._arbiters.start()
         self._link_diagnoser.start()
@@ -662,7 +662,7 @@ def _may_configure_remotes(effect: effects.Effect) -> bool:
 
 
 def manager_configuration(local_settings: settings.Settings) -> ManagerConfiguration:
-    return ManagerConfiguration.from_settings(local_settings, __version__)
+    return ManagerConfiguration.from_settings(local_settings, FULL_VERSION)
 
 
 def _agent_runner_factory(

@@ -20,7 +20,7 @@ from collections import deque
 from collections.abc import Callable
 from pathlib import Path
 
-from quorate import __version__
+from quorate._version import FULL_VERSION
 from quorate.base import directories
 from quorate.core import effects as fx
 from quorate.core import events as ev
@@ -113,7 +113,7 @@ class EventRecorder:
             return
         self._queue.append(
             RecordingHeader(
-                release=__version__,
+                release=FULL_VERSION,
                 cluster=configuration.cluster,
                 node=configuration.node,
                 boot_id=clock.boot_id(),

@@ -20,7 +20,7 @@ from pathlib import Path
 import click
 import msgspec
 
-from quorate import __version__
+from quorate._version import FULL_VERSION
 from quorate.base import atomic_file, directories
 from quorate.core import effects, events
 from quorate.core.remotes import RemoteNode
@@ -105,7 +105,7 @@ class RemoteNodeDaemon:
         self.finished: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         self._key_file = key_file
         self._log = log
-        self._state_machine = RemoteNode(name, boot_id or clock.boot_id(), os.urandom(8).hex(), __version__)
+        self._state_machine = RemoteNode(name, boot_id or clock.boot_id(), os.urandom(8).hex(), FULL_VERSION)
         self._timers = LoopTimers(lambda name: self._handle(events.TimerFired(name=name)))
         # what a restarted daemon must know about its previous run
         self._facts_file = run_dir / "remote.facts"
@@ -414,7 +414,7 @@ def run_remote_node(key_file: str, address: str | None, port: int, run_dir: str,
         daemon = RemoteNodeDaemon(
             Path(key_file), key.node, run_path, log, container.container_boot_id() if bundle_key_file else ""
         )
-        log.write("notice", "started", {"process": f"The remote node {key.node}", "version": __version__})
+        log.write("notice", "started", {"process": f"The remote node {key.node}", "version": FULL_VERSION})
         return await daemon.serve(address, port)
 
     try:

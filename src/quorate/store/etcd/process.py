@@ -10,7 +10,7 @@ import signal
 import socket
 from collections.abc import Mapping
 
-from quorate import __version__
+from quorate._version import FULL_VERSION
 from quorate.host import places, unprivileged
 from quorate.host.listening import ETCD_LISTENER
 from quorate.host.log import Log
@@ -59,7 +59,7 @@ async def serve(
     if listening_socket is not None:  # otherwise the supervisor restarts this process when the port is free
         server_task = asyncio.create_task(server.serve([PerUserListener(listening_socket, allowed_uids)]))
         log.write(
-            "notice", "started", {"process": f"The store's interface for Patroni at {address}", "version": __version__}
+            "notice", "started", {"process": f"The store's interface for Patroni at {address}", "version": FULL_VERSION}
         )
     await stop_requested.wait()
     for task in link_tasks:

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import __version__
+from quorate._version import FULL_VERSION
 from quorate.base.locations import LAST_EXIT_FILE
 from quorate.core.doctor import (
     DoctorFacts,
@@ -357,7 +357,7 @@ def examine_for_peer(config: Path) -> peer_requests.NodeExamination:
             for setting_error in error.problems
         ]
     return peer_requests.NodeExamination(
-        version=__version__,
+        version=FULL_VERSION,
         digest=digest,
         wall_ms=int(time.time() * 1000),
         took_ms=max(0, int((time.time() - start_time) * 1000)),

@@ -48,8 +48,7 @@ def summarize_cluster(status: ClusterStatus) -> ClusterSummary:
         or "unknown",
         pacemaker_running=is_live,
         dc=dc,
-        dc_version=ws.options.dc_version
-        or (f"quorate-{status.reply.version}" if status.reply is not None and status.reply.version else "unknown"),
+        dc_version=_dc_version(status),
         has_quorum=has_quorum,
         mixed_version=is_mixed_version(status),
         last_change=root.get("cib-last-written", ""),
@@ -79,3 +78,15 @@ class _InstanceCounts(msgspec.Struct):
             self.instances += 1
             self.disabled += is_disabled(rsc)
             self.blocked += rsc.blocked and rsc.id not in self.blocked_by_ticket
+
+
+def _dc_version(status: ClusterStatus) -> str:
+    """Return the version to show beside the DC.
+
+    quorate writes `dc-version` only into a new cluster's CIB, so the option is out of date after an upgrade. For a live
+    cluster, the release of the node that answers is shown instead.
+    """
+    stored_version = status.ws.options.dc_version
+    if status.reply is not None and status.reply.version and (stored_version or "quorate-").startswith("quorate-"):
+        return f"quorate-{status.reply.version.partition('+')[0]}"
+    return stored_version or "unknown"

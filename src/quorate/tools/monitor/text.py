@@ -6,6 +6,7 @@ level of --fence-history: 0 shows none, 1 failed and pending fencing, 2 also suc
 
 from __future__ import annotations
 
+from quorate.base.manual import with_installed_pages
 from quorate.core.scheduler.working_set import Node, WorkingSet
 from quorate.model.cib.failures import failed_resource
 from quorate.model.escaping import escape_one_line
@@ -55,7 +56,7 @@ def render(status: ClusterStatus) -> str:
     """Return the status as text: the banners first, then the sections in crm_mon's order."""
     writer = ListWriter()
     for banner in status.top_lines:
-        writer.add_line(f"{BANNER_PREFIX} {banner}")
+        writer.add_line(f"{BANNER_PREFIX} {with_installed_pages(banner)}")
     options = status.options
     if options.has_summary or summarize_cluster(status).dc is None:
         _write_summary(status, writer)

@@ -23,7 +23,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import __version__
+from quorate._version import FULL_VERSION
 from quorate.model import python
 from quorate.model.files.saved_text import text_of
 from quorate.model.files.toml import values_of
@@ -202,7 +202,7 @@ def _format_system_info(node: _LocalNode) -> str:
     now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
     release = "\n".join(f"{key}={value}" for key, value in platform.freedesktop_os_release().items() if "NAME" in key)
     return (
-        f"node: {node.name}\nquorate: {__version__}\nPython: {sys.version.split()[0]}\nkernel: {platform.release()} "
+        f"node: {node.name}\nquorate: {FULL_VERSION}\nPython: {sys.version.split()[0]}\nkernel: {platform.release()} "
         f"{platform.machine()}\nuptime: {uptime} s\ntime: {now}\n{release}\n\n"
         + _run_program(("dpkg-query", "-W", "resource-agents", "fence-agents", "corosync", "pacemaker", "libqb100"))
     )

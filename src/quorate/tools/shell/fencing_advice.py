@@ -32,7 +32,7 @@ _COMMANDS_MAX = 6
 _WAYS_FOR_DATA = (
     "A service with data needs proof that a lost node is off. Configure one of these first:",
     "    a fence device (`crm ra list stonith`, docs/setup/fencing.md)",
-    '    a watchdog and, for two nodes, a lock service (docs/setup/protection.md, "Failover without a fence device")',
+    "    a watchdog and, for two nodes, a lock service (docs/recipes/no-fence-device.md)",
 )
 
 

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from quorate.base.manual import with_installed_pages
 from quorate.model.cib import Cib
 from quorate.model.files import saved_text
 from quorate.model.words import in_words
@@ -153,7 +154,7 @@ class Session:
 
     def warn(self, text: str) -> None:
         """Warn about something unwise in the configuration. As in crmsh, this goes to standard output."""
-        self.call.print_line(f"WARNING: {text}")
+        self.call.print_line(f"WARNING: {with_installed_pages(text)}")
 
     def note(self, text: str) -> None:
         """Print a hint, such as the current spelling of an old name or the risk of a setting.

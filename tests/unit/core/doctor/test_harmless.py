@@ -233,7 +233,7 @@ def test_an_empty_cluster_is_told_the_ways_without_a_fence_device() -> None:
         "docs/recipes/keepalived.md",
         "lock service",
         "HOST:5480",
-        "docs/setup/protection.md",
+        "docs/recipes/no-fence-device.md",
     ):
         assert words in report
 

@@ -42,7 +42,7 @@ def advised_commands(text: str) -> list[list[str]]:
 def test_the_advised_command_starts_the_service(desk: Desk, definition: str, agent: str) -> None:
     refused = desk.shell.run("configure", "primitive", "x", *shlex.split(f"{definition} {MONITOR}"))
     assert refused.code == 1 and refused.err.count("no fence device") == 1
-    assert "docs/setup/protection.md" in refused.err and "stonith-enabled" not in refused.err
+    assert "docs/recipes/no-fence-device.md" in refused.err and "stonith-enabled" not in refused.err
     (command,) = advised_commands(refused.err)
     done = desk.shell.run(*command)
     assert (done.code, done.out, done.err, done.find(".//primitive").get("type")) == (0, "", "", agent)

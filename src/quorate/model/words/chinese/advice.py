@@ -27,7 +27,7 @@ SENTENCES: Mapping[str, str] = {
     "start-disk-first": "请先挂载",
     "data-stays": "{service} 是数据库，但它的数据不会随它移动：每个节点有各自的文件，因此接管之后提供的是另一份数据",
     "take-data-along": (
-        "请把它的文件放在由集群先行挂载的磁盘上，或让数据库自行把数据复制到其他节点：参见 docs/setup/install.md 的“A service with data”。"
+        "请把它的文件放在由集群先行挂载的磁盘上，或让数据库自行把数据复制到其他节点：参见 docs/start/tutorial.zh-CN.md。"
         "如果所有节点本来就使用同一份文件，请接受此项"
     ),
 }

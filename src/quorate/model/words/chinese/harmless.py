@@ -72,6 +72,6 @@ SENTENCES: Mapping[str, str] = {
     "or-without-device": (
         "{remedy}。没有隔离设备时有两种办法。"
         "不保存数据的服务（例如负载均衡器前的虚拟 IP）只需设置 overlap=harmless（docs/recipes/keepalived.md）。"
-        "保存数据的服务请使用看门狗；两个节点时还需在第三台机器上运行锁服务（docs/setup/protection.md）"
+        "保存数据的服务请使用看门狗；两个节点时还需在第三台机器上运行锁服务（docs/recipes/no-fence-device.md）"
     ),
 }

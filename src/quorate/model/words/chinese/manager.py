@@ -57,8 +57,8 @@ SENTENCES: Mapping[str, str] = {
     "without-events": "该节点只能在下一次监控时发现服务故障",
     "without-alerts": "该节点不再发送告警，也不接收告警的答复",
     "run-directory-full": "{node} 的运行目录 {directory} 已满或无法写入。服务继续运行，但其资源代理可能需要空间。\n"
-    "请在那里释放一些空间（docs/operate/changes.md，a full disk）",
-    "disk-full": "{node} 的磁盘已满或即将写满：很快将无法在那里保存配置更改。\n请释放一些空间（docs/operate/changes.md，a full disk）",
+    "请在那里释放一些空间（docs/troubleshoot/README.md）",
+    "disk-full": "{node} 的磁盘已满或即将写满：很快将无法在那里保存配置更改。\n请释放一些空间（docs/troubleshoot/README.md）",
     "small-mtu": (
         "链路 {link} 的 MTU 过小（{paths}）：{limit} 字节的数据包能到达，完整大小的数据包不能。quorate 在该链路上改发较小的数据包。\n"
         "请比较路径上各网卡、交换机和隧道的 MTU（`ip link`、`tracepath`）"
@@ -113,7 +113,7 @@ SENTENCES: Mapping[str, str] = {
     "waiting-for-quorum": (
         "正在等待法定票数：{count}。\n{nodes:several} 可能仍在运行并提供服务：请先到那里查看（`crm status`）。"
         "如果在运行，请修复这里与那里之间的网络（`quorate links`）；如果已关闭，请启动。"
-        "只有确定太多节点已关闭且无法恢复时，才用剩下的节点建立新集群（docs/operate/changes.md）"
+        "只有确定太多节点已关闭且无法恢复时，才用剩下的节点建立新集群（docs/operate/backup.md）"
     ),
     "engine-expected": "{node} 有响应，但它的集群引擎已退出：最多等待 {seconds} 秒让它重新启动，暂不接管它的服务",
     "takeover-asked": (

@@ -12,7 +12,7 @@ SENTENCES: Mapping[str, str] = {
     "guest": "overlap=harmless 不适用于 {resource}：它是客户机节点，或在 bundle 中运行。\n" + _REMEDY,
     "needs-device": (
         "没有隔离设备，因此 {resources:listed} 无法启动；只有设置了 overlap=harmless 的服务不需要隔离设备。\n"
-        "请配置隔离（docs/setup/fencing.md），或使用看门狗实现故障转移（docs/setup/protection.md）"
+        "请配置隔离（docs/setup/fencing.md），或使用看门狗实现故障转移（docs/recipes/no-fence-device.md）"
     ),
     "fence-device": "overlap=harmless 不适用于 {resource}：它是隔离设备。\n请删除该属性",
     "has-rule": "{resource} 的 overlap 不能依赖规则。\n请把它移到不带规则的元属性中",

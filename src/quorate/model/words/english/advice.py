@@ -44,7 +44,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "take-data-along": (
         "Put its files on a disk that the cluster mounts before it, or let the database replicate its data to the "
-        'other nodes: docs/setup/install.md, "A service with data", shows how. If all nodes see the same files already, '
+        "other nodes: docs/start/tutorial.md shows how. If all nodes see the same files already, "
         "accept this finding"
     ),
 }

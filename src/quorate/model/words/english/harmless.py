@@ -103,6 +103,6 @@ SENTENCES: Mapping[str, str] = {
     "or-without-device": (
         "{remedy}. There are two ways without a fence device. A service without data, such as a virtual IP in "
         "front of a load balancer, needs only overlap=harmless (docs/recipes/keepalived.md). For data, use watchdogs and, "
-        "with two nodes, a lock service on a third machine (docs/setup/protection.md)"
+        "with two nodes, a lock service on a third machine (docs/recipes/no-fence-device.md)"
     ),
 }

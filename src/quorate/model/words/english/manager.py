@@ -86,11 +86,11 @@ SENTENCES: Mapping[str, str] = {
     "without-alerts": "the node sends no alerts and accepts no answers to them",
     "run-directory-full": (
         "The run directory {directory} of {node} is full or cannot be written. Services keep running, but their "
-        "agents may need space. \nFree some space there (docs/operate/changes.md, a full disk)"
+        "agents may need space. \nFree some space there (docs/troubleshoot/README.md)"
     ),
     "disk-full": (
         "THE DISK OF {node} IS FULL, or nearly so: soon no configuration change can be stored there. \nFree some "
-        "space (docs/operate/changes.md, a full disk)"
+        "space (docs/troubleshoot/README.md)"
     ),
     "small-mtu": (
         "Link {link} has a small MTU ({paths}): packets of {limit} bytes arrive, full ones do not. quorate sends smaller packets there. \n"
@@ -162,7 +162,7 @@ SENTENCES: Mapping[str, str] = {
         "WAITING FOR QUORUM: {count}. \n{nodes:several} may be up and running services: check there first (`crm "
         "status`). If {nodes:it runs|they run}, fix the network between here and there (`quorate links`). If "
         "{nodes:it is|they are} off, start {nodes:it|them}. Only if too many nodes are permanently off, create a "
-        "new cluster from those that are left (docs/operate/changes.md)"
+        "new cluster from those that are left (docs/operate/backup.md)"
     ),
     "engine-expected": (  # the cluster waits for the engine to restart
         "{node} answers, but its engine has exited: it is given up to {seconds} s to restart, and its services do "

@@ -19,7 +19,7 @@ SENTENCES: Mapping[str, str] = {
     + _REMEDY,
     "needs-device": (
         "{resources:listed} cannot start, because there is no fence device; only services with overlap=harmless need "
-        "none. \nConfigure fencing (docs/setup/fencing.md), or failover with a watchdog (docs/setup/protection.md)"
+        "none. \nConfigure fencing (docs/setup/fencing.md), or failover with a watchdog (docs/recipes/no-fence-device.md)"
     ),
     "fence-device": "overlap=harmless does not apply to {resource}, because it is a fence device. \nRemove the attribute",
     "has-rule": "overlap of {resource} must not depend on a rule. \nMove it into meta attributes that have no rule",

@@ -13,6 +13,8 @@ from collections.abc import Callable, Sequence
 
 import msgspec
 
+from quorate import __version__
+
 MONITOR_INTERVAL_S = 10
 
 
@@ -208,7 +210,7 @@ def with_uppercase_hosts(cib: bytes) -> bytes:
 # The options that every new quorate cluster starts with.
 INITIAL_OPTIONS = {
     "have-watchdog": "false",
-    "dc-version": "quorate-0.1.0",
+    "dc-version": f"quorate-{__version__}",
     "cluster-infrastructure": "quorate",
     "cluster-name": "daily",
 }

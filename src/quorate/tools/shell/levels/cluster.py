@@ -15,6 +15,7 @@ import time
 from pathlib import Path
 
 from quorate.base.locations import config_file
+from quorate.base.manual import with_installed_pages
 from quorate.core.doctor import Severity, examine_cluster, impact_of_leaving
 from quorate.core.prediction.text import format_services
 from quorate.model import python
@@ -80,7 +81,7 @@ def _health(session: Session, args: list[str]) -> int:
     for name, is_ok, text in checks:
         session.print_line(f"{'ok  ' if is_ok else 'BAD '} {name:<13} {text}")
     for banner in status.banners:  # the manager's warnings, as shown at the top of the status
-        session.print_line(f"BAD  {'safety':<13} {banner}")
+        session.print_line(f"BAD  {'safety':<13} {with_installed_pages(banner)}")
     return 0 if all(is_ok for _, is_ok, _ in checks) and not status.banners else 1
 
 
