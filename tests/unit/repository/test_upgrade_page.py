@@ -1,0 +1,35 @@
+"""Each commit that the upgrade page or the changelog names is part of this repository's history."""
+
+from __future__ import annotations
+
+import re
+import shutil
+import subprocess
+
+import pytest
+
+from tests import REPO_ROOT
+
+COMMIT = re.compile(r"`([0-9a-f]{7,40})`")
+UPGRADE_PAGE = REPO_ROOT / "docs/operate/upgrade.md"
+
+
+def git(*arguments: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(["git", *arguments], cwd=REPO_ROOT, capture_output=True, text=True)
+
+
+def test_each_stored_format_has_a_number_and_a_commit() -> None:
+    section = UPGRADE_PAGE.read_text().partition("## What is stored")[2]
+    rows = [line.split("|")[1:-1] for line in section.splitlines() if line.startswith("|")][2:]
+    assert rows
+    assert [what for what, number, commit, _ in rows if not (number.strip().isdigit() and COMMIT.search(commit))] == []
+
+
+def test_named_commits_are_ancestors_of_head() -> None:
+    if shutil.which("git") is None or not (REPO_ROOT / ".git").exists():
+        pytest.skip("there is no git history here, as in a tarball")
+    if git("rev-parse", "--is-shallow-repository").stdout.strip() == "true":
+        pytest.skip("a shallow clone lacks the old commits")
+    commits = sorted(set(COMMIT.findall(UPGRADE_PAGE.read_text() + (REPO_ROOT / "CHANGELOG.md").read_text())))
+    assert "b1b848a" in commits
+    assert [commit for commit in commits if git("merge-base", "--is-ancestor", commit, "HEAD").returncode] == []
