@@ -70,7 +70,7 @@ def _print_status() -> int:
         click.echo("The kernel of this machine uses neither SELinux nor AppArmor, so nothing is confined.")
         return Exit.OK
     is_off, processes = os.path.exists(OFF_FILE), problems.running_processes(module)
-    click.echo(f"This machine uses {module}." + (" Confinement is switched off." if is_off else ""))
+    click.echo(f"This machine uses {module}." + (" Confinement is disabled." if is_off else ""))
     for process in processes:
         state = _process_state(process, is_off)
         click.echo(f"{'quorate-' + process.role:<17}{process.pid:>8}  {state:<14}{process.label}")
@@ -107,14 +107,14 @@ def off() -> int:
         directories.make(Path(OFF_FILE).parent, 0o755)
         Path(OFF_FILE).write_text(_OFF_FILE_TEXT)
         policy.stop_enforcing()
-        click.echo("Confinement is switched off on this machine. `quorate confinement on` switches it on again.")
+        click.echo("Confinement is disabled on this machine. `quorate confinement on` enables it again.")
 
     return _run_as_root(switch_off)
 
 
 @confinement.command()
 def install() -> int:
-    """Install and load the policy of this version, if confinement is switched on. The packages call this."""
+    """Install and load the policy of this version, if confinement is enabled. The packages call this."""
     return _run_as_root(
         lambda: policy.install_policy() if not os.path.exists(OFF_FILE) and policy.is_policy_installed() else None
     )

@@ -124,7 +124,7 @@ def init(config: str | None, arbiter: str, device: str | None, force: bool, add:
 @_common_options
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def show(config: str | None, arbiter: str, device: str | None, as_json: bool) -> int:
-    """Show the slot of each node, which nodes write, which node has the lock, and poison pills (eviction letters)."""
+    """Show the slot of each node, which nodes write, which node has the lock, and poison pills."""
     try:
         context = _DiskContext(config, arbiter, device)
         quorum_disk = context.open()

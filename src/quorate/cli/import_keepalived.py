@@ -248,7 +248,7 @@ def _write_files(plan: KeepalivedPlan, settings_path: Path, force: bool) -> list
 def _format_steps(plan: KeepalivedPlan) -> Iterator[str]:
     _, peer = plan.link
     rows = [
-        (f"quorate invite {peer}", f"here; type the line that it prints on {peer}"),
+        (f"quorate invite {peer}", f"here; run the command that it prints on {peer}"),
         (manage.command_of("switch"), "on both nodes: start quorate, end keepalived, keep the addresses"),
         (manage.command_of("manage"), "on one node: let quorate manage the addresses"),
     ]

@@ -176,7 +176,8 @@ def init(
         _write_key_and_cib(settings, first_cib, needs_key=start)
     except OSError as error:
         return print_error_and_return(
-            Exit.CANTCREAT, f"{error.filename} cannot be written ({error.strerror}); fix that, and type this again"
+            Exit.CANTCREAT,
+            f"{error.filename} cannot be written ({error.strerror}); fix that, and run this command again",
         )
     try:  # This file comes last, so that an interrupted command can be typed again.
         write_atomically(settings_path, text, mode=0o644)

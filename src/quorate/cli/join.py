@@ -127,7 +127,7 @@ def check_clock(offer: enrolment.InvitationSettings, wall_ms: int) -> None:
             Exit.CONFIG,
             f"this machine's clock is {format_duration(skew_ms)} "
             f"{'behind' if offer.wall_ms > wall_ms else 'ahead of'} the cluster's; set it "
-            "(`timedatectl set-ntp true`) and type the line again",
+            "(`timedatectl set-ntp true`) and run the command again",
         )
 
 
@@ -279,7 +279,7 @@ async def _run_exchange(
     except ChannelError:
         raise CommandFailed(
             Exit.INSUFFICIENT_PRIV,
-            f"{endpoint} has not accepted the code; type the line again as `quorate invite` shows it there",
+            f"{endpoint} has not accepted the code; run the command again as `quorate invite` shows it there",
         ) from None
     if isinstance(offer, enrolment.InvitationRefusal):
         raise _WrongSourceAddress(offer)
@@ -443,7 +443,7 @@ def _prompt_for_code() -> str:
     if not code.strip():
         raise CommandFailed(
             Exit.USAGE,
-            "there is no code on standard input; type the one that `quorate invite` (or `crm cluster invite`) shows on the other node",
+            "there is no code on standard input; enter the one that `quorate invite` (or `crm cluster invite`) shows on the other node",
         )
     return code
 

@@ -176,7 +176,7 @@ class _LabGroup(click.Group):
 def lab() -> None:
     """Run test clusters on this machine, to try a configuration and to rehearse failures.
 
-    The nodes are namespaces. Each test cluster (laboratory) has a name. It cannot reach other test clusters or the
+    The nodes are namespaces. Each test cluster (lab) has a name. It cannot reach other test clusters or the
     network of this machine. You need not be root if this system allows user namespaces.
     """
 
@@ -333,7 +333,7 @@ def _add_node_command(name: str, help: str, message: str, operation: Callable[[L
 _add_node_command(
     "off",
     "Cut the power of each NODE, as if somebody pulled its plug. It stays off until `on`.",
-    "{node} has no power. It stays off until you switch it on, also if the cluster orders a reboot.",
+    "{node} has no power. It stays off until you power it on, also if the cluster orders a reboot.",
     Laboratory.unplug_power,
 )
 _add_node_command(

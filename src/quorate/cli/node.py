@@ -154,7 +154,7 @@ def remove(cluster: SettingsClient, options: ChangeOptions, name: str, stop: boo
     new_settings = change.remove_node(cluster.shared_settings, name)
     if name == cluster.settings.node:
         remaining_nodes = ", ".join(node.name for node in new_settings.nodes)
-        remedy = f"type this on one that stays ({remaining_nodes}), or `quorate leave --forget` here"
+        remedy = f"run this on one that stays ({remaining_nodes}), or `quorate leave --forget` here"
         raise CommandFailed(Exit.USAGE, f"{name} is this very node; {remedy}")
     is_up = name in cluster.online_nodes
     if is_up and not stop:

@@ -74,7 +74,7 @@ def _parse_program(context: click.Context, option: click.Parameter, text: str | 
         raise click.BadParameter(str(error).lower()) from None
     if not argv or not argv[0].startswith("/") or not text.isprintable():
         raise click.BadParameter(
-            "give the whole path of a program that every node has, such as /usr/local/sbin/check-web"
+            "give the absolute path of a program that every node has, such as /usr/local/sbin/check-web"
         )
     return argv
 

@@ -200,9 +200,7 @@ def kill_active_node(stack: QuorateStack, lab: Laboratory, victim: str) -> str:
     say("")
     load, cpu_count = os.getloadavg()[0], os.cpu_count() or 1
     if load > BUSY_LOAD * cpu_count:
-        say(
-            f"This machine is busy (load {load:.0f} on {cpu_count} processors). That makes the outage longer than usual."
-        )
+        say(f"This machine is busy (load {load:.0f} on {cpu_count} CPUs). That makes the outage longer than usual.")
     return (
         f"outage: {outage.duration_ns / 1e9:.2f} s (client outside: last answer from {outage.last_good.answer}, "
         f"first from {outage.first_good.answer}; {victim} killed, fenced, then taken over; never two holders of {VIRTUAL_IP})"

@@ -16,7 +16,7 @@ done
 [ "$verb" != daemon-reload ] || exit 0
 if [ -z "$ours" ] || [ -n "$others" ]; then
     [ ! -x /usr/bin/systemctl ] || exec /usr/bin/systemctl "$@"
-    echo "systemctl: a node of a laboratory has no systemd, only quorate.service" >&2
+    echo "systemctl: a lab node has no systemd, only quorate.service" >&2
     exit 4
 fi
 
@@ -43,5 +43,5 @@ restart) stop; start ;;
 reload) exec quorate reload ;;
 enable) [ -z "$now" ] || start ;;
 disable) [ -z "$now" ] || stop ;;
-*) echo "systemctl: a node of a laboratory does not know \`$verb\` for quorate.service" >&2; exit 1 ;;
+*) echo "systemctl: a lab node does not know \`$verb\` for quorate.service" >&2; exit 1 ;;
 esac

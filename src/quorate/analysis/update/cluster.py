@@ -53,7 +53,7 @@ class UpdateClient:
             return read_settings(config_path(None))
         except SettingsError as error:
             raise CommandFailed(
-                Exit.CONFIG, f"{error.problems[0]}; type this command on a member of the cluster"
+                Exit.CONFIG, f"{error.problems[0]}; run this command on a member of the cluster"
             ) from None
 
     def status(self, *, cib: bool = False) -> protocol.StatusReply:

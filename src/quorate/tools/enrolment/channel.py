@@ -77,7 +77,7 @@ class EnrolmentChannel:
             self._writer.write(PROTOCOL_ID.magic + bytes(LEGACY_HELLO_REST_BYTES))
             raise VersionMismatchError(
                 "its quorate is older, and a recording of the exchange could be decrypted later. Nothing was given to it. "
-                "Install this version there, and type the same line again"
+                "Install this version there, and run the same command again"
             )
         if magic != PROTOCOL_ID.magic:
             raise VersionMismatchError("it does not use this version's invitation protocol")

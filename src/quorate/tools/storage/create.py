@@ -310,7 +310,7 @@ def format_disk_preparation(request: CreateSetRequest) -> list[str]:
         f"mdadm --stop /dev/{name}",
         *([f"drbdadm secondary {drbd_name}"] if drbd_name else []),
     ]
-    heading = f"If the disks do not hold {name} yet, type this on {request.home} before you go on. It erases the disks:"
+    heading = f"If the disks do not hold {name} yet, run this on {request.home} before you go on. It erases the disks:"
     return [heading, *(f"  {line}" for line in lines), ""]
 
 

@@ -135,7 +135,7 @@ def require_local_set(backend: Backend, name: str, now: int) -> StorageSetState:
         )
     if state.node != (local_node := backend.local_node()):
         raise refusal_error(
-            f"{state.storage_set.name} is on {state.node}, and this is {local_node}: type the command there",
+            f"{state.storage_set.name} is on {state.node}, and this is {local_node}: run the command there",
             Exit.UNSAFE,
         )
     return state

@@ -59,7 +59,7 @@ def plan_volume_extension(
         [f"The file system at {mount_point} has the new size."]
         if mount_point
         else [
-            "Clients are given the new size within 30 s. Then type this on each client: iscsiadm -m node "
+            "Clients are given the new size within 30 s. Then run this on each client: iscsiadm -m node "
             "--rescan; multipathd resize map NAME"
         ]
     )

@@ -137,7 +137,7 @@ def test_a_database_whose_replica_is_not_ready(scores: tuple[str, ...], is_refus
     [
         (["--between", "2-5"], "such as 02:00-05:00"),
         (["--between", "02:00-02:05"], "too short"),
-        (["--check", "check-web"], "whole path"),
+        (["--check", "check-web"], "absolute path"),
         (["--program", "/bin/x 'open"], "no closing quotation"),
         (["--reboot", "always", "resume"], "a run keeps those that it has"),
     ],

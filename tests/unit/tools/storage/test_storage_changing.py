@@ -191,4 +191,4 @@ def test_bad_input_changes_nothing(site: Site, words: tuple[str, ...], sentence:
 def test_a_command_must_run_on_the_controller_that_has_the_set(site: Site) -> None:  # noqa: F811
     site.here = B
     done = call("spare", "md11", NEW, "--yes")
-    assert f"md11 is on {A}, and this is {B}: type the command there" in done.stderr and site.done == []
+    assert f"md11 is on {A}, and this is {B}: run the command there" in done.stderr and site.done == []

@@ -11,7 +11,7 @@ SENTENCES: Mapping[str, str] = {
     "own-node": "{id} is the id of this node, which cannot wait for its own fencing",
     "not-fenced": "waiting until {node} is fenced; `quorate status` shows what the fencing waits for",
     "fencing-disabled": (
-        "{node} cannot be fenced, because stonith-enabled is false; switch it off, then run "
+        "{node} cannot be fenced, because stonith-enabled is false; power it off, then run "
         "`stonith_admin --confirm {node}`"
     ),
     "rebooted-with-lockspaces": "{node} has rebooted and has lockspaces again; waiting until the DLM accepts it",

@@ -95,7 +95,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "restarts": "{names:and} {names:is|are} unavailable until the restart has finished",
     "may-still-run": "{places}; may still run on {nodes:and}",
-    "first-type": "The safe way is to start the fence device. Type this on this node:",
+    "first-type": "The safe way is to start the fence device. Run this on this node:",
     "not-simulated": "The outage was not simulated. It counts only stops and starts, not fencing or an election",
     "start-device": "Start the fence device {name}",
     "cannot-restart": (
