@@ -11,6 +11,8 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
+from quorate import __version__
+from quorate._version import FULL_VERSION
 from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, web_server_files
@@ -200,9 +202,14 @@ def test_a_client_notices_nothing_of_an_upgrade_by_reload(tmp_path: Path, commit
         serving_node = lab.await_answer(started_at, 30).answer
         old_history = lab.run("n1", ["quorate", "history"]).stdout.splitlines()
         for node in NODES:
-            lab.run(node, ["quorate", "reload"], timeout=200)
+            assert lab.run(node, ["quorate", "reload"], timeout=200).stdout.endswith(
+                f"{node} runs version {FULL_VERSION} (before: 0.1.0)\n"
+            )
             stack.wait_until_online(lab)
             stack.wait_until("no process of the old release", lambda node=node: not lab.pids(node, old_python))
+            findings = lab.run("n1", ["quorate", "doctor"], check=False).stdout
+            assert ("versions-differ" in findings) == (node != NODES[-1]), findings
+        assert f"(version quorate-{__version__})" in lab.run("n1", ["crm_mon", "-1"]).stdout
         assert interruptions(lab, serving_node, started_at) == []
         assert old_history and {*old_history} <= {*lab.run("n1", ["quorate", "history"]).stdout.splitlines()}
         lab.run("n1", ["crm", "node", "standby", serving_node])

@@ -99,7 +99,7 @@ def fence_device_primitive(nodes: Sequence[str]) -> str:
 
 
 def initial_configuration_xml(nodes: Sequence[str]) -> str:
-    """Return what docs/setup/install.md configures before the first service.
+    """Return what docs/start/tutorial.md configures before the first service.
 
     Without a fence device no service would start, and without stickiness a service would fail back to a node that
     returns.
