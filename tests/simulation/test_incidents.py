@@ -56,7 +56,7 @@ def test_the_chain_begins_with_the_first_cause_and_ends_with_what_was_done(repor
     text = "\n".join(format_incident(report, format_date_time((WALL_EPOCH + 50) * SECOND), "service1", None))
     steps = [
         "monitor of service1 on",
-        "FAILED after 0.1 s: not running",
+        "FAILED after 0.2 s: not running",
         "stop of service",
         "is to be fenced",
         "IS FENCED",
