@@ -79,6 +79,7 @@ help-all:
 	@echo "make soak-migration  virtual machines go from Pacemaker to quorate and back (ONLY=\"postgres nfs diskless disk three-disks\")"
 	@echo "make soak-storage  the same ROUNDS=20 times, also with NFS and lost disks, and an hour of changes among faults (CASES=aged: one case)"
 	@echo "make soak-watchdog  no fence device, virtual machines with softdog: ROUNDS=20 power cuts and cable cuts, then MINUTES=60 of load (ONLY=\"three lock disk\")"
+	@echo "make recipe-no-fence-device  run that recipe and its two variants from the manual, in namespaces"
 	@echo "make bundles-podman  test services inside bundles with real podman, in a locally built image"
 	@echo "make booth       booth between two clusters: a site is lost and comes back, with both loss policies"
 	@echo "make soak-store  PostgreSQL with Patroni on two nodes: ROUNDS=5 power cuts and as many cable cuts, with the store and with etcd (WITH=\"--modes sync\")"
@@ -166,6 +167,10 @@ demo-storage: .venv/.ready
 
 soak-storage: .venv/.ready
 	@$(PYTHON) -m tests.machines.storage soak $(or $(ROUNDS),20) $(CASES)
+
+.PHONY: recipe-no-fence-device
+recipe-no-fence-device: .venv/.ready packages
+	@$(BIN)/pytest -m soak tests/cluster/test_protection_documented.py
 
 soak-watchdog: .venv/.ready
 	@$(PYTHON) -m tests.machines.watchdog --rounds $(or $(ROUNDS),20) --busy-minutes $(or $(MINUTES),60) $(ONLY)

@@ -79,11 +79,11 @@ def test_a_few_of_all_pairs(script: FaultScript) -> None:
 @pytest.mark.parametrize(
     ("recipe", "situation", "expected"),
     [
-        ("lock", "the heartbeats are cut", "the same node, without a pause"),
-        ("lock-lapse", "the heartbeats are cut, and no arbiter answers", "nobody"),
-        ("reference-reboot", "the manager of the other node hangs", "the same node, without a pause"),
-        ("fencing", "all networks are cut, and the fence device is slow", "the same node, without a pause"),
-        ("fencing", "the active node loses its power", "the other node, after 2 s"),
+        ("lock", "heartbeats cut", "no failover"),
+        ("lock-lapse", "heartbeats cut, arbiters down", "no service"),
+        ("reference-reboot", "the standby's manager hangs", "no failover"),
+        ("fencing", "all networks cut, fence device slow", "no failover"),
+        ("fencing", "the active node loses power", "failover, 2 s"),
     ],
 )
 def test_the_surviving_node_is_as_the_page_says(recipe: str, situation: str, expected: str) -> None:
@@ -91,7 +91,7 @@ def test_the_surviving_node_is_as_the_page_says(recipe: str, situation: str, exp
     page = (Path(__file__).parents[2] / "docs" / "setup/protection.md").read_text()
     head, row = (
         next(line for line in page.splitlines() if line.startswith(start))
-        for start in ("| Defence |", f"| `{recipe}`:")
+        for start in ("| Protection |", f"| `{recipe}`:")
     )
     cells = dict(zip(head.split(" | "), row.split(" | "), strict=True))
     assert next(cell for name, cell in cells.items() if name.strip(" |") == situation).strip(" |") == expected

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.simulation.campaigns.random_faults.plan import RECIPES as SIMULATED
+from quorate.simulation.campaigns.random_faults.plan import TABLE_RECIPES as SIMULATED
 from quorate.simulation.campaigns.random_faults.plan import DefenceRecipe as Defence
 from tests.machines import ROOT
 
@@ -75,20 +75,20 @@ def documented_outcomes() -> dict[str, dict[str, str]]:
     rows = [
         line.strip("| ").split(" | ")
         for line in MANUAL.read_text().splitlines()
-        if re.match(r"\| (Defence |`[a-z-]+`: )", line)
+        if re.match(r"\| (Protection |`[a-z-]+`: )", line)
     ]
     return {row[0].split("`")[1]: dict(zip(rows[0], row, strict=True)) for row in rows if row[0].startswith("`")}
 
 
 def _fenced(name: str) -> Recipe:
     def limit_s(situation: str, allowance_s: float) -> float | None:
-        stated = re.search(r"the other node, after (\d+) s", documented_outcomes()[name][situation])
+        stated = re.search(r"^failover, (\d+) s", documented_outcomes()[name][situation])
         return int(stated[1]) + allowance_s if stated else None
 
     return Recipe(
         name=name,
         defence=SIMULATED[name],
-        power_cut_s=limit_s("the active node loses its power", AGENTS_S),
+        power_cut_s=limit_s("the active node loses power", AGENTS_S),
         isolation_s=limit_s("the active node loses all networks", AGENTS_S + UNREACHABLE_S),
     )
 
@@ -137,6 +137,7 @@ RECIPES = {
         _fenced("delay"),
         _fenced("lock-held"),
         _fenced("lock"),
+        _fenced("lock-watchdog"),
         _fenced("disk"),
         _fenced("witness"),
         _fenced("lock-reference"),

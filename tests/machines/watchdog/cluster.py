@@ -1,4 +1,4 @@
-"""A new cluster without a fence device on the virtual machines, set up as docs/setup/protection.md describes.
+"""A new cluster without a fence device on the virtual machines, set up as docs/recipes/no-fence-device.md describes.
 
 The service is a virtual IP and a process that writes to its machine's console, which the host can read even when all
 cables are cut. Its stop action hangs while the file `STUCK` exists, so that only a reset stops it.

@@ -12,7 +12,7 @@ from quorate.host import arbiters
 from quorate.model.arbiters import POWER_BY_KIND, Nature
 from tests import REPO_ROOT
 
-PAGE = REPO_ROOT / "docs" / "setup/protection.md"
+PAGE = REPO_ROOT / "docs" / "concepts/quorum.md"
 
 
 @pytest.mark.parametrize("kind", [kind for kind, nature in POWER_BY_KIND.items() if nature is not Nature.POSTPONE])
@@ -24,7 +24,7 @@ def test_each_kind_that_is_asked_has_a_driver(kind: str) -> None:
     assert all(inspect.iscoroutinefunction(getattr(driver, name)) for name in ("ask", "close"))
 
 
-def test_the_page_about_split_brain_says_what_each_kind_can_do() -> None:
-    top = PAGE.read_text().partition("\n## ")[0]
-    missing = [kind for kind in POWER_BY_KIND if f"`{kind}`" not in top]
-    assert not missing, "add them to the table of kinds at the top of docs/setup/protection.md"
+def test_the_page_about_quorum_says_what_each_kind_can_do() -> None:
+    section = PAGE.read_text().partition("\n## Arbiters\n")[2].partition("\n## ")[0]
+    missing = [kind for kind in POWER_BY_KIND if f"`{kind}`" not in section]
+    assert not missing, "add them to the table of kinds in docs/concepts/quorum.md"

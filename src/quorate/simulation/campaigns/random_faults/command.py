@@ -23,7 +23,7 @@ from . import self_fencing, who_serves
 from .campaign import ENGINES, ProgressDisplay, SeedRunner, find_failing_seed, run_seed
 from .mutants import MUTANTS
 from .pairs import run_pairs
-from .plan import RECIPES, SELF_FENCING_RECIPES, SeedOutcome
+from .plan import RECIPES, SELF_FENCING_RECIPES, TABLE_RECIPES, SeedOutcome
 from .scenarios import ALL_FAULTS, GENERAL_FAULTS
 
 GROUP_MUTANTS_BY_NAME = {mutant.name: mutant for mutant in GROUP_MUTANTS}
@@ -138,6 +138,8 @@ def _validate_options(parser: argparse.ArgumentParser, options: argparse.Namespa
     """
     is_self_fencing = options.self_fencing or (options.mutant in MUTANTS and MUTANTS[options.mutant].needs_self_fencing)
     faults, defences = (self_fencing.KINDS, SELF_FENCING_RECIPES) if is_self_fencing else (ALL_FAULTS, RECIPES)
+    if options.who_serves:
+        defences = {**RECIPES, **TABLE_RECIPES}
     if options.self_fencing and (options.pairs or options.who_serves):
         parser.error("--self-fencing cannot be combined with --pairs or --who-serves")
     if options.engine == "views" and not is_self_fencing:

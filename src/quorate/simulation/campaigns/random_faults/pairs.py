@@ -21,7 +21,7 @@ from quorate.model.ids import SECOND
 
 from .campaign import ProgressDisplay, run_plan
 from .cluster import PlannedCluster
-from .plan import RECIPES, SeedOutcome, SeedPlan
+from .plan import RECIPES, TABLE_RECIPES, SeedOutcome, SeedPlan
 
 PAIR_FAULTS = (
     "power-cut",
@@ -53,7 +53,7 @@ def generate_scripts(recipes: Sequence[str] = (), kinds: Sequence[str] = ()) -> 
 
 def plan_for_script(script: FaultScript) -> SeedPlan:
     name, faults = script
-    recipe = RECIPES[name]
+    recipe = RECIPES.get(name) or TABLE_RECIPES[name]
     return SeedPlan(
         recipe=name,
         node_count=2,

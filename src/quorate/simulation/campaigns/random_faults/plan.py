@@ -82,7 +82,7 @@ RECIPES: dict[str, DefenceRecipe] = {
         DefenceRecipe(name="fencing", description="two_node, fence device", two_node=True, wait_for_all=True),
         DefenceRecipe(
             name="lock",
-            description="fence device, lock service (asked only when a node is lost)",
+            description="fence device, lock service",
             arbiters=(_arbiter("lock"),),
         ),
         DefenceRecipe(
@@ -99,7 +99,7 @@ RECIPES: dict[str, DefenceRecipe] = {
         ),
         DefenceRecipe(
             name="lock-eager",
-            description="lock service asked three times a second, watchdog, no fence device",
+            description="lock service polled three times a second, watchdog, no fence device",
             arbiters=(
                 Arbiter(
                     name="lock",
@@ -120,9 +120,7 @@ RECIPES: dict[str, DefenceRecipe] = {
             stonith=False,
             has_watchdog=True,
         ),
-        DefenceRecipe(
-            name="witness", description="a witness decides, and has the fence device", arbiters=(_arbiter("witness"),)
-        ),
+        DefenceRecipe(name="witness", description="witness with the fence device", arbiters=(_arbiter("witness"),)),
         DefenceRecipe(
             name="reference",
             description="two_node, fence device, reference address",
@@ -151,7 +149,7 @@ RECIPES: dict[str, DefenceRecipe] = {
         ),
         DefenceRecipe(
             name="manual",
-            description="two_node, fence device, a person decides",
+            description="two_node, fence device, an operator decides",
             arbiters=(_arbiter("manual"),),
             two_node=True,
             wait_for_all=True,
@@ -227,6 +225,17 @@ SELF_FENCING_RECIPES: dict[str, DefenceRecipe] = {  # those of `--self-fencing`
     )
 }
 
+# The rows of the manual's table of faults. A recipe that is added only here changes no seed's run.
+TABLE_RECIPES: dict[str, DefenceRecipe] = {
+    **{name: recipe for name, recipe in RECIPES.items() if 2 in recipe.sizes},
+    "lock-watchdog": DefenceRecipe(
+        name="lock-watchdog",
+        description="fence device, lock service, watchdog",
+        arbiters=_LOCK_ARBITERS,
+        has_watchdog=True,
+    ),
+}
+
 
 class SeedPlan(msgspec.Struct, frozen=True, kw_only=True):
     """The plan of one seed's run."""
@@ -255,7 +264,7 @@ class SeedPlan(msgspec.Struct, frozen=True, kw_only=True):
     def defence(self) -> DefenceRecipe:
         if not self.recipe:
             return DefenceRecipe(name="", description="", two_node=self.two_node)
-        return RECIPES.get(self.recipe) or SELF_FENCING_RECIPES[self.recipe]
+        return RECIPES.get(self.recipe) or SELF_FENCING_RECIPES.get(self.recipe) or TABLE_RECIPES[self.recipe]
 
     @property
     def changes_options(self) -> bool:

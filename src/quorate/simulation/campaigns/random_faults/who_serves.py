@@ -1,6 +1,6 @@
 """Builds the table that shows which of two nodes runs the service after a fault, and how long the outage lasts.
 
-Each row is a recipe: a cluster setup with one kind of split-brain defence. Each column is a fault from `SITUATIONS`.
+Each row is a recipe: a cluster setup with one kind of split-brain protection. Each column is a fault from `SITUATIONS`.
 Each cell shows the longest outage of ten runs (`--seeds`).
 
 The cluster is a new one (`failover-time=auto`) with a token timeout of one second. Agents and fence devices take well
@@ -21,11 +21,11 @@ from quorate.simulation.faults.surroundings import ArbiterCut, ArbiterDown, Fenc
 from .campaign import ProgressDisplay
 from .cluster import PlannedCluster
 from .pairs import plan_for_script
-from .plan import RECIPES, single_service_configuration
+from .plan import TABLE_RECIPES, single_service_configuration
 
 SERVICE = "service1"
 SEEDS = 10
-BOTH_OFF = "both go down"
+BOTH_OFF = "both nodes down"
 SLOW_FENCE_DEVICE_MS = 4_000  # the latency of a slow fence device, as a BMC may have
 # The wait before the fault. Some arbiters always give their vote to one node; by this time, that is the serving node.
 SETTLE_TIME_S = 10
@@ -79,24 +79,24 @@ def _cut_all_networks(cluster: PlannedCluster, serving_node: str) -> None:
 
 
 SITUATIONS: dict[str, Callable[[PlannedCluster, str], None]] = {
-    "the active node loses its power": _cut_power,
-    "the active node loses its power, and the fence device does not work": _cut_power_and_device,
-    "the heartbeats are cut": _cut_heartbeats,
-    "the heartbeats are cut, and no arbiter answers": _split_without_arbiters,
+    "the active node loses power": _cut_power,
+    "the active node loses power, fence device dead": _cut_power_and_device,
+    "heartbeats cut": _cut_heartbeats,
+    "heartbeats cut, arbiters down": _split_without_arbiters,
     "the active node loses all networks": _isolate,
-    "the manager of the other node hangs": _hang_other_manager,
-    "all networks are cut, and the fence device is slow": _cut_all_networks,
+    "the standby's manager hangs": _hang_other_manager,
+    "all networks cut, fence device slow": _cut_all_networks,
 }
 
 
 def run_situation(recipe: str, situation: str, seed: int) -> tuple[str, int]:
-    """Run one seed. Return which node serves at the end, and for how many seconds none did.
+    """Run one seed. Return the outcome, and for how many seconds no node ran the service.
 
     At least one of the two nodes should stay up; otherwise the result is `BOTH_OFF`.
     """
     cluster = PlannedCluster(seed, plan_for_script((recipe, ())))
     cluster.configuration = single_service_configuration(
-        sorted(cluster.nodes), stonith=RECIPES[recipe].stonith, failover_time=AUTO
+        sorted(cluster.nodes), stonith=TABLE_RECIPES[recipe].stonith, failover_time=AUTO
     )
     cluster.form()
     cluster.in_fault_phase = True
@@ -117,10 +117,9 @@ def run_situation(recipe: str, situation: str, seed: int) -> tuple[str, int]:
     if all(node.machine.boot_count != boots[name] or not node.machine.is_on for name, node in cluster.nodes.items()):
         return BOTH_OFF, 0
     if cluster.world.now - last_served_at > 2 * STEP_NS:
-        return "nobody", 0
-    return "the same node" if last_owner == initial_owner else "the other node", max(
-        1, round(outage_ns / SECOND)
-    ) if outage_ns else 0
+        return "no service", 0
+    outage_s = max(1, round(outage_ns / SECOND)) if outage_ns else 0
+    return "no failover" if last_owner == initial_owner else "failover", outage_s
 
 
 def format_cell(recipe: str, situation: str, seeds: int = SEEDS) -> str:
@@ -131,26 +130,20 @@ def format_cell(recipe: str, situation: str, seeds: int = SEEDS) -> str:
         outages.setdefault(result, []).append(seconds)
     parts = []
     for result, durations in sorted(outages.items(), key=lambda item: -len(item[1])):
-        outage_text = (
-            ""
-            if result in ("nobody", BOTH_OFF)
-            else f", after {max(durations)} s"
-            if max(durations)
-            else ", without a pause"
-        )
+        outage_text = f", {max(durations)} s" if max(durations) else ""
         parts.append(result + outage_text + (f" ({len(durations)} of {seeds})" if len(outages) > 1 else ""))
     return "; ".join(parts)
 
 
 def format_table(recipes: Sequence[str] = (), seeds: int = SEEDS) -> str:
     """Format the whole table as Markdown."""
-    names = [name for name, recipe in RECIPES.items() if 2 in recipe.sizes and (not recipes or name in recipes)]
-    lines = [f"| Defence | {' | '.join(SITUATIONS)} |", "|---" * (len(SITUATIONS) + 1) + "|"]
+    names = [name for name in TABLE_RECIPES if not recipes or name in recipes]
+    lines = [f"| Protection | {' | '.join(SITUATIONS)} |", "|---" * (len(SITUATIONS) + 1) + "|"]
     progress = ProgressDisplay(len(names) * len(SITUATIONS), "cells")
     for name in names:
         cells = []
         for situation in SITUATIONS:
             cells.append(format_cell(name, situation, seeds))
             progress.step()
-        lines.append(f"| `{name}`: {RECIPES[name].description} | {' | '.join(cells)} |")
+        lines.append(f"| `{name}`: {TABLE_RECIPES[name].description} | {' | '.join(cells)} |")
     return "\n".join(lines) + "\n"
