@@ -26,7 +26,7 @@ from tests.machines.transcript import BOTH, Block, find_missing_line, read_trans
 pytestmark = pytest.mark.namespaces
 
 PAIR = ("n1", "n2")
-PATIENCE_S = 150  # A new lock service grants nothing for a minute.
+PATIENCE_S = 150
 POSTGRES = Path("/usr/lib/postgresql/15/bin")
 QUORUM_DISK = "/var/lib/quorum-disk"
 STAND_INS = f"""
@@ -49,6 +49,8 @@ TUTORIAL = f"""
 primitive fence-n1 stonith:fence_laboratory params pcmk_host_list=n1 op monitor interval=60s
 primitive fence-n2 stonith:fence_laboratory params pcmk_host_list=n2 op monitor interval=60s
 primitive vip ocf:heartbeat:IPaddr2 params ip={VIRTUAL_IP} cidr_netmask=24 op monitor interval=10s
+location fence-n1-placement fence-n1 -inf: n1
+location fence-n2-placement fence-n2 -inf: n2
 rsc_defaults resource-stickiness=100
 """
 LOCK_STEP, DISK_STEP, FAILOVER_STEP = "Add the lock service", "Variant: a quorum disk", "Test a failover"
@@ -67,7 +69,7 @@ class Site:
         for documented, local in (
             ("10.0.0.100", VIRTUAL_IP),
             ("/dev/disk/by-id/scsi-QUORUM-part1", QUORUM_DISK),
-            ("/dev/disk/by-label/pgdata fstype=ext4", f"{self.shared} fstype=none options=bind"),
+            ("/dev/disk/by-id/scsi-SHARED fstype=ext4", f"{self.shared} fstype=none options=bind"),
             ("fence_ipmilan", "fence_laboratory"),
             ('ip = "10.0.9.$i"', 'port = "n$i"'),
         ):
@@ -107,7 +109,7 @@ class Site:
         shutil.chown(self.shared, "postgres")
         self.shell("n1", f"cd /; runuser -u postgres -- {POSTGRES}/initdb --no-sync {self.shared}/15/main")
         for node in self.nodes:
-            self.shell(node, "install -d -o postgres /var/lib/postgresql /run/postgresql")
+            self.shell(node, "install -d -o postgres /var/lib/postgresql /run/postgresql /var/log/postgresql")
 
 
 @contextlib.contextmanager
@@ -193,6 +195,9 @@ def test_the_database_fails_over_without_a_fence_device(variant: str) -> None:
         site.create_database()
         for block in before:
             site.follow(block)
-        site.lab.cut("n1")
+        if variant == "disk":  # A node without a network would keep the disk's vote.
+            site.lab.unplug_power("n1")
+        else:
+            site.lab.cut("n1")
         site.follow(after)
         assert not site.lab.pids("n1", "postgres")

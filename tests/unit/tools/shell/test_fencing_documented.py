@@ -14,7 +14,7 @@ from tests.unit.tools.apply.desk import Desk
 
 # The required parameters and some optional ones, as in fence-agents 4.12.
 AGENTS = {
-    "fence_ipmilan": ((), ("ip", "lanplus", "username", "password", "privlvl", "plug")),
+    "fence_ipmilan": ((), ("ip", "lanplus", "cipher", "username", "password", "privlvl", "plug")),
     "fence_apc_snmp": (("ip", "plug"), ("community",)),
     "fence_virsh": (("ip", "plug", "username"), ("identity_file",)),
 }
