@@ -297,7 +297,7 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         kind=_BOOLEAN,
         default="true",
         summary="Whether several nodes are fenced at the same time",
-        description="In Pacemaker before 2.1.6 the default is false. Pacemaker 3 always fences them at the same time.",
+        description="In Pacemaker before 3.0 the default is false. Pacemaker 3 always fences them at the same time.",
     ),
     Option(
         name="startup-fencing",

@@ -1,0 +1,46 @@
+"""Generates the list of commands in docs/reference/commands.md from the tables that `--help` and the man pages use.
+
+`python -m quorate.cli.commands_page PAGE` replaces the generated part of PAGE and keeps the text around it.
+"""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+from .main import COMMAND_GROUPS
+from .man_pages import all_command_docs
+
+_FIRST_HEADING = "## quorate\n"
+_NEXT_HEADING = "## Exit codes\n"
+_TABLE_HEAD = ("| Command | Purpose |", "|---|---|")
+
+
+def format_command_list() -> str:
+    """Return the sections that list all commands. Those of `quorate` are grouped as in `quorate --help`."""
+    docs = {doc.name: doc for doc in all_command_docs()}
+    subcommands = docs.pop("quorate").nested_subcommands
+    lines = [_FIRST_HEADING]
+    for title, commands in COMMAND_GROUPS.items():
+        lines += [f"### {title}", "", *_TABLE_HEAD]
+        for name, (_, _, summary) in commands.items():
+            choices = f" [{', '.join(subcommands[name])}]" if name in subcommands else ""
+            lines.append(f"| `quorate {name}{choices}` | {summary} |")
+        lines.append("")
+    names_by_purpose: dict[str, list[str]] = {}
+    for name, doc in docs.items():
+        sentence = doc.summary.partition("\n")[0].removeprefix(f"{name} - ").partition(". ")[0].rstrip(".")
+        names_by_purpose.setdefault(f"{sentence[0].upper()}{sentence[1:]}.", []).append(f"`{name}`")
+    lines += ["## Pacemaker's and Corosync's commands", "", *_TABLE_HEAD]
+    lines += [f"| {', '.join(names)} | {purpose} |" for purpose, names in names_by_purpose.items()]
+    return "\n".join(lines) + "\n\n"
+
+
+def update_page(page: str) -> str:
+    """Return `page` with the current list of commands. Raise ValueError if a heading around the list is missing."""
+    return page[: page.index(_FIRST_HEADING)] + format_command_list() + page[page.index(_NEXT_HEADING) :]
+
+
+if __name__ == "__main__":
+    path = Path(sys.argv[1])
+    path.write_text(update_page(path.read_text()))
