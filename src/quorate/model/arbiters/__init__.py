@@ -93,7 +93,7 @@ REBOOT_OPTION = KindOption(
     value_format=OptionFormat.BOOLEAN,
     default="false",
     # A node's "rights" are its permission to keep resources, to fence and to fail over.
-    description="If this arbiter objects and a node loses its rights, the node reboots at once instead of stopping its services first.",
+    description="After a veto, reboot the node at once instead of stopping its services.",
 )
 
 # The options of each kind of arbiter. Any other option in quorate.toml is an error.
@@ -138,10 +138,7 @@ KIND_OPTIONS: dict[str, tuple[KindOption, ...]] = {
             default="500",
             minimum=100,
             maximum=5_000,
-            description=(
-                "How often a node writes its state to the disk and reads the state and the messages of the others, "
-                "in milliseconds."
-            ),
+            description=("Interval of the disk heartbeat, in milliseconds."),
         ),
     ),
     "witness": (
@@ -206,13 +203,13 @@ KIND_OPTIONS: dict[str, tuple[KindOption, ...]] = {
             name="command",
             value_format=OptionFormat.WORDS,
             required=True,
-            description="The program and its arguments. It runs without a shell. Exit code 0 means: no objection.",
+            description="The program and its arguments, run without a shell. Exit code 0 means no veto.",
         ),
         KindOption(
             name="clear",
             value_format=OptionFormat.TEXT,
             default="0",
-            description="Exit codes that mean: no objection. Separated by spaces or commas.",
+            description="Exit codes that mean no veto, separated by spaces or commas.",
         ),
         REBOOT_OPTION,
     ),

@@ -61,7 +61,7 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         default="20s",
         older_names=("dc_deadtime",),
         summary="How long a starting cluster waits for the other nodes",
-        description="Nodes that are not seen within this time count as absent. The option also applies to a node "
+        description="Nodes that are not seen within this time count as offline. The option also applies to a node "
         "that left while its resources were unmanaged. Once they are managed again, the node has this long to return "
         "before it is fenced.",
     ),
@@ -177,7 +177,7 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         default="0",
         minimum=0,
         summary="With shutdown-lock: how long the resources wait for their node at most",
-        description="0 means that they wait until the node is back.",
+        description="0 means that they wait until the node returns.",
     ),
     Option(
         name="cluster-recheck-interval",
@@ -188,7 +188,7 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         summary="After how long the scheduler runs again, even if nothing happens",
         description="This is only a safety net. Date-based rules and expiring failures trigger a scheduler run "
         "by themselves. "
-        "0 switches it off.",
+        "0 disables it.",
     ),
     # transitions
     Option(
@@ -260,7 +260,7 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         values=("reboot", "off"),
         synonyms=(("poweroff", "off"),),
         is_case_sensitive=True,
-        summary="Whether fencing reboots a node or switches it off",
+        summary="Whether fencing reboots a node or powers it off",
     ),
     Option(
         name="stonith-timeout",
@@ -275,7 +275,7 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         default="0",
         minimum=NO_MINIMUM,
         newer_names=("fencing-watchdog-timeout",),
-        summary="After how long a lost node counts as switched off by its watchdog",
+        summary="After how long a lost node counts as powered off by its watchdog",
         description="0 or a negative value means that watchdogs are not used for fencing. Otherwise a node without quorum resets itself "
         "within this time, also in maintenance mode and when it runs no service. The other nodes wait at least this long, and longer if "
         "the node could not promise so short a time. The option has an effect only with have-watchdog=true and a watchdog in quorate.toml.",
@@ -323,7 +323,7 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         name="enable-acl",
         kind=_BOOLEAN,
         default="false",
-        summary="Whether access control lists apply to users other than root and hacluster",
+        summary="Whether ACLs apply to users other than root and hacluster",
     ),
     Option(
         name="pe-input-series-max",

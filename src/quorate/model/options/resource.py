@@ -81,7 +81,7 @@ PRIMITIVE_OPTIONS: tuple[Option, ...] = (
         name="monitor-on-event",
         kind=_BOOLEAN,
         default="true",
-        summary="Whether the monitor runs at once when a process, an address or a mount of the resource is gone",
+        summary="Whether the monitor runs at once when a process, an address or a mount of the resource disappears",
         description="If false, only the monitor's interval decides when a failure is noticed. On a remote node, a "
         "change takes effect at the next "
         "start of the resource.",
@@ -91,10 +91,10 @@ PRIMITIVE_OPTIONS: tuple[Option, ...] = (
         kind=_SELECT,
         default="fail",
         values=("fail", "tell"),
-        summary="What happens if a recurring monitor runs out of time, but the service still answers its clients",
-        description="fail: this counts as a failure. tell: the cluster shows the service as degraded, says what the "
-        "monitor waited for, and "
-        "leaves the service alone for up to an hour. This does not apply on remote nodes, or if a disk of the service has stopped.",
+        summary="What happens if a recurring monitor times out, but the service still answers its clients",
+        description="fail: this counts as a failure. tell: the cluster reports the service as degraded, shows "
+        "what the monitor waited for, and leaves the service alone for up to an hour. This does not "
+        "apply on remote nodes, or if a disk of the service has stopped.",
     ),
     Option(
         name="failure-timeout",
@@ -345,8 +345,8 @@ FENCING_OPTIONS: tuple[Option, ...] = (
         kind=_STRING,
         default=None,
         summary="Which name or plug the device uses for each node",
-        description="node1:1;node2:2,3 means plug 1 for node1, plugs 2 and 3 for node2. You can separate entries with blanks, too. "
-        "If the name of a plug contains a blank, write a backslash before it: node1:rack\\ 4.",
+        description="node1:1;node2:2,3 means plug 1 for node1, plugs 2 and 3 for node2. You can separate entries with spaces, too. "
+        "If the name of a plug contains a space, write a backslash before it: node1:rack\\ 4.",
     ),
     Option(
         name="pcmk_host_list",

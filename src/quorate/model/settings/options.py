@@ -105,9 +105,7 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         default="heartbeat",
         allowed_values=ENGINES,
         shared=True,
-        description="The program that sends heartbeats and messages between the nodes: `heartbeat` is part of "
-        "quorate, `corosync` is Corosync 3 "
-        "([corosync.md](corosync.md)).",
+        description="The membership and messaging layer: `heartbeat` is the built-in engine, `corosync` is Corosync 3.",
     ),
     SettingsKey(
         table="",
@@ -117,9 +115,7 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         minimum=TOKEN_MS_MIN,
         maximum=30_000,
         shared=True,
-        description="Token time-out in milliseconds. A node counts as lost when no heartbeat from it has arrived on "
-        "any link for this time. This "
-        "is the largest part of an outage.",
+        description="Token timeout: a node is lost when no link has delivered its heartbeat for this long.",
     ),
     *map(_declare_shared_key, SHARED_KEYS),
     SettingsKey(
@@ -143,8 +139,7 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         default=10_000,
         minimum=5_000,
         maximum=600_000,
-        description="If the manager (quorate's main process) shows no activity for this time, it counts as absent and is restarted. Long "
-        "computations count as activity.",
+        description="The manager (quorate's main process) is restarted if it hangs for this long.",
     ),
     SettingsKey(
         table="",
@@ -153,28 +148,23 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         default=10_000,
         minimum=0,
         maximum=600_000,
-        description="If only the manager of a node is absent, the cluster waits for it for this time and moves no "
-        "services. After that, it fences "
-        "the node.",
+        description="If only a node's manager is down, the cluster waits this long before it fences the node.",
     ),
     SettingsKey(
         table="",
         name="log_file",
         kind=SettingType.TEXT,
         default="",
-        description="File for log messages: an absolute path. Empty: standard error, which is the journal under "
-        "systemd. To rotate the file, "
-        "rename it, then send SIGHUP to `quorate run`.",
+        description="Absolute path of the log file. Empty: standard error (the journal). To rotate it, rename it "
+        "and send SIGHUP to `quorate run`.",
     ),
     SettingsKey(
         table="",
         name="self_fence_command",
         kind=SettingType.TEXT_LIST,
         default=(),
-        description="Command that switches this node off or reboots it immediately, as a list: the program and its "
-        "arguments. If there is none, "
-        "or if it fails, the kernel restarts the node immediately (sysrq), even if it should be switched off. `poweroff` is not "
-        "suitable: it waits for slow disks.",
+        description="Program and arguments that power off or reboot this node immediately. If it is unset or "
+        "fails, the kernel reboots the node (sysrq). Do not use `poweroff`: it waits for disks.",
     ),
     SettingsKey(
         table="quorum",
@@ -195,9 +185,8 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         name="last_man_standing",
         kind=SettingType.BOOLEAN,
         default=False,
-        description="Nodes that stay offline no longer count for quorum, so the remaining nodes keep a majority. "
-        "Offline nodes are dropped one at a time, by agreement of the others. A node counts again when it is "
-        "back. This needs at least three nodes, and no arbiter that votes.",
+        description="Offline nodes stop counting for quorum, one at a time, until they return. Needs at least "
+        "three nodes and no voting arbiter.",
     ),
     SettingsKey(
         table="quorum",
@@ -222,18 +211,16 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         name="auto_tie_breaker_node",
         kind=SettingType.TEXT,
         default="lowest",
-        description="For auto_tie_breaker: which node is the tie-breaking node. `lowest` or `highest` node id, or a "
-        "list of node names separated by spaces. With a list, the tie-breaker is the first listed node that "
-        "still counts for quorum.",
+        description="The tie-breaking node: `lowest` or `highest` id, or names separated by spaces, of which the "
+        "first that still counts for quorum is used.",
     ),
     SettingsKey(
         table="watchdog",
         name="device",
         kind=SettingType.TEXT,
         default="",
-        description="The watchdog device, such as `/dev/watchdog`. Empty: none. The watchdog resets this node if it "
-        "runs a service and a majority "
-        "of the votes has not answered it in time ([split-brain.md](split-brain.md#failover-without-a-fence-device)).",
+        description="The watchdog device, such as `/dev/watchdog`. It resets a node that runs a service and has "
+        "not heard from a majority of the votes in time.",
     ),
     SettingsKey(
         table="watchdog",
@@ -242,9 +229,7 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         default=15_000,
         minimum=2_000,
         maximum=600_000,
-        description="The longest timeout of the watchdog: it resets the node if quorate has not fed it for this time. "
-        "quorate sets a shorter one "
-        "if the cluster option `failover-time` needs it.",
+        description="The longest watchdog timeout. quorate shortens it if `failover-time` requires that.",
     ),
     SettingsKey(
         table="arbiters",
@@ -259,7 +244,7 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         kind=SettingType.TEXT,
         required=True,
         allowed_values=tuple(POWER_BY_KIND),
-        description=f"{format_kinds(Nature.VOTE, '`')} have votes. {format_kinds(Nature.VETO, '`')} can object. "
+        description=f"{format_kinds(Nature.VOTE, '`')} have votes. {format_kinds(Nature.VETO, '`')} can veto. "
         f"{format_kinds(Nature.POSTPONE, '`')} postpone a failover.",
     ),
     SettingsKey(
@@ -279,9 +264,8 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         default=LEASE_MS_DEFAULT,
         minimum=1_000,
         maximum=600_000,
-        description="How long a grant is valid if it is not renewed. The same time applies to an answer without an "
-        "objection. Must be more than interval_ms plus two times timeout_ms. With three nodes or more, the lease "
-        "must also cover token_ms; quorate requests a longer lease if necessary.",
+        description="How long a grant, or an answer without a veto, is valid. Must exceed interval_ms plus twice "
+        "timeout_ms. With three or more nodes, quorate extends it to cover token_ms.",
     ),
     SettingsKey(
         table="arbiters",
@@ -425,9 +409,8 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         name="listen",
         kind=SettingType.TEXT,
         default="",
-        description="Loopback address and port where Patroni finds the store as its etcd, such as `127.0.0.1:2379` "
-        "([patroni.md](patroni.md)). "
-        "Empty: only `quorate claim NAME` uses the store. A change takes effect at once.",
+        description="Loopback address and port of the etcd interface for Patroni, such as `127.0.0.1:2379`. A "
+        "change takes effect at once.",
     ),
     SettingsKey(
         table="store",
@@ -494,8 +477,8 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         default_description="its place in the file, from 0",
         minimum=0,
         maximum=255,
-        description="The link's number in packets. It must stay the same while the link exists. Commands that "
-        "remove a link set this key on the other links, so that their numbers stay.",
+        description="The link's number in packets. It must not change; commands that remove a link preserve the "
+        "other links' numbers.",
     ),
     SettingsKey(
         table="links",

@@ -109,7 +109,9 @@ def format_page() -> str:
     for table, title in _SECTION_TITLES.items():
         parts.append(f"\n### {title}\n\n| Key | Value | Default | Meaning |\n|---|---|---|---|\n")
         parts.extend(_format_row(option) for option in SETTINGS_KEYS if option.table == table)
-    parts.append("\n### `[arbiters.options]`, by kind\n\n| Kind | Key | Value | Default | Meaning |\n|---|---|---|---|---|\n")
+    parts.append(
+        "\n### `[arbiters.options]`, by kind\n\n| Kind | Key | Value | Default | Meaning |\n|---|---|---|---|---|\n"
+    )
     for kind, options in KIND_OPTIONS.items():
         parts.extend(_format_arbiter_row(kind, option) for option in options)
     return "".join([*parts, _PAGE_END.replace("{settable}", ", ".join(f"`{name}`" for name in SETTABLE_KEY_NAMES))])
