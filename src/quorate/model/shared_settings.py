@@ -45,9 +45,8 @@ class SharedSettings(msgspec.Struct, frozen=True, kw_only=True):
     token_min_ms: Annotated[
         int,
         SharedKey(
-            text="If this is set, the token time-out adapts to the links: while heartbeats arrive steadily, it shrinks from `token_ms` to "
-            "this value (200 or more, for example 250). When heartbeats are late, it grows again at once "
-            "([engine.md](engine.md#a-token-that-adapts)). With 0, the time-out is always `token_ms`. The engine `corosync` ignores it.",
+            text="Lets the token timeout shrink from `token_ms` to this value (200 or more) while heartbeats "
+            "are steady. 0 disables this. The engine `corosync` ignores it.",
             rules=1,
             minimum=0,
             maximum=30_000,

@@ -61,7 +61,8 @@ _PAGE_END = r"""
 All nodes must agree on the cluster name, `engine`, {settable}, `[quorum]`, nodes, links, arbiters and the watchdog's `timeout_ms`.
 Before the first start, compare the `digest` that `quorate check` prints on each node.
 
-**Editing these settings does not change a running cluster.** Use [commands](../operate/changes.md) such as `quorate set`, which update every node's file.
+**Editing these settings does not change a running cluster.** Use [commands](../operate/changes.md) such as `quorate set`,
+which update every node's file.
 `quorate settings diff` shows edits that are not in effect.
 
 | Edit | Takes effect |
@@ -72,7 +73,8 @@ Before the first start, compare the `digest` that `quorate check` prints on each
 | nodes, votes, `[quorum]`, `[[arbiters]]`, {settable} | after `quorate settings adopt`, or when all nodes restart with identical files |
 | `cluster` | never; the node refuses to start |
 
-If the cluster name, nodes, votes, `[quorum]` or arbiters differ at the first start, the status shows `THE FILES DIFFER`, and nothing is started or fenced.
+If the cluster name, nodes, votes, `[quorum]` or arbiters differ at the first start, the status shows `THE FILES DIFFER`, and
+nothing is started or fenced.
 Fix the file and restart that node. If the other node is permanently off, run `stonith_admin --confirm NODE`.
 
 ## The key file
@@ -82,7 +84,8 @@ To rotate it, see [Change the cluster key](../operate/changes.md).
 
 ### A new node gets its files
 
-`quorate invite` and `quorate node add` print a one-time code for each new node, and listen on TCP port 5405 for 10 minutes or five wrong codes.
+`quorate invite` and `quorate node add` print a one-time code for each new node, and listen on TCP port 5405 for 10 minutes
+or five wrong codes.
 Run `quorate join ADDRESS` on the new node, which must have one of its configured addresses, and enter the code.
 In scripts, pass the code on standard input: arguments are visible to other users.
 
@@ -96,10 +99,12 @@ Arbiters must have fewer votes in total than the nodes. A voting arbiter exclude
 
 ## Links
 
-Use at least two links, over different NICs and switches. Every pair of nodes needs a link, so three nodes without a network need three serial cables.
+Use at least two links, over different NICs and switches. Every pair of nodes needs a link, so three nodes without a network
+need three serial cables.
 A link that delivers in only one direction is reported as `one-way`. Link-local addresses are not allowed.
 
-For multicast and broadcast, open the port for both the shared address and the nodes' addresses, and give each cluster its own group or port.
+For multicast and broadcast, open the port for both the shared address and the nodes' addresses, and give each cluster its
+own group or port.
 Multicast needs an IGMP or MLD querier, or snooping disabled.
 """
 
