@@ -21,7 +21,7 @@ from quorate.tools.options import CommandOption, OptionTable
 from quorate.tools.pacemaker_commands import command_module
 from quorate.tools.shell import levels
 
-from . import completion_scripts
+from . import completion_scripts, other_man_pages, roff
 from .main import SUBCOMMANDS, quorate
 
 MAN_SECTION = 8
@@ -178,29 +178,27 @@ def _subcommands_of(module: str, attribute: str) -> dict[str, str]:
 def format_man_page(page: CommandDoc) -> str:
     first_line, _, rest = page.summary.partition("\n")
     lines = [
-        f'.TH {_escape_roff(page.name).upper()} {MAN_SECTION} "" quorate "Cluster administration"',
-        ".SH NAME",
-        f"{_escape_roff(page.name)} \\- {_escape_roff(first_line)}",
+        *roff.format_header(page.name, MAN_SECTION, first_line),
         ".SH SYNOPSIS",
-        f".B {_escape_roff(page.name)}",
-        _escape_roff(page.usage),
+        f".B {roff.escape(page.name)}",
+        roff.escape(page.usage),
     ]
     if rest.strip():
-        lines += [".SH DESCRIPTION", _escape_roff(" ".join(rest.split()))]
+        lines += [".SH DESCRIPTION", roff.escape(" ".join(rest.split()))]
     if page.command_paragraphs:
         lines.append(".SH COMMANDS")
         for heading, text in page.command_paragraphs:
-            lines += [".TP", f".B {_escape_roff(heading)}", _escape_roff(text)]
+            lines += [".TP", f".B {roff.escape(heading)}", roff.escape(text)]
     lines.append(".SH OPTIONS")
     group = ""
     for option in page.options:
         if option.group not in (group, "Options"):
             group = option.group
-            lines.append(f'.SS "{_escape_roff(group)}"')
+            lines.append(f'.SS "{roff.escape(group)}"')
         lines += [
             ".TP",
-            f".B {_escape_roff(', '.join(_format_spellings(option)))}",
-            _escape_roff(" ".join(option.help_text.split())),
+            f".B {roff.escape(', '.join(_format_spellings(option)))}",
+            roff.escape(" ".join(option.help_text.split())),
         ]
     lines.append(".SH ENVIRONMENT")
     for name, text in ENVIRONMENT:
@@ -212,7 +210,7 @@ def format_man_page(page: CommandDoc) -> str:
         "explains them.",
     ]
     if page.notes:
-        lines += [".SH NOTES", ".nf", *(_escape_roff(line) for line in page.notes.splitlines()), ".fi"]
+        lines += [".SH NOTES", *roff.format_verbatim(page.notes)]
     return "\n".join(lines) + "\n"
 
 
@@ -225,11 +223,6 @@ def _format_spellings(option: CommandOption) -> list[str]:
         :1
     ]
     return [*short_spellings, *long_spellings]
-
-
-def _escape_roff(text: str) -> str:
-    escaped = text.replace("\\", "\\e").replace("-", "\\-")
-    return f"\\&{escaped}" if escaped.startswith((".", "'")) else escaped
 
 
 def _completion_flags(page: CommandDoc) -> list[str]:
@@ -356,7 +349,7 @@ def format_fish_completion(page: CommandDoc) -> str:
 
 def generate_files() -> dict[str, str]:
     """Return the contents of all generated files, by path relative to `share`."""
-    contents: dict[str, str] = {}
+    contents = other_man_pages.generate_pages()
     for page in all_command_docs():
         contents[f"man/man{MAN_SECTION}/{page.name}.{MAN_SECTION}"] = format_man_page(page)
         if page.name == "quorate":

@@ -2,20 +2,32 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 import subprocess
+import tomllib
 from pathlib import Path
 
 import pytest
 
 from quorate.cli import man_pages
 from quorate.cli.main import SUBCOMMANDS
+from quorate.model.arbiters import KIND_OPTIONS
+from quorate.model.settings import SETTINGS_KEYS
 from quorate.tools.invocation import COMPAT_COMMANDS
 from quorate.tools.shell import levels
 from tests import REPO_ROOT
 
 SHARE = REPO_ROOT / "share"
 FILES = man_pages.generate_files()
+OTHER_PAGES = (
+    "man5/quorate.toml.5",
+    "man8/quorate-arbiter.8",
+    "man8/quorate-witness.8",
+    "man8/fence_quorate_disk.8",
+    "man8/fence_quorate_witness.8",
+    "man8/fence_serial.8",
+)
 
 
 def test_every_command_has_a_page_and_completions() -> None:
@@ -27,7 +39,27 @@ def test_every_command_has_a_page_and_completions() -> None:
             f"fish/vendor_completions.d/{name}.fish",
         ):
             assert path in FILES
-    assert len(FILES) == 4 * (len(COMPAT_COMMANDS) + 1)
+    assert len(FILES) == 4 * (len(COMPAT_COMMANDS) + 1) + len(OTHER_PAGES)
+    assert all(f"man/{page}" in FILES for page in OTHER_PAGES)
+
+
+def test_the_page_of_the_configuration_file_has_every_key_and_a_valid_example() -> None:
+    page = FILES["man/man5/quorate.toml.5"]
+    for key in (*SETTINGS_KEYS, *(option for options in KIND_OPTIONS.values() for option in options)):
+        assert f"\n.B {key.name}\n" in page
+    example = tomllib.loads(page.partition("\n.nf\n")[2].partition("\n.fi\n")[0])
+    assert example["cluster"] == "db" and set(example) <= {key.table or key.name for key in SETTINGS_KEYS}
+
+
+def test_the_pages_of_servers_and_fence_agents_have_their_commands_and_parameters() -> None:
+    assert "\n.B init [PATH]\n" in FILES["man/man8/quorate-arbiter.8"]
+    assert "\n.B \\-c, \\-\\-config PATH\n" in FILES["man/man8/quorate-witness.8"]
+    assert "\n.B port (\\-n, \\-\\-plug=[id])\n" in FILES["man/man8/fence_serial.8"]
+
+
+def test_the_pages_of_the_manual_that_man_pages_name_exist() -> None:
+    named = set(re.findall(r"/usr/share/doc/quorate/(\S+\.md)", "".join(FILES.values()).replace("\\-", "-")))
+    assert named and [page for page in named if not (REPO_ROOT / "docs" / page).exists()] == []
 
 
 def test_the_installed_pages_match_the_tables() -> None:
@@ -90,6 +122,6 @@ def test_man_pages_are_good_roff(tmp_path: Path) -> None:
         pytest.skip("groff is not installed")
     pages_here = [tmp_path / Path(path).name for path in FILES if path.startswith("man/")]
     for page in pages_here:
-        page.write_text(FILES[f"man/man8/{page.name}"])
+        page.write_text(FILES[f"man/man{page.suffix[1:]}/{page.name}"])
     done = subprocess.run([groff, "-man", "-ww", "-z", *pages_here], text=True, capture_output=True, check=False)
     assert (done.returncode, done.stderr) == (0, "")

@@ -35,6 +35,7 @@ PATRONI_UNITS = ("patroni.service", "patroni@.service")
 # opposite order and replaces this one. `Before=` in quorate.service could not be replaced, and would be a cycle.
 PATRONI_DROP_IN = "50-quorate.conf"
 SHARED_DIRS = (
+    "share/man/man5",
     "share/man/man8",
     "share/bash-completion/completions",
     "share/fish/vendor_completions.d",
@@ -140,10 +141,15 @@ def _shared_file_links(prefix: Path, root: Path) -> Iterator[Symlink]:
             )
 
 
+def is_installed_fence_agent(name: str) -> bool:
+    """Return whether this file of the directory of fence agents becomes a command."""
+    return name.startswith("fence_") and name not in _TEST_ONLY_AGENTS
+
+
 def _agent_links(prefix: Path, root: Path) -> Iterator[Symlink]:
     share_dir = prefix / "share" / "quorate"
     for name in _file_names(path_in_root(root, share_dir / "fence")):
-        if name.startswith("fence_") and name not in _TEST_ONLY_AGENTS:
+        if is_installed_fence_agent(name):
             yield Symlink(SBIN / name, share_dir / "fence" / name)
     for provider in _file_names(path_in_root(root, share_dir / "ocf/resource.d")):
         directory = share_dir / "ocf/resource.d" / provider
