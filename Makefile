@@ -33,6 +33,8 @@ help-all:
 	@echo "make setup       install only what the demonstration and quorate lab need"
 	@echo "make deb         the Debian packages, in dist/: one for Debian 12 and 13 and Ubuntu 24.04"
 	@echo "make rpm         the same for RHEL and its clones, Fedora and SUSE"
+	@echo "make system-packages  deb and rpm that use the distribution's Python libraries, in dist/system (FORMATS=deb)"
+	@echo "make lint-packages    check these with lintian and rpmlint (docs/dev/packaging.md)"
 	@echo "make demo-rpm    installs these into a directory with rpm, and runs the demonstration from there; needs root"
 	@echo "make demo-confinement  the Debian packages in two virtual machines that enforce SELinux and AppArmor; needs root"
 	@echo "make unit        the quick tests: tests/unit, without root"
@@ -197,6 +199,13 @@ deb: .venv/.ready
 rpm: .venv/.ready
 	@sh tests/machines/packages.sh rpm
 	@$(PYTHON) -m packages.rpm.build
+
+.PHONY: system-packages lint-packages
+system-packages:
+	@sh packages/system.sh build $(FORMATS)
+
+lint-packages:
+	@sh packages/system.sh lint
 
 demo-rpm: packages rpm
 	@sh packages/rpm/try.sh

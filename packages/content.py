@@ -7,6 +7,9 @@ wheels for all versions are unpacked into one directory. /usr/lib/quorate is a v
 Python, in which each version's site-packages is a symlink to that directory. Paths that other packages may also own are
 not part of the package: `quorate setup` creates symlinks at those that are free.
 
+The packages of `make system-packages` have the same layout without the wheels: a .pth file leads to the distribution's
+libraries. Functions that take an `architecture` build that variant for None.
+
 The build is reproducible: all timestamps are those of the commit.
 """
 
@@ -21,8 +24,10 @@ import sys
 import tempfile
 import time
 import zipfile
+from collections.abc import Iterable
 from pathlib import Path
 
+from quorate import __version__
 from quorate.cli.setup import Installer
 from quorate.tools.installation.layout import (
     DEBIAN_DAEMON_DIR,
@@ -32,6 +37,7 @@ from quorate.tools.installation.layout import (
     PACKAGE_UNIT_DIRS,
     SBIN,
     Symlink,
+    path_in_root,
     required_symlinks,
 )
 from quorate.tools.invocation import AGENT_COMMANDS, COMPAT_COMMANDS
@@ -40,6 +46,15 @@ TOP = Path(__file__).resolve().parents[1]
 PYTHONS = ("3.11", "3.12", "3.13", "3.14")  # Debian 12, Ubuntu 24.04, Debian 13, Ubuntu 26.04 and the next Debian
 PLATFORMS = {"amd64": "x86_64-manylinux_2_28", "arm64": "aarch64-manylinux_2_28"}
 PREFIX = Path("/usr/lib/quorate")
+MANUAL_DIR = Path("/usr/share/doc/quorate")
+DIST, SYSTEM_DIST = TOP / "dist", TOP / "dist/system"
+# Debian's directory, and those of the RPM distributions. `include-system-site-packages` would also add what pip has put
+# into /usr/local and into the caller's home directory.
+SYSTEM_LIBRARIES_PTH = (
+    'import sys; sys.path += ["/usr/lib/python3/dist-packages", '
+    '"/usr/lib64/python%d.%d/site-packages" % sys.version_info[:2], '
+    '"/usr/lib/python%d.%d/site-packages" % sys.version_info[:2]]\n'
+)
 NOT_NEEDED = ("lxml/includes", "lxml/isoschematron", "bin", "include")
 LAUNCHER = """\
 #!{prefix}/bin/python3 -EP
@@ -181,7 +196,7 @@ def create_environment(prefix: Path, reinstall_command: str) -> None:
 
 
 def compress_man_pages(directory: Path) -> None:
-    for page in directory.iterdir():
+    for page in sorted(directory.glob("man*/*")):
         page.with_name(page.name + ".gz").write_bytes(gzip.compress(page.read_bytes(), mtime=0))
         page.unlink()
 
@@ -193,19 +208,25 @@ def put_units(root: Path, names: tuple[str, ...]) -> None:
         shutil.copyfile(TOP / f"systemd/{name}.service", directory / f"{name}.service")
 
 
-def install_programs(root: Path, architecture: str, reinstall_command: str) -> list[Symlink]:
-    """Install everything of the package `quorate` except its documents.
+def install_programs(root: Path, architecture: str | None, reinstall_command: str) -> list[Symlink]:
+    """Install everything of the package `quorate` except its licence and changelogs.
 
     Return the symlinks that `quorate setup` needs. `install_symlinks` then creates those that belong in the package.
     """
     prefix = root / PREFIX.relative_to("/")
     packages = prefix / "lib/python3/site-packages"
     packages.mkdir(parents=True)
-    install_dependencies(packages, architecture)
+    if architecture is None:
+        (packages / "system-libraries.pth").write_text(SYSTEM_LIBRARIES_PTH)
+    else:
+        install_dependencies(packages, architecture)
     install_own_wheel(packages, prefix)
+    path_in_root(root, MANUAL_DIR).parent.mkdir(parents=True)
+    (prefix / "share/doc/quorate").rename(path_in_root(root, MANUAL_DIR))
+    (prefix / "share/doc").rmdir()
     use_package_python(prefix / "share/quorate")
     create_environment(prefix, reinstall_command)
-    compress_man_pages(prefix / "share/man/man8")
+    compress_man_pages(prefix / "share/man")
     put_units(root, ("quorate", "quorate-remote", "quorate-updater"))
     put_firewall(root, "quorate")
     return required_symlinks(PREFIX, root)
@@ -233,8 +254,11 @@ def contested_paths(links: list[Symlink]) -> list[str]:
 def install_arbiter(root: Path) -> None:
     """Install the package `quorate-arbiter`. It has only symlinks and units, as its programs are in `quorate`."""
     (root / "usr/sbin").mkdir(parents=True)
+    (root / "usr/share/man/man8").mkdir(parents=True)
     for name in OWN_COMMANDS[1:]:
         (root / "usr/sbin" / name).symlink_to(PREFIX / "bin" / name)
+        page = f"share/man/man8/{name}.8.gz"
+        (root / "usr" / page).symlink_to(PREFIX / page)
     put_units(root, OWN_COMMANDS[1:])
     put_firewall(root, "quorate-arbiter")
 
@@ -269,11 +293,20 @@ def release() -> tuple[str, str]:
     The time is part of the package version, because a package manager skips a version that is already installed.
     """
     os.umask(0o022)
-    os.environ.setdefault("SOURCE_DATE_EPOCH", output("git", "log", "-1", "--format=%ct"))
-    made_at = int(os.environ["SOURCE_DATE_EPOCH"])
-    return output(sys.executable, "-P", "-m", "hatchling", "version"), time.strftime(
-        "%Y%m%d%H%M%S", time.gmtime(made_at)
-    )
+    if "SOURCE_DATE_EPOCH" not in os.environ:
+        if not (TOP / ".git").exists():
+            raise SystemExit("This is not a git checkout: set SOURCE_DATE_EPOCH to the time of the release")
+        os.environ["SOURCE_DATE_EPOCH"] = output("git", "log", "-1", "--format=%ct")
+    return __version__, time.strftime("%Y%m%d%H%M%S", time.gmtime(int(os.environ["SOURCE_DATE_EPOCH"])))
+
+
+def publish(files: Iterable[Path], directory: Path, former_patterns: Iterable[str]) -> None:
+    """Copy the files into the directory in place of the former build, because documented commands use wildcards."""
+    directory.mkdir(parents=True, exist_ok=True)
+    for former in [file for pattern in former_patterns for file in directory.glob(pattern)]:
+        former.unlink()
+    for file in sorted(files):
+        print(Path(shutil.copy(file, directory)).relative_to(TOP))
 
 
 def check_architecture(architecture: str) -> None:

@@ -1,98 +1,130 @@
-"""Build the packages quorate, quorate-arbiter and quorate-pacemaker in dist/ for `make deb`, using only dpkg-deb."""
+"""Build the packages quorate, quorate-arbiter and quorate-pacemaker in dist/ for `make deb`, using only dpkg-deb.
+
+quorate-pacemaker has only documents, and provides Pacemaker's package names. `quorate` does not provide them itself,
+because pacemaker-remote conflicts with every provider of `pacemaker`. Installing quorate would then remove it from a
+running remote node.
+"""
 
 from __future__ import annotations
 
+import email.utils
 import gzip
+import hashlib
+import os
 import subprocess
 import tempfile
 from pathlib import Path
 
-from packages import content
+from packages import content, metadata
 from packages.content import PREFIX, TOP
 from quorate.tools.installation.layout import NEEDRESTART_DIR, OWN_COMMANDS
 from quorate.tools.options import PACEMAKER_VERSION
 
 HERE = Path(__file__).resolve().parent
+PACKAGES = ("quorate", "quorate-arbiter", "quorate-pacemaker")
 REINSTALL_COMMAND = "apt-get install --reinstall ./quorate_*.deb"  # the package is in no repository
-COPYRIGHT = """\
-quorate is free software under the terms of the GNU General Public License, version 2 or later:
-/usr/share/common-licenses/GPL-2
+BUNDLED_COMMENT = """
+Comment: The Python libraries in /usr/lib/quorate/lib/python3 have their copyright
+ notices and licences in their own *.dist-info directories."""
+CHANGELOG = """\
+quorate ({version}) unstable; urgency=medium
 
-The Python packages in /usr/lib/quorate/lib/python3 have their licences in their own *.dist-info directories.
+  * Package the upstream release. Its changes are in changelog.gz.
+
+ -- {maintainer}  {date}
 """
 
 
-def install_documents(root: Path, package: str) -> None:
+def format_copyright(is_bundled: bool) -> str:
+    return content.filled(HERE / "copyright", {"BUNDLED": BUNDLED_COMMENT if is_bundled else ""})
+
+
+def format_changelog(version: str) -> str:
+    date = email.utils.formatdate(int(os.environ["SOURCE_DATE_EPOCH"])).replace("-0000", "+0000")
+    return CHANGELOG.format(version=version, maintainer=metadata.maintainer(), date=date)
+
+
+def control_fields(version: str, architecture: str) -> dict[str, str]:
+    return {
+        "VERSION": version,
+        "ARCHITECTURE": architecture,
+        "MAINTAINER": metadata.maintainer(),
+        "HOMEPAGE": metadata.homepage_field("Homepage"),
+        "LIBRARIES": "libc6 (>= 2.28)",
+        "PACEMAKER_VERSION": PACEMAKER_VERSION,
+    }
+
+
+def install_documents(root: Path, package: str, version: str) -> None:
     directory = root / "usr/share/doc" / package
-    directory.mkdir(parents=True)
-    (directory / "copyright").write_text(COPYRIGHT)
+    directory.mkdir(parents=True, exist_ok=True)
+    (directory / "copyright").write_text(format_copyright(is_bundled=True))
     (directory / "changelog.gz").write_bytes(gzip.compress((TOP / "CHANGELOG.md").read_bytes(), mtime=0))
+    (directory / "changelog.Debian.gz").write_bytes(gzip.compress(format_changelog(version).encode(), mtime=0))
+
+
+def format_md5sums(root: Path) -> str:
+    """Return the checksums for `dpkg --verify`. dpkg keeps those of the configuration files itself."""
+    files = (file for file in sorted(root.rglob("*")) if file.is_file() and not file.is_symlink())
+    return "".join(
+        f"{hashlib.md5(file.read_bytes(), usedforsecurity=False).hexdigest()}  {file.relative_to(root)}\n"
+        for file in files
+        if not file.is_relative_to(root / "etc")
+    )
 
 
 def pack(root: Path, package: str, fields: dict[str, str]) -> Path:
+    """Add the documents and the control files to a package's files, and return the package, which is next to `root`."""
+    install_documents(root, package, fields["VERSION"])
+    size = sum(file.lstat().st_size for file in root.rglob("*") if not file.is_dir()) // 1024
+    md5sums = format_md5sums(root)
     control = root / "DEBIAN"
     control.mkdir()
-    size = sum(file.lstat().st_size for file in root.rglob("*") if not file.is_dir()) // 1024
+    (control / "md5sums").write_text(md5sums)
     for template in sorted((HERE / package).iterdir()):
         text = content.filled(template, {**fields, "SIZE": str(size)})
         (control / template.name).write_text(text)
         (control / template.name).chmod(0o755 if text.startswith("#!") else 0o644)
     content.normalize_metadata(root)
-    target = (
-        TOP / "dist" / f"{package}_{fields['VERSION']}_{'all' if package != 'quorate' else fields['ARCHITECTURE']}.deb"
-    )
-    target.parent.mkdir(exist_ok=True)
-    for former in target.parent.glob(f"{package}_*.deb"):
-        former.unlink()  # the documented commands install `quorate_*.deb`
+    architecture = fields["ARCHITECTURE"] if package == "quorate" else "all"
+    target = root.with_name(f"{package}_{fields['VERSION']}_{architecture}.deb")
     subprocess.run(
-        ["dpkg-deb", "--root-owner-group", "-Zzstd", "--build", str(root), str(target)],
+        ["dpkg-deb", "--root-owner-group", "-Zxz", "-z2", "--build", str(root), str(target)],
         check=True,
         stdout=subprocess.DEVNULL,
     )
     return target
 
 
-def quorate(root: Path, fields: dict[str, str]) -> Path:
-    (root / "etc").mkdir()
+def install_quorate(root: Path, architecture: str | None) -> str:
+    """Install the files of the package `quorate`, and return its triggers on the paths that other packages may own."""
+    (root / "etc").mkdir(parents=True)
     (root / "etc/debian_version").touch()  # this file determines where the zsh completions go
-    links = content.install_programs(root, fields["ARCHITECTURE"], REINSTALL_COMMAND)
+    links = content.install_programs(root, architecture, REINSTALL_COMMAND)
     content.install_symlinks(root, links)
     (root / "etc/debian_version").unlink()
-    install_documents(root, "quorate")
-    triggers = "\n".join(f"interest-noawait {path}" for path in content.contested_paths(links))
-    return pack(root, "quorate", {**fields, "CONTESTED": triggers})
+    return "\n".join(f"interest-noawait {path}" for path in content.contested_paths(links))
 
 
-def arbiter(root: Path, fields: dict[str, str]) -> Path:
+def install_arbiter(root: Path) -> None:
     content.install_arbiter(root)
     (root / NEEDRESTART_DIR.relative_to("/")).mkdir(parents=True)
     for name in OWN_COMMANDS[1:]:
         unit = f"{name}.service"
         (root / NEEDRESTART_DIR.relative_to("/") / unit).symlink_to(PREFIX / "share/quorate/needrestart" / unit)
-    install_documents(root, "quorate-arbiter")
-    return pack(root, "quorate-arbiter", fields)
-
-
-def pacemaker_provider(root: Path, fields: dict[str, str]) -> Path:
-    """Build the package that provides Pacemaker's package names.
-
-    These are not provided by `quorate` itself, because pacemaker-remote conflicts with every provider of `pacemaker`.
-    Installing quorate would then remove it from a running remote node.
-    """
-    install_documents(root, "quorate-pacemaker")
-    return pack(root, "quorate-pacemaker", {**fields, "PACEMAKER_VERSION": PACEMAKER_VERSION})
 
 
 def main() -> None:
-    version = "-".join(content.release())
     architecture = content.output("dpkg", "--print-architecture")
     content.check_architecture(architecture)
-    fields = {"VERSION": version, "ARCHITECTURE": architecture}
-    for make in (quorate, arbiter, pacemaker_provider):
-        with tempfile.TemporaryDirectory() as temporary:
-            root = Path(temporary) / "root"
-            root.mkdir()
-            print(make(root, fields).relative_to(TOP))
+    fields = control_fields("-".join(content.release()), architecture)
+    with tempfile.TemporaryDirectory() as temporary:
+        work = Path(temporary)
+        fields["CONTESTED"] = install_quorate(work / "quorate", architecture)
+        install_arbiter(work / "quorate-arbiter")
+        files = [pack(work / package, package, fields) for package in PACKAGES]
+        content.publish(files, content.DIST, (f"{package}_*.deb" for package in PACKAGES))
+    metadata.write_checksums(content.DIST)
 
 
 if __name__ == "__main__":

@@ -4,20 +4,24 @@ The packages are for RHEL and its clones, Fedora and SUSE. They have the same co
 the needrestart files, and run the same maintainer scripts. The Python interpreter is chosen at installation, because on
 these systems a suitable one is often not `python3`. rpm has no diversions, so here quorate-pacemaker replaces Pacemaker's
 packages, and has their command names and agents.
+
+With --system-libraries, it builds noarch packages that use the distribution's Python libraries, in dist/system.
 """
 
 from __future__ import annotations
 
+import argparse
 import os
 import platform
 import shutil
 import subprocess
 import tempfile
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from packages import content
-from packages.content import PREFIX, PYTHONS, TOP
+from packages import content, metadata
+from packages.content import MANUAL_DIR, PREFIX, PYTHONS, TOP
 from quorate.cli.setup import Installer
 from quorate.tools.installation.layout import (
     DEFAULT_DAEMON_DIR,
@@ -41,6 +45,7 @@ PACEMAKER_AGENTS_DIR = OCF_AGENTS_DIR / "pacemaker"
 PACEMAKER_NAMES = ("attrd_", "cib", "crm_", "crmadmin", "iso8601", "pacemakerd", "stonith_")
 OWNED_DIRS = (
     PREFIX,
+    MANUAL_DIR,
     PACEMAKER_AGENTS_DIR,
     Path("/usr/lib/ocf/resource.d/quorate"),
     Path("/usr/lib/firewalld"),
@@ -49,7 +54,7 @@ OWNED_DIRS = (
 )
 
 
-def quorate(root: Path, architecture: str, fields: dict[str, str]) -> str:
+def quorate(root: Path, architecture: str | None, fields: dict[str, str]) -> str:
     """Install the files of the package `quorate`, and return the spec file's `Provides: bundled(...)` lines."""
     links = content.install_programs(root, architecture, REINSTALL_COMMAND)
     shutil.rmtree(root / PREFIX.relative_to("/") / "share/quorate/needrestart")
@@ -61,6 +66,7 @@ def quorate(root: Path, architecture: str, fields: dict[str, str]) -> str:
     (programs / "python3").unlink()
     (programs / "python3").symlink_to("no-python")
     install_documents(root, "quorate")
+    shutil.copyfile(TOP / "CHANGELOG.md", path_in_root(root, MANUAL_DIR / "CHANGELOG.md"))
     dist_infos = (root / PREFIX.relative_to("/")).rglob("*.dist-info")
     bundled = sorted(
         dist_info.stem.rsplit("-", 1) for dist_info in dist_infos if not dist_info.name.startswith("quorate-")
@@ -105,6 +111,10 @@ def files_section(root: Path) -> Iterator[str]:
         if file.is_dir() and not file.is_symlink():
             if any(path.is_relative_to(directory) for directory in OWNED_DIRS) and path != OWNED_DIRS[-1]:
                 yield f'%dir "{path}"'
+        elif path.is_relative_to(MANUAL_DIR):
+            yield f'%doc "{path}"'
+        elif path.is_relative_to(OWNED_DIRS[-1]):
+            yield f'%license "{path}"'
         elif path == PYTHON_LINK:
             yield f'%ghost "{path}"'
         elif file.is_symlink() and not path.is_relative_to(PREFIX):
@@ -120,7 +130,7 @@ def scripts() -> dict[str, str]:
     return {name: (SCRIPTS / file).read_text().partition("\n")[2].replace("%", "%%") for name, file in named.items()}
 
 
-def names() -> dict[str, str]:
+def names(has_system_libraries: bool = False) -> dict[str, str]:
     """Return the template fields of the scripts and the spec file that are known before anything is built."""
     newest_first = [f"python{python}" for python in reversed(PYTHONS)]
     suse_packages = [python.replace(".", "") for python in newest_first]
@@ -130,7 +140,10 @@ def names() -> dict[str, str]:
         "STATE": STATE,
         "FIRST": PYTHONS[0],
         "LAST": PYTHONS[-1],
-        "NEWEST_FIRST": " ".join(newest_first),
+        "NEWEST_FIRST": "" if has_system_libraries else " ".join(newest_first),  # Only python3 has these libraries.
+        "LIBRARIES": ", ".join(f"python3dist({name}) >= {low}" for name, low in metadata.library_versions().items()),
+        "MAINTAINER": os.environ.get("RPM_PACKAGER") or metadata.maintainer(),
+        "HOMEPAGE": metadata.homepage_field("URL"),
         "PYTHONS": f"({' or '.join(f'/usr/bin/{python}' for python in newest_first)})",
     }
     parts = {"CHOOSE": "choose-python", "WRITABLE": "writable-usr"}
@@ -144,8 +157,9 @@ def build(roots: dict[str, Path], fields: dict[str, str], machine: str, work: Pa
         content.normalize_metadata(root)
         (work / "lists" / package).write_text("\n".join(files_section(root)) + "\n")
     places = {"TREES": " ".join(f"{root}/." for root in roots.values()), "LISTS": str(work / "lists")}
+    date = time.strftime("%a %b %d %Y", time.gmtime(int(os.environ["SOURCE_DATE_EPOCH"])))
     spec = work / "quorate.spec"
-    spec.write_text(content.filled(HERE / "quorate.spec", fields | places))
+    spec.write_text(content.filled(HERE / "quorate.spec", fields | places | {"DATE": date}))
     defined = {
         "_topdir": work,
         "_rpmdir": work / "made",
@@ -155,6 +169,8 @@ def build(roots: dict[str, Path], fields: dict[str, str], machine: str, work: Pa
         "_build_name_fmt": "%%{NAME}-%%{VERSION}-%%{RELEASE}.%%{ARCH}.rpm",
     }
     options = [word for name, value in defined.items() for word in ("--define", f"{name} {value}")]
+    if machine == "noarch":
+        options += ["--with", "system_libraries"]
     done = subprocess.run(
         ["rpmbuild", "-bb", "--target", machine, *options, str(spec)], capture_output=True, text=True, check=False
     )
@@ -164,11 +180,17 @@ def build(roots: dict[str, Path], fields: dict[str, str], machine: str, work: Pa
 
 
 def main() -> None:
+    parser = argparse.ArgumentParser(description="Build the RPM packages.")
+    parser.add_argument("--system-libraries", action="store_true", help="use the distribution's Python libraries")
+    has_system_libraries = parser.parse_args().system_libraries
     version, release = content.release()
-    machine = platform.machine()
-    architecture = ARCHITECTURES.get(machine, machine)
-    content.check_architecture(architecture)
-    fields = {**names(), **scripts(), "VERSION": version, "RELEASE": release}
+    if has_system_libraries:
+        machine, architecture, directory = "noarch", None, content.SYSTEM_DIST
+    else:
+        machine, directory = platform.machine(), content.DIST
+        architecture = ARCHITECTURES.get(machine, machine)
+        content.check_architecture(architecture)
+    fields = {**names(has_system_libraries), **scripts(), "VERSION": version, "RELEASE": release}
     with tempfile.TemporaryDirectory() as temporary:
         work = Path(temporary)
         roots = {package: work / "trees" / package for package in ("quorate", "quorate-arbiter", "quorate-pacemaker")}
@@ -177,12 +199,8 @@ def main() -> None:
         fields["BUNDLED"] = quorate(roots["quorate"], architecture, fields)
         arbiter(roots["quorate-arbiter"])
         pacemaker_provider(roots["quorate-pacemaker"], roots["quorate"])
-        package_files = build(roots, fields, machine, work)
-        (TOP / "dist").mkdir(exist_ok=True)
-        for former in (TOP / "dist").glob("quorate-*.rpm"):
-            former.unlink()
-        for package_file in package_files:
-            print(Path(shutil.copy(package_file, TOP / "dist")).relative_to(TOP))
+        content.publish(build(roots, fields, machine, work), directory, ["quorate-*.rpm"])
+    metadata.write_checksums(directory)
 
 
 if __name__ == "__main__":

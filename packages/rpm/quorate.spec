@@ -1,5 +1,6 @@
 # The spec for `make rpm`. packages/rpm/build.py prepares the files and fills in the fields between at-signs.
 # The programs have the same names on all distributions. Package names that differ are listed here as alternatives.
+%bcond_with system_libraries
 %global debug_package %{nil}
 %global __os_install_post %{nil}
 %global _build_id_links none
@@ -9,13 +10,19 @@ Name: quorate
 Version: @VERSION@
 Release: @RELEASE@
 Summary: High-availability cluster stack
-License: GPL-2.0-or-later
+License: GPL-2.0-or-later AND 0BSD
+Packager: @MAINTAINER@@HOMEPAGE@
 # Each extension module is loaded only by its own Python version. rpm would require the build machine's Python.
 AutoReqProv: no
+%if %{with system_libraries}
+BuildArch: noarch
+Requires: python3 >= @FIRST@, @LIBRARIES@
+%else
 Requires: @PYTHONS@
 # SUSE has the interpreter in python311-base, but the module sqlite3 in python311. The arbiters need that module.
 Requires: @SUSE_LIBRARIES@
 Requires: libc.so.6(GLIBC_2.28)(64bit)
+%endif
 Requires: iproute, nftables, psmisc, resource-agents
 # Red Hat's name, SUSE's name
 Requires: (shadow-utils or shadow)
@@ -129,3 +136,7 @@ set -- remove
 
 %postun arbiter
 [ "$1" != 0 ] || [ ! -d /run/systemd/system ] || systemctl daemon-reload
+
+%changelog
+* @DATE@ @MAINTAINER@ - @VERSION@-@RELEASE@
+- Package the upstream release. Its changes are in /usr/share/doc/quorate/CHANGELOG.md.

@@ -68,7 +68,7 @@ def test_an_unsuitable_python_is_reported_in_one_sentence(machine: Path) -> None
 
 
 def test_every_name_in_the_spec_file_is_filled_in() -> None:
-    later = {"BUNDLED", "TREES", "LISTS", "VERSION", "RELEASE"}
+    later = {"BUNDLED", "TREES", "LISTS", "VERSION", "RELEASE", "DATE"}
     text = build.content.filled(build.HERE / "quorate.spec", {**build.names(), **build.scripts()})
     assert set(re.findall(r"@([\w-]+)@", text)) == later
 
