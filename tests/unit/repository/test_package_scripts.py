@@ -86,6 +86,15 @@ def test_a_removal_leaves_the_node_of_another_installation(machine: Path) -> Non
     assert calls(machine) == ["quorate confinement remove", "quorate setup --remove"]
 
 
+@pytest.mark.parametrize("prefix", ["/usr/lib/quorate", "/opt/quorate"])
+def test_a_node_with_the_libraries_of_the_distribution_is_known_by_its_python(machine: Path, prefix: str) -> None:
+    write(machine, "main-pid", "17\n")
+    process(machine, 17, "/usr")
+    write(machine, "proc/17/cmdline", f"{machine}{prefix}/bin/python3\0-EP\0/usr/sbin/quorate\0run\0")
+    run(machine, "prerm", "remove")
+    assert ("systemctl stop quorate" in calls(machine)) is (prefix == "/usr/lib/quorate")
+
+
 def test_an_upgrade_stops_nothing(machine: Path) -> None:
     write(machine, "main-pid", "17\n")
     process(machine, 17, f"{machine}/usr/lib/quorate")

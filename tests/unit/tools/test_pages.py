@@ -96,7 +96,7 @@ def test_the_shell_has_every_level_and_command_and_quorate_every_subcommand() ->
             if not command.hidden:
                 assert all(command.name in text and name in text for text in texts), (name, command.name)
     for name in SUBCOMMANDS:
-        own = [path for path in FILES if path.rpartition("/")[2].strip("_").partition(".")[0] == "quorate"]
+        own = [path for path in FILES if path.rpartition("/")[2].strip("_").rsplit(".", 1)[0] == "quorate"]
         assert own and all(name in FILES[path].replace("\\-", "-") for path in own)
 
 
