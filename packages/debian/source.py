@@ -18,13 +18,16 @@ from packages import content, metadata
 from packages.content import TOP
 from packages.debian import build
 
+# No release of Debian has a newer httptools. This one accepts folded header lines, which the newer ones refuse.
+DEBIAN_VERSIONS = {"httptools": "0.1.1"}
 SCRIPTS = ("postinst", "prerm", "postrm")
 # The source paragraph has these fields, or dpkg-gencontrol computes them.
 GENERATED_FIELDS = re.compile(r"^(Version|Maintainer|Homepage|Installed-Size|Section|Priority): .*\n", re.MULTILINE)
 
 
 def library_dependencies() -> str:
-    return ", ".join(f"python3-{name} (>= {version})" for name, version in metadata.library_versions().items())
+    versions = metadata.library_versions() | DEBIAN_VERSIONS
+    return ", ".join(f"python3-{name} (>= {version})" for name, version in versions.items())
 
 
 def format_control() -> str:
