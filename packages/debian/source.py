@@ -68,7 +68,8 @@ def main() -> None:
         (tree,) = (path for path in work.iterdir() if path.is_dir())
         tree = tree.rename(work / f"quorate-{version}")
         write_debian_directory(tree / "debian", f"{version}-{revision}")
-        if subprocess.run(["dpkg-buildpackage", "--no-sign", "-sa"], cwd=tree, check=False).returncode:
+        argv = ["dpkg-buildpackage", "--no-sign", "-sa", "--ignore-builtin-builddeps"]  # It needs no compiler.
+        if subprocess.run(argv, cwd=tree, check=False).returncode:
             raise SystemExit("dpkg-buildpackage has failed. docs/dev/packaging.md says what the build needs")
         content.publish(
             [file for file in work.iterdir() if file.is_file()], content.SYSTEM_DIST, ("quorate_*", "quorate-*.deb")
