@@ -29,7 +29,13 @@ fi
 status=
 if ls dist/system/*.changes >/dev/null 2>&1; then
     status=0
-    lintian --fail-on error dist/system/*.changes || status=1
+    suppressed=
+    # This is no override in the packages, because a packager who names a wrong address must see the error.
+    if grep -qs '^Maintainer: .*<quorate@localhost>' dist/system/*.changes; then
+        echo "note: the packages were built without DEBEMAIL, so lintian's errors about the address are left out" >&2
+        suppressed=--suppress-tags=bogus-mail-host,bogus-mail-host-in-debian-changelog
+    fi
+    lintian --fail-on error $suppressed dist/system/*.changes || status=1
 fi
 if ls dist/system/*.rpm >/dev/null 2>&1; then
     status=${status:-0}

@@ -10,6 +10,7 @@ Name: quorate
 Version: @VERSION@
 Release: @RELEASE@
 Summary: High-availability cluster stack
+Group: System/Daemons
 License: GPL-2.0-or-later AND 0BSD
 Packager: @MAINTAINER@@HOMEPAGE@
 # Each extension module is loaded only by its own Python version. rpm would require the build machine's Python.
@@ -44,6 +45,7 @@ cluster while its services run (quorate import).
 
 %package arbiter
 Summary: Lock service and witness for high-availability clusters
+Group: System/Daemons
 BuildArch: noarch
 Requires: quorate = %{version}-%{release}
 Requires(post): (shadow-utils or shadow)
@@ -55,6 +57,7 @@ witness also holds the nodes' power switches.
 
 %package pacemaker
 Summary: Lets quorate stand in for the packages of Pacemaker
+Group: System/Daemons
 BuildArch: noarch
 AutoReqProv: no
 # pcs reads the schemas. The agents need the shell functions of resource-agents, and ps and top.
