@@ -13,8 +13,8 @@ if [ "$action" = build ]; then
         ! command -v rpmbuild >/dev/null || set -- "$@" rpm
     fi
     [ $# -gt 0 ] || { echo "Install dpkg-dev and debhelper, or rpm-build" >&2; exit 1; }
-    export PYTHONPATH=src
-    /usr/bin/python3 -Bc 'import hatchling, packages.content' ||
+    export PYTHONPATH=src:.
+    /usr/bin/python3 -BPc 'import hatchling, packages.content' ||
         { echo "Install the distribution's Python libraries first: docs/dev/packaging.md lists them" >&2; exit 1; }
     for format in "$@"; do
         case $format in

@@ -11,12 +11,12 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import click
-from lxml import etree
 
 from quorate.arbiter_servers.lock_service import config as lock_service_config
 from quorate.arbiter_servers.witness import config as witness_config
 from quorate.base.locations import CONFIG_FILE_DEFAULT
 from quorate.model.arbiters import KIND_OPTIONS, KindOption
+from quorate.model.cib.document import Element, parse_fragment
 from quorate.model.reports import ExitCode
 from quorate.model.settings import SETTINGS_KEYS, SettingsKey
 from quorate.tools.installation.layout import is_installed_fence_agent
@@ -174,7 +174,7 @@ def _describe_options(command: click.Command) -> Iterator[tuple[str, str]]:
 
 def _format_fence_agent_page(agent: Path) -> list[str]:
     argv = [sys.executable, "-IBS", str(agent), "--action=metadata"]
-    metadata = etree.fromstring(subprocess.run(argv, check=True, capture_output=True).stdout)
+    metadata = parse_fragment(subprocess.run(argv, check=True, capture_output=True).stdout)
     actions = ", ".join(action.get("name", "") for action in metadata.iterfind("actions/action"))
     usage = (
         f"The cluster runs it for a resource of the type `stonith:{agent.name}`, and passes the parameters on standard "
@@ -196,7 +196,7 @@ def _format_fence_agent_page(agent: Path) -> list[str]:
     ]
 
 
-def _describe_parameter(parameter: etree._Element) -> tuple[str, str]:
+def _describe_parameter(parameter: Element) -> tuple[str, str]:
     (getopt,), (content,) = parameter.findall("getopt"), parameter.findall("content")
     value = ", ".join(f"`{choice.get('value')}`" for choice in content) or content.get("type", "")
     default = content.get("default", "")
