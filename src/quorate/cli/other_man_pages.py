@@ -15,8 +15,8 @@ import click
 from quorate.arbiter_servers.lock_service import config as lock_service_config
 from quorate.arbiter_servers.witness import config as witness_config
 from quorate.base.locations import CONFIG_FILE_DEFAULT
+from quorate.model.agents import AgentParameter, parse_metadata
 from quorate.model.arbiters import KIND_OPTIONS, KindOption
-from quorate.model.cib.document import Element, parse_fragment
 from quorate.model.reports import ExitCode
 from quorate.model.settings import SETTINGS_KEYS, SettingsKey
 from quorate.tools.installation.layout import is_installed_fence_agent
@@ -174,11 +174,11 @@ def _describe_options(command: click.Command) -> Iterator[tuple[str, str]]:
 
 def _format_fence_agent_page(agent: Path) -> list[str]:
     argv = [sys.executable, "-IBS", str(agent), "--action=metadata"]
-    metadata = parse_fragment(subprocess.run(argv, check=True, capture_output=True).stdout)
-    actions = ", ".join(action.get("name", "") for action in metadata.iterfind("actions/action"))
+    metadata = parse_metadata(subprocess.run(argv, check=True, capture_output=True).stdout)
+    actions = ", ".join(action.name for action in metadata.actions)
     usage = (
         f"The cluster runs it for a resource of the type `stonith:{agent.name}`, and passes the parameters on standard "
-        "input, one NAME=VALUE on each line. On the command line, use the options."
+        "input, one NAME=VALUE on each line. `--help` lists the corresponding options for the command line."
     )
     exit_codes = (
         ("0", "Success. For the action `status`: the node is on."),
@@ -186,23 +186,17 @@ def _format_fence_agent_page(agent: Path) -> list[str]:
         ("2", "For the action `status`: the node is off."),
     )
     return [
-        *format_header(agent.name, 8, metadata.get("shortdesc", "")),
+        *format_header(agent.name, 8, metadata.short_description),
         *(".SH SYNOPSIS", f".B {agent.name}", "[OPTION ...]"),
-        *(".SH DESCRIPTION", *_format_paragraphs(f"{metadata.findtext('longdesc')}\n\n{usage}")),
-        *(".SH PARAMETERS", *format_definitions(map(_describe_parameter, metadata.iterfind("parameters/parameter")))),
+        *(".SH DESCRIPTION", *_format_paragraphs(f"{metadata.long_description}\n\n{usage}")),
+        *(".SH PARAMETERS", *format_definitions(map(_describe_parameter, metadata.parameters))),
         *(".SH ACTIONS", escape(actions)),
         *(".SH EXIT STATUS", *format_definitions(exit_codes)),
         *_format_see_also("quorate(8), stonith_admin(8)", "setup/fencing.md"),
     ]
 
 
-def _describe_parameter(parameter: Element) -> tuple[str, str]:
-    (getopt,), (content,) = parameter.findall("getopt"), parameter.findall("content")
-    value = ", ".join(f"`{choice.get('value')}`" for choice in content) or content.get("type", "")
-    default = content.get("default", "")
-    return (
-        f"{parameter.get('name')} ({getopt.get('mixed')})",
-        _describe(
-            parameter.findtext("shortdesc", ""), value, parameter.get("required") == "1", default and f"`{default}`"
-        ),
-    )
+def _describe_parameter(parameter: AgentParameter) -> tuple[str, str]:
+    value = ", ".join(f"`{choice}`" for choice in parameter.values) or parameter.kind
+    default = f"`{parameter.default}`" if parameter.default else ""
+    return parameter.name, _describe(parameter.short_description, value, parameter.required, default)

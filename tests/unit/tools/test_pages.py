@@ -54,7 +54,7 @@ def test_the_page_of_the_configuration_file_has_every_key_and_a_valid_example() 
 def test_the_pages_of_servers_and_fence_agents_have_their_commands_and_parameters() -> None:
     assert "\n.B init [PATH]\n" in FILES["man/man8/quorate-arbiter.8"]
     assert "\n.B \\-c, \\-\\-config PATH\n" in FILES["man/man8/quorate-witness.8"]
-    assert "\n.B port (\\-n, \\-\\-plug=[id])\n" in FILES["man/man8/fence_serial.8"]
+    assert re.search(r"\n\.B port\n.+\. Value: string\. Required\.\n", FILES["man/man8/fence_serial.8"])
 
 
 def test_the_pages_of_the_manual_that_man_pages_name_exist() -> None:
