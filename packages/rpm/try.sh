@@ -23,8 +23,8 @@ for each in run tmp; do mount -t tmpfs -o mode=1777 quorate-rpm "$top/root/$each
 rm -rf "$top/root/etc/debian_version" "$top/root/var/lib/dpkg" "$top/root/var/lib/rpm"
 
 rpm --root "$top/root" --initdb
-known= # Debian's rpm warns that Debian has another package manager
-[ ! -e /etc/debian_version ] || known=--force-debian
+known= # the rpm of Debian 12 warns that Debian has another package manager
+! rpm --force-debian --version >/dev/null 2>&1 || known=--force-debian
 rpm --root "$top/root" $known --install --nodeps dist/quorate-[0-9]*.rpm dist/quorate-arbiter-*.rpm
 echo "Installed with rpm --root: $(rpm --root "$top/root" --query --all | tr '\n' ' ')"
 [ $# -gt 0 ] || set -- quorate demo
