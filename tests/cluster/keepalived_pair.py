@@ -43,8 +43,8 @@ def documented_commands(heading: str) -> list[tuple[str, list[str]]]:
 
 
 def switch_to_quorate(lab: Laboratory) -> str:
-    """Type the commands of the section "Switch", and return the output of the first."""
-    first, invite, join, switch_one, switch_other, manage = documented_commands("Switch")
+    """Type the commands of the section "Switch to quorate", and return the output of the first."""
+    first, invite, join, switch_one, switch_other, manage = documented_commands("Switch to quorate")
     summary = lab.run(*first).stdout
     inviting = lab.popen(*invite, stdout=subprocess.PIPE, text=True)
     assert inviting.stdout is not None

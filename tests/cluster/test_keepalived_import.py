@@ -91,7 +91,7 @@ def test_the_address_is_served_during_the_switch_and_fails_over_afterwards(lab: 
 def test_the_undo_gives_the_address_back_to_keepalived(lab: Laboratory) -> None:
     started_at = boottime_ns()
     switch_to_quorate(lab)
-    release, on_holder, on_backup = documented_commands("Go back")
+    release, on_holder, on_backup = documented_commands("Go back to keepalived")
     assert "manage --undo" in lab.run(*on_holder, check=False).stderr
     lab.run(*release)
     assert "on lb1 first" in lab.run(*on_backup, check=False).stderr

@@ -36,7 +36,7 @@ class Pair:
     def commands(self, heading: str) -> list[str]:
         """Return the lines of the code block under the heading."""
         section = PAGE.read_text().partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
-        (block,) = re.findall(r"^```\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)
+        (block,) = re.findall(r"^```sh\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)
         return re.sub(r"10\.0\.0\.\d+", lambda address: self._addresses[address[0]], block).splitlines()
 
     def type(self, node: str, line: str, stdin: str = "") -> str:
@@ -68,7 +68,7 @@ def pair() -> Iterator[Pair]:
 
 
 def test_three_commands_give_a_served_address_and_a_clean_status(pair: Pair) -> None:
-    init, invite, join = pair.commands("Three commands")
+    init, invite, join = pair.commands("Set up the virtual IP")
     assert f"{VIRTUAL_IP} is served by n1." in pair.type("n1", init)
     with pair.lab.popen("n1", ["sh", "-c", invite], stdout=subprocess.PIPE, text=True) as invitation:
         try:
@@ -86,8 +86,9 @@ def test_three_commands_give_a_served_address_and_a_clean_status(pair: Pair) -> 
 
 
 def test_nginx_runs_on_both_nodes(pair: Pair) -> None:
-    for line in pair.commands("nginx or HAProxy"):
-        pair.type("n1", line.replace("systemd:nginx", "ocf:heartbeat:nginx"))
+    script = "\n".join(pair.commands("Add nginx or HAProxy"))
+    assert script.count("crm configure") == 1, "the clone and its constraint must be one change"
+    pair.type("n1", script.replace("systemd:nginx", "ocf:heartbeat:nginx"))
     until(lambda: pair.type("n1", "crm_resource --resource nginx-clone --locate").count("is running on") == 2)
     pair.type("n1", "crm_resource --wait")
     assert len(pair.holders()) == 1
@@ -103,16 +104,16 @@ def test_the_address_returns_to_the_preferred_node(pair: Pair) -> None:
 
 
 def test_an_ipaddr2_is_converted(pair: Pair) -> None:
-    (line,) = pair.commands("Convert an IPaddr2")
+    script = "\n".join(pair.commands("Convert an IPaddr2"))
     for agent in ("ocf:heartbeat:IPaddr2", "ocf:quorate:address"):
-        pair.type("n1", line.replace("ocf:quorate:address", agent))
+        pair.type("n1", script.replace("ocf:quorate:address", agent))
         pair.type("n1", "crm_resource --wait")
         pair.await_holder("n1")
     assert "Failed" not in pair.type("n1", "crm status")
 
 
 def test_the_probe_can_be_turned_off(pair: Pair) -> None:
-    (line,) = pair.commands("What the probe cannot see")
+    (line,) = pair.commands("Disable the probe")
     pair.type("n1", f"{line} && crm_resource --wait")
     pair.await_holder("n1")
     until(lambda: "unavailable" in pair.type("n1", "cibadmin -Q -o status"), "the nodes report that they do not probe")

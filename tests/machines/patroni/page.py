@@ -23,7 +23,7 @@ def patroni_config(plan: LabPlan, node: str, bin_dir: str) -> str:
     address = plan.address(node)
     values = {
         "n1": node,
-        "10.0.0.11": address,
+        "10.0.0.1": address,
         "10.0.0.0": address.rpartition(".")[0] + ".0",
         "/usr/lib/postgresql/15/bin": bin_dir,
     }
@@ -38,8 +38,14 @@ def superuser() -> tuple[str, str]:
 
 def address_script() -> str:
     """Return the shell script that configures the virtual IP."""
-    script, _ = code_blocks(PAGE.read_text(), "How clients find the primary")
+    (script,) = code_blocks(PAGE.read_text(), "Connect clients to the primary", "sh")
     return put(script, {"10.0.0.100": VIRTUAL_IP})
+
+
+def check_script(plan: LabPlan) -> str:
+    """Return the shell script with which the reader checks the result."""
+    (script,) = code_blocks(PAGE.read_text(), "Check the result", "sh")
+    return put(script, {"10.0.0.1": plan.address("n1"), "10.0.0.2": plan.address("n2")})
 
 
 def _patroni_block() -> str:

@@ -94,6 +94,14 @@ class Databases:
             self.wait_until(self._has_recent_commit, "no node accepts commits")
             self.patronictl(NODES[0], "edit-config", "--force", *(f"--set={change}" for change in changes))
         self.settle()
+        if not self._with_etcd:
+            self._run_documented_check()
+
+    def _run_documented_check(self) -> None:
+        command = ["env", f"PGPASSWORD={page.superuser()[1]}", "sh", "-ec", page.check_script(self._lab.plan)]
+        output = self._lab.run(NODES[0], command).stdout
+        if "Leader" not in output or "\n f\n" not in output:
+            raise Trouble(f"the check in docs/recipes/patroni.md finds no primary: {output}")
 
     def patronictl(self, node: str, *arguments: str) -> str:
         return self._lab.run(node, ["patronictl", "-c", page.CONFIG, *arguments]).stdout

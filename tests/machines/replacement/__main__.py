@@ -56,6 +56,7 @@ class RoundTrip:
         with closing(cluster.start_writer()) as self._writer:
             self._check_health("Pacemaker serves")
             site.run_on_all("attrd_updater --name rack --update 7")
+            self._type(page.preview_steps())
             with self._uninterrupted("migration"):
                 self._type(page.migration_steps())
             site.run_on_all("attrd_updater --name rack --query | grep 'value=\"7\"'")

@@ -9,7 +9,7 @@ from tests.machines.installation.guide import DOCS
 
 _TABLE_ROW = re.compile(r"(?m)^\| `([^`]+)` \| (every|one) node")
 _LIST_ITEM = re.compile(r"(?m)^\d\. `([^`]+)` on (every|one) node")
-_CODE_BLOCK = re.compile(r"(?ms)^```\n(.*?)^```$")
+_CODE_BLOCK = re.compile(r"(?ms)^```sh\n(.*?)^```$")
 
 
 class Step(NamedTuple):
@@ -22,8 +22,12 @@ def _section(heading: str) -> str:
     return text[text.index(f"# {heading}\n") :].partition("\n#")[0]
 
 
+def preview_steps() -> list[Step]:
+    return [Step(line, False) for line in _CODE_BLOCK.findall(_section("Preview the migration"))[0].splitlines()]
+
+
 def migration_steps() -> list[Step]:
-    return [Step(command, nodes == "every") for command, nodes in _TABLE_ROW.findall(_section("The steps"))]
+    return [Step(command, nodes == "every") for command, nodes in _TABLE_ROW.findall(_section("Migrate"))]
 
 
 def removal_steps() -> list[Step]:

@@ -37,7 +37,7 @@ def patroni_config(plan: LabPlan, node: str = "n1") -> str:
 def test_patronis_file_differs_from_the_page_only_in_name_and_addresses(plan: LabPlan, node: str) -> None:
     config = patroni_config(plan, node)
     assert "10.0.0." not in config
-    restored = config.replace(plan.address(node), "10.0.0.11").replace("10.77.0.0", "10.0.0.0")
+    restored = config.replace(plan.address(node), "10.0.0.1").replace("10.77.0.0", "10.0.0.0")
     assert f"```yaml\n{restored.replace(f'name: {node}', 'name: n1')}```" in TEXT
 
 
