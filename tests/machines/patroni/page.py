@@ -38,7 +38,7 @@ def superuser() -> tuple[str, str]:
 
 def address_script() -> str:
     """Return the shell script that configures the virtual IP."""
-    (script,) = code_blocks(PAGE.read_text(), "Connect clients to the primary", "sh")
+    (script,) = code_blocks(PAGE.read_text(), "How clients find the primary")
     return put(script, {"10.0.0.100": VIRTUAL_IP})
 
 
