@@ -34,7 +34,7 @@ class Reader:
         (block,) = (block for block in self.remaining if block.heading == heading)
         self.remaining.remove(block)
         script = block.script.replace("/usr/local/bin/backup", "echo ran")
-        code, output = self.nodes.on(block.machine, "sh", "-c", f"cd /tmp; yes | (set -e\n{script})")
+        code, output = self.nodes.on(block.machine, "sh", "-c", f"cd /tmp; echo y | (set -e\n{script})")
         assert code == 0, f"{script}{output}"
         return output
 
