@@ -26,7 +26,7 @@ REPEAT_ALONE = 3
 
 
 def measure_alone(stack: ClusterStack, names: Sequence[str], repeat: int) -> bool:
-    """Print the figures of one stack. Return whether all were measured, and quorate's are within their bars."""
+    """Print the figures of one stack. Return whether all were measured, and quorate's are within their targets."""
     print(f"{stack.name} on {format_machine()}", flush=True)
     has_bars = isinstance(stack, QuorateStack)
     failed = False

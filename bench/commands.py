@@ -133,7 +133,7 @@ def main() -> int:
         print(figure.text(against_bar=True), flush=True)
     missed = [figure.name for figure in results if figure.is_missed]
     print(
-        f"{len(results) - len(missed)} of {len(results)} within their bars"
+        f"{len(results) - len(missed)} of {len(results)} within their targets"
         + (f"; missed: {', '.join(missed)}" if missed else "")
     )
     return 1 if missed else 0

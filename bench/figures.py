@@ -50,7 +50,7 @@ class Figure(msgspec.Struct, frozen=True, kw_only=True):
     def verdict(self) -> str:
         if self.bar is None:
             return ""
-        return "MISSES the bar" if self.is_missed else "within the bar"
+        return "MISSES the target" if self.is_missed else "within the target"
 
     def text(self, against_bar: bool) -> str:
         value = f"{self.median:.{self.digits}f} {self.unit}"

@@ -112,7 +112,7 @@ def main() -> int:
     for name, size, measure, bar in CASES:
         for count in (size, TIMES * size):
             samples = tuple(measure(count) for _ in range(repeat))
-            figure = Figure(name=name.format(f"{count:,}"), unit="s", samples=samples, method="processor time", bar=bar)
+            figure = Figure(name=name.format(f"{count:,}"), unit="s", samples=samples, method="CPU time", bar=bar)
             print(figure.text(against_bar=True), flush=True)
             has_missed |= figure.is_missed
     return 1 if has_missed else 0

@@ -60,7 +60,7 @@ def main() -> int:
     ):
         is_met &= now <= GOAL * then
         print(f"{label}: {now:.3f} % of a core, the other checkout {then:.3f} %: {100 * (now / then - 1):+.1f} %")
-    print(f"{'within' if is_met else 'MISSES'} the bar: at most {100 * (GOAL - 1):.0f} % more")
+    print(f"{'within' if is_met else 'MISSES'} the target: at most {100 * (GOAL - 1):.0f} % more")
     print(
         f"processor time for each of three idle nodes over {seconds:.0f} s; {RESOURCES} resources on one of them, monitored every 10 s; "
         f"{os.cpu_count()} cores, load {os.getloadavg()[1]:.0f}"

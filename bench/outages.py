@@ -167,7 +167,7 @@ def cut_links(stack: ClusterStack, repeat: int) -> list[Figure]:
     name = "outage, all links of the active node cut (2 nodes, fencing, token 1000 ms)"
     method = "every cable of the serving node pulled, the one to the power switch too; client as above"
     without = Figure(
-        name=f"{name}, no head start",
+        name=f"{name}, no fencing delay",
         unit="s",
         samples=tuple(_cut_outages(stack, repeat, {"priority-fencing-delay": "0"})),
         bar=2.0,

@@ -6,7 +6,7 @@ The whole process `crm_simulate -x FILE -R -Q -G GRAPH` is timed as a user would
 from a cold start and with one node lost. Then the scheduler alone is timed in a warm process, like the daemon's worker.
 The report has the median wall time, the lowest CPU time (which other load disturbs less) and the peak memory.
 
-The targets (bars) are times for two fast, idle cores. The growth exponent is fitted to CPU time over nodes x resources,
+The targets are times for two fast, idle cores. The growth exponent is fitted to CPU time over nodes x resources,
 for sizes from 8x200 up. The peer runs the same files in alternation. A run that exceeds the limit is killed, and the
 larger sizes of its kind are skipped.
 """
@@ -97,7 +97,7 @@ def run(command: list[str], runs: Runs, limit: float) -> None:
 
 
 def verdict(value: float, bar: float, unit: str) -> str:
-    return f"bar {bar:g} {unit}: {'met' if value <= bar else 'MISSED'}"
+    return f"target {bar:g} {unit}: {'met' if value <= bar else 'MISSED'}"
 
 
 def exponent(points: list[tuple[int, float]]) -> float | None:

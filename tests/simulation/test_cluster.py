@@ -1,6 +1,6 @@
 """Simulate whole clusters: seeds have no violation, mutants are caught, and a seed always gives the same trace.
 
-`quorate simulate` runs the long campaigns. Their latest results are in docs/dev/simulation.md.
+`quorate simulate` runs the long campaigns. They are described in docs/dev/simulation.md.
 """
 
 from __future__ import annotations
