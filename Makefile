@@ -76,6 +76,7 @@ help-all:
 	@echo "make demo-drbd   a DRBD pair as virtual machines: a cut replication link, a split brain and two power cuts"
 	@echo "make soak-drbd   FAULTS=50 random faults on a DRBD pair under quorate, and the same under Pacemaker (SEED=1)"
 	@echo "make soak-gfs2   FAULTS=20 random faults on GFS2 with two writers (SEED=1)"
+	@echo "make recipes-vms  run the commands of the recipes from their pages, on virtual machines (ONLY=\"drbd nfs gfs2 storage\")"
 	@echo "make soak-migration  virtual machines go from Pacemaker to quorate and back (ONLY=\"postgres nfs diskless disk three-disks\")"
 	@echo "make soak-storage  the same ROUNDS=20 times, also with NFS and lost disks, and an hour of changes among faults (CASES=aged: one case)"
 	@echo "make soak-watchdog  no fence device, virtual machines with softdog: ROUNDS=20 power cuts and cable cuts, then MINUTES=60 of load (ONLY=\"three lock disk\")"
@@ -150,10 +151,13 @@ demo-drbd: export KEEP := $(KEEP)
 demo-drbd: deb
 	@$(PYTHON) -m tests.machines.drbd
 
-.PHONY: soak-drbd soak-gfs2 soak-migration
-soak-drbd soak-gfs2 soak-migration: export KEEP := $(KEEP)
+.PHONY: recipes-vms soak-drbd soak-gfs2 soak-migration
+recipes-vms soak-drbd soak-gfs2 soak-migration: export KEEP := $(KEEP)
 soak-drbd: deb
 	@$(PYTHON) -m tests.machines.drbd.campaign --faults $(or $(FAULTS),50) --seed $(or $(SEED),1)
+
+recipes-vms: deb
+	@$(PYTHON) -m tests.machines.disk_recipes $(ONLY)
 
 soak-gfs2: deb
 	@$(PYTHON) -m tests.machines.gfs2 --faults $(or $(FAULTS),20) --seed $(or $(SEED),1)

@@ -119,8 +119,8 @@ clients' SCSI time-out (30 s in Linux).</longdesc>
     </parameter>
     <parameter name="client_silence">
       <longdesc lang="en">A client from which nothing came for so many seconds is taken for lost, and what waits for it is not carried
-out. It must be more than the clients' noop_out_interval and noop_out_timeout, each of them, and less than their noop_out_timeout and
-replacement_timeout together.</longdesc>
+out. It must be more than the clients' noop_out_interval and noop_out_timeout, each of them, and less than their noop_out_timeout plus
+multipath's fast_io_fail_tmo, which overrides open-iscsi's replacement_timeout.</longdesc>
       <shortdesc lang="en">Silence of a lost client in seconds</shortdesc>
       <content type="integer" default="6"/>
     </parameter>

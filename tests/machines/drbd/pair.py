@@ -2,27 +2,21 @@
 
 from __future__ import annotations
 
-import textwrap
+import re
 
-from tests.machines.installation.guide import DOCS, code_blocks
+from tests.machines.vms.recipe import read_recipe
 from tests.machines.vms.site import MOUNT_POINT, Site
 
 REPLICATION_CABLE = "san1"
 BAN = "drbd-fence-by-handler-data-drbd-clone"
-_RESOURCE_FILE = """set -e
-cat > /etc/drbd.d/data.res <<'R'
-resource data {{
-  device /dev/drbd0;
-  disk /dev/ubdb;
-  meta-disk internal;
-  net {{ protocol C; ping-int 3; ping-timeout 30; connect-int 4; timeout 35; }}
-{fencing}  on c1 {{ address 10.77.4.1:7788; }}
-  on c2 {{ address 10.77.4.2:7788; }}
-}}
-R
-yes yes | drbdadm create-md data
-drbdadm up data
-mkdir -p {mount_point}
+# DRBD's default timeouts are too short for these machines, and its default resync rate is too low.
+TUNE_DRBD = """cat >/etc/drbd.d/global_common.conf <<END
+global { usage-count no; udev-always-use-vnr; }
+common {
+  net { ping-int 3; ping-timeout 30; connect-int 4; timeout 35; }
+  disk { c-plan-ahead 0; resync-rate 50M; }
+}
+END
 """
 _FORMAT = """set -e
 drbdadm wait-connect data; drbdadm -- --clear-bitmap new-current-uuid data
@@ -54,16 +48,17 @@ def drbd_shows(pattern: str) -> str:
 IN_SYNC = drbd_shows("cs:Connected*ds:UpToDate/UpToDate")
 
 
-def fencing_sections(policy: str) -> str:
-    """Return the sections of docs/recipes/postgresql-drbd.md with this fencing policy, and with a resync rate that suits the machines."""
-    (sections,) = code_blocks((DOCS / "recipes/postgresql-drbd.md").read_text(), "Set-up", "text")
-    before, after = sections.split("fencing resource-and-stonith;")
-    return textwrap.indent(f"{before}fencing {policy}; c-plan-ahead 0; resync-rate 50M;{after}", "  ")
+def _resource_script(policy: str) -> str:
+    """Return the recipe's commands that create the DRBD resource, with this fencing policy."""
+    block = read_recipe("postgresql-drbd", {"/dev/sdb": "/dev/ubdb"})[0]
+    script = re.sub(r"apt-get .*\n", "", block.script)  # not every image has PostgreSQL
+    before, after = script.split("fencing resource-and-stonith;")
+    return f"{before}fencing {policy};{after}"
 
 
 def create_drbd(site: Site, policy: str, fill: str = "") -> None:
     """Create the DRBD resource with this fencing policy, and a file system on it. The script `fill` adds its files."""
-    site.run_on_all(_RESOURCE_FILE.format(fencing=fencing_sections(policy), mount_point=MOUNT_POINT))
+    site.run_on_all(f"set -e\n{TUNE_DRBD}{_resource_script(policy)}mkdir -p {MOUNT_POINT}")
     site.run("c1", _FORMAT.format(mount_point=MOUNT_POINT, fill=fill))
 
 

@@ -8,18 +8,17 @@ from __future__ import annotations
 
 import argparse
 import random
-import re
 import sys
 import time
 from collections.abc import Callable
 from contextlib import closing
 
-from tests.machines.installation.guide import DOCS, code_blocks
+from tests.machines.disk_recipes.recipes import Gfs2
 from tests.machines.storage.machines import CONTROLLERS, Trouble, other_than
 from tests.machines.storage.stack import until
 from tests.machines.vms.lab import now
+from tests.machines.vms.recipe import run_block
 from tests.machines.vms.site import (
-    FENCE_DEVICES,
     HEARTBEAT_CABLES,
     LEDGER_RESOURCE,
     LEDGER_UNIT,
@@ -31,15 +30,6 @@ from tests.machines.vms.writer import Writer
 
 _CABLES = (*HEARTBEAT_CABLES, "bus")
 _BRIEF_CUT_SECONDS = 6  # a little longer than the token timeout
-_PLACEHOLDERS = {
-    "/dev/disk/by-id/SMALL-DISK": "/dev/shelf/d0",
-    "/dev/disk/by-id/DISK": "/dev/shelf/d6",
-    "-t shop:data": "-O -J 8 -K -t lab:data",
-}
-# The image's own LVM settings are for the storage tests, and hide the shared disks.
-_PREPARE_NODE = """echo 'global { use_lvmlockd = 1 }' >/etc/lvm/lvmlocal.conf
-mkdir -p /etc/dlm; echo protocol=sctp >/etc/dlm/dlm.conf
-"""
 _LEDGER_CLONE = f"""{LEDGER_RESOURCE}
 clone ledger-clone ledger meta interleave=true
 order ledger-after-data Mandatory: data-clone ledger-clone
@@ -63,22 +53,13 @@ FAULTS: dict[str, Callable[[Site, str], object]] = {
 
 
 def set_up(site: Site) -> None:
-    site.boot([*CONTROLLERS, "shelf"])
-    site.run_on_all(LEDGER_UNIT + _PREPARE_NODE)
-    site.start_quorate("corosync")
-    site.configure(FENCE_DEVICES.format(delay="") + "property stonith-action=off")
-    # The image has what the first block installs.
-    _, *blocks = code_blocks((DOCS / "recipes/gfs2.md").read_text(), "Set it up")
-    for block in blocks:
-        for placeholder, value in _PLACEHOLDERS.items():
-            block = block.replace(placeholder, value)
-        if block.startswith(("property", "primitive")):
-            # Monitors are rarer and timeouts longer here, because an agent takes many seconds in these machines.
-            statements = re.sub(r"interval=\d+s", "interval=300s", re.sub(r"timeout=\d+s", "timeout=240s", block))
-            site.configure(statements.removesuffix("commit\n"))
-        else:
-            site.run("c1", f"set -e\n{block}")
-        site.wait_until_online()
+    recipe = Gfs2(site)
+    recipe.prepare()
+    site.run_on_all(LEDGER_UNIT)
+    site.configure("property stonith-action=off")
+    for block in recipe.blocks():
+        if block.heading == "Set it up":
+            run_block(site, block)
     site.configure(_LEDGER_CLONE)
     code, findings = site.machines.ask("c1", "quorate doctor")
     if code > 1:  # 1 means warnings or advice

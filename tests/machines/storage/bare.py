@@ -9,10 +9,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
+from tests.machines.installation.guide import DOCS, code_blocks
+
 from .cases import basic_takeovers, select_events, start_writing
 from .exports import SET, SHELF, Volume
 from .files import Files
-from .machines import CONTROLLERS, TOP, Trouble
+from .machines import CONTROLLERS, Trouble
 from .rounds import Event, Rounds
 from .stack import Stack, on_both, until
 
@@ -24,25 +26,13 @@ sed -i 's/event_activation = 0/# event_activation = 1/' /etc/lvm/lvm.conf
 systemctl unmask -q lvm2-monitor blk-availability
 systemctl enable -q lvm2-monitor blk-availability rtslib-fb-targetctl
 """
-# The steps of "Prepare both controllers" in docs/recipes/storage.md.
-_DOCUMENTED_SETUP = """set -e
-modprobe -a dm_multipath iscsi_target_mod
-echo 'AUTO -all' >> /etc/mdadm/mdadm.conf
-update-initramfs -u
-echo 'global { system_id_source = "uname" }' >> /etc/lvm/lvmlocal.conf
-echo 'devices { global_filter = [ "a|^/dev/md|", "r|.*|" ] }' >> /etc/lvm/lvmlocal.conf
-systemctl disable -q --now rtslib-fb-targetctl
-sync
-"""
-# Restore the defaults of open-iscsi and the kernel, and install the multipath.conf of "Connect a client".
-# The script reads docs/recipes/storage.md from its standard input.
-_CLIENT = """set -e
+# Restore the defaults of open-iscsi and the kernel.
+CLIENT_DEFAULTS = """set -e
 sed -i -E 's/(noop_out_interval|noop_out_timeout) = .*/\\1 = 5/; s/(replacement_timeout) = .*/\\1 = 120/' /etc/iscsi/iscsid.conf
-sed -n '/^# .etc.multipath.conf/,/^```/p' | grep -v '^```' > /etc/multipath.conf
 rm -f /etc/udev/rules.d/60-timeout.rules
 udevadm control --reload
-systemctl restart multipathd
 """
+_DISABLE_TARGETCLI = "systemctl disable -q --now rtslib-fb-targetctl\nsync\n"
 
 
 def bare(rounds: Rounds, count: int, words: Sequence[str] = ()) -> None:
@@ -69,10 +59,13 @@ def bare(rounds: Rounds, count: int, words: Sequence[str] = ()) -> None:
 def _prepare(stack: Stack) -> None:
     """Undo the lab's tuning, apply the documented settings, and power-cycle both controllers."""
     machines = stack.machines
-    on_both(lambda controller: machines.run(controller, _DEBIAN_DEFAULTS + _DOCUMENTED_SETUP))
+    page = (DOCS / "recipes/storage.md").read_text()
+    (controller_setup,) = code_blocks(page, "Prepare both controllers", "sh")
+    multipath_setup, _ = code_blocks(page, "Connect an iSCSI client", "sh")
+    on_both(lambda controller: machines.run(controller, _DEBIAN_DEFAULTS + controller_setup + _DISABLE_TARGETCLI))
     for action in ("off", "on"):
         on_both(partial(machines.order, action))
-    machines.run("client", _CLIENT, data=(TOP / "docs/recipes/storage.md").read_bytes())
+    machines.run("client", CLIENT_DEFAULTS + multipath_setup)
     until(
         "both controllers are online", lambda: stack.prints("c1", "crm_mon -1", f"Online: [ {' '.join(CONTROLLERS)} ]")
     )

@@ -24,22 +24,21 @@ from .takeovers import Takeovers
 LAST_RELEASE = "6d994e32"
 MINUTES_PER_COUNT = 3  # the default count of 20 gives an hour
 
-(_ADD_CLIENTS,) = (
-    block for block in code_blocks((DOCS / "recipes/storage.md").read_text(), "Make a set") if "NfsClients" in block
-)
-_CLIENTS = f"set -e\n{_ADD_CLIENTS}crm_resource --wait\nchmod 777 /srv/md11/home\n".replace("md11", "{name}")
-# This follows "When a disk is missing" in docs/recipes/storage.md.
-_ADD_PARITY_LOG = """mdadm --wait /dev/{name}
-set -e
-crm resource stop {name}
+# An NFS set of 0.1.0 lacks this resource (docs/operate/upgrade.md).
+_CLIENTS = """set -e
+crm configure primitive clients-{name} ocf:quorate:NfsClients params directories=/srv/{name}/home server=storage \\
+    op monitor interval=5s timeout=60s op start timeout=120s op stop timeout=120s
+crm configure modgroup nas-{name} add clients-{name} before export-{name}-home
 crm_resource --wait
-mdadm --assemble /dev/{name} --update=no-bbl {disks}
-mdadm --readwrite /dev/{name}
-mdadm --grow --bitmap=none /dev/{name}
-mdadm --grow --consistency-policy=ppl /dev/{name}
-mdadm --stop /dev/{name}
-crm resource start {name}
+chmod 777 /srv/{name}/home
 """
+(_PARITY_LOG_STEPS,) = code_blocks((DOCS / "recipes/storage.md").read_text(), "When a disk is missing", "console")
+# The first command, `mdadm --wait`, fails if there is nothing to wait for.
+_ADD_PARITY_LOG = (
+    _PARITY_LOG_STEPS.replace("\n", "\nset -e\n", 1)
+    .replace("md11", "{name}")
+    .replace("/dev/disk/by-id/wwn-A /dev/disk/by-id/wwn-B /dev/disk/by-id/wwn-C", "{disks}")
+)
 
 
 def _changes(stack: Stack) -> list[tuple[str, Event]]:

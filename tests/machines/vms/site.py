@@ -26,6 +26,7 @@ IMAGES = {
     "plain": (),
     "pacemaker": ("pacemaker", "pacemaker-cli-utils", "corosync", "crmsh", "postgresql", "fence-agents"),
     "gfs2": ("corosync", "dlm-controld", "gfs2-utils", "lvm2-lockd"),
+    "postgresql": ("postgresql",),
     "keepalived": ("keepalived", "nginx-light"),
 }
 # The ledger has real-time priority, as a stand-in for the further CPUs that a real machine has.
