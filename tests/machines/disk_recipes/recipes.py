@@ -122,7 +122,7 @@ class Storage(Recipe):
 
     def prepare(self) -> None:
         super().prepare()
-        self.site.run("client", CLIENT_DEFAULTS)
+        self.site.run("client", f"{CLIENT_DEFAULTS}modprobe -a dm-multipath dm-round-robin sd_mod sg")
 
     def run_step(self, block: Block) -> None:
         if "WWID" in block.script:
@@ -131,6 +131,9 @@ class Storage(Recipe):
             self.wait_for_return()
             self.site.wait("c1", "the set can be given back", "quorate storage give-back md11 --dry-run || ! sleep 3")
         super().run_step(block)
+        # The comparison with the page ignores numbers, but the rule for `client_silence` depends on these.
+        if "recovery_tmo" in block.script and self.site.run("client", block.script.splitlines()[0]) != block.output:
+            raise Trouble("multipathd has not replaced replacement_timeout with fast_io_fail_tmo")
 
     def _multipath_name(self) -> str:
         """Wait until the client's disk has two paths, and return its name."""
