@@ -1,6 +1,6 @@
 """Run drills of a web server on two nodes, to check the predicted outage and that an interrupted drill is harmless.
 
-`python -m bench.drills` alternates planned and hard drills, and prints the table in docs/operate/drill.md. With `--stopped` it
+`python -m bench.drills` alternates planned and hard drills, and prints both times of each. With `--stopped` it
 interrupts a drill at each of its steps, with Ctrl-C and with SIGKILL. It exits with 1 if a drill fails, or if the
 service is not back on its home node afterwards.
 """

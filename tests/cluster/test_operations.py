@@ -1,9 +1,9 @@
-"""Run every command of docs/operate/changes.md as written, section by section, on live nodes.
+"""Run every command of the pages in `PAGES` as written, section by section, on live nodes.
 
 A command runs on n1, or where its comment says (`# on n2`, `# on every node`). Questions are answered with yes, and a
 printed `quorate join` line is run on the invited machine. Each section starts with a cluster of n1 and n2 and a bare
 machine n3. `BEFORE` sets up whatever else the section assumes, such as another machine, a disk or a second address. Lab
-nodes have no systemd, apt, ssh or clock of their own, so these are faked.
+nodes have no systemd, apt, ssh or clock of their own, so these are faked. Dummy resources stand in for the database.
 """
 
 from __future__ import annotations
@@ -28,7 +28,17 @@ from tests.contract.lock_service import write_certificate
 
 pytestmark = pytest.mark.namespaces
 
-PAGE = Path(__file__).resolve().parents[2] / "docs/operate/changes.md"
+DOCS = Path(__file__).resolve().parents[2] / "docs"
+# Each page, with the language of the code blocks that are run.
+PAGES = {
+    "operate/maintenance.md": "sh",
+    "operate/changes.md": "sh",
+    "operate/backup.md": "sh",
+    "operate/patching.md": "sh",
+    "operate/drill.md": "sh",
+    "troubleshoot/README.md": "",
+}
+SECRET = "correct-horse"
 NODES = ("n1", "n2", "n3")
 LOCKS = "locks"  # the machine of the lock service
 FILE = "/etc/quorate/quorate.toml"
@@ -39,7 +49,7 @@ EXAMPLE_ENTRY = re.compile(r"^(quorate history (?:diff|restore) )12\b")
 SYSTEMCTL = """\
 #!/bin/sh
 case $1 in
-start) setsid quorate run </dev/null >>/var/log/boot-0.log 2>&1 & ;;
+start|enable) setsid quorate run </dev/null >>/var/log/boot-0.log 2>&1 & ;;
 stop) quorate stop --force ;;
 esac
 """
@@ -70,7 +80,10 @@ for k in old new; do ln -s /var/lib/disk-$k {DISKS}/scsi-$k-part1; done
 RESOURCES = f"""\
 property stonith-enabled=true stonith-action=off
 primitive power stonith:fence_laboratory params pcmk_host_list="n1 n2 n3" op monitor interval=60s timeout=20s
-primitive address ocf:heartbeat:IPaddr2 params ip={VIRTUAL_IP} cidr_netmask=24 op monitor interval=10s
+primitive vip ocf:heartbeat:IPaddr2 params ip={VIRTUAL_IP} cidr_netmask=24 op monitor interval=10s
+primitive data ocf:heartbeat:Dummy op monitor interval=10s
+primitive postgres ocf:heartbeat:Dummy op monitor interval=10s
+group database data postgres
 """
 
 
@@ -80,17 +93,15 @@ class Command:
     nodes: tuple[str, ...]
 
 
-def sections(text: str) -> dict[str, list[Command]]:
-    """Map each section's title to the lines of its code blocks.
-
-    A block with sample output shows its command after `# `, and that command also appears in a section on its own.
-    """
+def sections(text: str, language: str) -> dict[str, list[Command]]:
+    """Map each section's title to the lines of its code blocks in the given language."""
     by_title: dict[str, list[Command]] = {}
     for part in re.split(r"^## ", text, flags=re.MULTILINE)[1:]:
         title, _, body = part.partition("\n")
         lines = [
             line
-            for block in re.findall(r"^```\n(.*?)^```$", body, re.MULTILINE | re.DOTALL)
+            for block_language, block in re.findall(r"^```(\w*)\n(.*?)^```$", body, re.MULTILINE | re.DOTALL)
+            if block_language == language
             for line in block.splitlines()
         ]
         if lines:
@@ -105,7 +116,8 @@ def where(line: str) -> tuple[str, ...]:
     return (match[1],) if match else ("n1",)
 
 
-SECTIONS = sections(PAGE.read_text())
+PAGE_SECTIONS = {page: sections((DOCS / page).read_text(), language) for page, language in PAGES.items()}
+SECTIONS = {title: commands for by_title in PAGE_SECTIONS.values() for title, commands in by_title.items()}
 
 
 class Site:
@@ -121,7 +133,7 @@ class Site:
             ("10.78.", "10.1."),
             ("5406", "5405"),
             ("wait_for_all = false\n", ""),
-            ('"laboratory"', '"demo"'),
+            ('"laboratory"', '"db"'),
         ):
             text = text.replace(old, new)
         first = {FILE: (text, 0o644), "/etc/quorate/authkey": plan.files["/etc/quorate/authkey"]}
@@ -191,6 +203,8 @@ class Site:
         """Run a line at a terminal and answer `y`. The exit code is checked only once the output contains `awaited`."""
         if copied := re.match(r"scp -p (\S+) (\w+):(\S+)", line):
             return self.copy(node, copied[1], copied[2], copied[3])
+        if bare(line) == "systemctl reboot":
+            return self.reboot(node)
         typed = EXAMPLE_ENTRY.sub(rf"\g<1>{self.history_entry}", line)
         master, terminal = os.openpty()
         try:
@@ -213,6 +227,18 @@ class Site:
 
     def until_said(self, node: str, line: str, awaited: str) -> None:
         self.stack.wait_until(awaited, lambda: awaited in self.type_on(node, line, awaited))
+
+    def reboot(self, node: str) -> str:
+        """Stop the node cleanly, as systemd would, and boot it again."""
+        output = self.sh(node, "systemctl stop quorate")
+        self.lab.power_off(node)
+        self.lab.power_on(node)
+        return output
+
+    def database_node(self) -> str:
+        """Return the node that runs the database once the cluster is idle, or "" if it is stopped."""
+        location = self.sh("n1", "crm_resource --wait; crm_resource --resource postgres --locate")
+        return "".join(re.findall(r"running on: (\w+)", location))
 
     def join(self, node: str, line: str) -> None:
         if not self.lab.is_on(node):
@@ -240,7 +266,7 @@ def lock_service(place: str) -> tuple[dict[str, tuple[str, int]], dict[str, tupl
         )
     lines = ['store = "sqlite"', "[listen]", f'address = "{place}"', "port = 5480"]
     lines += [f'certificate = "{OWN}/locks.crt"', 'key = "/etc/quorate/arbiter.key"']
-    lines += ["[[clients]]", 'name = "demo"', f'token_sha256 = "{token_hash(token)}"', 'owners = ["n1", "n2"]']
+    lines += ["[[clients]]", 'name = "db"', f'token_sha256 = "{token_hash(token)}"', 'owners = ["n1", "n2"]']
     service = {"/etc/quorate/arbiter.toml": ("\n".join(lines) + "\n", 0o640), "/etc/quorate/arbiter.key": (key, 0o600)}
     hosts = f"127.0.0.1 localhost\n{place} lock.example.net lock2.example.net\n"
     common = {
@@ -258,6 +284,46 @@ def nothing(site: Site) -> None:
 def again_n3(site: Site) -> None:
     site.begin()
     site.add_n3()
+
+
+def database_on_n2(site: Site) -> None:
+    site.sh("n1", "crm configure location home database 100: n2")
+    site.stack.wait_until("n2 has the database", lambda: site.database_node() == "n2")
+
+
+def database_back_on_n2(site: Site) -> None:
+    site.stack.wait_until("n2 has the database", lambda: site.database_node() == "n2")
+    site.sh("n1", "crm configure delete home")
+
+
+def database_on_n1(site: Site) -> None:
+    assert site.database_node() == "n1"
+
+
+def all_managed(site: Site) -> None:
+    assert site.database_node()
+    assert not re.search("unmanaged|maintenance|DISABLED", site.sh("n1", "crm_mon -1"))
+
+
+def with_secret(site: Site) -> None:
+    site.sh("n1", f"cibsecret set postgres fake {SECRET}")
+
+
+def secret_restored(site: Site) -> None:
+    for node in site.members():
+        assert site.sh(node, "cibsecret get postgres fake").strip() == SECRET
+    site.stack.wait_until("the database runs", site.database_node)
+
+
+def n2_wiped(site: Site) -> None:
+    site.sh("n2", "quorate stop --force; rm -r /etc/quorate /var/lib/quorate")
+
+
+def all_wiped(site: Site) -> None:
+    site.type_on("n1", "crm cluster stop --all")
+    for node in NODES[:2]:
+        site.stack.wait_until(f"{node} has stopped", lambda node=node: not site.lab.pids(node, "quorate", "run"))
+        site.sh(node, "rm -r /etc/quorate /var/lib/quorate")
 
 
 def replaced(site: Site) -> None:
@@ -285,7 +351,7 @@ def former_times(site: Site) -> None:
 
 def tokens(site: Site) -> None:
     for node in NODES[:2]:
-        site.sh(node, f"cp -p {OWN}/token /etc/quorate/lock-token")
+        site.sh(node, f"cp -p {OWN}/token /etc/quorate/arbiter.token; cp {OWN}/locks.crt /etc/quorate/arbiter.crt")
 
 
 def edited(site: Site) -> None:
@@ -314,6 +380,7 @@ def regretted_change(site: Site) -> None:
 
 
 def two_lost(site: Site) -> None:
+    with_secret(site)
     site.add_n3()
     for node in NODES[1:]:
         site.lab.power_off(node)
@@ -322,7 +389,8 @@ def two_lost(site: Site) -> None:
 
 def put_back(site: Site) -> None:
     """Restore the previous settings and state, because the other nodes would not recognise the new cluster."""
-    assert site.members() == ["n1"] and site.sh("n1", "crm configure show address")
+    assert site.members() == ["n1"] and site.sh("n1", "crm configure show vip")
+    secret_restored(site)
     site.sh("n1", "quorate stop --force; rm -r /etc/quorate /var/lib/quorate")
     site.sh("n1", "mv /etc/quorate.old /etc/quorate; mv /var/lib/quorate.old /var/lib/quorate; systemctl start quorate")
     for node in NODES[1:]:
@@ -341,14 +409,10 @@ def another_cluster(site: Site) -> None:
 
 
 def served_by_n2(site: Site) -> None:
-    """Run a service on n2, after one successful fencing of that node."""
-    site.sh("n1", "crm configure primitive web ocf:heartbeat:Dummy op monitor interval=10s")
+    """Run the database on n2, after one successful fencing of that node."""
     site.sh("n1", "stonith_admin --reboot n2")
     site.online(*NODES[:2])
-    site.sh("n1", "crm configure location home web 100: n2")
-    site.stack.wait_until(
-        "n2 has web", lambda: "n2" in site.sh("n1", "crm_resource --wait; crm_resource --resource web --locate")
-    )
+    database_on_n2(site)
 
 
 def with_updaters(site: Site) -> None:
@@ -369,32 +433,44 @@ def wrong_clock(site: Site) -> None:
 
 
 BEFORE: dict[str, Callable[[Site], None]] = {  # keyed by section, or by a command in it
+    "Take a node out for maintenance": database_on_n2,
+    "Take a node out for maintenance: crm status": database_on_n1,
+    "Reboot a node": database_on_n2,
+    "Reboot a node: crm --wait node online n2": database_on_n1,
+    "Keep services on a node that reboots": database_on_n2,
     "Remove a node": Site.add_n3,
     "Remove a node: quorate leave --forget": again_n3,
     "Replace a machine": replaced,
-    "Change an address, a port, a link": more_addresses,
-    "Two nodes and an arbiter": tokens,
-    "When somebody has edited quorate.toml": edited,
+    "Change an address, a port or a link": more_addresses,
+    "Add, change or remove an arbiter": tokens,
+    "Reconcile an edited quorate.toml": edited,
     "Move a quorum disk": disk_in_use,
-    "Restore": regretted_change,
-    "Most nodes are gone for good": two_lost,
-    "Split one cluster into two": with_goods,
+    "Back up": with_secret,
+    "Restore one node": n2_wiped,
+    "Restore the whole cluster": all_wiped,
+    "Recover when most nodes are lost": two_lost,
+    "Split a cluster in two": with_goods,
     "Merge two clusters": another_cluster,
-    "The monthly evening": with_updaters,
-    "The yearly proof": served_by_n2,
+    "Patch the nodes": with_updaters,
+    "Run a drill": served_by_n2,
     "The scheduler fails": regretted_change,
     "A wrong clock": wrong_clock,
 }
 AFTER: dict[str, Callable[[Site], None]] = {
-    "The monthly evening": patched,
-    "The yearly proof": lambda site: (
-        site.type_on("n1", "crm configure delete home; crm -F configure delete web") and None
-    ),
+    "Patch the nodes": patched,
+    "Run a drill": database_back_on_n2,
+    "Take a node out for maintenance": database_back_on_n2,
+    "Reboot a node": database_back_on_n2,
+    "Keep services on a node that reboots": database_back_on_n2,
+    "Work on one resource": all_managed,
+    "Put the cluster in maintenance mode": all_managed,
+    "Restore one node": secret_restored,
+    "Restore the whole cluster": secret_restored,
     "Rename a node": renamed_back,
-    "Change an address, a port, a link": former_addresses,
-    "Change times, votes and rules of quorum": former_times,
+    "Change an address, a port or a link": former_addresses,
+    "Change timeouts, votes and quorum options": former_times,
     "Move a quorum disk": disk_gone,
-    "Most nodes are gone for good": put_back,
+    "Recover when most nodes are lost": put_back,
 }
 # These commands are repeated until their output contains the text.
 UNTIL = {
@@ -435,6 +511,8 @@ def test_the_section_works_as_written(site: Site, title: str) -> None:
 
 
 def test_every_special_case_refers_to_something_in_the_page() -> None:
+    assert all(PAGE_SECTIONS.values())
+    assert len(SECTIONS) == sum(map(len, PAGE_SECTIONS.values())), "two pages have a section with the same title"
     lines = {bare(command.line) for commands in SECTIONS.values() for command in commands}
     assert {*UNTIL, *CODES} <= lines
     assert {name.partition(": ")[0] for name in (*BEFORE, *AFTER)} <= set(SECTIONS)
