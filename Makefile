@@ -79,6 +79,7 @@ help-all:
 	@echo "make soak-migration  virtual machines go from Pacemaker to quorate and back (ONLY=\"postgres nfs diskless disk three-disks\")"
 	@echo "make soak-storage  the same ROUNDS=20 times, also with NFS and lost disks, and an hour of changes among faults (CASES=aged: one case)"
 	@echo "make soak-watchdog  no fence device, virtual machines with softdog: ROUNDS=20 power cuts and cable cuts, then MINUTES=60 of load (ONLY=\"three lock disk\")"
+	@echo "make demo-libvirt  a libvirt guest on two machines with systemd: live migration, fencing and a power cut; needs root"
 	@echo "make bundles-podman  test services inside bundles with real podman, in a locally built image"
 	@echo "make booth       booth between two clusters: a site is lost and comes back, with both loss policies"
 	@echo "make soak-store  PostgreSQL with Patroni on two nodes: ROUNDS=5 power cuts and as many cable cuts, with the store and with etcd (WITH=\"--modes sync\")"
@@ -132,6 +133,10 @@ demo-machines: deb
 .PHONY: demo-migration
 demo-migration: deb
 	@$(PYTHON) -m tests.machines.installation.migration
+
+.PHONY: demo-libvirt
+demo-libvirt: deb
+	@$(PYTHON) -m tests.machines.libvirt
 
 .PHONY: demo-ansible
 demo-ansible: .venv/.ready packages

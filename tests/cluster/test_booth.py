@@ -19,6 +19,7 @@ from quorate.lab.plan import LabPlan
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, StackError
 from quorate.lab.stacks.quorate import BIN, new_key
 from tests.machines.installation.guide import DOCS, code_blocks, put
+from tests.machines.transcript import read_transcript
 
 BOOTH = os.environ.get("QUORATE_BOOTH", "")  # the directory with the unpacked packages
 pytestmark = [pytest.mark.namespaces, pytest.mark.skipif(not BOOTH, reason="needs booth: make booth")]
@@ -27,8 +28,10 @@ SITES = {"10.77.0.101": ("a1", "a2"), "10.77.0.102": ("b1", "b2")}
 EAST, WEST = SITES
 ARBITRATOR = "judge"
 NODES = (*SITES[EAST], *SITES[WEST], ARBITRATOR)
-# The page uses the addresses of the lab.
-_, CONF, SITE_SCRIPT = code_blocks((DOCS / "recipes/booth.md").read_text(), "Set it up")
+PAGE = (DOCS / "recipes/booth.md").read_text()
+VALUES = {"10.0.0.101": EAST, "10.1.0.101": WEST, "10.2.0.5": "10.77.0.5", "database": "address"}
+CONF = put(code_blocks(PAGE, "Set up booth", "ini")[0], VALUES)
+SITE_SCRIPT, GRANT_SCRIPT, REVOKE_SCRIPT = (put(block.script, VALUES) for block in read_transcript(PAGE))
 CONFIGURATION = f"""\
 property stonith-enabled=true stonith-action=reboot
 op_defaults timeout=120s
@@ -74,8 +77,8 @@ class Sites:
             text = CONFIGURATION.format(nodes=" ".join(members))
             self.lab.run(members[0], ["crm", "configure", "load", "update", "-"], input=text, timeout=300)
             script = put(SITE_SCRIPT, {EAST: site, "loss-policy=fence": f"loss-policy={policy}"})
-            self.lab.run(members[0], ["sh", "-ec", f"{script}crm resource start address"], timeout=300)
-            self.until(f"booth answers at {site}", lambda site=site: "ticket: web" in self.booth("list", "-s", site))
+            self.lab.run(members[0], ["sh", "-ec", script], timeout=300)
+            self.until(f"booth answers at {site}", lambda site=site: "ticket: db" in self.booth("list", "-s", site))
 
     def until(self, what: str, ask: object) -> None:
         started_at = boottime_ns()
@@ -84,6 +87,9 @@ class Sites:
 
     def booth(self, *words: str) -> str:
         return self.lab.run(ARBITRATOR, ["booth", *words], timeout=200).stdout
+
+    def run_on_arbitrator(self, script: str) -> None:
+        self.lab.run(ARBITRATOR, ["sh", "-ec", script], timeout=200)
 
     def holders(self) -> set[str]:
         """Return the nodes whose kernel has the virtual IP."""
@@ -98,7 +104,7 @@ class Sites:
     def is_granted(self, site: str) -> bool:
         viewer = next(filter(self.lab.is_on, SITES[site]))
         return (
-            self.lab.run(viewer, ["crm_ticket", "--ticket", "web", "--get-attr", "granted"], check=False).stdout.strip()
+            self.lab.run(viewer, ["crm_ticket", "--ticket", "db", "--get-attr", "granted"], check=False).stdout.strip()
             == "true"
         )
 
@@ -115,7 +121,7 @@ def sites(policy: str) -> Iterator[Sites]:
             both = Sites(stack, lab)
             both.configure(policy)
             assert not both.holders()
-            both.booth("grant", "-s", EAST, "web")
+            both.run_on_arbitrator(GRANT_SCRIPT)
             yield both
             assert lab.overlapping_holdings(VIRTUAL_IP) == []
         except (AssertionError, LaboratoryError, StackError) as error:
@@ -141,9 +147,9 @@ def test_an_isolated_site_loses_the_ticket_and_gets_it_back_by_a_manual_grant(po
         )
         assert both.holders() == {second} and not both.is_granted(EAST)
 
-        both.booth("revoke", "-s", WEST, "web")
+        both.run_on_arbitrator(REVOKE_SCRIPT)
         both.until("the service has ended", lambda: not both.holders())
-        both.booth("grant", "-s", EAST, "web")
+        both.run_on_arbitrator(GRANT_SCRIPT)
         both.serves(EAST)
         assert both.switched_off() == ([first, second] if policy == "fence" else [])
 

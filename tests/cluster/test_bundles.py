@@ -12,28 +12,33 @@ import pytest
 
 from quorate.lab import LaboratoryError
 from quorate.lab.stacks import VIRTUAL_IP, StackError
+from tests.machines.installation.guide import DOCS, put
 from tests.machines.podman import IMAGE
+from tests.machines.transcript import find_missing_line, read_transcript
 
 from .bundle_cluster import MEMBERS, BundleCluster
 
 pytestmark = pytest.mark.namespaces
 
-STATE = "/run/db.state"
-CONFIGURATION = f"""\
-primitive db ocf:pacemaker:Stateful params state={STATE} op monitor interval=2s role=Promoted op monitor interval=3s role=Unpromoted
-bundle box podman image={IMAGE} replicas=2 promoted-max=1 network=host network control-port=3124 primitive db \
-meta container-attribute-target=host
-primitive address ocf:heartbeat:IPaddr2 params ip={VIRTUAL_IP} cidr_netmask=24
-colocation address-with-db inf: address box:Promoted
-order db-before-address Mandatory: box:promote address:start
-"""
+STATE = "/run/app.state"
+DIRECTORIES, CONFIGURATION, STATUS = read_transcript((DOCS / "recipes/bundles.md").read_text())
+# Shorter monitor intervals keep the tests quick.
+VALUES = {
+    "localhost/app": IMAGE,
+    "10.0.0.101": VIRTUAL_IP,
+    "interval=10s": "interval=2s",
+    "interval=11s": "interval=3s",
+}
 
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[BundleCluster]:
     cluster = BundleCluster()
     with contextlib.closing(cluster.lab):
-        cluster.configure(CONFIGURATION)
+        cluster.configure("")
+        for node in MEMBERS:
+            cluster.lab.run(node, ["sh", "-ec", DIRECTORIES.script])
+        cluster.run("sh", "-ec", put(CONFIGURATION.script, VALUES))
         yield cluster
 
 
@@ -58,7 +63,7 @@ def promoted(cluster: BundleCluster, replicas: int) -> tuple[str, str]:
         return (
             len(placement) == replicas
             and len(instances) == 1
-            and cluster.stack.running_resources(cluster.lab, cluster.viewer)["address"] == {instances[0][0]}
+            and cluster.stack.running_resources(cluster.lab, cluster.viewer)["app-vip"] == {instances[0][0]}
         )
 
     cluster.until("one instance is promoted, and has the address", serves)
@@ -81,9 +86,9 @@ def test_the_container_has_its_own_key_and_log(cluster: BundleCluster) -> None:
             machine, f"/var/log/quorate/bundles/{node}/quorate-remote.log"
         )
         assert 'value="10"' in cluster.run(
-            "attrd_updater", "-Q", "-n", "master-db", "-N", machine
+            "attrd_updater", "-Q", "-n", "master-app", "-N", machine
         )  # stored for the host
-        assert "GuestOnline: [ box-0 box-1 ]" in cluster.run("crm", "status")
+        assert find_missing_line(STATUS.output, cluster.run("sh", "-ec", STATUS.script)) is None
 
 
 def test_a_service_that_dies_is_started_again_in_the_same_container(cluster: BundleCluster) -> None:

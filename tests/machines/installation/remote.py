@@ -3,35 +3,38 @@
 from __future__ import annotations
 
 from tests.machines.storage.machines import CONTROLLERS, built
+from tests.machines.transcript import find_missing_line, read_transcript
 
-from .guide import DOCS, MEMBER, steps
+from .guide import DOCS
 from .pair import VALUES, Pair, for_here, until
 
 REMOTE = "client"
 ADDRESS = "10.77.0.101"
-_VALUES = {
-    **VALUES,
-    "web3": REMOTE,
-    "10.0.0.13": "10.77.0.4",
-    "ocf:heartbeat:nginx": f"ocf:heartbeat:IPaddr2 params ip={ADDRESS} cidr_netmask=24",
-}
-_DEVICE = f"crm configure primitive off-{REMOTE} stonith:fence_laboratory params port={REMOTE} pcmk_host_list={REMOTE}"
+# These machines have the tutorial's virtual IP, but not its database.
+_VALUES = {**VALUES, "web3": REMOTE, "10.0.0.13": "10.77.0.4", "10.0.0.101": ADDRESS, "database": "vip"}
 
 
 def add(pair: Pair) -> None:
-    """Run the steps of docs/recipes/remote.md. Raise `Trouble` at the first command that fails."""
+    """Run the commands of docs/recipes/remote.md. Raise `Trouble` at the first command that fails."""
     pair.machines.order("up", REMOTE)
     until(f"{REMOTE} has booted", lambda: pair.says(REMOTE, "systemctl is-system-running", "running"))
     pair.copy(REMOTE)
-    pair.type(REMOTE, "apt-get install ./quorate_*.deb")  # the first step asks for this in prose
     _install_ssh_key(pair)
-    for step in steps((DOCS / "recipes/remote.md").read_text(), "Add a remote node"):
-        machine = CONTROLLERS[0] if step.machine == MEMBER else REMOTE
-        for command in [for_here(line, _VALUES) for line in step.commands]:
-            pair.say(f"{step.number}. {machine}: {command}")
-            pair.type(machine, command)
-    pair.type(CONTROLLERS[0], _DEVICE)  # the last step asks for this in prose
+    for block in read_transcript((DOCS / "recipes/remote.md").read_text()):
+        machine, script = _VALUES[block.machine], for_here(block.script, _VALUES)
+        pair.say(f"{machine}: {script.strip()}")
+        if block.output:
+            _wait_for_output(pair, machine, script, for_here(block.output, _VALUES))
+        else:
+            pair.type(machine, f"set -eo pipefail\n{script}")
     until(f"{REMOTE} serves {ADDRESS}", lambda: pair.has_address(REMOTE, ADDRESS))
+
+
+def _wait_for_output(pair: Pair, machine: str, script: str, documented: str) -> None:
+    until(
+        f"`{script.strip()}` prints what the page shows",
+        lambda: find_missing_line(documented, pair.type(machine, script)) is None,
+    )
 
 
 def is_online(pair: Pair) -> bool:
