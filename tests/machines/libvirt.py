@@ -34,7 +34,7 @@ printf '%s\\n' 'namespaces = []' 'cgroup_controllers = []' 'security_driver = "n
     'user = "root"' 'group = "root"' >>/etc/libvirt/qemu.conf
 echo 'host_uuid_source = "machine-id"' >>/etc/libvirt/libvirtd.conf
 systemctl restart libvirtd
-echo 'L /dev/guest-disk - - - - {PACKAGES}/disk-%H' >/etc/tmpfiles.d/guest-disk.conf
+echo 'L /run/guest-disk - - - - {PACKAGES}/disk-%H' >/etc/tmpfiles.d/guest-disk.conf
 systemd-tmpfiles --create guest-disk.conf
 install -m 600 {PACKAGES}/key .ssh/id_ed25519
 echo StrictHostKeyChecking accept-new >.ssh/config
@@ -53,7 +53,7 @@ _CREATE_GUEST = """virsh define /dev/stdin <<END
   <devices>
     <disk type='block' device='disk'>
       <driver name='qemu' type='raw' cache='none'/>
-      <source dev='/dev/guest-disk'/>
+      <source dev='/run/guest-disk'/>
       <target dev='vda' bus='virtio'/>
     </disk>
   </devices>
