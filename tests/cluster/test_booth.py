@@ -38,7 +38,7 @@ op_defaults timeout=120s
 primitive power stonith:fence_laboratory params pcmk_host_list="{{nodes}}"
 primitive address ocf:heartbeat:IPaddr2 params ip={VIRTUAL_IP} cidr_netmask=24 meta target-role=Stopped
 """
-AGENTS = "/usr/lib/ocf/resource.d/pacemaker"
+AGENTS = "/usr/lib/ocf/resource.d"
 NO_IPV6 = (
     "echo 1 >/proc/sys/net/ipv6/conf/all/disable_ipv6"  # booth 1.0 hangs on new kernels when it reads IPv6 addresses
 )
