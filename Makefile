@@ -67,7 +67,8 @@ help-all:
 	@echo "make nemesis     FAULTS=1000 random faults on live clusters of each recipe, judged from outside (RECIPES=lock-lapse,fencing SEED=1 JOBS=9 MUTANT=name)"
 	@echo "make truth       checks the predictions of quorate prove for five clusters on live nodes (CLUSTER=web, lock, disk, database or unstoppable: one)"
 	@echo "make predictions every predicting command and all advice, on five live clusters with a past (CLUSTER=patroni ONLY=\"stop drill\" JOBS=2)"
-	@echo "make demo-machines  two machines with systemd are set up by docs/setup/install.md; then what a client notices when they are upgraded, rebooted or lost"
+	@echo "make demo-machines  two machines with systemd are set up by docs/start/tutorial.md; then what a client notices when they are upgraded, rebooted or lost"
+	@echo "make tutorial    runs every command of docs/start/tutorial.md and docs/recipes/systemd-service.md on two machines with systemd, and compares the output"
 	@echo "make demo-migration  three machines with systemd go from Debian's Pacemaker with diskless SBD to quorate, and back; needs root"
 	@echo "make demo-ansible  an Ansible play takes three empty nodes to a served address; needs root (ALL=1: also bad input, a new node and lost ones; ANSIBLE=newest)"
 	@echo "make soak-update  quorate update on three machines with systemd: a reboot, a broken package, power cuts in each step (ONLY=\"reboot broken\")"
@@ -128,6 +129,10 @@ demo-storage soak-storage soak-watchdog: export KEEP := $(KEEP)
 demo-storage soak-storage: export RATE := $(RATE)
 demo-machines: deb
 	@$(PYTHON) -m tests.machines.installation
+
+.PHONY: tutorial
+tutorial: deb
+	@$(PYTHON) -m tests.machines.installation.tutorial
 
 .PHONY: demo-migration
 demo-migration: deb

@@ -1,4 +1,4 @@
-"""Follow docs/setup/install.md and docs/recipes/remote.md on machines with systemd, from the package to a virtual IP, then add
+"""Follow docs/start/tutorial.md and docs/recipes/remote.md on machines with systemd, from the package to a virtual IP, then add
 faults.
 
 The tests run only if QUORATE_STORAGE_LAB is set, the image of tests/machines/vms is built, and `make deb` has built a
@@ -30,7 +30,7 @@ SHORT_SECONDS = 1.0  # the longest gap when nothing moves; on a busy machine the
 def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pair]:
     unnamed = "" if os.environ.get("QUORATE_STORAGE_LAB") else "QUORATE_STORAGE_LAB is not set"
     if missing := unnamed or needs() or ("" if built() else "there is no package in dist/: run `make deb`"):
-        pytest.skip(f"docs/setup/install.md is not followed on machines with systemd: {missing}")
+        pytest.skip(f"docs/start/tutorial.md is not followed on machines with systemd: {missing}")
     directory = tmp_path_factory.mktemp("machines")
     packages = Path(directory) / "packages"
     packages.mkdir()

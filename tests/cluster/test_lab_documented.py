@@ -1,4 +1,4 @@
-"""Run the lab examples of README.md and docs/setup/install.md line by line, exactly as written.
+"""Run the lab examples of docs/start/try-it.md line by line, exactly as written.
 
 A comment such as `web runs on n2` is checked as an assertion.
 """
@@ -14,20 +14,19 @@ from pathlib import Path
 import pytest
 
 from quorate.lab import missing_prerequisite
+from tests.machines.transcript import read_transcript
 from tests.waiting import PATIENCE_SECONDS, until
 
 pytestmark = pytest.mark.namespaces
 
-ROOT = Path(__file__).resolve().parents[2]
+PAGE = Path(__file__).resolve().parents[2] / "docs/start/try-it.md"
 RUNS = re.compile(r"# .*\bweb runs on (n\d)")
 
 
-def block(page: str, heading: str) -> list[str]:
-    """Return the lines of the first code block under the heading."""
-    text = (ROOT / page).read_text().partition(f"\n## {heading}\n")[2]
-    match = re.search(r"^```\n(.*?)^```$", text.partition("\n## ")[0], re.MULTILINE | re.DOTALL)
-    assert match is not None, f"{page}: {heading}"
-    return match[1].splitlines()
+def read_commands(heading: str) -> list[str]:
+    """Return the commands under the heading. A command includes its here-document."""
+    (block,) = [block for block in read_transcript(PAGE.read_text()) if block.heading == heading]
+    return re.findall(r"^.*<<END\n(?s:.*?)^END$|^.+$", block.script, re.MULTILINE)
 
 
 class Reader:
@@ -73,12 +72,12 @@ def reader(tmp_path: Path) -> Iterator[Reader]:
 
 
 def test_the_first_cluster_and_its_rehearsal(reader: Reader) -> None:
-    first, *lines, last = block("README.md", "Your first cluster, on this machine")
+    first, *lines, last = read_commands("Build a test cluster")
     assert first.startswith("export PATH=$PWD/.venv/bin:$PATH ") and last.startswith("quorate lab down ")
     assert sum(bool(RUNS.search(line)) for line in lines) >= 2
     for line in lines:
         reader.sees(line)
-    save, *lines = block("docs/setup/install.md", "Rehearse")
+    save, *lines = read_commands("Rehearse with your own configuration")
     assert "# on a node of your real cluster" in save
     reader.types(f"quorate lab enter n1 {save}")
     reader.types(last)

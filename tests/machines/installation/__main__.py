@@ -1,4 +1,4 @@
-"""Install the package from dist/ on two machines as docs/setup/install.md describes, until they serve a virtual IP.
+"""Install the package from dist/ on two machines as docs/start/tutorial.md describes, until they serve a virtual IP.
 
 A client then measures how long the address is unreachable when quorate is reloaded or upgraded, and when the active
 node reboots, loses power or freezes. Faults with a remote node follow. The result is printed as a table.

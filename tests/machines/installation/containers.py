@@ -13,6 +13,7 @@ import subprocess
 import threading
 import time
 import uuid
+from collections.abc import Mapping
 from pathlib import Path
 
 from quorate.lab.kernel import boottime_ns, setns
@@ -21,16 +22,35 @@ from tests.machines.storage.machines import COMMAND_SECONDS, Trouble, built
 NUMBERS = {"c1": 1, "c2": 2, "c3": 3, "client": 4}  # the N in 10.77.0.N, as on the virtual machines
 FENCE_DEVICE_ADDRESS = ("10.77.0.254", 7000)
 PACKAGES = "/run/packages"
+SHARED_DISK = "/dev/disk/by-id/scsi-SHARED"
 CGROUPS = Path("/sys/fs/cgroup/unified"), Path("/sys/fs/cgroup")
 _BOOT = Path(__file__).with_name("boot")
 _WAIT_SECONDS = 30.0
 
 
 class Containers:
-    """A group of containers. They see the directory `packages` as `PACKAGES`, and their disks are kept in `scratch`."""
+    """A group of containers. They see the directory `packages` as `PACKAGES`, and their disks are kept in `scratch`.
 
-    def __init__(self, name: str, packages: Path, scratch: Path) -> None:
+    A machine's address is `subnet` followed by its number in `numbers`. `image` is a directory that `vms/build.sh` has
+    filled. `disk` is a block device of the host, which every machine sees as `SHARED_DISK`.
+    """
+
+    def __init__(
+        self,
+        name: str,
+        packages: Path,
+        scratch: Path,
+        *,
+        numbers: Mapping[str, int] = NUMBERS,
+        subnet: str = "10.77.0",
+        image: Path | None = None,
+        disk: str = "",
+    ) -> None:
         self.name = name
+        self._numbers = numbers
+        self._subnet = subnet
+        self._image = image or built()
+        self._disk = disk
         self._packages = packages
         self._scratch = scratch
         self._cgroups = next(path for path in CGROUPS if (path / "cgroup.controllers").exists())
@@ -117,15 +137,17 @@ class Containers:
         cgroup = self._cgroup(name)
         (cgroup / "typed").mkdir(parents=True, exist_ok=True)
         host = f"{self.name}-{name}"
-        number = NUMBERS[name]
+        number = self._numbers[name]
         _ip("netns", "add", host)
         _ip("-n", self.name, "link", "add", name, "type", "veth", "peer", "name", "adm", "netns", host)
         _ip("-n", self.name, "link", "set", name, "master", "adm", "up")
         # The MAC address is the same after each boot, as on a real NIC.
         _ip("-n", host, "link", "set", "adm", "address", f"52:54:00:00:00:{number:02x}")
         _ip("-n", host, "link", "set", "lo", "up")
-        _ip("-n", host, "address", "add", f"10.77.0.{number}/24", "dev", "adm")
+        _ip("-n", host, "address", "add", f"{self._subnet}.{number}/24", "dev", "adm")
         _ip("-n", host, "link", "set", "adm", "up")
+        if self._gateway() != FENCE_DEVICE_ADDRESS[0]:
+            _ip("-n", host, "route", "add", "default", "via", self._gateway())
         state = self._scratch / name
         state.mkdir(exist_ok=True)
         enter = f'echo 0 >"{cgroup}/cgroup.procs" && exec "$@"'
@@ -146,10 +168,12 @@ class Containers:
             "--kill-child",
             f"{_BOOT}",
             name,
-            f"{built()}/root",
+            f"{self._image}/root",
             f"{state}",
             f"{self._packages}",
             f"{uuid.uuid4()}",
+            self._disk,
+            SHARED_DISK,
         ]
         with open(self._scratch / f"{name}.console", "ab") as console:
             init = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=console, stderr=subprocess.STDOUT)
@@ -198,13 +222,17 @@ class Containers:
         except (OSError, IndexError):
             return 0
 
+    def _gateway(self) -> str:
+        return f"{self._subnet}.254"
+
     def _make_network(self) -> None:
         _ip("netns", "add", self.name)
         _ip("-n", self.name, "link", "set", "lo", "up")
         # A bridge without its own MAC address uses that of a port. The address would then change when a machine boots,
         # and clients would get no replies for seconds.
         _ip("-n", self.name, "link", "add", "adm", "address", "52:54:00:00:00:fe", "type", "bridge")
-        _ip("-n", self.name, "address", "add", f"{FENCE_DEVICE_ADDRESS[0]}/24", "dev", "adm")
+        for address in {FENCE_DEVICE_ADDRESS[0], self._gateway()}:
+            _ip("-n", self.name, "address", "add", f"{address}/24", "dev", "adm")
         _ip("-n", self.name, "link", "set", "adm", "up")
         ready = threading.Event()
         threading.Thread(target=self._serve_fence_device, args=(ready,), daemon=True).start()
@@ -227,10 +255,10 @@ class Containers:
                 case ["monitor"]:
                     answer = "ok"
                 case ["list"]:
-                    answer = " ".join(NUMBERS)
-                case ["status", name] if name in NUMBERS:
+                    answer = " ".join(self._numbers)
+                case ["status", name] if name in self._numbers:
                     answer = self._power("status", name)
-                case [("on" | "off" | "reboot") as action, name] if name in NUMBERS:
+                case [("on" | "off" | "reboot") as action, name] if name in self._numbers:
                     try:
                         self._power(action, name)
                         answer = "ok"

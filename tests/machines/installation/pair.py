@@ -1,19 +1,29 @@
-"""Set up two machines with the commands of docs/setup/install.md, as a reader would, until they serve a virtual IP."""
+"""Set up two machines with the commands of docs/start/tutorial.md, as a reader would, until they serve a virtual IP."""
 
 from __future__ import annotations
 
 import re
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
 from quorate.lab.kernel import boottime_ns
 from tests.machines.storage.machines import CONTROLLERS, Trouble
+from tests.machines.transcript import BOTH, Block, read_transcript
 
 from .containers import PACKAGES, Containers
-from .guide import BOTH, DOCS, put, steps
+from .guide import DOCS, put
 from .packages import FIRST
 
+TUTORIAL = DOCS / "start/tutorial.md"
+# The tutorial's sections that need neither a BMC nor a shared disk.
+SETUP_HEADINGS = (
+    "Install quorate",
+    "Create the cluster",
+    "Add the fence devices",
+    "Test the fence devices",
+    "Add a virtual IP",
+)
 ADDRESS = "10.77.0.100"
 VALUES = {
     "n1": "c1",
@@ -32,7 +42,13 @@ _CODE = re.compile(r"quorate join \S+ (\S+)")
 
 def for_here(command: str, values: Mapping[str, str] = VALUES) -> str:
     """Adapt a documented command to the lab: replace the example's node names, addresses and fence agent."""
-    return _DEVICE.sub(r"stonith:fence_laboratory params port=\1 pcmk_host_list=\1", put(command, values))
+    command = put(re.sub(r"\\\n *", "", command), values)
+    return _DEVICE.sub(r"stonith:fence_laboratory params port=\1 pcmk_host_list=\1", command)
+
+
+def read_setup_blocks() -> list[Block]:
+    """Return the tutorial's blocks under `SETUP_HEADINGS`."""
+    return [block for block in read_transcript(TUTORIAL.read_text()) if block.heading in SETUP_HEADINGS]
 
 
 def until(what: str, condition: Callable[[], bool]) -> None:
@@ -69,29 +85,37 @@ class Pair:
         return text in self.machines.ask(machine, command)[1]
 
     def follow(self) -> None:
-        """Run the steps of docs/setup/install.md. Raise `Trouble` at the first command that fails."""
-        for step in steps((DOCS / "setup/install.md").read_text(), "Two machines"):
-            targets = CONTROLLERS if step.machine == BOTH else (VALUES[step.machine],)
-            for command in map(for_here, step.commands):
-                if command.startswith(("stonith_admin", "quorate doctor")):
-                    until("both nodes are online", self.is_whole)
-                self.say(f"{step.number}. {' and '.join(targets)}: {command}")
-                with ThreadPoolExecutor() as pool:
-                    list(pool.map(lambda machine, command=command: self._run_step_command(machine, command), targets))
+        """Run the tutorial up to its virtual IP, with the lab's fence device. Raise `Trouble` if a command fails."""
+        for block in read_setup_blocks():
+            script = for_here(block.script)
+            if script.startswith("stonith_admin"):
+                until("both nodes are online", self.are_online)
+            self.say(f"{block.heading}: {script.strip()}")
+            self.run_on(CONTROLLERS if block.machine == BOTH else (VALUES[block.machine],), script)
+        until("the virtual IP is served", self.is_whole)
 
-    def _run_step_command(self, machine: str, command: str) -> None:
-        """Run one documented command, and do what a reader would do by hand for it."""
-        if command.startswith("apt-get"):
+    def run_on(self, machines: Sequence[str], script: str) -> list[str]:
+        """Run a block of a page on these machines at the same time, and return the output of each."""
+        with ThreadPoolExecutor() as pool:
+            return list(pool.map(lambda machine: self._run_block(machine, script.strip()), machines))
+
+    def _run_block(self, machine: str, script: str) -> str:
+        """Run one documented block, and do what a reader would do by hand for it."""
+        if "./quorate_*.deb" in script:
             self.copy(machine)
-        if command == "quorate invite":  # it keeps running, and its code is entered on the other machine
-            self.type(machine, f"setsid {command} >invitation 2>&1 &")
+        if script == "quorate invite":  # it keeps running, and its code is entered on the other machine
+            self.type(machine, f"setsid {script} >invitation 2>&1 &")
             until("`quorate invite` shows a code", lambda: bool(_CODE.search(self.type(machine, "cat invitation"))))
-            match = _CODE.search(self.type(machine, "cat invitation"))
-            self._code = match[1] if match else ""
-        elif command.startswith("quorate join"):
-            self.type(machine, f"echo {self._code} | {command}")
-        else:
-            self.type(machine, command)
+            invitation = self.type(machine, "cat invitation")
+            self._code = _CODE.findall(invitation)[0]
+            return invitation
+        if script.startswith("quorate join"):
+            return self.type(machine, f"echo {self._code} | {script}")
+        if script == "quorate doctor":
+            return self.type(machine, script)
+        if script == "crm status":
+            until("the node answers", lambda: self.machines.ask(machine, script)[0] == 0)
+        return self.type(machine, f"set -e\n{script}")
 
     def copy(self, machine: str, version: str = FIRST) -> None:
         """Copy a package to the machine and remove any other, because the documented command uses a wildcard."""
@@ -104,7 +128,11 @@ class Pair:
         """Return the machine that has the virtual IP, or ""."""
         return next(filter(self.has_address, CONTROLLERS), "")
 
+    def are_online(self) -> bool:
+        """Return whether both nodes see each other online."""
+        online = f"Online: [ {' '.join(CONTROLLERS)} ]"
+        return all(self.says(machine, "crm_mon -1", online) for machine in CONTROLLERS)
+
     def is_whole(self) -> bool:
         """Return whether both nodes see each other online, and one of them has the virtual IP."""
-        online = f"Online: [ {' '.join(CONTROLLERS)} ]"
-        return all(self.says(machine, "crm_mon -1", online) for machine in CONTROLLERS) and bool(self.active())
+        return self.are_online() and bool(self.active())

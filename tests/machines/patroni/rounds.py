@@ -80,7 +80,7 @@ class Databases:
     def start(self, changes: Sequence[str] = ()) -> None:
         """Boot the nodes, and wait until both databases work. Raise `Trouble` on timeout.
 
-        Fencing is configured as in docs/setup/install.md, and the virtual IP as in docs/recipes/patroni.md. `changes` are settings
+        Fencing is configured as in docs/start/tutorial.md, and the virtual IP as in docs/recipes/patroni.md. `changes` are settings
         for `patronictl edit-config`, each as NAME=VALUE.
         """
         self._lab.power_on()

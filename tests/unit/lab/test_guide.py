@@ -1,23 +1,25 @@
-"""docs/setup/install.md can be followed by a program: each step names its machine and its commands."""
+"""docs/start/tutorial.md can be followed by a program: each step names its machine and its commands."""
 
 from __future__ import annotations
 
 import pytest
 
 from tests.machines.installation.client import Gap, longest
-from tests.machines.installation.guide import BOTH, DOCS, put, steps
-from tests.machines.installation.pair import for_here
+from tests.machines.installation.guide import put, steps
+from tests.machines.installation.pair import SETUP_HEADINGS, for_here, read_setup_blocks
+from tests.machines.transcript import BOTH
 
 ANSWER = "[{at}] 64 bytes from 10.77.0.100: icmp_seq={number} ttl=64 time=0.05 ms"
 
 
 def test_the_steps_for_two_machines() -> None:
-    parsed = steps((DOCS / "setup/install.md").read_text(), "Two machines")
-    assert [step.number for step in parsed] == list(range(1, len(parsed) + 1))
-    assert all(step.commands for step in parsed)
-    assert {step.machine for step in parsed} == {"n1", "n2", BOTH}
-    assert parsed[0].machine == BOTH
-    assert parsed[0].commands == ("apt-get install ./quorate_*.deb",)
+    blocks = read_setup_blocks()
+    assert tuple(dict.fromkeys(block.heading for block in blocks)) == SETUP_HEADINGS
+    assert {block.machine for block in blocks} == {"n1", "n2", BOTH}
+    assert (blocks[0].machine, blocks[0].script) == (BOTH, "apt-get install ./quorate_*.deb\n")
+    adapted = "".join(for_here(block.script) for block in blocks)
+    assert adapted.count("stonith:fence_laboratory") == 2
+    assert "ipmi" not in adapted and "10.0." not in adapted
 
 
 def test_only_names_and_addresses_are_substituted() -> None:

@@ -25,7 +25,6 @@ AGENTS = {
 @pytest.mark.parametrize(
     ("page", "heading", "path"),
     [
-        ("setup/install", "A service with data", "group[@id='database']/primitive[@id='db']"),
         ("recipes/patroni", "How clients find the primary", "rsc_location[@rsc='pg-address']/rule"),
         ("recipes/booth", "Set it up", "group[@id='booth-site']/primitive[@id='booth']"),
         ("recipes/bundles", "Run a service inside a bundle", "bundle[@id='cache']/primitive[@id='redis']"),
