@@ -88,7 +88,7 @@ class Pair:
         """Run the tutorial up to its virtual IP, with the lab's fence device. Raise `Trouble` if a command fails."""
         for block in read_setup_blocks():
             script = for_here(block.script)
-            if script.startswith("stonith_admin"):
+            if script.startswith(("crm", "stonith_admin")):
                 until("both nodes are online", self.are_online)
             self.say(f"{block.heading}: {script.strip()}")
             self.run_on(CONTROLLERS if block.machine == BOTH else (VALUES[block.machine],), script)
