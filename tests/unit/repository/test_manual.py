@@ -30,7 +30,7 @@ PRIVATE_WORDS = re.compile(
     re.IGNORECASE,
 )
 DIARY = re.compile(
-    r"\b(at a load of|\(load \d|(slow|fast) machine|in (one|the \w+) run\b|Once,|(earlier|older) versions?\b)",
+    r"\b(at a load of|\(load \d|(slow|fast) machine|in (one|the \w+) run\b|(?-i:Once,)|(earlier|older) versions?\b)",
     re.IGNORECASE,
 )
 
