@@ -203,7 +203,11 @@ def run() -> None:
                 hosts.inject_faults()
             except Trouble:
                 for host in CONTROLLERS:
-                    print(f"--- {host}", hosts.machines.ask(host, "crm_mon -1; journalctl -n 40 -u quorate -u libvirtd")[1], sep="\n")
+                    print(
+                        f"--- {host}",
+                        hosts.machines.ask(host, "crm_mon -1; journalctl -n 40 -u quorate -u libvirtd")[1],
+                        sep="\n",
+                    )
                 raise
             finally:
                 hosts.machines.order("down")
