@@ -149,7 +149,11 @@ def test_an_isolated_site_loses_the_ticket_and_gets_it_back_by_a_manual_grant(po
 
         both.run_on_arbitrator(REVOKE_SCRIPT)
         both.until("the service has ended", lambda: not both.holders())
-        both.run_on_arbitrator(GRANT_SCRIPT)
+        # booth can refuse a grant to a site that has only just reconnected. The page says to repeat it.
+        both.until(
+            "booth accepts the grant",
+            lambda: both.lab.run(ARBITRATOR, ["sh", "-ec", GRANT_SCRIPT], check=False, timeout=200).returncode == 0,
+        )
         both.serves(EAST)
         assert both.switched_off() == ([first, second] if policy == "fence" else [])
 
