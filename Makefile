@@ -34,6 +34,8 @@ help-all:
 	@echo "make setup       install only what the demonstration and quorate lab need"
 	@echo "make deb         the Debian packages, in dist/: one for Debian 12 and 13 and Ubuntu 24.04"
 	@echo "make rpm         the same for RHEL and its clones, Fedora and SUSE"
+	@echo "make system-packages  deb and rpm that use the distribution's Python libraries, in dist/system (FORMATS=deb)"
+	@echo "make lint-packages    check these with lintian and rpmlint (docs/dev/packaging.md)"
 	@echo "make demo-rpm    installs these into a directory with rpm, and runs the demonstration from there; needs root"
 	@echo "make demo-confinement  the Debian packages in two virtual machines that enforce SELinux and AppArmor; needs root"
 	@echo "make unit        the quick tests: tests/unit, without root"
@@ -44,7 +46,7 @@ help-all:
 	@echo "make test-again  repeat the failed tests, one at a time"
 	@echo "make lowest      test the code that uses dependencies, with the lowest versions that pyproject.toml allows"
 	@echo "make check       lint, types, imports, tests: what CI runs"
-	@echo "make conformance compares with recorded answers of Pacemaker and crmsh, where ../shared has them (SHARED=DIR)"
+	@echo "make conformance compares with recorded answers of Pacemaker and crmsh, which are not published: needs ../shared or SHARED=DIR"
 	@echo "make bench       quorate beside Corosync and Pacemaker, in turns; fails if a target is missed (REPEAT=7 ONLY=killed,cib)"
 	@echo "make bench-scale 2 to 16 complete nodes on both engines and beside Pacemaker (SIZES=2,32); with OTHER=DIR also 1,000 resources"
 	@echo "make bench-alone more measurements of quorate alone, with both engines"
@@ -78,9 +80,12 @@ help-all:
 	@echo "make demo-drbd   a DRBD pair as virtual machines: a cut replication link, a split brain and two power cuts"
 	@echo "make soak-drbd   FAULTS=50 random faults on a DRBD pair under quorate, and the same under Pacemaker (SEED=1)"
 	@echo "make soak-gfs2   FAULTS=20 random faults on GFS2 with two writers (SEED=1)"
+	@echo "make recipes-vms  run the commands of the recipes from their pages, on virtual machines (ONLY=\"drbd nfs gfs2 storage\")"
 	@echo "make soak-migration  virtual machines go from Pacemaker to quorate and back (ONLY=\"postgres nfs diskless disk three-disks\")"
 	@echo "make soak-storage  the same ROUNDS=20 times, also with NFS and lost disks, and an hour of changes among faults (CASES=aged: one case)"
 	@echo "make soak-watchdog  no fence device, virtual machines with softdog: ROUNDS=20 power cuts and cable cuts, then MINUTES=60 of load (ONLY=\"three lock disk\")"
+	@echo "make recipe-no-fence-device  run that recipe and its two variants from the manual, in namespaces"
+	@echo "make demo-libvirt  a libvirt guest on two machines with systemd: live migration, fencing and a power cut; needs root"
 	@echo "make bundles-podman  test services inside bundles with real podman, in a locally built image"
 	@echo "make booth       booth between two clusters: a site is lost and comes back, with both loss policies"
 	@echo "make soak-store  PostgreSQL with Patroni on two nodes: ROUNDS=5 power cuts and as many cable cuts, with the store and with etcd (WITH=\"--modes sync\")"
@@ -94,7 +99,7 @@ help-all:
 	@echo "make simulate-store  SEEDS=2000 simulated runs of two nodes with a store"
 	@echo "make groups      SEEDS=2000 simulated runs of the group layer, on each number of nodes"
 	@echo "make planted     applies each mutant in turn: the simulator must catch every one"
-	@echo "make pairs       two simulated nodes: every single fault and ordered pair of faults over every defence"
+	@echo "make pairs       two simulated nodes: every single fault and ordered pair of faults with each kind of protection"
 	@echo "make model       Spin searches the models of self-fencing, with the large cases that CI leaves out"
 	@echo "make fuzz        hostile input for every decoder, the manager and the store: one round, or MINUTES=60 (SEED=1 JOBS=2 ONLY=store REPLAY=FILE)"
 	@echo "make properties  the property tests with many more examples"
@@ -139,6 +144,10 @@ tutorial: deb
 demo-migration: deb
 	@$(PYTHON) -m tests.machines.installation.migration
 
+.PHONY: demo-libvirt
+demo-libvirt: deb
+	@$(PYTHON) -m tests.machines.libvirt
+
 .PHONY: demo-ansible
 demo-ansible: .venv/.ready packages
 	@$(PYTHON) -m tests.machines.plays --ansible $(or $(ANSIBLE),debian) $(if $(ALL),--all)
@@ -156,10 +165,13 @@ demo-drbd: export KEEP := $(KEEP)
 demo-drbd: deb
 	@$(PYTHON) -m tests.machines.drbd
 
-.PHONY: soak-drbd soak-gfs2 soak-migration
-soak-drbd soak-gfs2 soak-migration: export KEEP := $(KEEP)
+.PHONY: recipes-vms soak-drbd soak-gfs2 soak-migration
+recipes-vms soak-drbd soak-gfs2 soak-migration: export KEEP := $(KEEP)
 soak-drbd: deb
 	@$(PYTHON) -m tests.machines.drbd.campaign --faults $(or $(FAULTS),50) --seed $(or $(SEED),1)
+
+recipes-vms: deb
+	@$(PYTHON) -m tests.machines.disk_recipes $(ONLY)
 
 soak-gfs2: deb
 	@$(PYTHON) -m tests.machines.gfs2 --faults $(or $(FAULTS),20) --seed $(or $(SEED),1)
@@ -172,6 +184,10 @@ demo-storage: .venv/.ready
 
 soak-storage: .venv/.ready
 	@$(PYTHON) -m tests.machines.storage soak $(or $(ROUNDS),20) $(CASES)
+
+.PHONY: recipe-no-fence-device
+recipe-no-fence-device: .venv/.ready packages
+	@$(BIN)/pytest -m soak tests/cluster/test_protection_documented.py
 
 soak-watchdog: .venv/.ready
 	@$(PYTHON) -m tests.machines.watchdog --rounds $(or $(ROUNDS),20) --busy-minutes $(or $(MINUTES),60) $(ONLY)
@@ -203,6 +219,13 @@ deb: .venv/.ready
 rpm: .venv/.ready
 	@sh tests/machines/packages.sh rpm
 	@$(PYTHON) -m packages.rpm.build
+
+.PHONY: system-packages lint-packages
+system-packages:
+	@sh packages/system.sh build $(FORMATS)
+
+lint-packages:
+	@sh packages/system.sh lint
 
 demo-rpm: packages rpm
 	@sh packages/rpm/try.sh
@@ -397,6 +420,7 @@ manual: .venv/.ready
 docs: .venv/.ready
 	@$(PYTHON) -Pm quorate.model.options > docs/reference/options.md
 	@$(PYTHON) -Pm quorate.tools.reference.settings docs/reference/configuration.md
+	@$(PYTHON) -Pm quorate.cli.commands_page docs/reference/commands.md
 	@$(PYTHON) -Pm quorate.tools.reference.access docs/dev/access.md
 	@$(PYTHON) -Pm quorate.console.api.reference docs/reference/console-api.json docs/reference/console-api.md
 	@$(PYTHON) -Pm quorate.cli.man_pages share

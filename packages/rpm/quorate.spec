@@ -1,5 +1,6 @@
 # The spec for `make rpm`. packages/rpm/build.py prepares the files and fills in the fields between at-signs.
 # The programs have the same names on all distributions. Package names that differ are listed here as alternatives.
+%bcond_with system_libraries
 %global debug_package %{nil}
 %global __os_install_post %{nil}
 %global _build_id_links none
@@ -9,13 +10,20 @@ Name: quorate
 Version: @VERSION@
 Release: @RELEASE@
 Summary: High-availability cluster stack
-License: GPL-2.0-or-later
+Group: System/Daemons
+License: GPL-2.0-or-later AND 0BSD
+Packager: @MAINTAINER@@HOMEPAGE@
 # Each extension module is loaded only by its own Python version. rpm would require the build machine's Python.
 AutoReqProv: no
+%if %{with system_libraries}
+BuildArch: noarch
+Requires: python3 >= @FIRST@, @LIBRARIES@
+%else
 Requires: @PYTHONS@
 # SUSE has the interpreter in python311-base, but the module sqlite3 in python311. The arbiters need that module.
 Requires: @SUSE_LIBRARIES@
 Requires: libc.so.6(GLIBC_2.28)(64bit)
+%endif
 Requires: iproute, nftables, psmisc, resource-agents
 # Red Hat's name, SUSE's name
 Requires: (shadow-utils or shadow)
@@ -37,6 +45,7 @@ cluster while its services run (quorate import).
 
 %package arbiter
 Summary: Lock service and witness for high-availability clusters
+Group: System/Daemons
 BuildArch: noarch
 Requires: quorate = %{version}-%{release}
 Requires(post): (shadow-utils or shadow)
@@ -48,6 +57,7 @@ witness also holds the nodes' power switches.
 
 %package pacemaker
 Summary: Lets quorate stand in for the packages of Pacemaker
+Group: System/Daemons
 BuildArch: noarch
 AutoReqProv: no
 # pcs reads the schemas. The agents need the shell functions of resource-agents, and ps and top.
@@ -129,3 +139,7 @@ set -- remove
 
 %postun arbiter
 [ "$1" != 0 ] || [ ! -d /run/systemd/system ] || systemctl daemon-reload
+
+%changelog
+* @DATE@ @MAINTAINER@ - @VERSION@-@RELEASE@
+- Package the upstream release. Its changes are in /usr/share/doc/quorate/CHANGELOG.md.
