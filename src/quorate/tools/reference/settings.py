@@ -62,8 +62,7 @@ All nodes must agree on the cluster name, `engine`, {settable}, `[quorum]`, node
 Before the first start, compare the `digest` that `quorate check` prints on each node.
 
 **Editing these settings does not change a running cluster.** Use [commands](../operate/changes.md) such as `quorate set`,
-which update every node's file.
-`quorate settings diff` shows edits that are not in effect.
+which update every node's file. `quorate settings diff` shows edits that are not in effect.
 
 | Edit | Takes effect |
 |---|---|
@@ -74,23 +73,24 @@ which update every node's file.
 | `cluster` | never; the node refuses to start |
 
 If the cluster name, nodes, votes, `[quorum]` or arbiters differ at the first start, the status shows `THE FILES DIFFER`, and
-nothing is started or fenced.
-Fix the file and restart that node. If the other node is permanently off, run `stonith_admin --confirm NODE`.
+nothing is started or fenced, although running services continue. Fix the file and restart that node.
+If the other node is permanently off, run `stonith_admin --confirm NODE`.
 
 ## The key file
 
 `quorate keygen` creates the cluster key. The file must be identical on all nodes, owned by root, with mode 0600.
-To rotate it, see [Change the cluster key](../operate/changes.md).
+`--force` overwrites an existing key; to rotate it in a running cluster, see [Change the cluster key](../operate/changes.md).
 
 ### A new node gets its files
 
-`quorate invite` and `quorate node add` print a one-time code for each new node, and listen on TCP port 5405 for 10 minutes
-or five wrong codes.
+`quorate invite` and `quorate node add` print a one-time code for each new node, and listen on TCP port 5405.
+They give up after 10 minutes (exit code 124) or five wrong codes (4).
 Run `quorate join ADDRESS` on the new node, which must have one of its configured addresses, and enter the code.
 In scripts, pass the code on standard input: arguments are visible to other users.
 
 The node receives quorate.toml, the key and any Corosync files, encrypted. Copy certificates and arbiter tokens yourself.
-Only `--force` replaces another cluster's files.
+Only `--force` replaces another cluster's files, and keeps them as `*.old`.
+If the two nodes' releases cannot exchange the files, copy them with `scp -p`.
 
 ## Arbiters
 
