@@ -19,13 +19,14 @@ _TABLE_HEAD = ("| Command | Purpose |", "|---|---|")
 def format_command_list() -> str:
     """Return the sections that list all commands. Those of `quorate` are grouped as in `quorate --help`."""
     docs = {doc.name: doc for doc in all_command_docs()}
-    subcommands = docs.pop("quorate").nested_subcommands
+    program = docs.pop("quorate")
+    subcommands = {**program.nested_subcommands, "takeover": ("now", "no")}  # Its decision is an argument.
     lines = [_FIRST_HEADING]
     for title, commands in COMMAND_GROUPS.items():
         lines += [f"### {title}", "", *_TABLE_HEAD]
         for name, (_, _, summary) in commands.items():
             choices = f" [{', '.join(subcommands[name])}]" if name in subcommands else ""
-            lines.append(f"| `quorate {name}{choices}` | {summary} |")
+            lines.append(f"| `{program.name} {name}{choices}` | {summary} |")
         lines.append("")
     names_by_purpose: dict[str, list[str]] = {}
     for name, doc in docs.items():
