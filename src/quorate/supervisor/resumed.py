@@ -30,11 +30,20 @@ def main(path: str) -> Callable[[], int]:
     os.set_inheritable(inherited.lock_fd, False)
     if inherited.notify_socket:
         os.environ["NOTIFY_SOCKET"] = inherited.notify_socket
-    sys.argv = ["quorate", "run", "--config", inherited.config]
-    realtime.name_process(*sys.argv)
+    set_command_line(inherited.config)
     log = Log(node_settings.node, "supervisor", node_settings.log_file)
     if warning:
         log.write("warning", "settings", {"advice": warning})
     supervisor = run.build_supervisor(node_settings, config, inherited.lock_fd, log, inherited)
     Path(path).unlink()
     return supervisor.run
+
+
+def set_command_line(config: str) -> None:
+    """Make `ps` show `quorate run` in place of the handover's script.
+
+    The interpreter stays in front, as after a start, because the packages' scripts recognize their own node by it.
+    """
+    sys.argv = ["quorate", "run", "--config", config]
+    realtime.name_process(sys.executable, *sys.argv)
+    realtime.name_process("quorate")

@@ -5,15 +5,24 @@ from __future__ import annotations
 import fcntl
 import os
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
 from tests import REPO_ROOT
+from tests.waiting import PATIENCE_SECONDS
 
 SCRIPTS = REPO_ROOT / "packages/debian"
 DIRECTORIES = ("/usr/lib/quorate", "/usr/local/", "/proc/", "/run/", "/etc/", "/var/lib/")
 PROGRAM = '#!/bin/sh\necho "${0##*/} $*" >> %s/calls\n'
+RELOADED_SUPERVISOR = """
+import pathlib, sys
+from quorate.supervisor import resumed
+sys.executable = sys.argv[1]
+resumed.set_command_line("/etc/quorate/quorate.toml")
+print(*(pathlib.Path("/proc/self", name).read_text() for name in ("comm", "cmdline")), sep="", end="")
+"""
 
 
 @pytest.fixture
@@ -93,6 +102,21 @@ def test_a_node_with_the_libraries_of_the_distribution_is_known_by_its_python(ma
     write(machine, "proc/17/cmdline", f"{machine}{prefix}/bin/python3\0-EP\0/usr/sbin/quorate\0run\0")
     run(machine, "prerm", "remove")
     assert ("systemctl stop quorate" in calls(machine)) is (prefix == "/usr/lib/quorate")
+
+
+def test_such_a_node_is_still_known_after_a_reload(machine: Path) -> None:
+    python = machine / "usr/lib/quorate/bin/python3"
+    python.symlink_to("/bin/true")
+    command = [sys.executable, "-Pc", RELOADED_SUPERVISOR, str(python)]
+    name, command_line = subprocess.check_output(command, text=True, timeout=PATIENCE_SECONDS).split("\n")
+    assert name == "quorate" and "quorate\0run\0--config\0/etc/quorate/quorate.toml\0" in command_line
+    write(machine, "main-pid", "17\n")
+    write(machine, "run/quorate/supervisor.lock", "17\n")
+    process(machine, 17, "/usr")
+    write(machine, "proc/17/cmdline", command_line)
+    run(machine, "postinst", "configure", "1.0")
+    run(machine, "prerm", "remove")
+    assert {"quorate reload", "systemctl stop quorate"} <= set(calls(machine))
 
 
 def test_an_upgrade_stops_nothing(machine: Path) -> None:
