@@ -24,7 +24,13 @@ def with_installed_pages(text: str) -> str:
         return text
     import re  # imported late, because few texts name a page
 
-    return re.sub(_PAGE_PATTERN, lambda page: f"{_manual_directory()}/{page[1]}", text)
+    return re.sub(_PAGE_PATTERN, lambda page: _find_page(page[1]) or page[0], text)
+
+
+def _find_page(name: str) -> str | None:
+    """Return the installed path of a page, or None. Users' own texts, such as descriptions, may name other files."""
+    path = f"{_manual_directory()}/{name}"
+    return path if os.path.isfile(path) else None
 
 
 @cache

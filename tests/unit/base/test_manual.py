@@ -31,6 +31,21 @@ def install(monkeypatch: pytest.MonkeyPatch, package: str, python_prefix: str) -
     monkeypatch.setattr(sys, "prefix", python_prefix)
 
 
+def install_page(directory: Path) -> None:
+    (directory / "setup").mkdir(parents=True)
+    (directory / "setup/fencing.md").touch()
+
+
+@pytest.fixture
+def package_manual(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
+    """Pretend that a package is installed, and return the directory of its manual."""
+    install(monkeypatch, "/usr/lib/quorate/lib/python3.11/site-packages/quorate", "/usr/lib/quorate")
+    assert manual._manual_directory.__wrapped__() == "/usr/share/doc/quorate"
+    monkeypatch.setattr(manual, "_PACKAGE_MANUAL", str(tmp_path))
+    install_page(tmp_path)
+    return tmp_path
+
+
 def test_a_checkout_names_its_own_directory(monkeypatch: pytest.MonkeyPatch) -> None:
     install(monkeypatch, "/home/user/quorate/src/quorate", "/home/user/quorate/.venv")
     assert manual.with_installed_pages(MESSAGE) == MESSAGE
@@ -38,14 +53,13 @@ def test_a_checkout_names_its_own_directory(monkeypatch: pytest.MonkeyPatch) -> 
 
 def test_pip_names_its_prefix(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     for prefix in (tmp_path, tmp_path / "local"):
-        (prefix / "share/doc/quorate").mkdir(parents=True)
+        install_page(prefix / "share/doc/quorate")
     install(monkeypatch, f"{tmp_path}/local/lib/python3.11/dist-packages/quorate", str(tmp_path))
     assert f"({tmp_path}/local/share/doc/quorate/setup/fencing.md)" in manual.with_installed_pages(MESSAGE)
 
 
-def test_commands_of_a_package_name_the_system_directory(monkeypatch: pytest.MonkeyPatch) -> None:
-    install(monkeypatch, "/usr/lib/quorate/lib/python3.11/site-packages/quorate", "/usr/lib/quorate")
-    expected = "configure a fence device (/usr/share/doc/quorate/setup/fencing.md)"
+def test_commands_of_a_package_name_the_system_directory(package_manual: Path) -> None:
+    expected = f"configure a fence device ({package_manual}/setup/fencing.md)"
     EscapingStream(output := io.StringIO()).write(MESSAGE)
     assert output.getvalue() == expected
     call, out, err = capturing_invocation("crm")
@@ -54,6 +68,15 @@ def test_commands_of_a_package_name_the_system_directory(monkeypatch: pytest.Mon
     assert (err.getvalue(), out.getvalue()) == (f"{expected}\n", f"{MESSAGE}\n")
     for text in (expected, "/srv/docs/setup/fencing.md", "docs/runbook.md"):
         assert manual.with_installed_pages(text) == text
+
+
+@pytest.mark.usefixtures("package_manual")
+@pytest.mark.parametrize(
+    "text", ['+ primitive db description="see docs/operate/failover.md"', '{"runbook": "docs/setup/database.md"}']
+)
+def test_the_pages_that_users_name_stay_as_they_are(text: str) -> None:
+    EscapingStream(output := io.StringIO()).write(text)
+    assert output.getvalue() == text
 
 
 def test_each_page_that_the_product_names_exists() -> None:
