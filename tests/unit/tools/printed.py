@@ -171,7 +171,8 @@ def _parse_click(command: click.Command, words: list[str]) -> None:
         if inner is None:
             raise ValueError(f"there is no {words[0]}")
         return _parse_click(inner, words[1:])
-    if words not in (["--help"], ["-h"]):
+    is_version = words == ["--version"] and any("--version" in parameter.opts for parameter in command.params)
+    if words not in (["--help"], ["-h"]) and not is_version:  # These options print and exit while they are parsed.
         command.make_context(command.name or "", list(words))
     return None
 
@@ -209,7 +210,7 @@ def documented(page: Path) -> Iterator[Printed]:
 
 
 _TYPED = re.compile(rf"\s*(?:[#$] )?({_PROGRAM} (?!=).*)")
-_AFTER = re.compile(r"\s{2,}|\s+#|\s[|<>]\s|\s<<[A-Z]+$| && ")
+_AFTER = re.compile(r"\s{2,}|\s+#|\s[|<>]\s|\s<<'?[A-Z]+'?$| && ")
 
 
 def _pieces(text: str) -> Iterator[tuple[int, bool, str]]:

@@ -31,7 +31,7 @@ quorate accepts these options of Pacemaker, but they have no effect. A command t
 _SECTIONS = (
     (
         "Cluster options",
-        "Set them with `crm configure property` or `crm_attribute --type crm_config`.",
+        "Set them with `crm configure property NAME=VALUE` or `crm_attribute --type crm_config`.",
         CLUSTER_OPTIONS,
     ),
     (
