@@ -49,18 +49,18 @@ class Past:
         self.began = time.strftime("%F %T")
         for line in (
             "crm configure primitive power stonith:fence_laboratory pcmk_host_list='n1 n2' op monitor interval=60s",
-            "crm configure primitive pgsql ocf:heartbeat:Dummy op monitor interval=5s op stop timeout=20s",
-            "crm configure location home pgsql 50: n2",
+            "crm configure primitive postgres ocf:heartbeat:Dummy op monitor interval=5s op stop timeout=20s",
+            "crm configure location home postgres 50: n2",
         ):
             self.types(line)
-        stack.wait_until_running(lab, "n1", ["pgsql"])
-        until(lambda: "n2" in self.types("crm_resource --resource pgsql --locate"))
+        stack.wait_until_running(lab, "n1", ["postgres"])
+        until(lambda: "n2" in self.types("crm_resource --resource postgres --locate"))
         # The recording is written with a delay.
         until(
             lambda: "Started n2" in lab.run("n2", ["quorate", "replay", "--command", "crm_mon -1"], check=False).stdout
         )
         lab.power_off("n2")
-        until(lambda: "n1" in self.types("crm_resource --resource pgsql --locate"))
+        until(lambda: "n1" in self.types("crm_resource --resource postgres --locate"))
         self.incident = time.strftime("%T")
         lab.power_on("n2")
         stack.wait_until_online(lab)

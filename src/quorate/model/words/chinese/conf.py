@@ -58,7 +58,7 @@ SENTENCES: Mapping[str, str] = {
     "no-provider": "没有它，Corosync 不报告环的成员",
     "two-node-here": "是 1，而 quorate.toml 中是 false：Corosync 的意见只能否决",
     "two-node-there": "是 0，而 quorate.toml 中是 true：Corosync 的意见只能否决",
-    "two-node-decided": "不是 1：一个节点丢失后，votequorum 也会停止另一个节点，无论仲裁者或平局决定者怎么说",
+    "two-node-decided": "不是 1：一个节点丢失后，votequorum 也会停止另一个节点，无论仲裁器或平局决定者怎么说",
     "runs-open": "它在没有加密的情况下运行（totem.crypto_cipher）：能访问该网络的任何人都可以冒充节点",
     "runs-short": (
         "它在 {together_ms} 毫秒后即将节点视为丢失（token {token}，consensus {consensus}），短于管理进程能保证的时间："

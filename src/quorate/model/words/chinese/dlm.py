@@ -24,7 +24,7 @@ SENTENCES: Mapping[str, str] = {
     "freeze": "请让没有法定人数的分区等待",
     "no-on-fail": "{name} 的监控都没有 on-fail=fence，因此 DLM 出故障的节点会先尝试会挂起的停止操作",
     "add-on-fail": "请为它添加 `op monitor interval=10s on-fail=fence`",
-    "arbiter-unseen": "DLM 只计算节点的票数，因此只剩一半节点时，仲裁者无法让它继续工作",
+    "arbiter-unseen": "DLM 只计算节点的票数，因此只剩一半节点时，仲裁器无法让它继续工作",
     "odd-nodes": "请使用奇数个节点，或两个节点",
     "bypasses-cluster": "使用 {setting} 时，DLM 不会等待集群的隔离",
     "remove-setting": "请删除它，然后重启 DLM 的资源",

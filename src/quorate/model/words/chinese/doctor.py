@@ -80,7 +80,7 @@ SENTENCES: Mapping[str, str] = {
     "write-two-node": "在两个节点的 quorate.toml 中写入此项，并依次重新启动它们；然后更改策略",
     "arbiter-objects-only": "{names:listed} 无法在两个节点之间做出决定：两个节点都可能到达它，于是两者都提供服务",
     "arbiter-delays-only": "{names:listed} 无法在两个节点之间做出决定：延迟不能保证安全，最终两者都会提供服务",
-    "add-defence": "配置隔离，或者配置一次只授权一侧的仲裁器来代替 two_node：两个节点之外的锁服务（`quorate-arbiter`）、仲裁磁盘或见证机",
+    "add-defence": "配置隔离，或者配置一次只授权一侧的仲裁器来代替 two_node：两个节点之外的锁服务（`quorate-arbiter`）、仲裁盘或见证服务",
     "shared-path": "心跳链路 {one} 和 {other} 会同时中断：{why}",
     "same-network": "两者都在网络 {network} 中，因此内核通过同一块网卡发送，并经过同一台交换机",
     "same-card": "两者都经过网卡 {card}，因此使用同一根网线",

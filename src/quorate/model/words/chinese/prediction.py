@@ -13,7 +13,7 @@ SENTENCES: Mapping[str, str] = {
     "locked": "{names:listed} 等待 {node} 恢复（shutdown-lock）",
     "locked-until": "{names:listed} 等待 {node} 恢复，最多等待 {seconds} 秒（shutdown-lock-limit）",
     "not-stopped": "此操作不会停止 {resource}，因此不存在停止失败的情况",
-    "votes-assumed": "票数未知，因此假定每个节点一票，且不计仲裁者",
+    "votes-assumed": "票数未知，因此假定每个节点一票，且不计仲裁器",
     "unsettled": "经过 {count} 次状态转换后集群仍在执行操作，因此最终位置未知",
     "successor-unknown": "不知道存储的另一个节点是哪个，因此无法确定是否有备库接替 {node}",
     "moves": "{names:listed} 从 {origins:listed} 切换到 {targets:listed}（{outage}）",

@@ -62,7 +62,7 @@ SENTENCES: Mapping[str, str] = {
     "unmanaged": "{node} 上的 {services:several} 不受管理，因此无法清空该节点；请先结束维护",
     "only-place": "{services:several} 只能在 {node} 上运行；`quorate explain {first}` 说明原因，`--may-stop {first}` 表示接受中断",
     "no-successor": "{services:several} 只能在 {node} 上提升；`quorate explain {first}` 说明原因，`--may-stop {first}` 表示接受中断",
-    "no-quorum": "没有 {node} 集群就没有法定票数，{services:several} 会停止；请添加节点或仲裁者，或用 `--may-stop {first}` 接受中断",
+    "no-quorum": "没有 {node} 集群就没有法定票数，{services:several} 会停止；请添加节点或仲裁器，或用 `--may-stop {first}` 接受中断",
     "awaits-switchover": (
         "更新正在等待主备切换，因为 {node} 上有通过存储选出的主库。\n"
         "请迁走主库（Patroni：`patronictl switchover`），更新会自动继续"

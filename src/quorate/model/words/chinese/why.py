@@ -16,7 +16,7 @@ SENTENCES: Mapping[str, str] = {
     "failure": "{subject} 在 {node} 上失败{detail}",
     "best": "{node} 的分数至少同样好{points}",
     "fencing": "{subject} 已启用，但：{detail}",
-    "undefended": "没有隔离设备也没有仲裁者，两个节点彼此失联时都会运行它（{subject}={detail}）",
+    "undefended": "没有隔离设备也没有仲裁器，两个节点彼此失联时都会运行它（{subject}={detail}）",
     "quorum": "集群没有法定人数（{subject}={detail}）",
     "ticket": "票据 {resource} 的状态是 {detail}（约束 {subject}）",
     "option": "集群选项 {subject}",
