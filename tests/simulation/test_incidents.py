@@ -7,6 +7,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
+import msgspec
 import pytest
 from click.testing import CliRunner
 
@@ -15,8 +16,9 @@ from quorate.cli.explain import format_incident
 from quorate.cli.main import quorate
 from quorate.core.events import ServiceStopHint
 from quorate.model.ids import SECOND
+from quorate.model.messages import protocol
 from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
-from quorate.simulation.campaigns.random_faults.plan import SeedPlan
+from quorate.simulation.campaigns.random_faults.plan import SeedPlan, single_service_configuration
 from quorate.simulation.node import WALL_EPOCH
 
 from .taped import Tapes
@@ -155,3 +157,107 @@ def test_every_node_starts_the_incident_with_the_real_event(tmp_path: Path):
             f"a process of service1 ended on {node.name}"
         ), lines
         assert not any("Two times" in line for line in lines), lines
+
+
+# The fence device prefers n1, as the device that fences n2 does in a real cluster.
+DEVICE_ON_N1 = '<rsc_location id="device" rsc="{device}" node="n1" score="INFINITY"/>'
+SERVICE_ON_N1 = '<rsc_location id="prefer" rsc="service1" node="n1" score="{score}"/>'
+NEEDS_LINK = (
+    '<rsc_location id="link" rsc="service1"><rule id="link-rule" score="-INFINITY">'
+    '<expression id="link-down" attribute="pingd" operation="eq" value="0"/></rule></rsc_location>'
+)
+
+
+class Pair:
+    """Two recorded nodes. The service starts on n1, and with `fails_back` it returns there whenever it can."""
+
+    def __init__(self, *, fails_back: bool) -> None:
+        self.tapes = Tapes(every=50)
+        plan = SeedPlan(node_count=2, fault_phase_ns=0, fault_kinds=(), two_node=True, no_quorum_policy="stop")
+        self.cluster = PlannedCluster(3, plan, make_manager=self.tapes.make)
+        configuration = single_service_configuration(["n1", "n2"], stonith=True)
+        xml = configuration.xml.decode()
+        (device,) = re.findall(r'<primitive id="([^"]+)" class="stonith"', xml)
+        constraints = DEVICE_ON_N1.format(device=device) + SERVICE_ON_N1.format(score=500 if fails_back else 50)
+        xml = xml.replace("<constraints>", f"<constraints>{constraints}{NEEDS_LINK}")
+        self.cluster.configuration = msgspec.structs.replace(configuration, xml=xml.encode())
+        self.cluster.form()
+        self.run(40, owner="n1")
+
+    def run(self, seconds: int, *, owner: str) -> None:
+        self.cluster.world.run_until(self.cluster.world.now + seconds * SECOND)
+        assert self.cluster.owners("service1") == [owner]
+
+    def cut_power_for_minutes(self, *, owner_afterwards: str) -> None:
+        node = self.cluster.nodes["n1"]
+        node.is_unplugged = True
+        node.power_off()
+        self.run(180, owner="n2")
+        node.is_unplugged = False
+        node.boot()
+        self.run(60, owner=owner_afterwards)
+
+    def set_standby(self, value: str) -> None:
+        serial, request = self.cluster.new_request("standby")
+        xml = (
+            '<nodes><node id="1" uname="n1"><instance_attributes id="nodes-1">'
+            f'<nvpair id="nodes-1-standby" name="standby" value="{value}"/></instance_attributes></node></nodes>'
+        )
+        change = protocol.CibChange(
+            serial=serial,
+            request=request,
+            client="crm_standby",
+            command=f"crm_standby -N n1 -v {value}",
+            kind="modify",
+            section="nodes",
+            xml=xml.encode(),
+            allow_create=True,
+        )
+        self.cluster.ask("n2", change)
+
+    def explain(self, directory: Path, *arguments: str) -> str:
+        self.tapes.write(directory)
+        result = CliRunner().invoke(quorate, ["explain", "--recording", str(directory), *arguments])
+        assert result.exit_code == 0, result.output
+        return result.output
+
+
+@pytest.mark.parametrize("fails_back", [False, True])
+def test_a_node_that_boots_slowly_does_not_hide_its_failover(tmp_path: Path, fails_back: bool):
+    pair = Pair(fails_back=fails_back)
+    pair.cut_power_for_minutes(owner_afterwards="n1" if fails_back else "n2")
+    for arguments in ([], ["--node", "n2"], ["service1"]):
+        text = pair.explain(tmp_path, *arguments, "--incident")
+        assert "n1 IS FENCED" in text and "service1 started on n2" in text, text
+        assert ("Later" in text) == fails_back, text
+
+
+def test_standby_does_not_hide_a_failover_and_is_shown_by_its_time(tmp_path: Path):
+    pair = Pair(fails_back=True)
+    pair.cut_power_for_minutes(owner_afterwards="n1")
+    for value, owner in (("on", "n2"), ("off", "n1")):
+        pair.set_standby(value)
+        pair.run(60, owner=owner)
+    text = pair.explain(tmp_path, "--incident")
+    assert "n1 IS FENCED" in text, text
+    (time,) = re.findall(r"quorate explain --incident '(.+)'", text)
+    text = pair.explain(tmp_path, "--incident", time)
+    assert "crm_standby -N n1 -v off" in text and "service1 started on n1" in text and "FENCED" not in text, text
+
+
+def test_a_link_that_fails_is_shown_and_its_return_does_not_hide_it(tmp_path: Path):
+    pair = Pair(fails_back=True)
+    pair.cut_power_for_minutes(owner_afterwards="n1")
+    for value, owner in (("0", "n2"), ("1", "n1")):
+        pair.cluster.set_attribute("n1", "pingd", value, "n1")
+        pair.run(60, owner=owner)
+    text = pair.explain(tmp_path, "--incident")
+    assert "pingd is 0 on n1" in text and "service1 started on n2" in text, text
+
+
+def test_a_switchover_is_shown_if_nothing_has_gone_wrong(tmp_path: Path):
+    pair = Pair(fails_back=False)
+    pair.set_standby("on")
+    pair.run(60, owner="n2")
+    text = pair.explain(tmp_path, "--incident")
+    assert "service1 started on n2" in text and "Later" not in text, text

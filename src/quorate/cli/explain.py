@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 import click
 
@@ -24,13 +24,21 @@ if TYPE_CHECKING:
 LAST = "last"  # the value of --incident if no time is given
 
 
+class FoundIncident(NamedTuple):
+    """An incident, and the node that has recorded it."""
+
+    node: str
+    incident: Incident
+    later_move: Incident | None  # The latest harmless move, if it was passed over for this incident.
+
+
 def find_incident(
     segments: Sequence[RecordingSegment], at_ns: int | None, resource_name: str | None
-) -> Incident | None:
+) -> FoundIncident | None:
     """Find an incident in a node's recording segments.
 
     The search starts with the last segment, or with those around `at_ns`. It extends to earlier segments only if
-    nothing was found, or if the incident may have started earlier.
+    nothing was found, if the incident may have started earlier, or if no time is given and nothing went wrong in it.
     """
     from quorate.analysis.incidents.facts import FactReader
     from quorate.model.ids import SECOND
@@ -45,31 +53,34 @@ def find_incident(
     )
     while end:
         reader = FactReader()
-        candidates = group_into_incidents(reader.read_all(segments[start:end]))
-        incident = select_incident(
-            [
-                candidate
-                for candidate in candidates
-                if resource_name is None or candidate.involves_resource(resource_name)
-            ],
-            at_ns,
-        )
+        candidates = [
+            candidate
+            for candidate in group_into_incidents(reader.read_all(segments[start:end]))
+            if resource_name is None or candidate.involves_resource(resource_name)
+        ]
+        incident = select_incident(candidates, at_ns)
         if incident is None:
             has_read_far_enough = at_ns is not None and reader.starts_healthy
+        elif at_ns is None and incident.is_harmless:
+            has_read_far_enough = False
         else:
             has_read_far_enough = incident.started_at - segments[start].header.wall_ns > QUIET_PERIOD_NS and (
                 reader.starts_healthy or incident.is_ongoing
             )
         if has_read_far_enough or not start:
-            return incident
+            if incident is None:
+                return None
+            latest = candidates[-1]
+            is_passed_over = at_ns is None and latest is not incident and latest.is_harmless
+            return FoundIncident(segments[start].header.node, incident, latest if is_passed_over else None)
         start = max(0, start - (end - start))
     return None
 
 
 def select_incident(
     recordings: FoundRecordings, time_text: str, resource: str | None, node: str | None
-) -> tuple[str, Incident]:
-    """Return the node whose recording best covers the incident, and the incident. Raises CommandFailed."""
+) -> FoundIncident:
+    """Return the incident from the recording that covers it best. Raises CommandFailed."""
     from quorate.analysis.replay import sources, terminal
     from quorate.tools.history.incidents.grouping import IncidentCause
 
@@ -83,12 +94,17 @@ def select_incident(
     # The node whose recording ends last has seen the most.
     candidate_nodes = [node] if node else sorted(end_times_ns, key=lambda name: -end_times_ns[name])
     at_ns = None if time_text == LAST else terminal.parse_time_ns(time_text, end_times_ns[candidate_nodes[0]])
-    fallback: tuple[str, Incident] | None = None
+    fallback: FoundIncident | None = None
     for recording_node in candidate_nodes:
-        incident = find_incident(recordings.segments_by_node[recording_node], at_ns, resource)
-        if incident is not None and not incident.is_truncated and incident.cause is not IncidentCause.RECORDING_GAP:
-            return recording_node, incident
-        fallback = fallback or (None if incident is None else (recording_node, incident))
+        found = find_incident(recordings.segments_by_node[recording_node], at_ns, resource)
+        if found is None:
+            continue
+        incident = found.incident
+        # Another node may have recorded the failure that preceded a harmless move.
+        may_hide_failure = at_ns is None and incident.is_harmless
+        if not (incident.is_truncated or incident.cause is IncidentCause.RECORDING_GAP or may_hide_failure):
+            return found
+        fallback = fallback or found
     if fallback is None:
         qualifier = f" that concerns {resource}" if resource else ""
         raise CommandFailed(Exit.NOSUCH, f"the recording of {candidate_nodes[0]} has no incident{qualifier}")
@@ -99,11 +115,16 @@ def format_incident(path: Path, time_text: str, resource: str | None, node: str 
     """Yield the lines of the command's output for an incident. Raises CommandFailed."""
     from quorate.analysis.incidents import text
     from quorate.analysis.replay.sources import find_recordings
+    from quorate.analysis.replay.terminal import format_date_time
 
     recordings = find_recordings(path)
-    recording_node, incident = select_incident(recordings, time_text, resource, node)
+    recording_node, incident, later_move = select_incident(recordings, time_text, resource, node)
     yield from (f"Left out: {problem}" for problem in recordings.problems)
     yield from text.format_incident(incident, recording_node)
+    if later_move is not None:
+        yield ""
+        yield "Later, services moved without a failure. To see the last move, run:"
+        yield f"  quorate explain --incident '{format_date_time(later_move.started_at)}'"
 
 
 @click.command(context_settings={"help_option_names": ["-h", "--help"]})

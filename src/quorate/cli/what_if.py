@@ -184,7 +184,7 @@ def compare_outcomes(
     `past_durations` has the durations of agent actions at other times.
     """
     recordings = find_recordings(path)
-    recording_node, incident = select_incident(recordings, time_text, None, None)
+    recording_node, incident, _ = select_incident(recordings, time_text, None, None)
     segment = segment_at(recordings.segments_by_node[recording_node], incident.started_at - 1)
     if segment is None:
         raise CommandFailed(Exit.NOSUCH, f"the recording of {recording_node} begins in the middle of the incident")

@@ -286,13 +286,17 @@ def facts_of_entry(at: int, message: entries.Message, node_names: Mapping[str, s
 
 
 def _address_facts(at: int, update: entries.AttributeUpdate) -> Iterator[Fact]:
-    """Yield the fact that a node cannot serve a virtual IP. It explains why the address then moves or stays stopped."""
+    """Yield the fact that a node cannot serve a virtual IP, or can again. It explains why the address then moves or stays
+    stopped.
+    """
     resource = update.name.removeprefix(TROUBLE_ATTRIBUTE_PREFIX)
     if (trouble := address_trouble({update.name: update.value or ""}, resource)) is not None:
         text = f"{update.name} is set ({in_words(format_trouble(update.node, trouble))})"
-        yield Fact(
-            at=at, kind=FactKind.ATTRIBUTE, node=update.node, reason_text=text, operation=update.name, change=update
-        )
+    elif update.value is None:
+        text = _format_attribute(update.name, None)
+    else:
+        return
+    yield Fact(at=at, kind=FactKind.ATTRIBUTE, node=update.node, reason_text=text, operation=update.name, change=update)
 
 
 def is_operator_request(fact: Fact) -> bool:

@@ -214,6 +214,24 @@ class Incident(msgspec.Struct, frozen=True, kw_only=True):
         return self.ended_at is None and not self.is_truncated
 
     @property
+    def is_harmless(self) -> bool:
+        """Return whether it is a finished move in which nothing went wrong: a switchover, or a return to normal."""
+        if self.ended_at is None or any(
+            is_problem(fact) or fact.kind is FactKind.NODE_LOST or fact.signal is not None for fact in self.facts
+        ):
+            return False
+        if self.cause is IncidentCause.ATTRIBUTE_CHANGED:
+            # An attribute may report a fault or its repair. Services leave a node for the first, and return for the second.
+            node = self.cause_fact.node
+            operations = {
+                fact.operation
+                for fact in self.facts
+                if fact.kind is FactKind.ACTION_COMPLETED and fact.node == node and not fact.is_device
+            }
+            return bool(operations & _ARRIVING_OPERATIONS) and not operations & _LEAVING_OPERATIONS
+        return self.cause in (IncidentCause.USER_REQUEST, IncidentCause.NODE_REJOINED)
+
+    @property
     def cause_fact(self) -> Fact:
         """Return the fact that shows the cause."""
         return next((fact for fact in self.facts if fact.kind is not FactKind.LINK_SILENT), self.facts[0])
@@ -252,12 +270,12 @@ def group_into_incidents(facts: Iterable[Fact]) -> list[Incident]:
 
 def select_incident(candidates: Sequence[Incident], at: int | None) -> Incident | None:
     """Return the incident that is nearest to the time `at`. Without a time, return the last ongoing one, else the last
-    one.
+    one in which something went wrong, else the last one.
     """
     if not candidates:
         return None
     if at is None:
-        return next((incident for incident in reversed(candidates) if incident.is_ongoing), candidates[-1])
+        return max(reversed(candidates), key=lambda incident: (incident.is_ongoing, not incident.is_harmless))
     return min(
         candidates,
         key=lambda incident: (
@@ -463,7 +481,8 @@ def _build_incident(draft: _IncidentDraft, now: int) -> Incident | None:
 
 
 def _has_moved(facts: Sequence[Fact]) -> bool:
-    completed_actions = [fact for fact in facts if fact.kind is FactKind.ACTION_COMPLETED]
+    """Return whether a service has moved. A fence device serves nobody, so its move does not count."""
+    completed_actions = [fact for fact in facts if fact.kind is FactKind.ACTION_COMPLETED and not fact.is_device]
     departures = {(fact.resource, fact.node) for fact in completed_actions if fact.operation in ("stop", "migrate_to")}
     arrivals = [(fact.resource, fact.node) for fact in completed_actions if fact.operation in _ARRIVING_OPERATIONS]
     return any(

@@ -10,7 +10,7 @@ from quorate.core.scheduler import unpack
 from quorate.model import entries
 from quorate.model.addresses.reports import TROUBLE_ATTRIBUTE_PREFIX, AddressTrouble, attribute_value
 from quorate.tools.history.incidents.entries import FactKind, facts_of_entry, summarize_configuration
-from quorate.tools.history.incidents.grouping import IncidentCause, group_into_incidents
+from quorate.tools.history.incidents.grouping import IncidentCause, group_into_incidents, select_incident
 from tests.unit.core.doctor.states import NOW, cluster, resource, up
 
 from .told import done, fact, runs
@@ -34,3 +34,14 @@ def test_a_lost_carrier_is_the_cause_of_the_move() -> None:
     )
     assert incident.cause is IncidentCause.ATTRIBUTE_CHANGED
     assert "the interface eth0 of n1 has no carrier" in " ".join(" ".join(format_incident(incident, "n1")).split())
+
+
+def test_the_return_of_a_carrier_does_not_hide_its_loss() -> None:
+    trouble = attribute_value(AddressTrouble(ip="192.0.2.10", nic="eth0", has_carrier=False))
+    facts = [runs(("web", "n1"))]
+    for at_s, value, source, target in ((0, trouble, "n1", "n2"), (100, None, "n2", "n1")):
+        update = entries.AttributeUpdate(request_id="1", node="n1", name=f"{TROUBLE_ATTRIBUTE_PREFIX}web", value=value)
+        facts += facts_of_entry(fact(at_s, FactKind.ATTRIBUTE).at, update)
+        facts += [*done(at_s + 1, "stop", source), *done(at_s + 3, "start", target)]
+    loss, repair = group_into_incidents(facts)
+    assert select_incident([loss, repair], None) is loss
