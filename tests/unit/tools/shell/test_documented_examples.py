@@ -15,25 +15,23 @@ from .shells import ADDRESS_AGENTS, Shell, install_agents
 
 AGENTS = {
     **ADDRESS_AGENTS,
-    ("heartbeat", "Filesystem"): (("device", True), ("directory", True), ("fstype", True)),
-    ("heartbeat", "pgsql"): (),
-    ("heartbeat", "redis"): (),
+    ("heartbeat", "Stateful"): (("state", False),),
     ("pacemaker", "booth-site"): (),
 }
 
 
 @pytest.mark.parametrize(
-    ("page", "heading", "path"),
+    ("page", "heading", "language", "path"),
     [
-        ("recipes/patroni", "How clients find the primary", "rsc_location[@rsc='pg-address']/rule"),
-        ("recipes/booth", "Set it up", "group[@id='booth-site']/primitive[@id='booth']"),
-        ("recipes/bundles", "Run a service inside a bundle", "bundle[@id='cache']/primitive[@id='redis']"),
+        ("recipes/patroni", "How clients find the primary", "", "rsc_location[@rsc='pg-address']/rule"),
+        ("recipes/booth", "Set up booth", "sh", "group[@id='booth-site']/primitive[@id='booth']"),
+        ("recipes/bundles", "Run a service in a bundle", "sh", "bundle[@id='box']/primitive[@id='app']"),
     ],
 )
-def test_the_example_is_one_change(shell: Shell, page: str, heading: str, path: str) -> None:
+def test_the_example_is_one_change(shell: Shell, page: str, heading: str, language: str, path: str) -> None:
     install_agents(shell.agents, AGENTS)
-    assert shell.run("configure", "primitive", "address", "IPaddr2", "ip=192.0.2.1").code == 0
-    text = "".join(code_blocks((DOCS / f"{page}.md").read_text(), heading))
+    assert shell.run("configure", "primitive", "database", "IPaddr2", "ip=192.0.2.1").code == 0
+    text = "".join(code_blocks((DOCS / f"{page}.md").read_text(), heading, language))
     assert "crm configure primitive" not in text
     (statements,) = re.findall(r"(?ms)^crm configure load update - <<END\n(.*?)^END$", text)
 
