@@ -94,6 +94,19 @@ def test_a_node_gets_the_secrets_that_were_set_while_it_was_offline(live: Live) 
     assert [live.run("ls", f"{SECRETS}/d/other", node=node)[0] for node in NODES] == [2, 2, 2]
 
 
+def test_a_service_starts_on_a_node_that_was_offline_when_its_secret_was_set(live: Live) -> None:
+    live.ok("crm", "cluster", "stop", "n3")
+    live.stack.wait_until("n3 has left", lambda: live.stack.online_nodes(live.lab, "n1") == {"n1", "n2"}, timeout=60)
+    live.lab.power_off("n3")
+    live.ok("crm", "configure", stdin="primitive eager ocf:heartbeat:Dummy\nlocation home eager inf: n3\n")
+    live.ok("cibsecret", "set", "eager", "fake", "fourth")
+    live.lab.power_on("n3")
+    live.stack.wait_until("it runs on n3", lambda: "n3" in live.ok("crm_resource", "-r", "eager", "--locate"))
+    live.ok("crm_resource", "--wait")
+    assert "Failed" not in live.ok("crm_mon", "-1")
+    assert "is missing" not in live.stack.logs(live.lab, "n3")
+
+
 def test_a_report_covers_all_nodes_and_has_no_secrets(live: Live) -> None:
     live.until_everybody_carries()
     live.ok("cibsecret", "set", "d", "password", "-", stdin="hush hush\n")

@@ -396,8 +396,6 @@ def put_back(site: Site) -> None:
     for node in NODES[1:]:
         site.lab.power_on(node)
     site.online(*NODES)
-    # The later sections assume no secrets. A node that they add could be asked to start before it has received them.
-    site.sh("n1", "cibsecret delete postgres fake; crm --wait resource cleanup database")
 
 
 def with_goods(site: Site) -> None:

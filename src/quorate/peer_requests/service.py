@@ -6,8 +6,8 @@ root on a local socket, executes other nodes' requests in threads, and authentic
 package `visitors`).
 
 A restart of the manager (the main daemon) or the engine (the membership layer) drops this process from the group, and
-it then rejoins. It also replicates secret resource parameters. When partitions merge, one node from each sends its
-secrets to all (an *offer*), so a node that was offline gets them before it needs them.
+it then rejoins. It also replicates secret resource parameters. When nodes join, every member sends its secrets to all
+(an *offer*). An action that is there before its secret waits for it (`host/agents/secret_values`).
 """
 
 from __future__ import annotations
@@ -130,7 +130,7 @@ def split_answer(key: str, answer: peer_requests.NodeAnswer) -> list[peer_reques
     ]
 
 
-REJOIN_SECONDS = 1.0
+REJOIN_SECONDS = 0.1  # This is short because the node gets no secrets until it has joined.
 _JOIN_TIMEOUT_SECONDS = 5.0  # How long a request waits for this node to join the group.
 SECRETS_PER_OFFER = 16  # Secrets per message. Each is at most 16 KiB, and most are short.
 _REQUEST_BYTES_MAX = 4 * 1024 * 1024
@@ -200,8 +200,8 @@ class PeerRpcService:
             self._open_requests.on_view(event.members)
             self._last_view_at = asyncio.get_running_loop().time()
             # `event.together` lists the members that come from this node's previous view. If other nodes have joined,
-            # the one with the lowest name in that list offers its secrets.
-            if event.members != event.together and min(event.together) == self._group.node:
+            # all members offer their secrets: any one of them may leave, or may still be waiting for a secret itself.
+            if event.members != event.together:
                 self._spawn(self._offer_secrets())
         else:
             try:
@@ -235,6 +235,9 @@ class PeerRpcService:
         async with self._work_slots:
             answer = await asyncio.to_thread(self._worker.execute_request, request.work)
             self._secrets_changed.set()
+            is_change = isinstance(request.work, peer_requests.StoreSecretsRequest) and request.work.secrets
+            if is_change and not set(self._open_requests.members) <= set(request.nodes):
+                self._spawn(self._offer_secrets())  # A node has joined since the request was sent.
             with contextlib.suppress(group.GroupError):  # The requester sees that this node has left.
                 for piece in split_answer(request.id, answer):
                     await self._send(piece)

@@ -49,7 +49,6 @@ from .ledger import ACTION_MARK_VARIABLE, ActionLedger, OrphanedAction
 from .loaded_keeper import ForkedKeeper, ForkedKeeperRun, LoadedKeeper
 from .plans import (
     OCF_ERROR,
-    OCF_NOT_CONFIGURED,
     OCF_NOT_INSTALLED,
     OCF_NOT_RUNNING,
     OCF_OK,
@@ -68,6 +67,7 @@ from .plans import (
 from .process import Exit, RunningProcess, SpawnError, keep_descriptors_private, spawn_error
 from .residents import ResidentPool
 from .sampling import SampleTarget, SlowActionSampler
+from .secret_values import SecretValues
 from .settings import AgentSettings
 from .shutdown import SystemShutdownDetector
 from .systemd import SystemdClient, has_systemd, unit_exists
@@ -79,6 +79,7 @@ AGENT_STATE_DIRECTORY = Path("/run/resource-agents")  # where stock agents keep 
 
 RELOAD_ACTIONS = ("reload-agent", "reload")
 SECRET_MASK = "******"
+_DEVICE_CHECKS = ("monitor", "status", "list")  # the actions of a fence agent that fence nothing
 _SUCCESS_CODES = (OCF_OK, OCF_PROMOTED)
 
 EventCallback = Callable[[ev.AgentExited | ev.MetadataLoaded | ev.ServiceStopHint | ev.AgentSlow], None]
@@ -135,6 +136,7 @@ class AgentRunner:
         self._systemd = SystemdClient(settings)
         self._log = AgentsLog(settings.agents_log)
         self._secrets = SecretStore(settings.secrets) if settings.secrets is not None else None
+        self._secret_values = SecretValues(loop, self._secrets)
         self._number = 0
 
     def prepare(self) -> list[OrphanedAction]:
@@ -167,11 +169,11 @@ class AgentRunner:
     def running_count(self) -> int:
         """The number of actions in flight."""
         waiting_count = len(self._pending_reload_keys) + len(self._is_killed_by_forking_key)
-        return len(self._running_processes) + len(self._unit_tasks) + waiting_count
+        return len(self._running_processes) + len(self._unit_tasks) + waiting_count + self._secret_values.waiting_count
 
-    def _run_agent(self, effect: fx.RunAgent, is_reload_resolved: bool = False) -> None:
+    def _run_agent(self, effect: fx.RunAgent, is_reload_resolved: bool = False, has_waited: bool = False) -> None:
         """Run an action of a resource agent. `is_reload_resolved` means that a reload already has the action name that
-        the agent supports.
+        the agent supports. `has_waited` means that the action has already waited for its secrets.
         """
         try:
             agent_class = self._resolve_class(effect.agent_class, effect.agent)
@@ -179,7 +181,7 @@ class AgentRunner:
                 self._reload(effect)
                 return
             configured_parameters = effect.parameters
-            effect = self._with_secret_values(effect)
+            effect = msgspec.structs.replace(effect, parameters=self._secret_values.fill_in(effect))
             bundle_keys.update_bundle_key_file(
                 effect, self.settings.bundle_key_provider, run_directory=self.settings.run_directory
             )
@@ -201,7 +203,12 @@ class AgentRunner:
             self._deliver_soon(ev.AgentExited(key=effect.key, rc=OCF_UNIMPLEMENTED, **reason_fields(error)))
             return
         except SecretError as error:
-            self._deliver_soon(ev.AgentExited(key=effect.key, rc=OCF_NOT_CONFIGURED, **reason_fields(error)))
+            if has_waited:
+                # This code bans the resource from this node only, and a probe that has it does not count as "stopped".
+                self._deliver_soon(ev.AgentExited(key=effect.key, rc=OCF_PERMISSION, **reason_fields(error)))
+            else:
+                resume = partial(self._resume_agent, effect)
+                self._secret_values.wait(effect.key, effect.resource, effect.parameters, effect.timeout_ms, resume)
             return
         except bundle_keys.NoBundleKey as error:
             self._deliver_soon(ev.AgentExited(key=effect.key, rc=OCF_ERROR, **reason_fields(error)))
@@ -237,19 +244,13 @@ class AgentRunner:
         self._pending_reload_keys.add(effect.key)
         self._load_metadata(f"ocf:{effect.provider}:{effect.agent}", on_metadata)
 
-    def _with_secret_values(self, effect: fx.RunAgent) -> fx.RunAgent:
-        """Return the action with its secrets filled in.
-
-        A stop proceeds without them if they are unavailable, so that nothing keeps running for lack of a password.
-        Raises SecretError.
-        """
-        try:
-            parameters = with_secrets(self._secrets, effect.resource, effect.parameters)
-        except SecretError:
-            if effect.operation != "stop":
-                raise
-            return effect
-        return effect if parameters == effect.parameters else msgspec.structs.replace(effect, parameters=parameters)
+    def _resume_agent(self, effect: fx.RunAgent, timeout_ms: int) -> None:
+        """Run an action that has waited for its secrets, unless the node has lost its right to start services."""
+        if refusal := self._check_start(effect):
+            self._deliver(refusal)
+            return
+        effect = msgspec.structs.replace(effect, timeout_ms=timeout_ms)
+        self._run_agent(effect, is_reload_resolved=True, has_waited=True)
 
     def _resolve_class(self, agent_class: str, agent: str) -> str:
         """Return the class with which an agent is run. `service` means an init script if there is one, otherwise a
@@ -318,7 +319,7 @@ class AgentRunner:
         task = self._unit_tasks[effect.key] = asyncio.ensure_future(run())
         task.add_done_callback(on_task_done)
 
-    def _run_fence_agent(self, effect: fx.RunFenceAgent) -> None:
+    def _run_fence_agent(self, effect: fx.RunFenceAgent, has_waited: bool = False) -> None:
         try:
             parameters = with_secrets(self._secrets, effect.device, effect.parameters)
             command = fence_agent_command(
@@ -330,7 +331,11 @@ class AgentRunner:
             )
             return
         except SecretError as error:
-            self._deliver_soon(ev.AgentExited(key=effect.key, rc=OCF_ERROR, **reason_fields(error)))
+            if has_waited or effect.action not in _DEVICE_CHECKS:  # Fencing does not wait: another node can do it.
+                self._deliver_soon(ev.AgentExited(key=effect.key, rc=OCF_ERROR, **reason_fields(error)))
+            else:
+                resume = partial(self._resume_fence_agent, effect)
+                self._secret_values.wait(effect.key, effect.device, effect.parameters, effect.timeout_ms, resume)
             return
         if effect.start_by and clock.now() > effect.start_by:  # The other node of a pair may be fencing by now.
             self._deliver_soon(ev.AgentExited(key=effect.key, rc=OCF_ERROR, is_refused=True))
@@ -338,6 +343,9 @@ class AgentRunner:
         self._start_agent_process(
             effect.key, command, effect.action, effect.timeout_ms, secret_values(effect.parameters, parameters)
         )
+
+    def _resume_fence_agent(self, effect: fx.RunFenceAgent, timeout_ms: int) -> None:
+        self._run_fence_agent(msgspec.structs.replace(effect, timeout_ms=timeout_ms), has_waited=True)
 
     def _start_agent_process(
         self,
@@ -532,8 +540,8 @@ class AgentRunner:
             )
 
     def _kill(self, key: str) -> None:
-        if key in self._pending_reload_keys:
-            self._pending_reload_keys.remove(key)
+        if key in self._pending_reload_keys or self._secret_values.cancel(key):
+            self._pending_reload_keys.discard(key)
             self._deliver_soon(ev.AgentExited(key=key, rc=OCF_ERROR, killed=True))
         if key in self._is_killed_by_forking_key:
             self._is_killed_by_forking_key[key] = True
@@ -622,6 +630,7 @@ class AgentRunner:
         """Shut down with the daemon. Agent processes in flight stay in the ledger for the next manager."""
         for task in (*self._unit_tasks.values(), *self._metadata_tasks):
             task.cancel()
+        self._secret_values.close()
         self._samplers.close()
         self._residents.close()
         self._loaded_keeper.close()

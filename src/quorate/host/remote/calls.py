@@ -23,7 +23,7 @@ from quorate.core import effects, events
 from quorate.core.remotes import rights
 from quorate.host.agents import bundle_keys
 from quorate.host.keys import remote_key_of
-from quorate.host.secrets import SecretError, SecretStore
+from quorate.host.secrets import ARRIVAL_POLL_SECONDS, ARRIVAL_WAIT_SECONDS, SecretError, SecretStore
 from quorate.model.cib import bundles
 from quorate.model.entries import ActionRequest
 from quorate.model.files import remote_key
@@ -160,14 +160,24 @@ class Calls:
 
     def _send(self, link: RemoteLink, message: remote.ToRemote) -> None:
         if isinstance(message, remote.Committed) and isinstance(message.entry, ActionRequest):
-            if secrets := self._secrets_for(message.entry):
-                link.send(remote.encode(remote.Secrets(secrets=secrets)))
+            self._send_secrets(link, message.entry, asyncio.get_running_loop().time() + ARRIVAL_WAIT_SECONDS)
         link.send(remote.encode(message))
+
+    def _send_secrets(self, link: RemoteLink, request: ActionRequest, deadline: float, sent_count: int = 0) -> None:
+        """Send the action's secrets. Those that reach this node by the deadline follow, and the remote node waits."""
+        secrets = self._secrets_for(request)
+        if len(secrets) > sent_count:
+            link.send(remote.encode(remote.Secrets(secrets=secrets)))
+        missing_names = {name for name, value in request.parameters.items() if value == MARK}
+        missing_names -= {secret.parameter for secret in secrets}
+        loop = asyncio.get_running_loop()
+        if missing_names and loop.time() < deadline:
+            loop.call_later(ARRIVAL_POLL_SECONDS, self._send_secrets, link, request, deadline, len(secrets))
 
     def _secrets_for(self, request: ActionRequest) -> tuple[Secret, ...]:
         """Return the secrets that an action needs: the parameters whose value is `MARK` (`lrm://`), and a bundle's key.
 
-        A secret that is missing on this node is skipped. The remote node then reports the error.
+        A secret that is missing on this node is skipped.
         """
         resource, secrets = request.resource.partition(":")[0], []
         for name in [name for name, value in request.parameters.items() if value == MARK]:

@@ -295,3 +295,15 @@ def test_a_cleanup_in_the_middle_of_its_stop_changes_nothing() -> None:
     )
     cluster.ended(key, *TIMEOUT)
     assert cluster.where() == ["n2"] and cluster.is_free() and cluster.actions() == set()
+
+
+def test_a_node_that_lacks_a_secret_leaves_the_service_to_the_others() -> None:
+    """The runner reports a missing secret with code 4."""
+    cluster = Cluster()
+    for node in ("n2", "n3"):
+        cluster.did("monitor", node, rc=7)
+    for operation in ("monitor", "start"):
+        cluster.did(operation, "n1", rc=4)
+        assert cluster.where() == ["n1"] and ("svc_stop_0", "n1") in cluster.actions(), "unknown is not stopped"
+        cluster.did("stop", "n1")
+    assert cluster.actions() in ({("svc_start_0", "n2")}, {("svc_start_0", "n3")})

@@ -1,19 +1,25 @@
 """An agent gets a secret's value where the CIB has `lrm://`.
 
-If the value is missing, starts fail but stops still work.
+An action waits for a value that is missing. If none arrives, it fails on this node only, but stops still work.
 """
 
 from __future__ import annotations
+
+import asyncio
 
 import msgspec
 import pytest
 
 from quorate.core import effects as fx
+from quorate.core import events as ev
+from quorate.host.agents import AgentRunner
 from quorate.host.secrets import SecretStore
 from quorate.model.secrets import Secret
 from tests.messages import has_message
 
 from .conftest import AgentRig, agent
+
+LATE = {"late": "lrm://"}
 
 
 @pytest.fixture
@@ -41,9 +47,10 @@ def test_a_fence_agent_gets_it_on_its_input(secretive: AgentRig) -> None:
 def test_without_it_nothing_is_started_but_everything_is_stopped(secretive: AgentRig) -> None:
     secretive.ocf("echo ran")
     lost = {"parameters": {"other": "lrm://"}}
-    refused = secretive.exited(agent("start", **lost))
-    assert (refused.rc, refused.output) == (6, "") and has_message(refused.reason, "secrets.set-or-bring")
-    assert secretive.exited(agent("monitor", **lost)).rc == 6
+    refused = secretive.exited(agent("start", timeout_ms=200, **lost))
+    # Code 6 would stop the resource on all nodes, and a probe's 2, 5 or 7 would mean that it is stopped here.
+    assert (refused.rc, refused.output) == (4, "") and has_message(refused.reason, "secrets.set-or-bring")
+    assert secretive.exited(agent("monitor", timeout_ms=200, **lost)).rc == 4
     assert secretive.exited(agent("stop", **lost)).output == "ran\n"
     fence = fx.RunFenceAgent(
         key="k", agent="fence_x", action="off", timeout_ms=9, parameters={"x": "lrm://"}, device="r"
@@ -64,3 +71,66 @@ def test_a_secret_is_masked_in_the_output_of_the_agent(secretive: AgentRig) -> N
     )
     assert exited.output == "user me, ******\n"
     assert (exited.reason, exited.exit_code) == ("****** is wrong", 150)
+
+
+def store_late_secret(rig: AgentRig, value: str | None = "here", version: int = 1_000) -> None:
+    SecretStore(rig.root / "secrets").merge([Secret(resource="r", parameter="late", value=value, changed_at=version)])
+
+
+@pytest.mark.parametrize("operation", ["start", "monitor"])
+def test_an_action_waits_for_a_secret_that_is_on_its_way(secretive: AgentRig, operation: str) -> None:
+    secretive.ocf('test "$OCF_RESKEY_late" = here')
+    assert secretive.exited(agent(operation, parameters=LATE), after=lambda _: store_late_secret(secretive)).rc == 0
+
+
+def test_the_check_of_a_fence_device_waits_but_fencing_does_not(secretive: AgentRig) -> None:
+    """Another node can fence at once."""
+    secretive.fence("cat")
+    effects = [
+        fx.RunFenceAgent(key=action, agent="fence_x", action=action, timeout_ms=60_000, parameters=LATE, device="r")
+        for action in ("off", "monitor")
+    ]
+    results = secretive.run(*effects, after=lambda _: store_late_secret(secretive))
+    assert [(result.key, result.rc) for result in results] == [("off", 1), ("monitor", 0)]
+
+
+def test_a_waiting_action_can_be_killed(secretive: AgentRig) -> None:
+    secretive.ocf("echo ran")
+    exited = secretive.exited(agent("start", parameters=LATE), fx.KillAgent(key="k"))
+    assert (exited.killed, exited.output) == (True, "")
+
+
+def test_a_start_that_has_waited_is_refused_if_the_node_may_no_longer_start_services(secretive: AgentRig) -> None:
+    secretive.ocf("echo ran")
+    refusal = ev.AgentExited(key="k", rc=99, is_refused=True)
+
+    async def run() -> object:
+        result = asyncio.get_running_loop().create_future()
+        runner = AgentRunner(asyncio.get_running_loop(), result.set_result, secretive.settings, None, lambda _: refusal)
+        runner.perform(agent("start", parameters=LATE))
+        assert runner.running_count == 1
+        store_late_secret(secretive)
+        try:
+            return await result
+        finally:
+            runner.close()
+
+    assert asyncio.run(run()) is refusal
+
+
+@pytest.mark.parametrize("operation", ["monitor", "demote", "stop"])
+def test_a_service_keeps_the_value_that_its_node_has_lost(secretive: AgentRig, operation: str) -> None:
+    """A stop that failed for lack of the value would get the node fenced."""
+    secretive.ocf('test "$OCF_RESKEY_late" = here')
+    store_late_secret(secretive)
+
+    def lose_it(runner: AgentRunner) -> None:
+        store_late_secret(secretive, None, 2_000)
+        runner.perform(agent(operation, key="later", parameters=LATE))
+
+    assert [result.rc for result in secretive.run(agent(parameters=LATE), after=lose_it, answers=2)] == [0, 0]
+
+
+def test_a_stop_gets_the_secrets_that_are_there(secretive: AgentRig) -> None:
+    secretive.ocf('test "$OCF_RESKEY_password" = hush')
+    assert secretive.exited(agent("stop", parameters={"password": "lrm://", **LATE})).rc == 0

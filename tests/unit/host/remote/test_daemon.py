@@ -252,11 +252,16 @@ def test_startup_errors_are_explained(tmp_path: Path, monkeypatch: pytest.Monkey
         assert said()[0] == 1 and "a node of a cluster" in said()[1]
 
 
-def test_secrets_are_sent_before_the_action_that_needs_them(tmp_path: Path) -> None:
-    async def case(world: World) -> None:
+@pytest.mark.parametrize("is_late", [False, True], ids=["the host has it", "it reaches the host later"])
+def test_secrets_are_sent_for_the_action_that_needs_them(tmp_path: Path, is_late: bool) -> None:
+    def store() -> None:
         SecretStore(tmp_path / "secrets").merge(
             [Secret(resource="x", parameter="password", value="hush", changed_at=1)]
         )
+
+    async def case(world: World) -> None:
+        if not is_late:
+            store()
         await world.connect()
         request = ActionRequest(
             key="1:1:0:u",
@@ -274,6 +279,8 @@ def test_secrets_are_sent_before_the_action_that_needs_them(tmp_path: Path) -> N
             meta={},
         )
         world.say(remote.Committed(entry=request))
+        if is_late:
+            store()
         (outcome,) = await world.until(lambda: world.messages(remote.ActionOutcome))
         assert "hush" not in repr(outcome)
         assert SecretStore(tmp_path / "run/secrets").get("x", "password") == "hush"
