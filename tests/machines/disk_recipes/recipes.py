@@ -60,7 +60,10 @@ class PostgresOnDrbd(Recipe):
     page = "postgresql-drbd"
     image = "postgresql"
     placeholders: ClassVar = {"/dev/sdb": "/dev/ubdb1"}
-    node_setup = f"{TUNE_DRBD}parted -s /dev/ubdb mklabel msdos mkpart primary 1MiB 257MiB; udevadm settle"
+    node_setup = (
+        f"{TUNE_DRBD}parted -s /dev/ubdb mklabel msdos mkpart primary 1MiB 257MiB; udevadm settle\n"
+        "systemctl start postgresql@15-main"  # as after an installation
+    )
 
     def run(self, first: int = 0) -> None:
         super().run(first)
