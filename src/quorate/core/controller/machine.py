@@ -315,6 +315,9 @@ class Controller(ManagerPart):
                 if not self._confirm_action_by_key(entry.request_id):
                     self._request_schedule("history was cleared", ABORT_AT_ONCE)
                     self._clear_multiple_active(entry, state)
+                elif entry.failcounts and event.changed:
+                    # The graph was computed with the failure, which may have kept the resource from starting.
+                    self._schedule_reason = self._schedule_reason or f"a failure of {entry.resource} was cleared"
             case entries.ShutdownDone():
                 self._confirm_action_by_key(f"left:{entry.node}")
             case entries.FenceRequest():

@@ -134,6 +134,7 @@ def _dispatch(state: ReplicatedState, entry: entries.Entry, rules: ApplyContext)
             state.record_request_outcome(entry.request_id, RC_OK, "")
             return EntryOutcome()
         case entries.HistoryCleared():
+            version_before = state.cib.version
             has_locks = rules.version >= entries.SHUTDOWN_LOCKS
             _increment_if_changed(state, has_locks and release_locks(state.cib, entry))
             with keeping_locks(state.cib, entry.node, is_enabled=has_locks):
@@ -142,7 +143,7 @@ def _dispatch(state: ReplicatedState, entry: entries.Entry, rules: ApplyContext)
             probe_unconfirmed_arrivals(state.cib)
             _forget_monitors(state, entry)
             state.record_request_outcome(entry.request_id, RC_OK, "")
-            return EntryOutcome()
+            return EntryOutcome(has_changed_state=state.cib.version != version_before)
         case entries.FenceRequest():
             return _apply_fence_request(state, entry_for_rules(rules.version, entry))
         case entries.FenceResult():

@@ -16,6 +16,7 @@ from .rig import (
     active,
     change,
     cib_with,
+    event,
     operation,
     synapse,
 )
@@ -151,6 +152,19 @@ def test_an_attribute_that_was_cleared_and_is_set_again_is_a_change() -> None:
     rig.schedule()
     rig.foreign(entries.AttributeUpdate(request_id="3", node="n2", name="fail-count-a", value="INFINITY"))
     assert len(rig.runs()) == 4
+
+
+def test_clearing_a_failure_schedules_again_after_the_transition() -> None:
+    """A start that returned "not configured" bans its resource, so the graph that clears it cannot start it yet."""
+    rig = active()
+    rig.foreign(entries.AttributeUpdate(request_id="1", node="n2", name="fail-count-a#start_0", value="INFINITY"))
+    rig.schedule(synapse(event(1, "clear_failcount", "n2", "a")), synapse(operation(2, "start", "b", "n1"), 1))
+    (start,) = rig.requests()
+    assert len(rig.runs()) == 2
+    rig.result(start.key)
+    assert len(rig.runs()) == 3
+    rig.schedule(synapse(event(1, "clear_failcount", "n2", "a")))
+    assert rig.controller.is_idle, "nothing was left to clear, so another run would only loop"
 
 
 def test_time_alone_schedules_again() -> None:
