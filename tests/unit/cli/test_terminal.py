@@ -129,7 +129,6 @@ def test_a_report_has_the_same_words_in_colour_and_none_in_json(tmp_path: Path) 
     ("command", "start", "coloured"),
     [
         ("prove", "UNSAFE      none", "\x1b[32mnone"),
-        ("prove", "ALL DOWN  ", "\x1b[1;31mALL DOWN"),
         ("drill", "CANNOT START  ", "\x1b[1;31mCANNOT START"),
         ("drill", "MAY FAIL  ", "\x1b[33mMAY FAIL"),
     ],
@@ -138,3 +137,8 @@ def test_the_verdicts_in_the_manual_are_coloured(command: str, start: str, colou
     (page,) = (REPO_ROOT / "docs").glob(f"*/{command}.md")
     lines = page.read_text().splitlines()
     assert coloured in add_colour(next(line for line in lines if line.startswith(start)), command)
+
+
+def test_the_loss_of_all_nodes_is_coloured() -> None:
+    line = "ALL DOWN    every heartbeat link fails              db1 and db2 fence each other"
+    assert "\x1b[1;31mALL DOWN" in add_colour(line, "prove")

@@ -68,6 +68,7 @@ EXCEPTIONS: dict[str, dict[str, str]] = {
     "surrogates": {
         **dict.fromkeys(("checks/sandbox_init.py", "checks/trusted_paths.py"), "must open files by their exact names"),
         "base/kernel.py": "the way",
+        "_commit.py": "must find git's files by their exact paths, and imports nothing of quorate",
         "_build.py": "must find the installed package by its exact path",
         "host/services/keeper_program.py": "must start the agent by its exact path, and imports only built-in modules",
         "host/web/access.py": "hashes the bytes of a token",
