@@ -146,8 +146,8 @@ def _format_server_page(
         ".SH COMMANDS",
     ]
     for command_name, command in group.commands.items():
-        arguments = [each for each in command.params if isinstance(each, click.Argument)]
-        usage = [str(each.name).upper() if each.required else f"[{str(each.name).upper()}]" for each in arguments]
+        arguments = [param for param in command.params if isinstance(param, click.Argument)]
+        usage = [str(param.name).upper() if param.required else f"[{str(param.name).upper()}]" for param in arguments]
         lines += format_definitions([(" ".join([command_name, *usage]), command.help or "")])
         if options := format_definitions(_describe_options(command)):
             lines += [".RS", *options, ".RE"]
