@@ -194,6 +194,9 @@ def _each(module: str, functions: str, reason: str) -> dict[str, str]:
 
 # Functions that look like decoders but have no target of their own, with the reason.
 EXEMPT: dict[str, str] = {
+    **_each(
+        "_commit", "read_commit _read_head", "It reads files of the installation, which are as trusted as its code."
+    ),
     "checks.programs:_parse_sandbox_reply": "It reads what `sandbox_init` has written with `json.dumps`.",
     "console.pages.actions:parse_action": "It gets the fields of a form that Starlette has parsed, from a user who has logged in.",
     "core.scheduler.facts.history_entries:parse_operation": _SCHEDULER,
