@@ -31,9 +31,6 @@ from quorate.model.sentences import say, with_remedy
 from quorate.model.words import LocalizedError
 
 SECRETS_DIRECTORY = "secrets"
-# Secrets travel beside the replicated log, so on a node that has just joined, an action can be there before its secret.
-ARRIVAL_WAIT_SECONDS = 10.0
-ARRIVAL_POLL_SECONDS = 0.1
 _DIGEST_SUFFIX, _TOMBSTONE_SUFFIX, _NEW_SUFFIX = ".sign", ".gone", ".new"
 
 

@@ -6,7 +6,8 @@ from collections.abc import Callable, Mapping
 
 from quorate.core import effects as fx
 from quorate.host import clock
-from quorate.host.secrets import ARRIVAL_POLL_SECONDS, ARRIVAL_WAIT_SECONDS, SecretError, SecretStore, with_secrets
+from quorate.host.secret_arrival import ARRIVAL_POLL_SECONDS, ARRIVAL_WAIT_SECONDS
+from quorate.host.secrets import SecretError, SecretStore, with_secrets
 from quorate.host.timers import Loop, Timer
 from quorate.model.ids import MILLISECOND
 from quorate.model.secrets import MARK

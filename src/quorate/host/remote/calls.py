@@ -23,7 +23,8 @@ from quorate.core import effects, events
 from quorate.core.remotes import rights
 from quorate.host.agents import bundle_keys
 from quorate.host.keys import remote_key_of
-from quorate.host.secrets import ARRIVAL_POLL_SECONDS, ARRIVAL_WAIT_SECONDS, SecretError, SecretStore
+from quorate.host.secret_arrival import ARRIVAL_POLL_SECONDS, ARRIVAL_WAIT_SECONDS
+from quorate.host.secrets import SecretError, SecretStore
 from quorate.model.cib import bundles
 from quorate.model.entries import ActionRequest
 from quorate.model.files import remote_key
