@@ -28,7 +28,8 @@ def install(package: Path, version: str) -> None:
 
 
 def version_of_program(pid: int) -> str:
-    copy = Path(f"/proc/{pid}/cmdline").read_text().split("\0")[2]
+    _, *arguments = Path(f"/proc/{pid}/cmdline").read_text().split("\0")
+    copy = next(argument for argument in arguments if not argument.startswith("-"))
     return Path(copy, "quorate/__init__.py").read_text().partition('__version__ = "')[2].partition('"')[0]
 
 
