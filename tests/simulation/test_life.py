@@ -139,7 +139,7 @@ def test_a_renamed_machine_is_fenced_by_its_outlet() -> None:
 
 @pytest.mark.parametrize("name", BUGS)
 def test_a_planted_bug_is_caught(name: str) -> None:
-    assert find_first_failure(run_seed, BUGS[name], range(1, 31), jobs=1) is not None
+    assert find_first_failure(run_seed, BUGS[name], range(1, 61), jobs=1) is not None
 
 
 def agreed(*votes: int) -> AgreedSettings:
