@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from quorate.model.patterns import lazy_pattern
 
-_MARKDOWN_LINK = lazy_pattern(r"\[([^\]]+)\]\([^)]+\)")
+_MARKDOWN_LINK = lazy_pattern(r"\[([^\[\]]+)\]\([^()]+\)")
 
 
 def escape(text: str) -> str:
