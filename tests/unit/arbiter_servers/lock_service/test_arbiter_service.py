@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import shutil
+import time
 from collections.abc import Callable, Coroutine
 from pathlib import Path
 from typing import Any
@@ -21,7 +22,7 @@ from quorate.arbiter_servers.lock_service.store import StoreContents, StoreError
 from quorate.core.locks import Lock, LockOutcome, LockRequest
 from quorate.core.plain_locks import PlainOperation
 from quorate.model.arbiters import Operation
-from tests.waiting import PATIENCE_SECONDS
+from tests.waiting import PATIENCE_SECONDS, until
 
 CONFIGURATION = ArbiterConfig(clients=(TokenClient(name="n1", token_sha256="a" * 64),))
 
@@ -219,6 +220,8 @@ def test_a_copy_made_while_the_service_ran_counts_as_new_and_its_tokens_go_on(tm
     assert not first.is_unsettled
     shutil.rmtree(state)
     copy.rename(state)
+    # Tokens go on from the clock in milliseconds. On a disk in memory, the two writes can be faster than that clock.
+    until(lambda: time.time_ns() // 1_000_000 > first.last_token + 2)
     loaded = run_of(state, run, settled=False)
     assert loaded.is_unsettled and loaded.last_token > first.last_token + 2
     assert run_of(state, run).is_unsettled  # it had not settled
