@@ -20,6 +20,7 @@ from quorate.model.arbiters import KIND_OPTIONS, KindOption
 from quorate.model.reports import ExitCode
 from quorate.model.settings import SETTINGS_KEYS, SettingsKey
 from quorate.tools.installation.layout import is_installed_fence_agent
+from quorate.tools.reference.settings import EXAMPLE_FILE
 
 from .quorate_arbiter import arbiter
 from .quorate_witness import witness
@@ -32,26 +33,6 @@ Resources and constraints are not in it: they are in the CIB, which `crm configu
 
 `quorate init` writes the file, and `quorate check` reports its mistakes. It can be the same on all nodes, except for the key
 `node`. Editing it does not change a running cluster: use `quorate settings`."""
-_SETTINGS_EXAMPLE = """\
-cluster = "db"
-node = "n1"
-
-[quorum]
-two_node = true
-
-[[nodes]]
-name = "n1"
-id = 1
-
-[[nodes]]
-name = "n2"
-id = 2
-
-[[links]]
-name = "net0"
-kind = "udp"
-addresses = { n1 = "10.0.0.1", n2 = "10.0.0.2" }
-"""
 
 
 def generate_pages() -> dict[str, str]:
@@ -107,7 +88,7 @@ def _format_settings_page() -> list[str]:
         *lines,
         ".SH ENVIRONMENT",
         *format_definitions([("QUORATE_CONFIG", "Another path of this file.")]),
-        *(".SH EXAMPLE", *format_verbatim(_SETTINGS_EXAMPLE)),
+        *(".SH EXAMPLE", *format_verbatim(EXAMPLE_FILE)),
         *_format_see_also("quorate(8), crm(8), quorate-arbiter(8), quorate-witness(8)", "reference/configuration.md"),
     ]
 

@@ -25,13 +25,8 @@ _SECTION_TITLES = {
     "arbiters": "`[[arbiters]]`, one per arbiter",
 }
 
-_PAGE_INTRO = """# quorate.toml
-
-`/etc/quorate/quorate.toml` defines the cluster's nodes, heartbeat links and quorum. Resources belong in the [CIB](cib.md).
-`quorate init` writes the file. `quorate check` validates it against this machine, and exits with 78 on an error.
-
-```toml
-cluster = "demo"
+EXAMPLE_FILE = """\
+cluster = "db"
 node = "n1"
 
 [quorum]
@@ -50,7 +45,14 @@ name = "net0"
 kind = "udp"
 port = 5405
 addresses = { n1 = "10.0.0.1", n2 = "10.0.0.2" }
-```
+"""
+_PAGE_INTRO = f"""# quorate.toml
+
+`/etc/quorate/quorate.toml` defines the cluster's nodes, heartbeat links and quorum. Resources belong in the [CIB](cib.md).
+`quorate init` writes the file. `quorate check` validates it against this machine, and exits with 78 on an error.
+
+```toml
+{EXAMPLE_FILE}```
 
 ## Keys
 """
