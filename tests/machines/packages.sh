@@ -5,6 +5,7 @@
 # packages.sh machines: ensure that it can build the virtual machines of `make demo-confinement`.
 # packages.sh modules: ensure that it has modprobe, with which `make defects` looks for kernel modules.
 # packages.sh keepalived: ensure that it has keepalived, besides what the lab's nodes need.
+# packages.sh parity: ensure that it has the peers of `make parity`, besides what the lab's nodes need.
 # packages.sh [--optional] [ENGINE]: ensure that it has what the lab's nodes need: the stock resource agents, the demo's
 # web server, and the tools that the agents and the lab call.
 #
@@ -32,6 +33,17 @@ need_managers() {
     need zypper zypper - - -
     need dpkg-scanpackages dpkg-dev - - -
     plugins=$(cd "$(dirname "$0")/../.." && pwd)/build/dnf-plugins
+}
+need_peers() {
+    need corosync corosync corosync corosync -
+    need pacemakerd pacemaker pacemaker pacemaker -
+    need /usr/sbin/crm_mon pacemaker-cli-utils pacemaker-cli pacemaker-cli -
+    need /usr/sbin/crm crmsh - crmsh -
+    need /usr/sbin/sbd sbd sbd sbd -
+    need keepalived keepalived keepalived keepalived keepalived
+    need /usr/sbin/fence_ipmilan fence-agents fence-agents-all fence-agents -
+    need tmux tmux tmux tmux tmux
+    need mkfs.ext4 e2fsprogs e2fsprogs e2fsprogs e2fsprogs
 }
 # Debian does not install dnf's plug-ins beside zypper, so they are only unpacked. Without them one test is skipped.
 plugins=
@@ -69,6 +81,7 @@ else
     [ "$(id -u)" = 0 ] || need newuidmap uidmap shadow-utils shadow shadow
     [ "$engine" != corosync ] || need corosync corosync corosync corosync -
     [ "$engine" != keepalived ] || need keepalived keepalived keepalived keepalived keepalived
+    [ "$engine" != parity ] || need_peers
     if [ "$engine" = patroni ]; then
         need /usr/lib/postgresql postgresql postgresql-server postgresql-server postgresql
         need patroni patroni patroni patroni patroni
@@ -135,7 +148,7 @@ fi
 rm -f "$log"
 unpack_dnf_plugins
 # These services are for the nodes, and must not start when this host boots.
-for service in nginx corosync prometheus apache2 redis-server mariadb haproxy keepalived; do
+for service in nginx corosync pacemaker sbd prometheus apache2 redis-server mariadb haproxy keepalived; do
     case $missing in
     *$service*) [ -d /run/systemd/system ] && systemctl disable --quiet $service 2>/dev/null ;;
     esac
