@@ -1,8 +1,8 @@
-"""An import hook that keeps old module names working, because earlier releases and users' scripts still use them.
+"""The former names of modules, attributes and arguments, which earlier releases and users' scripts still use.
 
-For example, `import quorate.command` returns `quorate.cli.main`, and `python -m quorate.command` runs it. This works in
-every process that has imported this version's `quorate` package. It cannot help a running process of an earlier
-release, or a program that is started by its path.
+An import hook provides the modules. For example, `import quorate.command` returns `quorate.cli.main`, and
+`python -m quorate.command` runs it. This works in every process that has imported this version's `quorate` package. It
+cannot help a running process of an earlier release, or a program that is started by its path.
 
 Every process loads this module, so it imports nothing at start-up that Python has not loaded already.
 """
@@ -39,6 +39,88 @@ FORMER_NAMES = {
     "laboratory.podman": "tests.machines.podman",
     "laboratory.serial_switch": "tests.machines.serial_switch",
     "laboratory.storage": "tests.machines.storage",
+}
+
+# "module" or "module:Class" -> former name -> present name. A row for a class covers its subclasses. `base.aliases`
+# applies this table and the next.
+FORMER_ATTRIBUTES = {
+    "quorate.lab": {
+        "Cable": "SerialCable",
+        "Holding": "AddressHolding",
+        "Plan": "LabPlan",
+        "Request": "ClientRequest",
+        "needs": "missing_prerequisite",
+    },
+    "quorate.lab.lab": {
+        "NAMED": "NAMED_LAB_PREFIX",
+        "PATIENCE_SECONDS": "MIN_TIMEOUT_SECONDS",
+        "PLACE": "LABS_DIRECTORY",
+        "controls": "control_socket_paths",
+        "left_up": "running_lab_names",
+        "make_named": "create_named_lab_directory",
+        "needs": "missing_prerequisite",
+        "typed": "quorate_command",
+    },
+    "quorate.lab.lab:Laboratory": {
+        "all_existing": "detached_lab_directories",
+        "double_holders": "overlapping_holdings",
+        "existing": "connect_to_directory",
+        "heal_cable": "restore_cable",
+        "heal_one_way": "restore_one_way",
+        "holdings": "address_holdings",
+        "leave": "disconnect",
+        "order": "send_command",
+        "requests": "client_requests",
+        "switch_mode": "set_fence_device_mode",
+        "switch_reachable": "set_fence_device_reachable",
+        "unplug": "unplug_power",
+    },
+    "quorate.lab.plan": {"Cable": "SerialCable", "Plan": "LabPlan"},
+    "quorate.lab.timeline": {
+        "Holding": "AddressHolding",
+        "Request": "ClientRequest",
+        "holdings": "holding_periods",
+        "overlaps": "overlapping_periods",
+    },
+    "quorate.lab.timeline:ClientRequest": {"began": "started_at", "ended": "ended_at"},
+    "quorate.lab.stacks": {"FLOATING": "VIRTUAL_IP", "Stack": "ClusterStack"},
+    "quorate.lab.stacks.configuration": {
+        "FLOATING": "VIRTUAL_IP",
+        "NGINX": "NGINX_CONF",
+        "address": "virtual_ip_primitive",
+        "address_on_servers": "cloned_server_configuration",
+        "dummies": "dummy_configuration",
+        "first_configuration": "initial_configuration_xml",
+        "plain_server": "python_server_primitive",
+        "plain_server_files": "python_server_files",
+        "power": "fence_device_primitive",
+        "properties": "cluster_properties",
+        "server": "nginx_primitive",
+        "web": "web_group_configuration",
+    },
+    "quorate.lab.stacks.quorate": {"PACKAGES": "PACKAGES_DIR", "SOURCE": "SOURCE_DIR", "SYSTEM_LOG": "SYSLOG_SCRIPT"},
+    "quorate.lab.stacks.stack": {"Stack": "ClusterStack"},
+    "quorate.lab.stacks.stack:ClusterStack": {
+        "all_online": "wait_until_online",
+        "engine": "engine_patterns",
+        "manager": "manager_patterns",
+        "missing": "missing_prerequisite",
+        "online": "online_nodes",
+        "running": "running_resources",
+        "runs": "wait_until_running",
+        "settled": "wait_until_settled",
+        "until": "wait_until",
+    },
+}
+
+# "module" or "module:Class" -> present name of a function -> former keyword -> present keyword.
+FORMER_KEYWORDS = {
+    "quorate.lab.timeline": {"overlapping_periods": {"held": "holdings_by_node"}},
+    "quorate.lab.timeline:ClientRequest": {"__init__": {"began": "started_at", "ended": "ended_at"}},
+    "quorate.lab.stacks.stack:ClusterStack": {
+        "plan": {"as_real": "like_production"},
+        "wait_until": {"what": "description", "ask": "condition", "step": "interval_s", "grows": "backs_off"},
+    },
 }
 
 

@@ -2,6 +2,8 @@
 heartbeat engine, or with Corosync.
 """
 
+from quorate.base import aliases
+
 from .configuration import VIRTUAL_IP, Configuration, web_server_files
 from .quorate import QuorateCorosyncStack, QuorateStack
 from .stack import ClusterStack, StackError
@@ -15,3 +17,5 @@ __all__ = [
     "StackError",
     "web_server_files",
 ]
+
+aliases.add_former_names(__name__, submodules=("configuration", "quorate", "stack"))
