@@ -30,7 +30,7 @@ def add_former_names(module_name: str, *, submodules: Sequence[str] = ()) -> Non
             getattr(module, "__all__", []).extend(FORMER_ATTRIBUTES.get(row, ()))
 
 
-def _add_to_class_tree(base: type, row: str) -> None:
+def _add_to_class_tree(base: type[object], row: str) -> None:
     _add_aliases(base, row)
     for subclass in base.__subclasses__():
         _add_to_class_tree(subclass, row)
