@@ -142,7 +142,8 @@ def steps_of(
 ) -> list[FenceStep]:
     """Return the steps of one level.
 
-    A reboot with several devices, or with one that cannot reboot, becomes `off` on all devices and then `on` on all.
+    As in Pacemaker, a reboot by one device that cannot reboot is `off` alone. A reboot by several devices is `off` on
+    all of them, and then `on` on those that restore power.
     """
     delays = {device.id: device_delay_ms(device, target, request_id) for device in level.devices}
 
@@ -173,7 +174,7 @@ def steps_of(
     on_steps = [
         make_step(device, "on", delayed=False, essential=False)
         for device in level.devices
-        if not device.self_fence_wait_ms
+        if len(level.devices) > 1 and device.restores_power(capabilities_by_agent.get(device.agent, UNKNOWN_AGENT))
     ]
     return off_steps + on_steps
 

@@ -20,6 +20,7 @@ from quorate.model.agents import parse_metadata
 from quorate.model.agents.error_output import candidate_lines, likeliest_cause
 from quorate.model.cib import Cib, node_names, status
 from quorate.model.cib.document import element_xpath
+from quorate.model.cib.meta import find_possible_meta
 from quorate.model.cib.nvpairs import ordered_sets
 from quorate.model.node_names import ByNodeName, canonical_name, is_same_name
 from quorate.model.patterns import lazy_pattern
@@ -82,6 +83,7 @@ class FenceDevice(msgspec.Struct, frozen=True, kw_only=True):
     # Set only for a virtual device, which stands for the target's self-fencing (`core/fencing/watchdog_fencing`): no
     # agent is run, and the fencing succeeds after this time.
     self_fence_wait_ms: int = msgspec.field(default=0, name="wait_ms")
+    provides_unfencing: bool = False  # The configuration says `provides=unfencing`.
 
     def __post_init__(self) -> None:
         # `ByNodeName` is a dict that ignores the case of node names.
@@ -110,6 +112,16 @@ class FenceDevice(msgspec.Struct, frozen=True, kw_only=True):
     def excludes_node(self, node: str, capabilities: AgentCapabilities) -> bool:
         """Return whether the device's static host list rules out fencing the node."""
         return self.host_check(capabilities) is HostCheck.STATIC and node not in self.hosts
+
+    def restores_power(self, capabilities: AgentCapabilities) -> bool:
+        """Return whether a reboot may end with this device's `on`.
+
+        On a storage device, `on` gives the disk back to a node that may still be running. So the answer is False for a
+        device that unfences, and also while the agent's metadata is unknown.
+        """
+        unfences = self.provides_unfencing or capabilities.unfences_on_join or capabilities.unfences_on_target
+        stays_off = bool(self.self_fence_wait_ms) or self.action_name("reboot") == "off"
+        return "on" in capabilities.actions and not unfences and not stays_off
 
     def node_alias(self, node: str) -> str:
         """Return the name or port by which the device knows a node."""
@@ -274,6 +286,7 @@ def _parse_device(cib: Cib, primitive: Element, *, is_enabled: bool = True) -> F
         return None
     pairs = _nvpair_values(primitive, template, "instance_attributes")
     device_id = primitive.get("id", "")
+    provides_values = (*find_possible_meta(cib, device_id, "provides"), pairs.get("provides", ""))
     return FenceDevice(
         id=device_id,
         agent=primitive.get("type") or source.get("type") or "",
@@ -282,6 +295,7 @@ def _parse_device(cib: Cib, primitive: Element, *, is_enabled: bool = True) -> F
         parameters=parameters_for_agent(pairs),
         hosts=_parse_hosts(pairs),
         banned_nodes=_banned_nodes(cib, device_id),
+        provides_unfencing="unfencing" in map(str.lower, provides_values),
     )
 
 

@@ -18,7 +18,7 @@ from quorate.model.fencing.devices import (
     parse_agent_capabilities,
     read_devices,
 )
-from tests.build import device
+from tests.build import device, meta
 from tests.unit.core.controller.rig import agent_metadata, cib_with
 
 FACTS = {"fence_test": parse_agent_capabilities(agent_metadata(), "stonith:fence_test")}
@@ -193,10 +193,29 @@ def test_a_reboot_by_one_device_is_one_step() -> None:
     assert steps(cib_with(resources=device("a", pcmk_host_list="n2")), "n2", "reboot") == [("a", "reboot", True)]
 
 
-def test_a_reboot_by_a_device_that_cannot_is_off_and_on() -> None:
+def test_a_reboot_by_a_device_that_cannot_is_off_alone() -> None:
     facts = {"fence_test": AgentCapabilities(actions=frozenset({"on", "off"}))}
     cib = cib_with(resources=device("a", pcmk_host_list="n2"))
-    assert steps(cib, "n2", "reboot", facts) == [("a", "off", True), ("a", "on", False)]
+    assert steps(cib, "n2", "reboot", facts) == [("a", "off", True)]
+
+
+@pytest.mark.parametrize(
+    ("metadata", "options", "meta_attributes"),
+    [
+        pytest.param(agent_metadata(on='automatic="1"'), {}, "", id="unfences on join"),
+        pytest.param(agent_metadata(on='on_target="1"'), {}, "", id="unfences on the target"),
+        pytest.param(agent_metadata(), {}, meta("a", provides="unfencing"), id="provides unfencing"),
+        pytest.param(agent_metadata(), {"provides": "Unfencing"}, "", id="provides as a parameter"),
+        pytest.param(agent_metadata(), {"pcmk_reboot_action": "off"}, "", id="configured to stay off"),
+        pytest.param(agent_metadata().replace(b'name="on"', b'name="diag"'), {}, "", id="has no on"),
+        pytest.param(None, {}, "", id="unknown metadata"),
+    ],
+)
+def test_a_reboot_by_several_turns_only_power_devices_on(metadata, options, meta_attributes) -> None:
+    first = device("a", agent="fence_other", **options).replace("</primitive>", f"{meta_attributes}</primitive>")
+    cib = cib_with(resources=first + device("b") + device("c"), topology=TOPOLOGY)
+    facts = FACTS | ({"fence_other": parse_agent_capabilities(metadata, "stonith:fence_other")} if metadata else {})
+    assert steps(cib, "n2", "reboot", facts) == [("a", "off", True), ("b", "off", True), ("b", "on", False)]
 
 
 def test_a_reboot_by_several_is_all_off_then_all_on() -> None:

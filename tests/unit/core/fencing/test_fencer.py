@@ -529,11 +529,15 @@ def test_a_request_that_the_new_graph_does_not_want_is_dropped() -> None:
 
 
 def off_and_on() -> ControllerRig:
-    rig = ControllerRig(cib_with(resources=DEVICE))
+    """Return a rig that reboots n3 through two PDUs, of which the first is off already."""
+    devices = device("a", pcmk_host_list="n3") + device("b", pcmk_host_list="n3")
+    level = '<fencing-level id="l" target="n3" index="1" devices="a,b"/>'
+    rig = ControllerRig(cib_with(resources=devices, topology=level))
     rig.metadata = agent_metadata("on off status monitor")
     rig.all_online()
     lost(rig)
     want(rig)
+    rig.agent_exits(rc=0)
     return rig
 
 
@@ -549,6 +553,8 @@ def test_a_failed_on_changes_nothing() -> None:
     rig = off_and_on()
     rig.agent_exits(rc=0)
     rig.agent_exits(rc=1)
+    rig.agent_exits(rc=1)
+    assert [agent.action for agent in rig.agents()] == ["off", "off", "on", "on"]
     assert len(results(rig)) == 1
     assert rig.fencer._execution.jobs == {}
 
