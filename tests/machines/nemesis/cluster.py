@@ -21,7 +21,7 @@ from quorate.lab.timeline import parse_requests
 from . import machines
 from .administrator import PATIENCE_S, Administrator
 from .faults import Injector
-from .judge import SECOND, Answer, Evidence, Pause, Promise, Shot, Write
+from .judge import SECOND, Answer, Evidence, Pause, Promise, Shot, parse_writes
 from .recipes import Recipe
 from .scenarios import Episode
 from .steps import Command, Confirm, Fault, Kind, Repair, Setting, SlowStop, Step, Until, Wait, format_step
@@ -76,7 +76,7 @@ class Cluster:
         lab = self._lab
         self._writes = _Tail(machines.make_shared_files(lab, self.recipe))
         self._requests = _Tail(Path(lab.directory, "client.log"))
-        self._injector = Injector(lab, self.recipe)
+        self._injector = Injector(lab, has_quorum_disk=self.recipe.voter == "disk", has_dead_switch=self.recipe.has_dead_switch)
         lab.power_on()
         self._stack.wait_until_online(lab, self.recipe.nodes)
         self._stack.configure(lab, self.recipe.nodes[0], machines.configuration(self.recipe))
@@ -234,8 +234,7 @@ class Cluster:
     def _collect(self, repaired: int, trouble: str) -> Played:
         address_holders = self._final_address_holders() if self.recipe.has_address else None
         ended = boottime_ns()
-        lines = (line.split() for line in self._writes.read().splitlines())
-        writes = [Write(node, int(started), int(at)) for node, started, at in lines]
+        writes = parse_writes(self._writes.read())
         answers = [
             Answer(request.answer, request.ended_at)
             for request in parse_requests(self._requests.read())

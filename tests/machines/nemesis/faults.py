@@ -6,17 +6,16 @@ import contextlib
 import os
 import resource
 import signal
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from quorate.lab import Laboratory
 from quorate.lab.plan import CLIENT_NAME
 from tests.cluster.third_party import THIRD
 
-from .recipes import Recipe
 from .steps import Fault, Kind
 
 # A word of each daemon's command line. The supervisor's is also in those of its forks, so it is found as their parent.
-_DAEMONS = {
+DAEMONS = {
     "manager": "quorated",
     "scheduler": "quorate-scheduler",
     "engine": "quorate.host.engine.heartbeat",
@@ -32,8 +31,18 @@ class Injector:
     They may overlap: a cable or a machine works again when the last fault on it is repaired.
     """
 
-    def __init__(self, lab: Laboratory, recipe: Recipe) -> None:
-        self._lab, self._recipe = lab, recipe
+    def __init__(
+        self,
+        lab: Laboratory,
+        *,
+        heartbeat_networks: Sequence[str] = ("net1",),
+        daemons: Mapping[str, str] = DAEMONS,
+        has_quorum_disk: bool = False,
+        has_dead_switch: bool = False,
+    ) -> None:
+        self._lab, self._heartbeat_networks, self._daemons = lab, heartbeat_networks, daemons
+        self._has_quorum_disk, self._has_dead_switch = has_quorum_disk, has_dead_switch
+        self._extra_drops: list[set[tuple[str, str, str]]] = []
         self.lasting: list[Fault] = []
         self._frozen: dict[
             Fault, list[int]
@@ -78,13 +87,22 @@ class Injector:
             case Kind.KILL if fault.value == "supervisor":
                 self._reboot_if_stopped(fault.node)
 
+    @contextlib.contextmanager
+    def drop_paths(self, paths: Iterable[tuple[str, str, str]]) -> Iterator[None]:
+        """Drop the frames on these paths, in addition to those that the active faults drop."""
+        self._extra_drops.append(extra_paths := set(paths))
+        self._drop_frames()
+        yield
+        self._extra_drops.remove(extra_paths)
+        self._drop_frames()
+
     def limit_disk_writes(self) -> None:
         """Make the quorum disk refuse the writes of the nodes that are cut off from it. Call this often: a disk process
         may be new.
 
         The disk is a file, so a file size limit of 0 makes each write fail.
         """
-        if self._recipe.voter != "disk":
+        if not self._has_quorum_disk:
             return
         cut_off = {fault.node for fault in self.lasting if fault.kind in (Kind.ARBITER_CUT, Kind.ISOLATION)}
         for node in cut_off:
@@ -104,25 +122,28 @@ class Injector:
 
     def _apply(self, changed: Fault) -> None:
         """Bring the networks, the quorum disk and the fence device into the state that the active faults demand."""
-        dropped = {path for fault in self.lasting for path in self._paths(fault)}
-        if dropped != self._dropped:
-            self._lab.drop_frames(dropped)
-            self._dropped = dropped
-        if self._recipe.voter == "disk" and changed.kind in (Kind.ARBITER_CUT, Kind.ISOLATION):
+        self._drop_frames()
+        if self._has_quorum_disk and changed.kind in (Kind.ARBITER_CUT, Kind.ISOLATION):
             if not any(Fault(kind, changed.node) in self.lasting for kind in (Kind.ARBITER_CUT, Kind.ISOLATION)):
                 self._limit_file_size(changed.node, resource.RLIM_INFINITY)
             self.limit_disk_writes()
         if changed.kind is Kind.FENCE_FAILURE:
             self._set_switch_mode()
 
+    def _drop_frames(self) -> None:
+        dropped = {path for fault in self.lasting for path in self._paths(fault)}.union(*self._extra_drops)
+        if dropped != self._dropped:
+            self._lab.drop_frames(dropped)
+            self._dropped = dropped
+
     def _set_switch_mode(self) -> None:
         modes = [fault.value for fault in self.lasting if fault.kind is Kind.FENCE_FAILURE]
-        self._lab.set_fence_device_mode("hang" if self._recipe.has_dead_switch else modes[-1] if modes else "ok")
+        self._lab.set_fence_device_mode("hang" if self._has_dead_switch else modes[-1] if modes else "ok")
 
     def _paths(self, fault: Fault) -> Iterator[tuple[str, str, str]]:
         """Yield the paths on which the fault drops all frames."""
         peers = [node for node in self._lab.plan.nodes if node != fault.node]
-        heartbeats = [(peer, "net1") for peer in peers]
+        heartbeats = [(peer, network) for peer in peers for network in self._heartbeat_networks]
         ends = {
             Kind.HEARTBEAT_CUT: heartbeats,
             Kind.ONE_WAY_CUT: heartbeats,
@@ -152,8 +173,8 @@ class Injector:
     def _pids(self, node: str, daemon: str) -> list[int]:
         try:
             if daemon != "supervisor":
-                return self._lab.pids(node, _DAEMONS[daemon])
-            engines = self._lab.pids(node, _DAEMONS["engine"])
+                return self._lab.pids(node, self._daemons[daemon])
+            engines = self._lab.pids(node, self._daemons["engine"])
             return sorted({_parent(pid) for pid in engines} & set(self._lab.pids(node, " run ")))
         except (FileNotFoundError, ProcessLookupError):  # the engine has just died
             return []

@@ -128,6 +128,20 @@ def judge(evidence: Evidence, promise: Promise) -> list[Violation]:
     return sorted(violations, key=lambda violation: violation.at)
 
 
+def parse_writes(text: str) -> list[Write]:
+    """Parse complete lines of the shared file."""
+    return [Write(node, int(started), int(at)) for node, started, at in map(str.split, text.splitlines())]
+
+
+def overlapping_runs(writes: Sequence[Write]) -> list[tuple[Run, Run]]:
+    """Return each pair of runs on different nodes in which the older one wrote after the newer one had begun.
+
+    The order of the lines decides, so no clock can hide an overlap or invent one.
+    """
+    pairs = itertools.combinations(runs_of(writes), 2)
+    return [(old, new) for old, new in pairs if old.node != new.node and old.last_line > new.first_line]
+
+
 def runs_of(writes: Sequence[Write]) -> list[Run]:
     """Return the runs of the service in the order of their first lines."""
     first: dict[tuple[str, int], int] = {}
@@ -153,9 +167,8 @@ def _gaps(times: Sequence[int], evidence: Evidence) -> list[tuple[int, int]]:
 
 
 def _check_writers(evidence: Evidence) -> Iterator[Violation]:
-    """The order of the lines decides, so no clock can hide an overlap or invent one."""
-    for old, new in itertools.combinations(runs_of(evidence.writes), 2):
-        if old.node != new.node and old.last_line > new.first_line and not _is_excused(old, new, evidence.pauses):
+    for old, new in overlapping_runs(evidence.writes):
+        if not _is_excused(old, new, evidence.pauses):
             text = f"{old.node} still wrote {_seconds(old.ended - new.began)} after {new.node} had begun"
             yield Violation(Rule.TWO_WRITERS, new.began, text)
 

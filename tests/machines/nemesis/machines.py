@@ -11,6 +11,7 @@ import dataclasses
 import json
 import os
 import shlex
+from collections.abc import Sequence
 from pathlib import Path
 
 import msgspec
@@ -56,7 +57,7 @@ _OPTIONS = {
 def plan_lab(recipe: Recipe, mutant: str = "") -> LabPlan:
     defence = recipe.defence
     plan = QuorateStack().plan(recipe.nodes, heartbeat_networks=("net1",), two_node=defence.two_node)
-    files = {**plan.files, SETTINGS: (_settings(recipe, plan.files[SETTINGS][0]), 0o644), **_service_files()}
+    files = {**plan.files, SETTINGS: (_settings(recipe, plan.files[SETTINGS][0]), 0o644), **service_files()}
     node_files: dict[str, Files] = {}
     third_boot: list[list[str]] = []
     if recipe.voter == "lock":
@@ -95,12 +96,12 @@ def make_shared_files(lab: Laboratory, recipe: Recipe) -> Path:
     """Make the service's file and the quorum disks, give each node a hard link to them, and return the path of the
     service's file.
     """
-    shared_file = _share(lab, recipe, SHARED_FILE, 0)
+    shared_file = share_file(lab, recipe.nodes, SHARED_FILE, 0)
     if recipe.voter == "disk":
         keys = authkey.parse_key_file(lab.plan.files["/etc/quorate/authkey"][0], "authkey")
         disk_keys = tuple(disk_format.derive_key(key.secret) for key in keys)
         for device in DISKS:
-            create_disk(_share(lab, recipe, device, disk_cluster.DISK_BYTES), "laboratory", (1, 2), disk_keys)
+            create_disk(share_file(lab, recipe.nodes, device, disk_cluster.DISK_BYTES), "laboratory", (1, 2), disk_keys)
     return shared_file
 
 
@@ -126,10 +127,11 @@ def configuration(recipe: Recipe) -> Configuration:
     return Configuration(properties=properties, resources=tuple(resources), defaults={"resource-stickiness": "200"})
 
 
-def _share(lab: Laboratory, recipe: Recipe, path: str, size: int) -> Path:
+def share_file(lab: Laboratory, nodes: Sequence[str], path: str, size: int) -> Path:
+    """Make one file that all these nodes see at `path`, and return its path on the host."""
     original = Path(lab.directory, os.path.basename(path))
     original.write_bytes(bytes(size))
-    for node in recipe.nodes:
+    for node in nodes:
         os.link(original, path_on_host(lab, node, path))
     return original
 
@@ -158,7 +160,8 @@ def _arbiter_table(arbiter: Arbiter) -> str:
     return "\n".join([*lines, *(f"{key} = {json.dumps(value)}" for key, value in options.items())]) + "\n"
 
 
-def _service_files() -> Files:
+def service_files() -> Files:
+    """Return the files of the service that must never run twice."""
     script = (INSIDE / "service.sh").read_text()
     writer = shlex.join(python.script_argv(str(INSIDE / "writer.py")))
     for name, value in {
