@@ -68,6 +68,7 @@ help-all:
 	@echo "make soak-address  a pair without a fence device: all live tests of its virtual IP, also on misleading networks"
 	@echo "make soak-reload the processes of a node are replaced RELOADS=100 times under a client's requests (ENGINE=corosync)"
 	@echo "make nemesis     FAULTS=1000 random faults on live clusters of each recipe, judged from outside (RECIPES=lock-lapse,fencing SEED=1 JOBS=9 MUTANT=name)"
+	@echo "make parity      the same scenarios on quorate and on Pacemaker or keepalived; fails where quorate is worse (ONLY=plain DRAW=40 DEBIAN=trixie)"
 	@echo "make truth       checks the predictions of quorate prove for five clusters on live nodes (CLUSTER=web, lock, disk, database or unstoppable: one)"
 	@echo "make predictions every predicting command and all advice, on five live clusters with a past (CLUSTER=patroni ONLY=\"stop drill\" JOBS=2)"
 	@echo "make demo-machines  two machines with systemd are set up by docs/start/tutorial.md; then what a client notices when they are upgraded, rebooted or lost"
@@ -348,6 +349,16 @@ nemesis: .venv/.ready packages
 	@$(PYTHON) -m tests.machines.nemesis $(if $(RECIPES),--recipes "$(RECIPES)") $(if $(SCENARIOS),--scenarios "$(SCENARIOS)") \
 		$(if $(FAULTS),--faults $(FAULTS)) $(if $(SEED),--seed $(SEED)) $(if $(EPISODE),--episode $(EPISODE)) \
 		$(if $(JOBS),--jobs $(JOBS)) $(if $(MUTANT),--mutant $(MUTANT)) $(WITH)
+
+.PHONY: parity
+parity: .venv/.ready
+ifdef DEBIAN
+	@sh tests/machines/parity/debian.sh $(DEBIAN) $(MAKE) parity DEBIAN=
+else
+	@sh tests/machines/packages.sh parity
+	@$(PYTHON) -m tests.machines.parity $(if $(ONLY),--only "$(ONLY)") $(if $(FILE),--file "$(FILE)") $(if $(DRAW),--draw $(DRAW)) \
+		$(if $(SEED),--seed $(SEED)) $(if $(RELEASE),--release $(RELEASE)) $(if $(JOBS),--jobs $(JOBS)) $(WITH)
+endif
 
 truth: .venv/.ready packages
 	@QUORATE_TRUTH=$(or $(CLUSTER),all) $(BIN)/pytest -s tests/cluster/test_proof_is_true.py
