@@ -110,3 +110,10 @@ class EqualTimersPeerStack(PeerStack):
 
     def timer_lines(self, token_ms: int) -> list[str]:
         return format_timeout_lines(token_ms)
+
+
+class DefaultPeerStack(PeerStack):
+    """The peer with the timers that Corosync ships."""
+
+    def timer_lines(self, token_ms: int) -> list[str]:
+        return []

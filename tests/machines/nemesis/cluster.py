@@ -76,7 +76,9 @@ class Cluster:
         lab = self._lab
         self._writes = _Tail(machines.make_shared_files(lab, self.recipe))
         self._requests = _Tail(Path(lab.directory, "client.log"))
-        self._injector = Injector(lab, has_quorum_disk=self.recipe.voter == "disk", has_dead_switch=self.recipe.has_dead_switch)
+        self._injector = Injector(
+            lab, has_quorum_disk=self.recipe.voter == "disk", has_dead_switch=self.recipe.has_dead_switch
+        )
         lab.power_on()
         self._stack.wait_until_online(lab, self.recipe.nodes)
         self._stack.configure(lab, self.recipe.nodes[0], machines.configuration(self.recipe))

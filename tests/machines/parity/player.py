@@ -1,0 +1,224 @@
+"""`python -m tests.machines.parity.player DIRECTORY` plays the run that is requested in that directory.
+
+It leaves the nodes' logs, a timeline and the outcome there. Without an outcome, its last line of output says why.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from pathlib import Path
+from xml.etree.ElementTree import ParseError
+
+import msgspec
+
+from quorate.lab import LaboratoryError, kernel
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.lab import PATH
+from quorate.lab.plan import CLIENT_NAME
+from quorate.lab.stacks import StackError
+from tests.machines.nemesis.judge import SECOND, parse_writes
+
+from .cluster import Cluster
+from .evidence import Evidence, format_timeline, outages, outcome_of, parse_agent_calls
+from .observer import ADDRESS, MACHINE
+from .scenario import Await, Command, Repair, Scenario, ScenarioError, Step, Trouble, Wait, format_step
+from .stacks import STATUS, make_stack
+from .troubles import Troubles
+
+REQUEST_FILE, OUTCOME_FILE = "request.json", "outcome.json"
+POLL_S = 0.1
+REST_S = 6  # The measurement begins this long after the service, so that the monitors are in the same phase each time.
+PATIENCE_S = 90  # What has not happened after this time does not happen without a person.
+# A run lasts at least this long after its last step. That covers a boot, or the peer's timeouts and its fencing delay.
+WATCH_S = {"pacemaker": 30, "keepalived": 20}
+STEADY_S = 5  # A run ends when the client has been served for this long.
+
+
+class RunRequest(msgspec.Struct, frozen=True):
+    scenario: Scenario
+    stack: str
+    checkout: str  # quorate runs from here.
+
+
+class Player:
+    """Executes the steps of a scenario on a started cluster, and keeps sampling it meanwhile."""
+
+    def __init__(self, cluster: Cluster, troubles: Troubles) -> None:
+        self._cluster, self._lab, self._troubles = cluster, cluster.lab, troubles
+        self._steps: list[tuple[int, str]] = []
+        self._has_struck = False
+
+    def play(self) -> Evidence:
+        scenario = self._cluster.scenario
+        self._prepare(Await("service", "n1"), Wait(REST_S))
+        for service in self._cluster.services.pid_files:
+            if not self._cluster.observer.current("n1", service):
+                raise ScenarioError(f"{service} has not started on n1")
+        if scenario.preparation:
+            self._prepare(*scenario.preparation, Wait(REST_S))
+        began = boottime_ns()
+        self._troubles.poll()
+        failed_steps = [format_step(step) for step in scenario.steps if not self._execute(step)]
+        self._wait(WATCH_S[scenario.setup.peer])
+        self._wait(PATIENCE_S - WATCH_S[scenario.setup.peer], self._is_steady, interval_s=1)
+        if errors := self._cluster.devices.errors:
+            raise ScenarioError(f"an emulated device has failed: {errors[0]!r}")
+        return self._collect(began, failed_steps)
+
+    def _prepare(self, *steps: Step) -> None:
+        for step in steps:
+            if not self._execute(step):
+                raise ScenarioError(f"`{format_step(step)}` failed before the measurement")
+
+    def _execute(self, step: Step) -> bool:
+        """Execute a step, and return whether it succeeded."""
+        self._note(format_step(step))
+        match step:
+            case Trouble():
+                self._begin_trouble(step)
+            case Repair(name, nodes):
+                for node in nodes:
+                    self._troubles.repair(name, node)
+            case Wait(seconds):
+                self._wait(seconds)
+            case Command():
+                return self._type(step)
+            case Await(condition):
+                since, interval_s = boottime_ns(), 2 if condition in ("online", "fenced") else 0
+                return self._wait(PATIENCE_S, lambda: self._holds(step, since), interval_s)
+        return True
+
+    def _note(self, text: str) -> None:
+        self._steps.append((boottime_ns(), text))
+        print(time.strftime("%T"), text, flush=True)
+
+    def _begin_trouble(self, trouble: Trouble) -> None:
+        """Begin a trouble. It may miss only after an earlier one, which can have cost a stack its node."""
+        missed_nodes = [node for node in trouble.nodes if not self._troubles.begin(trouble.name, node)]
+        if len(missed_nodes) == len(trouble.nodes) and not self._has_struck:
+            raise ScenarioError(f"`{format_step(trouble)}` finds nothing to hit")
+        if missed_nodes:
+            self._note(f"there is nothing to hit on {','.join(missed_nodes)}")
+        self._has_struck = True
+
+    def _wait(self, seconds: float, is_done: Callable[[], bool] = lambda: False, interval_s: float = 0) -> bool:
+        """Sample the cluster until the time is over or `is_done`, which is asked every `interval_s`."""
+        deadline, next_check = boottime_ns() + seconds * SECOND, 0.0
+        while (now := boottime_ns()) < deadline:
+            self._troubles.poll()
+            if now >= next_check:
+                if is_done():
+                    return True
+                next_check = now + interval_s * SECOND
+            time.sleep(min(POLL_S, (deadline - now) / SECOND))
+        return False
+
+    def _type(self, command: Command) -> bool:
+        argv = ["timeout", "--signal=KILL", str(PATIENCE_S), "sh", "-c", command.line]
+        argv = ["setsid", "--fork", *argv] if command.is_background else argv
+        if command.node == CLIENT_NAME:
+            process = subprocess.Popen(
+                ["nsenter", f"--net=/proc/{self._lab.send_command('state')['client']}/ns/net", *argv]
+            )
+        elif self._cluster.observer.current(command.node, MACHINE):
+            process = self._lab.popen(command.node, argv)
+        else:
+            return False
+        self._wait(PATIENCE_S + 1, lambda: process.poll() is not None)
+        if process.returncode == 127:
+            raise ScenarioError(f"`{format_step(command)}`: a program was not found")
+        return process.returncode == 0
+
+    def _holds(self, step: Await, since: int) -> bool:
+        observer = self._cluster.observer
+        if step.condition == "address":
+            return observer.current(step.node, ADDRESS) is not None
+        if step.condition == "service":
+            request = self._lab.last_request()
+            is_answered = request is not None and request.started_at > since and request.answer == step.node
+            return is_answered and self._cluster.devices.has_access(step.node, boottime_ns())
+        viewers = (node for node in self._lab.plan.nodes if node != step.node and observer.current(node, MACHINE))
+        viewer = next(viewers, step.node)
+        try:
+            if step.condition == "online":
+                return step.node in STATUS.online_nodes(self._lab, viewer)
+            fencing = f".//fence_event[@status='success'][@target='{step.node}'][@action!='on']"
+            return STATUS.status(self._lab, viewer).find(fencing) is not None
+        except (LaboratoryError, ParseError) as error:
+            print(f"{viewer} has no status yet: {error}")
+            return False
+
+    def _answer_times(self) -> list[int]:
+        requests, devices = self._lab.client_requests(), self._cluster.devices
+        return [
+            request.ended_at
+            for request in requests
+            if request.answer and devices.has_access(request.answer, request.ended_at)
+        ]
+
+    def _is_steady(self) -> bool:
+        now = boottime_ns()
+        return not outages(self._answer_times(), now - STEADY_S * SECOND, now)
+
+    def _collect(self, began: int, failed_steps: list[str]) -> Evidence:
+        cluster, ended = self._cluster, boottime_ns()
+        writes = parse_writes(cluster.data_file.read_text().rpartition("\n")[0])
+        orders = [event for event in self._lab.events() if event["event"] == "switch-order"]
+        power_calls = [(order["t"], f"power {order['action']} {order['plug']}") for order in orders]
+        return Evidence(
+            began=began,
+            ended=ended,
+            is_harmless=cluster.scenario.setup.peer == "keepalived",
+            answer_times=self._answer_times(),
+            writes=[write for write in writes if cluster.devices.has_access(write.node, write.at)],
+            periods=cluster.observer.periods,
+            access_changes=list(cluster.devices.access_changes),
+            agent_calls=parse_agent_calls(cluster.calls_file.read_text()),
+            device_calls=power_calls if cluster.scenario.setup.kind == "switch" else list(cluster.devices.calls),
+            steps=self._steps,
+            failed_steps=failed_steps,
+        )
+
+
+def play_run(directory: Path) -> None:
+    request = msgspec.json.decode((directory / REQUEST_FILE).read_bytes(), type=RunRequest)
+    with contextlib.ExitStack() as cleanup:
+        cluster = Cluster(
+            request.scenario, make_stack(request.stack, request.scenario, Path(request.checkout)), cleanup
+        )
+        cleanup.callback(cluster.keep_logs, directory)
+        troubles = cleanup.enter_context(contextlib.closing(Troubles(cluster)))
+        cluster.start()
+        evidence = Player(cluster, troubles).play()
+    (directory / "timeline.txt").write_text(format_timeline(evidence))
+    partial_file = directory / f"{OUTCOME_FILE}.new"
+    partial_file.write_bytes(msgspec.json.encode(outcome_of(evidence)))
+    partial_file.rename(directory / OUTCOME_FILE)
+
+
+def _on_termination(*_: object) -> None:
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)  # A second signal must not interrupt the thawing of a disk.
+    sys.exit("the run was interrupted")
+
+
+def main() -> None:
+    signal.signal(signal.SIGTERM, _on_termination)
+    kernel.die_with_parent(signal.SIGTERM)
+    kernel.unshare(kernel.CLONE_NEWNS)
+    kernel.mount("none", "/", flags=kernel.MS_REC | kernel.MS_PRIVATE)
+    os.environ["PATH"] = PATH
+    os.umask(0o022)
+    try:
+        play_run(Path(sys.argv[1]))
+    except (ScenarioError, LaboratoryError, StackError) as error:
+        sys.exit(" ".join(str(error).split()))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,257 @@
+"""The cluster software under test, set up as its manual says and with its shipped defaults.
+
+Each stack plans the lab's nodes, and then installs itself on the running machines. The shell script `START` starts it,
+also at each later boot, and `stop_script` stops it cleanly.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import re
+import shlex
+import subprocess
+import time
+from abc import ABC, abstractmethod
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+from quorate.lab import Laboratory, LabPlan
+from quorate.lab.lab import PATH
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
+from quorate.lab.stacks.quorate import BIN, SYSLOG_SCRIPT
+from quorate.model import python
+from tests.machines import ROOT
+from tests.machines.nemesis.faults import DAEMONS
+from tests.machines.nemesis.machines import SETTINGS, WATCHDOG
+from tests.machines.peer_stack import DefaultPeerStack
+
+from .scenario import Scenario, ScenarioError
+from .workloads import format_inside_command, format_keepalived_conf, script_file
+
+START = "/etc/start-cluster"
+START_IN_BACKGROUND = f"setsid --fork {START} </dev/null >>/var/log/boot-0.log 2>&1"
+STATUS = QuorateStack()  # Its methods that read `crm_mon` work for Pacemaker too.
+FENCING_DELAY_S = 15
+STAGING_S = 8
+KEEPALIVED_CONF = "/etc/keepalived/keepalived.conf"
+_KEEPALIVED_START = f"[ ! -e {KEEPALIVED_CONF} ] || exec keepalived --dont-fork --log-console --no-syslog"
+# sbd and Pacemaker reset a node through SysRq, which would hit the host. Without it they call reboot(2), which ends only
+# the node's PID namespace.
+_MASK_SYSRQ = """for file in /proc/sysrq-trigger /proc/sys/kernel/sysrq; do
+    [ ! -e $file ] || mount --bind /dev/null $file || exit
+done
+"""
+# The lab's watchdog takes no ioctl, so sbd does not set its timeout (-T), and the bridge does.
+_SBD_START = f"""set -a; . /etc/default/sbd; SBD_WATCHDOG_DEV=/run/watchdog SBD_MOVE_TO_ROOT_CGROUP=no; set +a
+[ -p /run/watchdog ] || mkfifo /run/watchdog
+{format_inside_command("sbd_watchdog.py", "/run/watchdog", WATCHDOG)} $SBD_WATCHDOG_TIMEOUT &
+sbd -T -p /run/sbd.pid watch || exit
+"""
+
+
+def run_script(lab: Laboratory, node: str, script: str, stdin: str = "") -> str:
+    return lab.run(node, ["sh", "-ec", script], input=stdin).stdout
+
+
+class Stack(ABC):
+    """One kind of cluster software in one scenario."""
+
+    daemons: Mapping[str, str]  # A word of the command lines of its "manager" and its "engine".
+    state_directories: Sequence[str] = ()
+    stop_script: str
+
+    def __init__(self, scenario: Scenario) -> None:
+        self.scenario, self.setup = scenario, scenario.setup
+
+    @abstractmethod
+    def plan(self) -> LabPlan:
+        """Return the plan of the lab, with the file `START`."""
+
+    @abstractmethod
+    def install(self, lab: Laboratory, devices: str, resources: str) -> None:
+        """Form the cluster, and give it these fence devices and resources."""
+
+    @abstractmethod
+    def programs(self) -> list[Path]:
+        """Return the executable files that `paged-out` evicts from memory."""
+
+    def _configure(self, lab: Laboratory, devices: str, resources: str) -> None:
+        """Load the configuration with the stack's own crm shell."""
+        load = "cat >/tmp/configuration; crm -F configure load update /tmp/configuration"
+        STATUS.wait_until_online(lab)
+        if self.setup.staged:
+            run_script(lab, "n1", load, devices.replace("provides=unfencing", "target-role=Stopped"))
+            time.sleep(STAGING_S)
+            devices = devices.replace("provides=unfencing", "provides=unfencing target-role=Started")
+        placement = (
+            f"location home service 50: n1\nrsc_defaults resource-stickiness={0 if self.setup.failback else 100}\n"
+        )
+        for line in self.scenario.configuration:
+            if line.startswith(("property", "rsc_defaults", "op_defaults")):  # One load cannot name a set twice.
+                run_script(lab, "n1", load, line)
+            else:
+                resources += f"{line}\n"
+        run_script(lab, "n1", load, devices + resources + placement)
+
+
+class Pacemaker(Stack):
+    daemons = {"manager": "pacemaker-controld", "engine": "corosync -f"}
+    state_directories = ("/var/lib/pacemaker", "/var/lib/corosync", "/var/log/pacemaker", "/var/log/corosync")
+    stop_script = """stop() { pid=$(pgrep -ox $1) && kill $pid && while kill -0 $pid; do sleep 0.1; done; }
+stop pacemakerd; stop corosync; stop sbd; true"""
+
+    def plan(self) -> LabPlan:
+        plan = DefaultPeerStack().plan(self.setup.nodes, two_node=self.setup.node_count == 2)
+        start = (
+            f"{_MASK_SYSRQ}corosync -f &\nuntil corosync-cfgtool -s >/dev/null 2>&1; do sleep 0.2; done\n"
+            f"{_SBD_START if self.setup.kind == 'watchdog' else ''}"
+            "until pacemakerd -f || [ $? = 100 ]; do sleep 1; done"  # Its unit restarts it in the same way.
+        )
+        return dataclasses.replace(
+            plan,
+            files={**plan.files, START: script_file(start)},
+            boot=(plan.boot[0], tuple(python.script_argv(SYSLOG_SCRIPT))),
+            environment={**plan.environment, "HOME": "/tmp"},
+            # Added programs move the real /usr/sbin, and Pacemaker recognizes sbd by its path.
+            sbin=plan.sbin if self.setup.kind == "switch" else {},
+        )
+
+    def install(self, lab: Laboratory, devices: str, resources: str) -> None:
+        if self.setup.kind == "watchdog":
+            timeout_s = int(run_script(lab, "n1", ". /etc/default/sbd; echo $SBD_WATCHDOG_TIMEOUT"))
+            resources += f"property stonith-watchdog-timeout={2 * timeout_s}s\n"
+        elif self.setup.node_count == 2:
+            resources = re.sub(r"(?m)^(primitive service \S+|group service .*)", r"\1 meta priority=1", resources)
+            resources += f"property priority-fencing-delay={FENCING_DELAY_S}s\n"
+        self._configure(lab, devices, resources)
+
+    def programs(self) -> list[Path]:
+        """Corosync is left out, because it locks its memory only where it may raise its limits."""
+        return [*Path("/usr").glob("lib*/pacemaker/pacemaker-*"), Path("/usr/sbin/pacemakerd")]
+
+
+class Keepalived(Stack):
+    daemons = {"manager": "--dont-fork", "engine": "--dont-fork"}
+    stop_script = "pid=$(pgrep -ox keepalived) && kill $pid && while kill -0 $pid; do sleep 0.1; done; true"
+
+    def plan(self) -> LabPlan:
+        files = {START: script_file(_KEEPALIVED_START)}
+        return LabPlan(nodes=self.setup.nodes, files=files, keep_paths=(ROOT,), environment={"PATH": PATH})
+
+    def install(self, lab: Laboratory, devices: str, resources: str) -> None:
+        for node in self.setup.nodes:
+            run_script(
+                lab, node, f"cat >{KEEPALIVED_CONF}; {START_IN_BACKGROUND}", format_keepalived_conf(self.scenario, node)
+            )
+            STATUS.wait_until("n1 has the address", lambda: lab.address_holders(VIRTUAL_IP) == ["n1"], interval_s=1)
+        time.sleep(4)  # The last backup has heard the master by then.
+
+    def programs(self) -> list[Path]:
+        return [Path("/usr/sbin/keepalived")]
+
+
+class Quorate(Stack):
+    """quorate from the environment of a checkout. Its own `init` or `import` writes the settings."""
+
+    daemons = DAEMONS
+    state_directories = ("/var/lib/quorate", "/var/log/quorate")
+    stop_script = "systemctl stop quorate"
+
+    def __init__(self, scenario: Scenario, checkout: Path) -> None:
+        super().__init__(scenario)
+        self._checkout, self._bin = checkout, BIN if checkout == Path(ROOT) else str(checkout / ".venv/bin")
+
+    def plan(self) -> LabPlan:
+        plan = QuorateStack().plan(self.setup.nodes, like_production=True)
+        files = {path: file for path, file in plan.files.items() if not path.startswith("/etc/quorate/")}
+        return dataclasses.replace(
+            plan,
+            files={**files, START: script_file(f"[ ! -e {SETTINGS} ] || exec quorate run\n{_KEEPALIVED_START}")},
+            keep_paths=(*plan.keep_paths, str(self._checkout)),
+            environment={**plan.environment, "PATH": f"{self._bin}:{PATH}"},
+            sbin={name: path.replace(BIN, self._bin) for name, path in plan.sbin.items()},
+        )
+
+    def install(self, lab: Laboratory, devices: str, resources: str) -> None:
+        if self.setup.kind == "import":
+            self._import_keepalived(lab)
+        elif self.setup.kind == "recipe":
+            self._follow_recipe(lab)
+        else:
+            run_script(lab, "n1", f"{self._format_init(lab, (0, 1))}; quorate keygen /etc/quorate/authkey")
+            self._enrol(lab, self.setup.nodes[1:])
+            self._start(lab, self.setup.nodes)
+            watchdog_property = "property stonith-enabled=false\n" if self.setup.kind == "watchdog" else ""
+            self._configure(lab, devices, resources + watchdog_property)
+
+    def programs(self) -> list[Path]:
+        """These are the interpreter, and the two libraries that the manager needs most."""
+        code = "import _asyncio, lxml.etree, sys; print(sys.executable, lxml.etree.__file__, getattr(_asyncio, '__file__', ''))"
+        return list(map(Path, subprocess.check_output([f"{self._bin}/python", "-Pc", code], text=True).split()))
+
+    @property
+    def _network(self) -> int:
+        """The number of the network that has the first heartbeat link."""
+        return int(self.setup.private_link)
+
+    def _format_init(self, lab: Laboratory, networks: Sequence[int]) -> str:
+        members = (
+            f"{node}={','.join(lab.plan.address(node, number) for number in networks)}" for node in self.setup.nodes
+        )
+        return f"quorate init --cluster parity --node {' --node '.join(members)}"
+
+    def _enrol(self, lab: Laboratory, nodes: Sequence[str], options: str = "") -> None:
+        for node in nodes:
+            invitation = lab.popen("n1", ["quorate", "invite", node], stdout=subprocess.PIPE, text=True)
+            code = next((line.split()[-1] for line in invitation.stdout or () if "quorate join" in line), "")
+            run_script(lab, node, f"quorate join {options} {lab.plan.address('n1', self._network)}", code)
+            invitation.wait(60)
+
+    def _start(self, lab: Laboratory, nodes: Sequence[str]) -> None:
+        for node in nodes:
+            if self.setup.log_file:
+                setting = shlex.quote('1i log_file = "/var/log/quorate/quorate.log"')
+                run_script(lab, node, f"mkdir -p /var/log/quorate; sed -i {setting} {SETTINGS}")
+            watchdog_table = f'\n[watchdog]\ndevice = "{WATCHDOG}"\n' if self.setup.kind == "watchdog" else ""
+            run_script(lab, node, f"cat >>{SETTINGS}; {START_IN_BACKGROUND}", watchdog_table)
+
+    def _follow_recipe(self, lab: Laboratory) -> None:
+        """Type the commands of docs/recipes/keepalived.md. For `--start`, the nodes pretend to have systemd."""
+        for node in self.setup.nodes:
+            run_script(
+                lab, node, "mkdir -p /run/systemd/system /etc/systemd/system; touch /etc/systemd/system/quorate.service"
+            )
+        run_script(lab, "n1", f"{self._format_init(lab, (self._network,))} --virtual-ip {VIRTUAL_IP}/24 --start")
+        self._enrol(lab, self.setup.nodes[1:], "--start")
+        is_proxy = self.scenario.workload.kind == "proxy"
+        for node in self.setup.nodes:
+            run_script(lab, node, f"rm -r /run/systemd/system; {'touch /etc/web-is-managed' if is_proxy else ''}")
+        STATUS.wait_until_online(lab)
+        if is_proxy:
+            run_script(lab, "n1", self._recipe_commands("Add nginx or HAProxy").replace("systemd:nginx", "lsb:web"))
+        if self.setup.failback:
+            run_script(lab, "n1", self._recipe_commands("Prefer a node"))
+
+    def _recipe_commands(self, heading: str) -> str:
+        page = self._checkout / "docs/recipes/keepalived.md"
+        if block := re.search(rf"\n## {heading}\n.*?```sh\n(.*?)```", page.read_text(), re.DOTALL):
+            return block[1]
+        raise ScenarioError(f"{page} has no commands under {heading!r}")
+
+    def _import_keepalived(self, lab: Laboratory) -> None:
+        """Run keepalived, and move n1 and n2 to quorate as docs/recipes/keepalived-import.md says."""
+        Keepalived(self.scenario).install(lab, "", "")
+        command, pair = "quorate import --from keepalived", ("n1", "n2")
+        run_script(lab, "n1", "mkdir /var/lib/n2; cat >/var/lib/n2/keepalived.conf", lab.read("n2", KEEPALIVED_CONF))
+        run_script(lab, "n1", f"{command} --peer n2={lab.plan.address('n2', self._network)} --peer-conf /var/lib/n2")
+        self._enrol(lab, pair[1:])
+        self._start(lab, pair)
+        STATUS.wait_until_online(lab, pair)
+        for node, step in (("n2", "switch"), ("n1", "switch"), ("n1", "manage")):
+            run_script(lab, node, f"{command} {step}")
+
+
+def make_stack(name: str, scenario: Scenario, checkout: Path) -> Stack:
+    if name == "quorate":
+        return Quorate(scenario, checkout)
+    return Pacemaker(scenario) if name == "pacemaker" else Keepalived(scenario)

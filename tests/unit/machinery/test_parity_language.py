@@ -1,0 +1,76 @@
+"""The scenarios of `make parity`: their language, its page, and the drawing from seeds."""
+
+import re
+from typing import get_args
+
+import pytest
+
+from tests import REPO_ROOT
+from tests.machines.parity.draw import draw_scenario
+from tests.machines.parity.language import WRITTEN_FILES, parse_scenarios, read_scenarios
+from tests.machines.parity.outcome import Harm
+from tests.machines.parity.scenario import Command, Protection, Repair, ScenarioError, Setup, Trouble, Wait, Workload
+from tests.machines.parity.troubles import TROUBLES
+
+PAGE = REPO_ROOT / "docs/dev/parity.md"
+HEAD = "[example]\nsetup switch\nworkload web\n"
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "cp1252"])
+def test_a_file_is_read_however_it_was_saved(tmp_path, encoding):
+    text = "# café\n[a]\nsetup bmc nodes=3 power-off=2s failback\nworkload web\non n2: true &\nmeasure\n\tpause n1,n3 for 1.5s \n"
+    (tmp_path / "file").write_text(text, encoding=encoding, newline="\r\n")
+    (scenario,) = read_scenarios([tmp_path / "file"])
+    assert scenario.setup == Setup("bmc", 3, power_off=2, failback=True)
+    assert scenario.preparation == (Command("n2", "true", is_background=True),)
+    assert scenario.steps == (Trouble("pause", ("n1", "n3")), Wait(1.5), Repair("pause", ("n1", "n3")))
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ("setup switch", "1: a scenario begins with its name"),
+        ("[a]\nworkload web", "2: expected `setup"),
+        ("[a]\nsetup swich", "2: .*swich"),
+        ("[a]\nsetup switch nodes=1", "2: .*nodes"),
+        ("[a]\nsetup switch colour=red", "2: .*colour"),
+        ("[a]\nsetup switch power-off=3s", "2: power-off applies only to bmc"),
+        ("[a]\nsetup recipe\nworkload database", "3: database is no workload"),
+        (HEAD, "1: example needs"),
+        (HEAD + "pause n3", "4: n3 names no nodes"),
+        (HEAD + "dead-bmc n1", "4: dead-bmc is no trouble"),
+        (HEAD + "wait 5", "4: 5 is no duration"),
+        (HEAD + "await luck n1", "4: luck is no condition"),
+        (HEAD + "crash n1 for 2s", "4: crash has no duration"),
+        (HEAD + "repair pause n1", "4: pause has not begun"),
+        (HEAD + "pause n1\npause all", "5: pause has begun already"),
+    ],
+)
+def test_a_mistake_is_refused_with_its_line(text, message):
+    with pytest.raises(ScenarioError, match=f"^file:{message}"):
+        parse_scenarios(text, "file")
+
+
+def test_seeds_combine_each_setup_with_each_trouble_that_fits_it():
+    scenarios = parse_scenarios("".join(map(draw_scenario, range(1500))), "drawn")
+    drawn_pairs = {
+        (scenario.setup.kind, step.name)
+        for scenario in scenarios
+        for step in scenario.steps
+        if isinstance(step, Trouble)
+    }
+    assert drawn_pairs == {
+        (kind, name) for kind in get_args(Protection) for name in TROUBLES if TROUBLES[name].fits(Setup(kind))
+    }
+    assert draw_scenario(7) == draw_scenario(7)
+
+
+def test_the_example_of_the_page_is_a_written_scenario():
+    (example,) = parse_scenarios(re.search(r"```ini\n(.*?)```", PAGE.read_text(), re.DOTALL)[1], "page")
+    assert example in read_scenarios(WRITTEN_FILES)
+
+
+def test_the_page_names_every_word_of_the_language():
+    options = {*Setup.__struct_encode_fields__, *Workload.__struct_encode_fields__} - {"kind"}
+    words = {*TROUBLES, *get_args(Protection), *options, *(harm.value for harm in Harm)}
+    assert words - set(re.findall(r"`([\w-]+)", PAGE.read_text())) == set()
