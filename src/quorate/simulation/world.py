@@ -57,6 +57,7 @@ class World:
         self._sequence = 0
         self._cancelled: set[int] = set()  # the handles of cancelled actions that are still in the queue
         self._streams: list[tuple[str, random.Random]] = []
+        self._fault_phase = 0  # counts the calls of `drop_fault_steps`
 
     def random_stream(self, name: str) -> random.Random:
         """Return a separate random generator, so that the draws of one component do not shift those of another."""
@@ -80,6 +81,15 @@ class World:
         self._sequence = handle = self._sequence + 1
         heapq.heappush(self._queue, (self.now + delay if delay > 0 else self.now, handle, action))
         return handle
+
+    def schedule_fault_step(self, delay: int, action: Action) -> None:
+        """Schedule a later step of a fault that disturbs the cluster. A step that repairs something uses `after`."""
+        phase = self._fault_phase
+        self.after(delay, lambda: action() if self._fault_phase == phase else None)
+
+    def drop_fault_steps(self) -> None:
+        """Drop the fault steps that have not run yet, so that none of them disturbs the check of a healed cluster."""
+        self._fault_phase += 1
 
     def cancel(self, handle: int) -> None:
         self._cancelled.add(handle)

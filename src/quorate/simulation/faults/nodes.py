@@ -316,7 +316,7 @@ class KillEveryCorosync(Fault, frozen=True, kw_only=True):
 
     def begin(self, cluster: SimulatedCluster) -> None:
         for name, delay_ns in self.delays_ns.items():
-            cluster.world.after(delay_ns, _corosync_node(cluster, name).kill_corosync)
+            cluster.world.schedule_fault_step(delay_ns, _corosync_node(cluster, name).kill_corosync)
 
     @classmethod
     def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self | None:

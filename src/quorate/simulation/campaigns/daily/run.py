@@ -356,6 +356,7 @@ class SimulatedDay:
     def _recover(self, catalog: ScenarioCatalog) -> None:
         """End all faults, undo the temporary changes, and check that the cluster recovers completely."""
         self.world.note("peace", "all troubles end")  # "peace" marks the end of all faults in the trace
+        self.world.drop_fault_steps()
         for fault in tuple(self._active_faults):
             self._end_fault(fault)
         catalog.undo_changes(self)

@@ -258,7 +258,7 @@ def write_the_same(day: SimulatedDay) -> str:
                 serial=serial, request=key, kind="modify", section="nodes", xml=xml.encode(), allow_create=True
             )
             day.cluster.ask(name, change)
-            day.world.after(300 * MILLISECOND, write_attribute)
+            day.world.schedule_fault_step(300 * MILLISECOND, write_attribute)
 
     write_attribute()
     if day.crm(f"resource stop {clones[0]}") == 0:

@@ -86,7 +86,6 @@ class LifecycleSimulation:
         self.node_kept_offline = ""  # a node that must not be powered on yet
         self._scenario_names = scenario_names
         self.outcome = LifecycleOutcome(seed=seed, node_count=len(self.cluster.nodes))
-        self._faults_disabled = False  # no new fault may be injected
 
     def run(self, scenarios: Mapping[str, Callable[[LifecycleSimulation], str]]) -> LifecycleOutcome:
         try:
@@ -127,7 +126,6 @@ class LifecycleSimulation:
 
         If `with_fault` is set, a fault may be injected during the change.
         """
-        self._faults_disabled = False
         reachable_nodes = self._split_for_change(new_settings) if with_fault else []
         if with_fault and not reachable_nodes:
             self._schedule_fault()
@@ -163,7 +161,7 @@ class LifecycleSimulation:
     def _schedule_fault(self) -> None:
         """Schedule a random fault during the change, or none."""
         if self.rng.random() < 0.4:
-            self.world.after(self.rng.randint(0, FAULT_WINDOW_MS) * MILLISECOND, self._inject_fault)
+            self.world.schedule_fault_step(self.rng.randint(0, FAULT_WINDOW_MS) * MILLISECOND, self._inject_fault)
         elif self.rng.random() < 0.6:
             self._split_mid_change(self.world.now + FAULT_WINDOW_MS * MILLISECOND, self.rng.random() < 0.5)
 
@@ -193,15 +191,15 @@ class LifecycleSimulation:
         `at_second_step` selects the step that completes the change instead of the step that begins it.
         `previous_counters` holds the configuration counters of the previous poll.
         """
-        if self._faults_disabled:
-            return  # the moment never came
         counters = [
             (id(manager), manager.state.cib.configuration_changes)
             for node in self.cluster.nodes.values()
             if (manager := node.manager)
         ]
         if counters == previous_counters and self.world.now < deadline:
-            self.world.after(SPLIT_POLL_NS, lambda: self._split_mid_change(deadline, at_second_step, counters))
+            self.world.schedule_fault_step(
+                SPLIT_POLL_NS, lambda: self._split_mid_change(deadline, at_second_step, counters)
+            )
             return
         steps = {
             name: (agreed.epoch, agreed.previous_settings is None)
@@ -214,12 +212,12 @@ class LifecycleSimulation:
             self.world.note("fault", f"{' '.join(updated_nodes)} alone have step {newest_step}")
             self._isolate(updated_nodes)
         elif self.world.now < deadline:
-            self.world.after(SPLIT_POLL_NS, lambda: self._split_mid_change(deadline, at_second_step, counters))
+            self.world.schedule_fault_step(
+                SPLIT_POLL_NS, lambda: self._split_mid_change(deadline, at_second_step, counters)
+            )
 
     def _inject_fault(self) -> None:
         """Inject one random fault at a random node."""
-        if self._faults_disabled:
-            return
         name = self.rng.choice(sorted(self.cluster.nodes))
         kind = self.rng.choice(("kill-manager", "kill-engine", "power", "cut", "cut", "stall", "crowd"))
         self.world.note("fault", f"{kind} {name}")
@@ -271,7 +269,7 @@ class LifecycleSimulation:
     def _heal(self) -> None:
         """Heal all faults after a while, and power on the machines that are off."""
         self.world.run_until(self.world.now + self.rng.randint(0, 25) * SECOND)
-        self._faults_disabled = True
+        self.world.drop_fault_steps()
         self.cluster.fence_device.fail_probability = 0.0
         self.cluster.network.heal()
         self.cluster.on_network_changed()

@@ -188,6 +188,7 @@ def _heal_and_converge(cluster: PlannedCluster) -> None:
     An operator powers on the machines that are off, and cleans up failures.
     """
     cluster.world.note("peace", "everything heals")
+    cluster.world.drop_fault_steps()
     cluster.network.heal()
     if cluster.plan.engine == "views":
         cluster.on_network_changed()

@@ -72,7 +72,7 @@ def upgrade_node_software(cluster: PlannedCluster, rng: random.Random) -> str:
         cluster.allow_fencing(name)
         cluster.set_maintenance(via_node, name, "false")
 
-    cluster.world.after(2 * SECOND, stop)
+    cluster.world.schedule_fault_step(2 * SECOND, stop)
     cluster.world.after(5 * SECOND + downtime, start)
     cluster.world.after(5 * SECOND + (downtime // 2 if ends_early else downtime + 5 * SECOND), end_maintenance)
     return (
@@ -159,23 +159,22 @@ def disrupt_writes(cluster: PlannedCluster, rng: random.Random) -> str:
 
     def change_view() -> None:
         name = random_running_node(cluster, rng)
-        if name is not None and cluster.in_fault_phase:
+        if name is not None:
             cluster.allow_fencing()
             (KillManager(node=name) if rng.random() < 0.5 else KillEngine(node=name)).inject(cluster)
 
     def cut_all_power() -> None:
-        if cluster.in_fault_phase:
-            Blackout.draw(cluster, rng).inject(cluster)
+        Blackout.draw(cluster, rng).inject(cluster)
 
     delay_ns = 0
     for _ in range(12):
         delay_ns += rng.randint(5, 60) * MILLISECOND
-        cluster.world.after(delay_ns, lambda: request_changes(2))
-    cluster.world.after(rng.randint(50, 400) * MILLISECOND, change_view)
+        cluster.world.schedule_fault_step(delay_ns, lambda: request_changes(2))
+    cluster.world.schedule_fault_step(rng.randint(50, 400) * MILLISECOND, change_view)
     power_cut_ns = rng.randint(600, 3_000) * MILLISECOND
     for lead_ms in (50, 120, 250, 400, 550):
-        cluster.world.after(power_cut_ns - lead_ms * MILLISECOND, lambda: request_changes(2))
-    cluster.world.after(power_cut_ns, cut_all_power)
+        cluster.world.schedule_fault_step(power_cut_ns - lead_ms * MILLISECOND, lambda: request_changes(2))
+    cluster.world.schedule_fault_step(power_cut_ns, cut_all_power)
     return f"writes, a change of the view, writes, and no power after {power_cut_ns // MILLISECOND} ms"
 
 
@@ -230,7 +229,7 @@ def confirm_fencing_manually(cluster: PlannedCluster, rng: random.Random) -> str
 
     delay_ns = rng.randint(2, 10) * SECOND
     for _ in range(3):
-        cluster.world.after(delay_ns, send_confirmation)
+        cluster.world.schedule_fault_step(delay_ns, send_confirmation)
         delay_ns += rng.randint(1, 6) * SECOND
     cluster.world.after(delay_ns + rng.randint(5, 20) * SECOND, plug_in)
     return f"the fence device is broken; {name} is unplugged, and the operator says so"
@@ -251,7 +250,7 @@ def partition_and_cut_arbiter(cluster: PlannedCluster, rng: random.Random) -> st
     def cut_holder() -> None:
         model.cut_off_nodes.add(model.holder if model.holder in names else rng.choice(names))
 
-    cluster.world.after(rng.randint(1_000, 9_000) * MILLISECOND, cut_holder)
+    cluster.world.schedule_fault_step(rng.randint(1_000, 9_000) * MILLISECOND, cut_holder)
     duration = rng.randint(15, 45) * SECOND
 
     def heal() -> None:
@@ -284,7 +283,9 @@ def isolate_node(cluster: PlannedCluster, rng: random.Random) -> str:
     serving_nodes = [name for name in names if cluster.nodes[name].machine.services]
     name = rng.choice(serving_nodes or names)
     if rng.random() < 0.7:
-        cluster.world.after(rng.randint(500, 15_000) * MILLISECOND, lambda: KillManager(node=name).inject(cluster))
+        cluster.world.schedule_fault_step(
+            rng.randint(500, 15_000) * MILLISECOND, lambda: KillManager(node=name).inject(cluster)
+        )
     duration = rng.randint(50, 70) * SECOND
     Partition.isolating(cluster, [name], duration).inject(cluster)
     return f"{name} is alone for {duration // SECOND} s"

@@ -425,7 +425,7 @@ def late_start(cluster: PlannedCluster, rng: random.Random) -> ScriptDelays:
             cluster_node.before_start = None
         _inject(cluster, StopProcess(node=node, process_name="manager", duration_ns=duration, is_killable=False))
         cluster.set_standby(serving_node, serving_node, "off")
-        cluster.world.after(100 * MILLISECOND, lambda: _isolate(cluster, node) if cluster.in_fault_phase else None)
+        cluster.world.schedule_fault_step(100 * MILLISECOND, lambda: _isolate(cluster, node))
 
     for name, node in cluster.nodes.items():
         node.before_start = functools.partial(hang, name)

@@ -71,7 +71,6 @@ class ControllerPair:
         self.client.controllers = self.controllers
         self.scheduler = Scheduler(self.world, self.controllers, self.shelf, self.rng, fences=self.rng.random() < 0.8)
         self.outcome = StorageOutcome(seed=seed)
-        self.faults_disabled = False  # no new fault may be injected
         self._scenario_names = kinds
         # for how many seconds each controller has been holding requests
         self._held_s = dict.fromkeys(self.controllers, 0)
@@ -88,7 +87,6 @@ class ControllerPair:
             self._wait_until_settled("the pair does not form", FORMATION_TIMEOUT_NS)
             for _ in range(self.rng.randint(3, 6)):
                 name = self.rng.choice(self._scenario_names or tuple(scenarios))
-                self.faults_disabled = False
                 summary = scenarios[name](self)
                 self.outcome.scenario_counts[name] += 1
                 self.world.note("act", f"{name}: {summary}")
@@ -118,21 +116,21 @@ class ControllerPair:
         step = self.rng.choice(MOVE_STEPS)
         delay = self.rng.choice((0, self.rng.randint(0, 100), self.rng.randint(0, 3_000))) * MILLISECOND
 
-        self.schedule_at_step(step, lambda: self.world.after(delay, inject_fault))
+        self.schedule_at_step(step, lambda: self.world.schedule_fault_step(delay, inject_fault))
         return f"at {step} + {delay // MILLISECOND} ms"
 
     def schedule_at_step(self, target_step: str, action: Callable[[], object]) -> None:
         """Call `action` once, when `target_step` begins."""
 
         def on_step(step: str) -> None:
-            if step == target_step and not self.faults_disabled:
+            if step == target_step:
                 self.scheduler.on_step = lambda name: None
                 action()
 
         self.scheduler.on_step = on_step
 
     def _heal(self) -> None:
-        self.faults_disabled = True
+        self.world.drop_fault_steps()
         self.scheduler.on_step = lambda name: None
         self.client.unplugged_controllers.clear()
         self.controllers["c1"].kernel.wires["between"] = True  # Restore the cable between the controllers.

@@ -51,9 +51,8 @@ def _schedule_second_fault(pair: ControllerPair) -> str:
     kind = pair.rng.choice(tuple(faults))
 
     def inject() -> None:
-        if not pair.faults_disabled:
-            pair.world.note("fault", f"{kind} {controller.name}")
-            faults[kind]()
+        pair.world.note("fault", f"{kind} {controller.name}")
+        faults[kind]()
 
     return f"{kind} of {controller.name} {pair.schedule_at_random_step(inject)}"
 
@@ -149,10 +148,10 @@ def long_hold(pair: ControllerPair) -> str:
     def inject() -> None:
         pair.scheduler.lose_dc(pair.rng.choice((16, 18, 20, 30) if loses_holder else (10, 12, 14, 30)) * SECOND)
         # After one second, the old owner has queued a request for each block.
-        pair.world.after(SECOND, lambda: _unplug_client(pair, old_owner))
+        pair.world.schedule_fault_step(SECOND, lambda: _unplug_client(pair, old_owner))
         pair.world.after((seconds + 1) * SECOND, lambda: _plug_in_client(pair, old_owner))
         if loses_holder:
-            pair.world.after(3 * SECOND, lambda: old_owner.kill_holder(guardian_survives=False))
+            pair.world.schedule_fault_step(3 * SECOND, lambda: old_owner.kill_holder(guardian_survives=False))
 
     pair.schedule_at_step("stop-set", inject)
     pair.world.run_until(pair.world.now + (seconds + 10) * SECOND)
@@ -198,7 +197,7 @@ def far_path(pair: ControllerPair) -> str:
         _freeze(pair, peer, seconds)
         pair.world.after(SECOND, lambda: _plug_in_client(pair, owner))  # until then all requests go to the peer
 
-    pair.world.after(delay_s * SECOND, inject)
+    pair.world.schedule_fault_step(delay_s * SECOND, inject)
     pair.world.run_until(pair.world.now + (delay_s + seconds) * SECOND)
     return f"{peer.name} stands still for {seconds} s"
 

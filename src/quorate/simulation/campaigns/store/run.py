@@ -55,7 +55,6 @@ class StorePair:
         self.clients = {node.name: Client(node, self, self.rng) for node in self.nodes}
         self.outcome = StoreOutcome(seed=seed)
         self._scenario_names = kinds
-        self._round = 0
 
     def run(self, scenarios: Mapping[str, Scenario], single_faults: frozenset[str]) -> StoreOutcome:
         """Run the seed. `single_faults` names the scenarios after which one node must keep serving."""
@@ -101,13 +100,8 @@ class StorePair:
                 raise Violation("closed-by-one", f"after {scenario} alone, no node is open: {self._format_states()}")
             self.world.run_until(self.world.now + SECOND)
 
-    def schedule_step(self, delay: int, action: Callable[[], None]) -> None:
-        """Schedule a later step of a scenario. It is dropped if the faults are healed before then."""
-        scheduled_round = self._round
-        self.world.after(delay, lambda: action() if self._round == scheduled_round else None)
-
     def _heal(self) -> None:
-        self._round += 1
+        self.world.drop_fault_steps()
         self.world.note("act", "all is mended")
         self.manager.is_fence_device_working = self.manager.reboots_after_fencing = True
         for node in self.nodes:

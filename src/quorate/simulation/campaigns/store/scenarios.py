@@ -41,9 +41,9 @@ def power_both(pair: StorePair, node: Node) -> str:
     """Cut the power of both nodes. One of them comes back, and the other perhaps much later."""
     gap_ms = pair.rng.choice((0, 50, 2000, 6000))
     node.power_off()
-    pair.schedule_step(gap_ms * MILLISECOND, node.peer.power_off)
+    pair.world.schedule_fault_step(gap_ms * MILLISECOND, node.peer.power_off)
     returning_node = pair.rng.choice(pair.nodes)
-    pair.schedule_step((gap_ms + pair.rng.randint(3000, 9000)) * MILLISECOND, returning_node.switch_on)
+    pair.world.schedule_fault_step((gap_ms + pair.rng.randint(3000, 9000)) * MILLISECOND, returning_node.switch_on)
     return f"both lose their power within {gap_ms} ms, {returning_node.name} comes back"
 
 
@@ -58,9 +58,9 @@ def flap(pair: StorePair, node: Node) -> str:
     delay_ns = 0
     cut_count = pair.rng.randint(1, 4)
     for _ in range(cut_count):
-        pair.schedule_step(delay_ns, lambda: _cut_cable(pair))
+        pair.world.schedule_fault_step(delay_ns, lambda: _cut_cable(pair))
         delay_ns += pair.rng.randint(100, 1900) * MILLISECOND
-        pair.schedule_step(delay_ns, lambda: _restore_cable(pair))
+        pair.world.schedule_fault_step(delay_ns, lambda: _restore_cable(pair))
         delay_ns += pair.rng.randint(50, 2500) * MILLISECOND
     return f"the cable is cut {cut_count} times for a moment"
 
@@ -74,7 +74,7 @@ def process(pair: StorePair, node: Node) -> str:
 def processes(pair: StorePair, node: Node) -> str:
     """Restart the store processes of both nodes at almost the same time."""
     node.restart_process()
-    pair.schedule_step(pair.rng.randint(0, 900) * MILLISECOND, node.peer.restart_process)
+    pair.world.schedule_fault_step(pair.rng.randint(0, 900) * MILLISECOND, node.peer.restart_process)
     return "the store's processes are replaced"
 
 
@@ -149,8 +149,8 @@ def stays_off(pair: StorePair, node: Node) -> str:
     pair.manager.reboots_after_fencing = False
     node.power_off()
     delay = pair.rng.randint(4, 14) * SECOND
-    pair.schedule_step(delay, node.peer.power_off)
-    pair.schedule_step(delay + 3 * SECOND, node.switch_on)
+    pair.world.schedule_fault_step(delay, node.peer.power_off)
+    pair.world.schedule_fault_step(delay + 3 * SECOND, node.switch_on)
     return "loses its power, later its peer does, and it comes back alone"
 
 
@@ -174,7 +174,7 @@ def new_disk(pair: StorePair, node: Node) -> str:
         node.switch_on()
 
     pair.manager.reboots_after_fencing = False
-    pair.schedule_step(12 * SECOND, replace_disk_and_boot)
+    pair.world.schedule_fault_step(12 * SECOND, replace_disk_and_boot)
     return "loses its power, and gets a new disk"
 
 
@@ -192,16 +192,16 @@ def swapped_disk(pair: StorePair, node: Node) -> str:
     def reboot_with_disk(disk: Disk) -> None:
         node.power_off()
         node.disk = disk
-        pair.schedule_step(SECOND, node.switch_on)
+        pair.world.schedule_fault_step(SECOND, node.switch_on)
 
     def restore_original_disk() -> None:
         if not replacement.load().replica_set.disks:
             reboot_with_disk(lost_disk)
 
     node.peer.power_off()
-    pair.schedule_step(10 * SECOND, lambda: reboot_with_disk(replacement))
-    pair.schedule_step(11 * SECOND, node.peer.switch_on)
-    pair.schedule_step(20 * SECOND, restore_original_disk)
+    pair.world.schedule_fault_step(10 * SECOND, lambda: reboot_with_disk(replacement))
+    pair.world.schedule_fault_step(11 * SECOND, node.peer.switch_on)
+    pair.world.schedule_fault_step(20 * SECOND, restore_original_disk)
     pair.world.run_until(pair.world.now + 22 * SECOND)
     return "its disk is lost after it has gone on alone, and found again"
 
@@ -211,16 +211,16 @@ def short_reign(pair: StorePair, node: Node) -> str:
     loses power.
     """
     pair.clients[node.name].write_burst(12)
-    pair.schedule_step(pair.rng.randint(2, 9) * MILLISECOND, lambda: _cut_cable(pair))
+    pair.world.schedule_fault_step(pair.rng.randint(2, 9) * MILLISECOND, lambda: _cut_cable(pair))
     peer, polls_left = node.peer, 800
 
     def poll() -> None:
         nonlocal polls_left
         polls_left -= 1
         if peer.store is not None and len(peer.store.log.replica_set.disks) == 1:
-            pair.schedule_step(pair.rng.randint(0, 400) * MILLISECOND, peer.power_off)
+            pair.world.schedule_fault_step(pair.rng.randint(0, 400) * MILLISECOND, peer.power_off)
         elif polls_left:
-            pair.schedule_step(10 * MILLISECOND, poll)
+            pair.world.schedule_fault_step(10 * MILLISECOND, poll)
 
     poll()
     return "the other goes on alone, and loses its power at once"
@@ -395,7 +395,7 @@ def quick_boot(pair: StorePair, node: Node) -> str:
 def hang_cut(pair: StorePair, node: Node) -> str:
     """Hang a node's disk, and cut the cable when the peer has already continued without it."""
     summary = hang(pair, node, 8)
-    pair.schedule_step(pair.rng.randint(6500, 8500) * MILLISECOND, lambda: _cut_cable(pair))
+    pair.world.schedule_fault_step(pair.rng.randint(6500, 8500) * MILLISECOND, lambda: _cut_cable(pair))
     _run_for_seconds(pair, 9)
     return f"{summary}, and at their end the cable is cut"
 
