@@ -21,6 +21,7 @@ from quorate.core.scheduler.working_set import Role, WorkingSet
 from quorate.model.graph import Action, ActionKind, Graph
 from tests.examples import at_least
 from tests.property.scheduler_helpers import NOW, cluster, disturbed, settled
+from tests.simulation.regressions import assert_catches, ban_no_futile_placement
 
 SEEDS = st.integers(0, 100_000)
 NODES = st.integers(1, 4)
@@ -238,6 +239,10 @@ def test_the_order_in_which_things_are_written_does_not_matter(seed: int, nodes:
 @pytest.mark.parametrize("seed", [2075, 4370, 5769])
 def test_what_follows_a_clone_is_not_restarted_for_an_instance_that_cannot_start(seed: int) -> None:
     """Pacemaker restarts it in every transition."""
-    root = settled(settled(cluster(seed, 1 + seed % 4)))
-    assert left_to_do(root) == []
-    check_the_end(root)
+
+    def scenario() -> None:
+        root = settled(settled(cluster(seed, 1 + seed % 4)))
+        assert left_to_do(root) == [], "never settles"
+        check_the_end(root)
+
+    assert_catches(ban_no_futile_placement(), scenario, "never settles")

@@ -22,7 +22,10 @@ from quorate.simulation.campaigns.addresses.plan import (
     AddressClusterPlan,
 )
 from quorate.simulation.campaigns.addresses.scenarios import SCENARIOS
-from quorate.simulation.faults.lans import NicDown
+from quorate.simulation.faults.lans import LanCut, NicDown
+
+from . import regressions
+from .regressions import assert_catches
 
 FAULT_S = 8
 # One plan for each defence. Together they have each layout and each size.
@@ -267,10 +270,54 @@ def test_ipaddr2_is_announced_after_the_other_copy_has_gone(meta):
     assert cluster.outage_ns <= SECOND // 2
 
 
-@pytest.mark.parametrize("seed", [112, 118, 169, 214])
-def test_random_faults_break_no_rule(seed):
-    """Each of these seeds has found a bug."""
-    assert run_seed(seed).violation == ""
+def test_a_failure_of_the_other_copy_does_not_restart_the_survivor():
+    def scenario():
+        # The address expires, and no probe shows that the other node has it.
+        cluster = formed(node_count=3, is_blind=True, engine="heartbeat")
+        old_node = inject(cluster, "hang", 25)
+        cluster.start_measuring()
+        cluster.wait(10)
+        assert {node for node, _, _ in cluster.actions} == {old_node}, "survivor restarted"
+
+    assert_catches(regressions.blame_the_surviving_copy(), scenario, "survivor restarted")
+
+
+def test_the_address_is_not_taken_from_a_fenced_node_that_has_booted_and_started_it():
+    def scenario():
+        cluster = formed(defence="device")
+        fenced_node = inject(cluster, "power-cut", 14)
+        assert cluster.reset_nodes == [fenced_node]
+        inject(cluster, "hang", 25)
+        assert cluster.holders == [fenced_node]
+        cluster.wait(5)
+
+    assert_catches(regressions.ignore_a_returned_node(), scenario, "taken-from-holder")
+
+
+def test_no_holder_yields_behind_a_switch_that_answers_arp():
+    def scenario():
+        cluster = formed(proxy=Proxy.FOR_OTHERS)
+        inject(cluster, "heartbeat-cut")
+        assert "address-yielded" not in cluster.report_codes, "a holder has yielded"
+        assert len(cluster.holders) == 2
+
+    assert_catches(regressions.yield_behind_a_proxy(), scenario, "a holder has yielded")
+
+
+def test_a_switch_that_answers_arp_and_has_missed_the_announcements_gets_more():
+    def scenario():
+        cluster = formed(proxy=Proxy.FOR_OTHERS)
+        (new_node,) = set(cluster.nodes) - {cluster.serving_node}
+        LanCut(node=new_node, network=NETWORK, links=(), duration_ns=10 * SECOND).inject(cluster)
+        crm(cluster, f"resource move {ADDRESS} {new_node}")
+        cluster.wait(25)
+        assert cluster.serving_node == new_node, "not served"
+
+    assert_catches(regressions.announce_once_behind_a_proxy(), scenario, "not served")
+
+
+def test_a_seed_breaks_no_rule():
+    assert run_seed(1).violation == ""
 
 
 CATCHING_SEEDS = {

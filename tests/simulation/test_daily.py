@@ -4,7 +4,9 @@ cluster.
 
 from __future__ import annotations
 
+import copy
 import os
+import random
 import subprocess
 import sys
 
@@ -13,23 +15,30 @@ import pytest
 from quorate.analysis.shell import run_crm
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
+from quorate.simulation import idle
 from quorate.simulation.campaigns.daily import configuration
 from quorate.simulation.campaigns.daily.campaign import find_catching_seed, run_day
 from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
+from quorate.simulation.campaigns.daily.defences import ACCEPT_RISK_OPTION, UNSAFE_OPTIONS
+from quorate.simulation.campaigns.daily.fencing_scenarios import UNKNOWN_STATE_TIMEOUT_S
+from quorate.simulation.campaigns.daily.late_scenarios import FAILING_OPERATIONS
 from quorate.simulation.campaigns.daily.mutants import BUGS
 from quorate.simulation.campaigns.daily.run import SimulatedDay
+from quorate.simulation.campaigns.daily.scenarios import heal_network, isolate_node
+from quorate.simulation.campaigns.runner import bug_applied
 from quorate.simulation.cluster import SimulatedCluster
+from quorate.simulation.faults.nodes import ActionsFail
 from quorate.simulation.world import World
+
+from . import regressions
+from .regressions import assert_catches
 
 QUICK_BUGS = (
     "leaver-is-empty",
     "waits-for-the-slow",
     "reload-forgets",
     "no-retry-in-turn",
-    "starts-despite-doubt",
-    "doubt-never-ends",
     "requires-ignored",
-    "tickets-not-held",
 )
 ONE_DAY = """
 from quorate.analysis.shell import run_crm
@@ -54,11 +63,35 @@ def test_a_day_without_a_violation(seed: int) -> None:
     assert run_day(SimulatedDay(seed, run_crm)).violation == ""
 
 
-@pytest.mark.parametrize("seed", [1, 4])
-def test_nothing_is_stopped_because_an_engine_is_started_again(seed: int) -> None:
+def start_day(piece: ConfigurationPiece, options: dict[str, str]) -> SimulatedDay:
+    day = SimulatedDay(1, run_crm, fixed_cib=format_cib(["n1", "n2", "n3"], [piece], options, 100))
+    day._start_cluster()
+    return day
+
+
+def start_chain(policy: str) -> SimulatedDay:
+    """Start three nodes, with `shop` on n1 ordered after `files` on n2."""
+    xml = format_primitive("files", "Service") + format_primitive("shop", "Service")
+    constraints = (
+        '<rsc_order id="order" first="files" then="shop"/>'
+        '<rsc_location id="files-home" rsc="files" node="n2" score="1000"/>'
+        '<rsc_location id="shop-home" rsc="shop" node="n1" score="1000"/>'
+    )
+    return start_day(ConfigurationPiece(id="chain", xml=xml, constraints=constraints), {"no-quorum-policy": policy})
+
+
+def test_nothing_is_stopped_because_an_engine_is_started_again() -> None:
     """The node gets a grace period, and resources that are ordered after its services keep running elsewhere."""
-    outcome = run_day(SimulatedDay(seed, run_crm, ("restart-engine",), ("chain",)))
-    assert outcome.violation == "" and outcome.scenario_counts["restart-engine"]
+
+    def scenario() -> None:
+        day = start_chain("stop")
+        day.stop_checker.active_scenario = "restart-engine"
+        for _ in range(2):  # The second restart takes long enough for the others to notice.
+            day.cluster.nodes["n2"].kill_engine()
+            day.wait(750, 750)
+        day.wait(10_000, 10_000)
+
+    assert_catches(bug_applied(BUGS["stops-before-fencing"]), scenario, "stopped-in-vain: shop")
 
 
 @pytest.mark.parametrize("fault", ["disk-full", "one-way-cut"])
@@ -67,21 +100,73 @@ def test_an_administrator_works_during_a_fault_of_the_table(fault: str) -> None:
     assert outcome.violation == "" and outcome.scenario_counts[fault]
 
 
-def test_services_keep_running_without_quorum_if_the_policy_is_freeze(monkeypatch: pytest.MonkeyPatch) -> None:
+def lose_quorum_on_n1(day: SimulatedDay) -> None:
+    day.fencing_checker.allow_fencing()
+    for name in ("n2", "n3"):
+        day.cluster.nodes[name].power_off()
+    day.wait(15_000, 15_000)
+
+
+def test_services_keep_running_without_quorum_if_the_policy_is_freeze() -> None:
     """This includes resources that are ordered after services on lost nodes."""
-    monkeypatch.setattr(configuration, "NO_QUORUM_POLICIES", ("freeze",))
-    outcome = run_day(SimulatedDay(1, run_crm, ("power", "cut"), ("chain",)))
-    assert outcome.violation == "" and outcome.scenario_counts["cut"]
+
+    def scenario() -> None:
+        day = start_chain("freeze")
+        lose_quorum_on_n1(day)
+        assert day.cluster.owners("shop") == ["n1"]
+
+    assert_catches(bug_applied(BUGS["stops-before-fencing"]), scenario, "not-frozen")
 
 
 def test_a_node_in_standby_is_drained_if_the_policy_is_freeze() -> None:
-    """With this seed, the node loses quorum just after the command."""
-    assert run_day(SimulatedDay(150000005, run_crm)).violation == ""
+    """The node loses quorum just after the command."""
+
+    def scenario() -> None:
+        day = start_chain("freeze")
+        assert day.crm("node standby n1") == 0
+        lose_quorum_on_n1(day)
+        assert day.cluster.owners("shop") == []
+
+    assert_catches(regressions.freeze_a_node_in_standby(), scenario, "not-frozen")
 
 
 def test_replicas_follow_the_instance_that_stays_promoted() -> None:
     """The operator accepted the risk, both partitions promoted an instance, and one is demoted when they merge."""
-    assert run_day(SimulatedDay(8, run_crm, ("without-defence",))).violation == ""
+
+    def scenario() -> None:
+        options = {**UNSAFE_OPTIONS, ACCEPT_RISK_OPTION: "accepted"}
+        day = start_day(configuration.database((), random.Random(2)), options)
+        day.owner_checker.is_split_brain_accepted = True
+        isolate_node(day, "n2")
+        day.wait(20_000, 20_000)
+        heal_network(day)
+        day.wait(20_000, 20_000)
+        assert day.wait_idle()
+        idle.check_idle_cluster(day.cluster)
+
+    assert_catches(regressions.hide_who_stays_promoted(), scenario, "follows-nobody")
+
+
+@pytest.mark.parametrize(("mutant", "drains_owner"), [("doubt-never-ends", False), ("starts-despite-doubt", True)])
+def test_a_stray_instance_with_a_failing_agent_is_ended_before_another_starts(mutant: str, drains_owner: bool) -> None:
+    """n3 starts `shop` by itself when it boots."""
+
+    def scenario() -> None:
+        day = start_chain("stop")
+        owner, _, stray = day.cluster.nodes.values()
+        day.fencing_checker.allow_fencing("n3")
+        ActionsFail(node="n3", resource="shop", operations=FAILING_OPERATIONS).inject(day.cluster)
+        stray.power_off()
+        day.wait(4_000, 4_000)
+        stray.boot()
+        stray.machine.services["shop"] = copy.copy(owner.machine.services["shop"])
+        day.wait(10_000, 10_000)
+        if drains_owner:
+            assert day.crm("node standby n1") == 0
+        day.world.run_until(day.world.now + UNKNOWN_STATE_TIMEOUT_S * SECOND)
+        assert day.cluster.owners("shop") == ["n2" if drains_owner else "n1"], "not resolved"
+
+    assert_catches(bug_applied(BUGS[mutant]), scenario, "two-owners" if drains_owner else "not resolved")
 
 
 @pytest.mark.parametrize("name", QUICK_BUGS)

@@ -17,8 +17,9 @@ from quorate.simulation.campaigns.group.mutants import MUTANTS, GroupMutant
 from quorate.simulation.campaigns.group.run import run_group_seed
 from quorate.simulation.campaigns.group.token import run_adaptive_token_seed
 
-from . import hash_seeds
+from . import hash_seeds, regressions
 from .group_helpers import diagnoses, listened, settle_ms, together
+from .regressions import assert_catches
 
 FIRST = 7  # seeds 3 and 4, a flood among eight nodes, would take half of the total time
 SEEDS = int(os.environ.get("QUORATE_GROUP_SEEDS", "1"))
@@ -32,15 +33,39 @@ def test_invariants_hold(seed: int, nodes: int) -> None:
     assert run.view_count and run.delivery_count
 
 
-@pytest.mark.parametrize("seed", [5, 17])
-def test_nobody_stalls_when_only_some_packets_get_through(seed: int) -> None:
-    """Replay two seeds with partial connectivity.
+def test_a_node_that_gets_no_proposal_from_two_candidates_forms_its_own_view(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Node 4 hears the heartbeats of nodes 2 and 3, and must not wait for each of them in turn for ever."""
 
-    With seed 5, one node hears two others that should propose in turn, but can reach neither. With seed 17, the paths
-    recover just after a loss was detected, before the view has settled.
-    """
-    run = run_group_seed(seed, 4, kinds=("hole", "cross", "cut-link"))
-    assert run.violation is None, run.violation + "\n" + "\n".join(run.trace[-60:])
+    def scenario() -> None:
+        cluster = together(4)
+        cluster.run(1)
+        node, events = cluster.nodes[4], listened(cluster, 4)
+        handle = node.handle
+
+        def drop_proposals(event: object) -> None:
+            if not (isinstance(event, PacketReceived) and isinstance(event.packet, wire.ViewProposal)):
+                handle(event)
+
+        monkeypatch.setattr(node, "handle", drop_proposals)
+        cluster.crash(1)
+        cluster.network.record_fault()
+        cluster.run(15)
+        assert (4,) in [event.view.nodes for event in events if isinstance(event, group.ViewChanged)], "no view"
+
+    assert_catches(regressions.shun_one_candidate_at_a_time(), scenario, "no view")
+
+
+def test_a_cluster_has_not_converged_if_its_paths_recover_just_after_a_loss_was_detected() -> None:
+    def scenario() -> None:
+        cluster = together(3)
+        cluster.run(1)
+        cluster.network.cut(1, 3)
+        assert cluster.run_while(lambda: cluster.nodes[3].engine.detector.hears(NodeId(1)), 3)
+        cluster.network.heal()
+        assert not cluster.is_converged(), "converged too early"
+        settle_ms(cluster)
+
+    assert_catches(regressions.converge_despite_a_lost_peer(), scenario, "converged too early")
 
 
 # The (seed, nodes) that exposes each mutant, or else one of the next seeds does. `make planted` finds new ones.
@@ -512,8 +537,7 @@ def test_a_node_compatible_with_two_incompatible_peers_stays_in_its_view() -> No
     assert set(cluster.protocol_versions_in_use().values()) == {2}
 
 
-def test_a_node_back_from_a_pause_accepts_no_view_without_the_peers_that_it_hears() -> None:
-    """A node that has just started may invite it before the others have readmitted it (found by seed 1369)."""
+def invite_a_resumed_node_without_its_peer() -> None:
     cluster = together(3)
     cluster.run(1)
     cluster.pause(3)
@@ -528,25 +552,31 @@ def test_a_node_back_from_a_pause_accepts_no_view_without_the_peers_that_it_hear
         PacketReceived(link="lan", peer=NodeId(2), incarnation=peer.run, packet=propose, size=100), cluster.world.now
     )
     (answer,) = [effect.packet for effect in effects if isinstance(effect, SendPacket)]
-    assert isinstance(answer, wire.ProposalRefusal) and answer.disputed_nodes == (1,)
+    assert isinstance(answer, wire.ProposalRefusal) and answer.disputed_nodes == (1,), "not refused"
 
 
-@pytest.mark.parametrize("paused", [(2, 3), (1, 5), (1, 2, 3, 4)])
-def test_nodes_that_resume_together_do_not_wait_for_each_other_forever(
-    paused: tuple[int, ...],
-) -> None:
-    cluster = together(5)
+def test_a_node_back_from_a_pause_accepts_no_view_without_the_peers_that_it_hears() -> None:
+    """A node that has just started may invite it before the others have readmitted it."""
+    assert_catches(regressions.accept_any_view_after_a_pause(), invite_a_resumed_node_without_its_peer, "not refused")
+
+
+def resume_in_turn(node_count: int, paused: tuple[int, ...], gap_s: float) -> None:
+    cluster = together(node_count)
     cluster.run(1)
     for node in paused:
         cluster.pause(node)
     cluster.run(3)
     for node in paused:
         cluster.resume(node)
-        cluster.run(0.3)
-    assert settle_ms(cluster) < 4000
+        cluster.run(gap_s)
+    assert cluster.run_while(lambda: not cluster.is_converged(), 4), "no common view"
 
 
-@pytest.mark.parametrize(("seed", "nodes"), [(1369, 5), (7108, 8), (7186, 8)])
-def test_seeds_that_once_failed(seed: int, nodes: int) -> None:
-    run = run_group_seed(seed, nodes)
-    assert run.violation is None, run.violation
+@pytest.mark.parametrize("paused", [(2, 3), (1, 5), (1, 2, 3, 4)])
+def test_nodes_that_resume_together_rejoin(paused: tuple[int, ...]) -> None:
+    resume_in_turn(5, paused, 0.3)
+
+
+def test_two_resumed_nodes_do_not_wait_for_each_other_forever() -> None:
+    """Each refuses a view without the other, and is shunned for that. Half a token apart, they would take turns."""
+    assert_catches(regressions.readmit_nobody(), lambda: resume_in_turn(3, (2, 3), 0.5), "no common view")

@@ -10,10 +10,13 @@ from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.held_tickets import HELD_TICKETS_ATTRIBUTE
 from quorate.model.ids import SECOND
-from quorate.simulation.campaigns.daily.campaign import run_day
 from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
+from quorate.simulation.campaigns.daily.mutants import BUGS
 from quorate.simulation.campaigns.daily.run import SimulatedDay
+from quorate.simulation.campaigns.runner import bug_applied
 from tests.build import cib
+
+from .regressions import assert_catches
 
 WALL = 1_700_000_000  # the simulator's wall clock at the start
 
@@ -104,5 +107,11 @@ def test_a_ticket_that_has_expired_meanwhile_is_lost() -> None:
     assert day.cluster.owners("branch") == []
 
 
-def test_the_seed_that_found_the_lost_ticket() -> None:
-    assert run_day(SimulatedDay(18518215, run_crm)).violation == ""
+def test_the_ticket_is_lost_unless_the_last_node_stores_it() -> None:
+    def scenario() -> None:
+        day = in_maintenance(2, "n2")
+        stop(day, "n1", "n2")
+        start_and_manage(day, "n1", "n2")
+        assert day.cluster.owners("branch") == ["n2"], "ticket lost"
+
+    assert_catches(bug_applied(BUGS["tickets-not-held"]), scenario, "ticket lost")

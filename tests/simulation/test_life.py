@@ -2,23 +2,26 @@
 
 from __future__ import annotations
 
+from unittest import mock
+
 import msgspec
 import pytest
 
 from quorate.model.ids import SECOND
 from quorate.model.settings.agreed import AgreedSettings
-from quorate.model.settings.changes import add_node, remove_arbiter, set_options
+from quorate.model.settings.changes import add_node, change_engine, remove_arbiter, rename_node, set_options
 from quorate.simulation import idle
 from quorate.simulation.campaigns.life import away_scenarios
 from quorate.simulation.campaigns.life.campaign import make_simulation, run_seed
 from quorate.simulation.campaigns.life.cluster import FILE_POLL_NS, AdministeredCluster, initial_settings, node_address
 from quorate.simulation.campaigns.life.mutants import BUGS
 from quorate.simulation.campaigns.life.run import LOCK_ARBITER, double_majority_partitions
-from quorate.simulation.campaigns.life.scenarios import SCENARIOS
-from quorate.simulation.campaigns.runner import find_first_failure
+from quorate.simulation.campaigns.runner import bug_applied, find_first_failure
 from quorate.simulation.world import World
 
+from . import regressions
 from .hash_seeds import outputs
+from .regressions import assert_catches
 
 TWO_LIVES = """
 from quorate.simulation.campaigns.life.campaign import run_seed
@@ -35,14 +38,39 @@ def test_a_life_without_a_violation(seed: int) -> None:
     assert run_seed(seed).violation == ""
 
 
-def test_a_manager_is_killed_just_before_an_engine_change() -> None:
-    """This seed produces that situation with these scenarios."""
-    assert run_seed(60680, tuple(name for name in SCENARIOS if name != "engine-and-power")).violation == ""
+def begin_engine_change(*names: str) -> AdministeredCluster:
+    """Form a cluster, and ask n1 for a change to Corosync."""
+    cluster = AdministeredCluster(World(1), list(names))
+    cluster.world.run_until(20 * SECOND)
+    cluster.send_settings_request("n1", change_engine(cluster.query_settings("n1"), "corosync"))
+    return cluster
 
 
-@pytest.mark.parametrize("seed", [1, 2])
-def test_a_node_that_loses_power_during_an_engine_change_rejoins(seed: int) -> None:
-    assert run_seed(seed, ("engine-and-power",)).violation == ""
+def test_a_manager_that_is_killed_just_before_an_engine_change_fences_nobody() -> None:
+    def scenario() -> None:
+        cluster = begin_engine_change("n1", "n2")
+        cluster.nodes["n2"].engine_start_delays_ns = {"corosync": 6 * SECOND}
+        cluster.world.run_until(cluster.world.now + SECOND)
+        cluster.nodes["n1"].kill_manager()
+        cluster.world.run_until(80 * SECOND)
+        assert [node.machine.boot_count for node in cluster.nodes.values()] == [1, 1], "a node was fenced"
+
+    assert_catches(regressions.forget_the_engine_change(), scenario, "a node was fenced")
+
+
+def test_a_node_that_loses_power_during_an_engine_change_rejoins() -> None:
+    def scenario() -> None:
+        cluster = begin_engine_change("n1", "n2", "n3")
+        while cluster.agreed_settings("n1").engine != "corosync":
+            assert cluster.world.step(30 * SECOND)
+        assert cluster.agreed_settings("n3").engine == "heartbeat"
+        cluster.nodes["n3"].power_off()
+        cluster.world.run_until(60 * SECOND)
+        cluster.nodes["n3"].boot()
+        cluster.world.run_until(180 * SECOND)
+        assert len(cluster.nodes["n3"].manager.situation.online) == 3, "n3 stays alone"
+
+    assert_catches(bug_applied(BUGS["engine-not-sought"]), scenario, "n3 stays alone")
 
 
 @pytest.mark.parametrize("change", away_scenarios.SCENARIOS)
@@ -72,8 +100,7 @@ def test_a_node_that_missed_the_removal_of_its_arbiter_gets_no_quorum() -> None:
     assert serving.machine.boot_count == boot and serving.manager.situation.rights.quorate
 
 
-def test_a_lone_node_can_remove_a_dead_arbiter_only_when_that_has_recorded_it() -> None:
-    """Otherwise the arbiter could come back and grant to the absent node, which has the former settings."""
+def remove_a_dead_arbiter_on_a_lone_node() -> None:
     world = World(1)
     cluster = AdministeredCluster(world, ["n1", "n2"], (LOCK_ARBITER,))
     world.run_until(80 * SECOND)
@@ -82,7 +109,7 @@ def test_a_lone_node_can_remove_a_dead_arbiter_only_when_that_has_recorded_it() 
     cluster.arbiters.models[LOCK_ARBITER.name].is_down = True
     world.run_until(101 * SECOND)
     answer = cluster.request_settings("n1", remove_arbiter(cluster.query_settings("n1"), LOCK_ARBITER.name))
-    assert answer is not None and answer.rc == 112
+    assert answer is not None and answer.rc == 112, "removed at once"
     world.run_until(160 * SECOND)
     assert (
         cluster.agreed_settings("n1").previous_settings is not None
@@ -93,6 +120,11 @@ def test_a_lone_node_can_remove_a_dead_arbiter_only_when_that_has_recorded_it() 
     assert (
         cluster.agreed_settings("n1").previous_settings is None and cluster.nodes["n1"].manager.situation.rights.quorate
     )
+
+
+def test_a_lone_node_can_remove_a_dead_arbiter_only_when_that_has_recorded_it() -> None:
+    """Otherwise the arbiter could come back and grant to the absent node, which has the former settings."""
+    assert_catches(bug_applied(BUGS["arbiter-not-told"]), remove_a_dead_arbiter_on_a_lone_node, "removed at once")
 
 
 def test_a_lone_node_is_not_reset_after_its_arbiter_was_removed() -> None:
@@ -132,13 +164,30 @@ def test_a_restarted_node_that_acquires_the_grant_does_not_suspect_the_node_that
 
 
 def test_a_renamed_machine_is_fenced_by_its_outlet() -> None:
-    """The fence device still knows the old name. This seed's cluster also has a remote node."""
-    outcome = run_seed(11, ("tie-breaker", "rename"))
-    assert outcome.violation == "" and outcome.scenario_counts["rename"] > 1
+    """The fence device still knows the old name."""
+
+    def scenario() -> None:
+        cluster = AdministeredCluster(World(1), ["n1", "n2"])
+        cluster.world.run_until(20 * SECOND)
+        cluster.nodes["n2"].ask_to_stop()
+        cluster.world.run_until(40 * SECOND)
+        answer = cluster.request_settings("n1", rename_node(cluster.query_settings("n1"), "n2", "m2"))
+        cluster.nodes.pop("n2").power_off()
+        cluster.outlets["n2"] = "m2"
+        renamed = cluster.add_machine("m2", answer.agreed)
+        assert cluster.wait_until_idle()
+        with mock.patch.object(cluster, "fence", wraps=cluster.fence) as fence:
+            renamed.power_off()
+            assert cluster.wait(lambda: renamed.machine.is_on, 60 * SECOND)
+        effects = [call.args[1] for call in fence.call_args_list]
+        assert [effect.parameters["port"] for effect in effects if effect.action == "reboot"] == ["n2"], "wrong outlet"
+
+    assert_catches(regressions.forget_the_former_name(), scenario, "wrong outlet")
 
 
-@pytest.mark.parametrize("name", BUGS)
+@pytest.mark.parametrize("name", [name for name in BUGS if name != "arbiter-not-told"])
 def test_a_planted_bug_is_caught(name: str) -> None:
+    """Few seeds expose `arbiter-not-told`, so it has a written scenario above."""
     assert find_first_failure(run_seed, BUGS[name], range(1, 61), jobs=1) is not None
 
 

@@ -4,11 +4,17 @@ from __future__ import annotations
 
 import pytest
 
+from quorate.model.ids import SECOND
 from quorate.simulation.campaigns.random_faults import self_fencing
 from quorate.simulation.campaigns.random_faults.campaign import find_failing_seed, run_seed
 from quorate.simulation.campaigns.random_faults.command import main
 from quorate.simulation.campaigns.random_faults.mutants import MUTANTS
 from quorate.simulation.campaigns.random_faults.plan import SELF_FENCING_RECIPES
+from quorate.simulation.faults.nodes import PowerCut, WatchdogMissing
+
+from . import regressions
+from .regressions import assert_catches
+from .schedules import Schedule
 
 SIZES = (2, 3, 4, 5)
 CAUGHT_AS = {
@@ -44,16 +50,30 @@ def test_no_violation(script: str) -> None:
         assert outcome.fault_counts[script] > 0
 
 
-@pytest.mark.parametrize(
-    "seed",
-    [
-        pytest.param(600016, id="a-frozen-feeder-misses-its-last-turns"),
-        pytest.param(700679, id="a-full-disk-misses-the-epoch-of-a-majority"),
-        pytest.param(704250, id="an-assumed-promise-without-its-watchdog"),
-    ],
-)
-def test_a_rare_schedule(seed: int) -> None:
-    assert main(["--self-fencing", "--nodes", "2,3,4,5", "--engine", "both", "--replay", str(seed)]) == 0
+def replay(seed: int) -> str:
+    return run_seed(seed, SIZES, self_fencing.KINDS, is_self_fencing=True).violation
+
+
+def test_the_watchdog_may_fire_early_after_a_frozen_feeder_has_missed_its_last_turns() -> None:
+    assert_catches(regressions.expect_a_frozen_feeder_to_feed(), lambda: replay(600016), "early-reset")
+
+
+def test_a_node_whose_full_disk_has_missed_the_epoch_of_a_majority_is_not_taken_for_off() -> None:
+    assert_catches(regressions.ignore_the_arbiters_epoch(), lambda: replay(700679), "taken-for-off")
+
+
+def test_a_node_with_an_assumed_promise_and_no_watchdog_starts_services() -> None:
+    def scenario() -> None:
+        schedule = Schedule("lock-lapse", 2, engine="views")
+        WatchdogMissing(node="n2").inject(schedule.cluster)
+        PowerCut(node="n2", duration_ns=SECOND).inject(schedule.cluster)
+        schedule.wait(30)
+        schedule.cluster.set_option("n1", "failover-time", "compatible")
+        schedule.wait(5)
+        schedule.cluster.set_standby("n1", "n1", "on")
+        schedule.wait_for_failover(longest_s=20)
+
+    assert_catches(regressions.hide_an_unarmed_watchdog(), scenario, "no failover")
 
 
 @pytest.mark.parametrize("name", [name for name, mutant in MUTANTS.items() if mutant.needs_self_fencing])
