@@ -316,7 +316,7 @@ def test_a_switch_that_answers_arp_and_has_missed_the_announcements_gets_more():
     assert_catches(regressions.announce_once_behind_a_proxy(), scenario, "not served")
 
 
-def test_a_seed_breaks_no_rule():
+def test_random_faults_break_no_rule():
     assert run_seed(1).violation == ""
 
 
