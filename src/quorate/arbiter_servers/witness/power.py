@@ -2,7 +2,7 @@
 
 Agent parameters go to standard input, never to the command line. A node's devices are called one after the other, and
 all must confirm. To reboot a node with several power supplies, all are switched off before the first is switched on.
-The output of an agent is not passed on, because it may contain its secrets.
+A storage fence stays closed. The output of an agent is not passed on, because it may contain its secrets.
 """
 
 from __future__ import annotations
@@ -21,7 +21,9 @@ from quorate.host import realtime
 from quorate.host.agents import plans
 from quorate.host.agents.process import Exit, RunningProcess, SpawnError
 from quorate.host.agents.settings import AgentSettings
+from quorate.model.agents import AgentError
 from quorate.model.agents.programs import NoSuchAgent
+from quorate.model.fencing.devices import parse_agent_capabilities
 from quorate.model.files.saved_text import NotText, secret_in
 from quorate.model.untrusted import decode_json
 
@@ -72,7 +74,8 @@ async def run_fence_action(node: ServedNode, action: str, settings: AgentSetting
     if action == "reboot" and len(node.power) > 1:
         off_result = await run_fence_action(node, "off", settings)
         if off_result.is_confirmed:  # powering on again is best effort
-            await run_fence_action(node, "on", settings)
+            power_devices = [device for device in node.power if await _restores_power(device, settings)]
+            await run_fence_action(msgspec.structs.replace(node, power=tuple(power_devices)), "on", settings)
         return off_result
     exit_codes = []
     for device in node.power:
@@ -94,6 +97,16 @@ async def run_fence_action(node: ServedNode, action: str, settings: AgentSetting
     return PowerResult(
         is_confirmed=True, message=f"{agents} confirmed: {action}", state=state if action == "status" else ""
     )
+
+
+async def _restores_power(device: FenceDeviceConfig, settings: AgentSettings | None) -> bool:
+    """Return whether the agent's metadata shows that its `on` restores power, and opens no storage fence."""
+    try:
+        bare_device = msgspec.structs.replace(device, parameters={})
+        exit_status = await _run_fence_agent(bare_device, "metadata", settings or DEFAULT_AGENT_SETTINGS)
+        return parse_agent_capabilities(exit_status.output, f"stonith:{device.agent}").restores_power
+    except (PowerError, AgentError):
+        return False
 
 
 async def _run_fence_agent(device: FenceDeviceConfig, action: str, settings: AgentSettings) -> Exit:

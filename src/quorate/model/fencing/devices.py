@@ -64,6 +64,15 @@ class AgentCapabilities(msgspec.Struct, frozen=True, kw_only=True):
     def supports(self, action: str) -> bool:
         return not self.actions or action in self.actions
 
+    @property
+    def restores_power(self) -> bool:
+        """Whether the agent's `on` is known to restore power.
+
+        On a storage device, `on` gives the disk back to a node that may still be running. So this is False for an agent
+        that unfences, and also while the metadata is unknown.
+        """
+        return "on" in self.actions and not self.unfences_on_join and not self.unfences_on_target
+
 
 UNKNOWN_AGENT = AgentCapabilities()
 
@@ -114,14 +123,9 @@ class FenceDevice(msgspec.Struct, frozen=True, kw_only=True):
         return self.host_check(capabilities) is HostCheck.STATIC and node not in self.hosts
 
     def restores_power(self, capabilities: AgentCapabilities) -> bool:
-        """Return whether a reboot may end with this device's `on`.
-
-        On a storage device, `on` gives the disk back to a node that may still be running. So the answer is False for a
-        device that unfences, and also while the agent's metadata is unknown.
-        """
-        unfences = self.provides_unfencing or capabilities.unfences_on_join or capabilities.unfences_on_target
+        """Return whether a reboot may end with this device's `on`."""
         stays_off = bool(self.self_fence_wait_ms) or self.action_name("reboot") == "off"
-        return "on" in capabilities.actions and not unfences and not stays_off
+        return capabilities.restores_power and not self.provides_unfencing and not stays_off
 
     def node_alias(self, node: str) -> str:
         """Return the name or port by which the device knows a node."""
