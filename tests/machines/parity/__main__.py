@@ -27,7 +27,7 @@ from .player import RunRequest
 from .results import ResultStore
 from .scenario import Scenario, ScenarioError
 from .verdict import Verdict
-from .versions import install_release, peer_version, quorate_version
+from .versions import install_release, stack_version
 
 
 def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
@@ -73,7 +73,7 @@ def make_contestants(
     """Return the candidate and the peer, and print their versions."""
     releases = arguments.directory.resolve() / f"releases-{platform.python_version()}"
     checkout = install_release(arguments.release, releases) if arguments.release else Path(ROOT)
-    versions = {"quorate": quorate_version(checkout)} | {peer: peer_version(peer) for peer in sorted(peers)}
+    versions = {stack: stack_version(stack, checkout) for stack in ("quorate", *sorted(peers))}
     print(*versions.values(), sep="\n", flush=True)
 
     def play(stack: str, scenario: Scenario, number: int) -> Outcome:
@@ -126,6 +126,8 @@ def main(argv: Sequence[str] | None = None) -> int:
     counts = Counter(result.verdict for result in results)
     totals = ", ".join(f"{counts[verdict]} {verdict.value}" for verdict in Verdict)
     print(f"\n{totals}. Timelines and logs are in {arguments.directory}/runs.")
+    if unserved_names := [result.scenario.name for result in results if not all(run.is_served for run in result.peer)]:
+        print(f"The peer's service stays down in: {' '.join(unserved_names)}")
     if failed_names := [result.scenario.name for result in results if result.failure]:
         print(f"FAILED: {' '.join(failed_names)}")
     return int(bool(failed_names))

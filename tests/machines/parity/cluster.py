@@ -30,7 +30,7 @@ from .workloads import CALLS_FILE, RECORD_CALL, script_file, services_of
 BOOT_S = 10  # After a reset, a node is silent for this long, as in its firmware.
 ADD_BRIDGE = "/etc/add-bridge"
 _OCF_FUNCTIONS = Path("/usr/lib/ocf/lib/heartbeat/ocf-shellfuncs")
-_STATE_DISK_TROUBLES = ("frozen-disk", "read-only-disk", "full-disk", "paged-out")
+STATE_DISK_TROUBLES = ("frozen-disk", "read-only-disk", "full-disk", "paged-out")
 # The first boot is quick, and removes the cluster configuration that the node has inherited from the host.
 _FIRMWARE = f"""set -e
 set_links() {{ ip link set eth0 $1; ip link set eth1 $1; }}
@@ -46,7 +46,7 @@ class Cluster:
         self._directory = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="parity-", dir=LABS_DIRECTORY)))
         self._directory.chmod(0o755)
         self.devices = Devices(scenario.setup, self._directory)
-        self.state_disks = self._make_disks("state", *_STATE_DISK_TROUBLES)
+        self.state_disks = self._make_disks("state", *STATE_DISK_TROUBLES)
         self.unused_disks = self._make_disks("unused", "unused-disk-error")
         # The cgroup of each node that is charged for the cached pages of its programs.
         self.page_caches = {

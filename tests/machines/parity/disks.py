@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 SIZE_BYTES = 300 << 20
-FIFREEZE, FITHAW = 0xC0045877, 0xC0045878
+FIFREEZE = 0xC0045877
 
 
 class Disk:
@@ -41,11 +41,13 @@ class Disk:
 
     @contextlib.contextmanager
     def freeze(self) -> Iterator[None]:
-        fcntl.ioctl(self._descriptor, FIFREEZE, 0)
-        try:
+        """Stall all writes. A child thaws the disk when its input is closed, which happens even if this process dies."""
+        argv = ["sh", "-c", f"read -r _; fsfreeze --unfreeze /proc/self/fd/{self._descriptor}"]
+        with subprocess.Popen(argv, stdin=subprocess.PIPE, pass_fds=[self._descriptor], start_new_session=True) as thaw:
+            fcntl.ioctl(self._descriptor, FIFREEZE, 0)
             yield
-        finally:
-            fcntl.ioctl(self._descriptor, FITHAW, 0)
+        if thaw.returncode:
+            raise subprocess.CalledProcessError(thaw.returncode, argv)
 
     @contextlib.contextmanager
     def fill(self) -> Iterator[None]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from typing import get_args
 
+from .cluster import STATE_DISK_TROUBLES
 from .scenario import ADDRESS_WORKLOADS, CLUSTER_WORKLOADS, Protection, Setup
 from .troubles import TROUBLES
 
@@ -40,7 +41,7 @@ def draw_scenario(seed: int, peer: str | None = None) -> str:
     first_name, second_name = rng.sample([name for name, trouble in TROUBLES.items() if trouble.fits(setup)], 2)
     first_lines, second_lines = _draw_trouble(first_name, setup, rng), _draw_trouble(second_name, setup, rng)
     shape = rng.choice(("single", "overlapping", "consecutive"))
-    if shape == "single":
+    if shape == "single" or {first_name, second_name} <= set(STATE_DISK_TROUBLES):
         lines += first_lines
     elif shape == "overlapping" and not TROUBLES[first_name].halts_node:
         lines += [*first_lines[:2], *second_lines, *first_lines[2:]]

@@ -37,6 +37,7 @@ class Evidence(msgspec.Struct, frozen=True, kw_only=True):
     began: int  # The measurement begins here. Two owners count before it too.
     ended: int
     is_harmless: bool = False  # nginx runs on all nodes, and the address may be on two for a while.
+    troubled_nodes: Sequence[str] = ()
     answer_times: Sequence[int] = ()
     writes: Sequence[Write] = ()
     periods: Sequence[Period] = ()
@@ -106,6 +107,8 @@ def _check_periods(evidence: Evidence) -> Iterator[Finding]:
                 if period.subject == MACHINE
                 else (Harm.RESTART, period.subject)
             )
+            if period.subject == MACHINE and period.node not in evidence.troubled_nodes:
+                yield Harm.NODE_LOST, "a node that had no trouble"
     running_subjects = {period.subject for period in periods if not period.has_ended}
     for subject in sorted({period.subject for period in periods} - running_subjects - {MACHINE, ADDRESS}):
         yield Harm.STAYS_DOWN, subject
@@ -128,12 +131,12 @@ def _check_duplicates(evidence: Evidence) -> Iterator[Finding]:
 
 def _check_storage(evidence: Evidence) -> Iterator[Finding]:
     for boot in (period for period in evidence.periods if period.subject == MACHINE):
-        since, is_fenced = max(evidence.began, boot.first_seen), False
+        is_fenced = False
         for change in evidence.access_changes:
-            if change.node == boot.node and since <= change.at <= boot.last_seen:
-                if not change.has_access:
+            if change.node == boot.node and boot.first_seen <= change.at <= boot.last_seen:
+                if not change.has_access and change.at >= evidence.began:
                     yield Harm.NODE_LOST, "cut off from the storage"
-                elif is_fenced:
+                elif change.has_access and is_fenced:
                     yield Harm.FENCE_UNDONE, "without a reboot"
                 is_fenced = not change.has_access
 

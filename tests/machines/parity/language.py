@@ -11,6 +11,7 @@ import msgspec
 
 from quorate.lab.plan import CLIENT_NAME
 
+from .cluster import STATE_DISK_TROUBLES
 from .scenario import (
     ADDRESS_WORKLOADS,
     CLUSTER_WORKLOADS,
@@ -119,9 +120,13 @@ class _ScenarioReader:
         if step.name not in names:
             raise ScenarioError(f"{step.name} is no trouble of this set-up, which has {', '.join(names)}")
         targets = {(step.name, node) for node in step.nodes}
+        for name, node in sorted(self._lasting - targets):
+            if node in step.nodes and {name, step.name} <= set(STATE_DISK_TROUBLES):
+                raise ScenarioError(f"{node} still has {name}, and a disk can have only one trouble at a time")
         if TROUBLES[step.name].is_instant:
             if isinstance(step, Repair):
                 raise ScenarioError(f"{step.name} has no duration, and cannot be repaired")
+            self._lasting |= targets
         elif isinstance(step, Trouble):
             if targets & self._lasting:
                 raise ScenarioError(f"{step.name} has begun already: repair it first")

@@ -28,8 +28,8 @@ from .cluster import Cluster
 from .evidence import Evidence, format_timeline, outages, outcome_of, parse_agent_calls
 from .observer import ADDRESS, MACHINE
 from .scenario import Await, Command, Repair, Scenario, ScenarioError, Step, Trouble, Wait, format_step
-from .stacks import STATUS, make_stack
-from .troubles import Troubles
+from .stacks import STATUS, Quorate, make_stack
+from .troubles import TROUBLES, Troubles
 
 REQUEST_FILE, OUTCOME_FILE = "request.json", "outcome.json"
 POLL_S = 0.1
@@ -63,8 +63,13 @@ class Player:
         if scenario.preparation:
             self._prepare(*scenario.preparation, Wait(REST_S))
         began = boottime_ns()
+        self._has_struck, failed_steps = False, []
         self._troubles.poll()
-        failed_steps = [format_step(step) for step in scenario.steps if not self._execute(step)]
+        for step in scenario.steps:
+            if not self._execute(step):
+                if not self._has_struck and not isinstance(self._cluster.stack, Quorate):
+                    raise ScenarioError(f"`{format_step(step)}` fails on the peer before any trouble")
+                failed_steps.append(format_step(step))
         self._wait(WATCH_S[scenario.setup.peer])
         self._wait(PATIENCE_S - WATCH_S[scenario.setup.peer], self._is_steady, interval_s=1)
         if errors := self._cluster.devices.errors:
@@ -163,12 +168,18 @@ class Player:
         ]
 
     def _is_steady(self) -> bool:
+        """Return whether the run may end. While a trouble lasts, a slow stack may still react to it."""
+        if self._troubles.afflicts_running_node():
+            return False
         now = boottime_ns()
         return not outages(self._answer_times(), now - STEADY_S * SECOND, now)
 
     def _collect(self, began: int, failed_steps: list[str]) -> Evidence:
         cluster, ended = self._cluster, boottime_ns()
         writes = parse_writes(cluster.data_file.read_text().rpartition("\n")[0])
+        writes = [write for write in writes if cluster.devices.has_access(write.node, write.at)]
+        if "database" in cluster.services.pid_files and not writes:
+            raise ScenarioError("no write of the database was recorded")
         orders = [event for event in self._lab.events() if event["event"] == "switch-order"]
         power_calls = [(order["t"], f"power {order['action']} {order['plug']}") for order in orders]
         return Evidence(
@@ -176,7 +187,8 @@ class Player:
             ended=ended,
             is_harmless=cluster.scenario.setup.peer == "keepalived",
             answer_times=self._answer_times(),
-            writes=[write for write in writes if cluster.devices.has_access(write.node, write.at)],
+            writes=writes,
+            troubled_nodes=cluster.scenario.troubled_nodes(*TROUBLES),
             periods=cluster.observer.periods,
             access_changes=list(cluster.devices.access_changes),
             agent_calls=parse_agent_calls(cluster.calls_file.read_text()),

@@ -18,7 +18,7 @@ from tests.machines import ROOT
 from .outcome import Outcome
 from .player import OUTCOME_FILE, REQUEST_FILE, RunRequest
 from .scenario import Scenario, ScenarioError, Wait
-from .versions import digest_of, harness_version
+from .versions import digest_of, harness_version, stack_version
 
 OVERHEAD_S = 1800  # A run that takes this much longer than its waits is stuck.
 START_INTERVAL_S = 4.0  # The start of a cluster needs much more CPU time than its run, so the starts are spread out.
@@ -40,6 +40,12 @@ class ResultStore:
         directory = self._directory / request.scenario.name / f"{request.stack}-{key}-{number + 1}"
         if not (directory / OUTCOME_FILE).exists():
             self._play(request, directory)
+            if (stack_version(request.stack, Path(request.checkout)), harness_version()) != (
+                version,
+                self._harness_version,
+            ):
+                shutil.rmtree(directory)
+                raise ScenarioError("the code was changed during the campaign: run it again")
         return msgspec.json.decode((directory / OUTCOME_FILE).read_bytes(), type=Outcome)
 
     def forget(self, scenario: Scenario) -> None:

@@ -96,7 +96,8 @@ class Stack(ABC):
 
 class Pacemaker(Stack):
     daemons = {"manager": "pacemaker-controld", "engine": "corosync -f"}
-    state_directories = ("/var/lib/pacemaker", "/var/lib/corosync", "/var/log/pacemaker", "/var/log/corosync")
+    # Corosync exits if it cannot store its ring ID. That directory is spared, so that quorate must match Pacemaker.
+    state_directories = ("/var/lib/pacemaker", "/var/log/pacemaker", "/var/log/corosync")
     stop_script = """stop() { pid=$(pgrep -ox $1) && kill $pid && while kill -0 $pid; do sleep 0.1; done; }
 stop pacemakerd; stop corosync; stop sbd; true"""
 

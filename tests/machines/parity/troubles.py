@@ -15,7 +15,7 @@ from functools import partial
 
 import msgspec
 
-from quorate.lab import kernel
+from quorate.lab import LaboratoryError, kernel
 from quorate.lab.plan import CLIENT_NAME
 from tests.machines.nemesis.judge import SECOND
 from tests.machines.nemesis.steps import Fault, Kind
@@ -87,6 +87,9 @@ class Troubles:
             elif trouble.poll:
                 trouble.poll()
 
+    def afflicts_running_node(self) -> bool:
+        return any(self._cluster.observer.current(node, MACHINE) for _, node in self._lasting)
+
     def close(self) -> None:
         """Undo what would outlast the lab."""
         self._release_disks(self._cluster.lab.plan.nodes)
@@ -131,10 +134,19 @@ def _hang(cluster: Cluster, node: str) -> Iterator[None]:
 @contextmanager
 def _run_scripts(begin_script: str, repair_script: str, cluster: Cluster, node: str) -> Iterator[None]:
     boot = cluster.observer.current(node, MACHINE)
-    run_script(cluster.lab, node, begin_script)
+
+    def run_unless_reset(script: str) -> None:
+        try:
+            run_script(cluster.lab, node, script)
+        except LaboratoryError:
+            cluster.observer.sample()
+            if boot and not boot.has_ended:
+                raise
+
+    run_unless_reset(begin_script)
     yield
     if boot and not boot.has_ended:
-        run_script(cluster.lab, node, repair_script)
+        run_unless_reset(repair_script)
 
 
 def _lose_packets(cluster: Cluster, node: str) -> AbstractContextManager[None]:

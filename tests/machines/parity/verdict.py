@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import enum
 import statistics
-from collections import Counter
 from collections.abc import Sequence
 
 import msgspec
@@ -46,22 +45,19 @@ def median_downtime_s(outcomes: Sequence[Outcome]) -> float | None:
 
 
 def _excess_harms(outcomes: Sequence[Outcome], others: Sequence[Outcome], compares_times: bool) -> list[Difference]:
-    """Return what `outcomes` suffer beyond `others`. The worst run counts, so a repetition never hides a harm."""
-    other_counts = _worst_counts(others)
-    differences = [
-        Difference(harm, f"{subject} ({count} against {other_counts[harm, subject]})")
-        for (harm, subject), count in _worst_counts(outcomes).items()
-        if count > other_counts[harm, subject] or harm is Harm.TWO_OWNERS
-    ]
+    """Return what `outcomes` suffer beyond `others`.
+
+    The worst runs are compared, so a repetition never hides a harm. A harm of every run also counts if most of the
+    others are free of it, so that one unlucky run excuses nothing.
+    """
+    differences = []
+    for harm, subject in dict.fromkeys(entry for outcome in outcomes for entry in outcome.harms):
+        counts, other_counts = ([run.harms.count((harm, subject)) for run in runs] for runs in (outcomes, others))
+        if harm is Harm.TWO_OWNERS or max(counts) > max(other_counts) or min(counts) > statistics.median(other_counts):
+            tallies = ("/".join(map(str, numbers)) for numbers in (counts, other_counts))
+            differences.append(Difference(harm, f"{subject} ({' against '.join(tallies)})"))
     seconds, other_seconds = median_downtime_s(outcomes), median_downtime_s(others)
     if compares_times and seconds is not None and other_seconds is not None:
         if seconds > max(other_seconds * DOWNTIME_FACTOR, other_seconds + DOWNTIME_MARGIN_S):
             differences.append(Difference(Harm.DOWNTIME, f"{seconds:.1f} s against {other_seconds:.1f} s"))
     return differences
-
-
-def _worst_counts(outcomes: Sequence[Outcome]) -> Counter[tuple[Harm, str]]:
-    counts: Counter[tuple[Harm, str]] = Counter()
-    for outcome in outcomes:
-        counts |= Counter(outcome.harms)
-    return counts

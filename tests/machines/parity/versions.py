@@ -35,14 +35,15 @@ def digest_of(content: bytes) -> str:
     return hashlib.sha256(content).hexdigest()[:10]
 
 
-def peer_version(peer: str) -> str:
-    return _format_packages(_PEER_PACKAGES[peer])
+def stack_version(stack: str, checkout: Path) -> str:
+    return _quorate_version(checkout) if stack == "quorate" else _format_packages(_PEER_PACKAGES[stack])
 
 
-def quorate_version(checkout: Path) -> str:
+def _quorate_version(checkout: Path) -> str:
     """Return a version that changes with each edit of the product, whether it is committed or not."""
     files = [file for name in ("src", "agents", "scripts") for file in (checkout / name).rglob("*")]
-    return f"quorate {_digest_files([*files, checkout / 'requirements.lock'])}, {_format_packages(_AGENT_PACKAGES)}"
+    files += [checkout / "requirements.lock", checkout / "docs/recipes/keepalived.md"]  # The recipe is executed.
+    return f"quorate {_digest_files(files)}, {_format_packages((*_AGENT_PACKAGES, 'keepalived'))}"
 
 
 def harness_version() -> str:

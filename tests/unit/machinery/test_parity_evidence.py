@@ -23,6 +23,7 @@ def period(subject, node, first=0, last=END_S, **flags):
 
 def outcome(**records):
     records.setdefault("answer_times", answers((0, END_S)))
+    records.setdefault("troubled_nodes", ["n1"])
     return outcome_of(Evidence(began=BEGIN_S * SECOND, ended=END_S * SECOND, **records))
 
 
@@ -49,6 +50,10 @@ def test_only_what_the_scenario_did_not_end_is_a_harm(subject, harm):
     assert harms(periods=[period(subject, "n1", 0, 20), later]) == [harm]
     assert harms(periods=[period(subject, "n1", 0, 20, is_excused=True), later]) == []
     assert harms(periods=[period(subject, "n1", 0, BEGIN_S - 1), later]) == []
+
+
+def test_the_loss_of_a_healthy_node_weighs_more():
+    assert harms(periods=[period(MACHINE, "n2", 0, 20)]) == [Harm.NODE_LOST] * 2
 
 
 def test_interleaved_writes_are_two_owners():

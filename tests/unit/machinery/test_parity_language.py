@@ -43,6 +43,8 @@ def test_a_file_is_read_however_it_was_saved(tmp_path, encoding):
         (HEAD + "await luck n1", "4: luck is no condition"),
         (HEAD + "crash n1 for 2s", "4: crash has no duration"),
         (HEAD + "repair pause n1", "4: pause has not begun"),
+        (HEAD + "frozen-disk n1\nfull-disk all", "5: n1 still has frozen-disk"),
+        (HEAD + "read-only-disk n1\nfull-disk n1", "5: n1 still has read-only-disk"),
         (HEAD + "pause n1\npause all", "5: pause has begun already"),
     ],
 )

@@ -53,7 +53,12 @@ def test_repetitions_remove_a_slow_run_but_never_a_harm():
     assert result_of([outcome(seconds=5), outcome(), outcome()], [outcome()] * 3).verdict is Verdict.EQUAL
     assert result_of([outcome(seconds=5), outcome(), outcome(seconds=5)], [outcome()] * 3).failure
     assert result_of([outcome(Harm.RESTART), outcome(), outcome()], [outcome()] * 3).failure
-    assert not result_of([outcome(Harm.RESTART)] * 3, [outcome(), outcome(Harm.RESTART), outcome()]).failure
+
+
+def test_one_unlucky_run_of_the_peer_excuses_only_an_occasional_harm():
+    peer = [outcome(), outcome(Harm.RESTART), outcome()]
+    assert not result_of([outcome(Harm.RESTART), outcome(), outcome()], peer).failure
+    assert result_of([outcome(Harm.RESTART)] * 3, peer).failure
 
 
 def test_an_entry_accepts_only_its_own_harms():
