@@ -316,8 +316,9 @@ def test_a_switch_that_answers_arp_and_has_missed_the_announcements_gets_more():
     assert_catches(regressions.announce_once_behind_a_proxy(), scenario, "not served")
 
 
-def test_random_faults_break_no_rule():
-    assert run_seed(1).violation == ""
+@pytest.mark.parametrize("faults", [(), ("hang",)], ids=["all", "hang"])
+def test_random_faults_break_no_rule(faults):
+    assert run_seed(1, faults).violation == ""
 
 
 CATCHING_SEEDS = {
