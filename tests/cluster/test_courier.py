@@ -12,6 +12,7 @@ import pytest
 
 from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
+from quorate.lab.stacks.quorate import BIN
 
 pytestmark = pytest.mark.namespaces
 
@@ -128,3 +129,19 @@ def test_a_report_covers_all_nodes_and_has_no_secrets(live: Live) -> None:
 
 def test_only_root_can_use_the_peer_rpc_socket(live: Live) -> None:
     assert live.ok("stat", "-c", "%a %U", "/run/quorate/courier.sock").split() == ["600", "root"]
+
+
+def test_a_monitoring_user_gets_ok_only_from_a_node_that_answers(live: Live) -> None:
+    live.until_everybody_carries()
+    live.ok("sh", "-c", "groupadd -f haclient && useradd -G haclient monitor")
+    peer = "n3" if live.ok("crmadmin", "-D", "-q").strip() == "n2" else "n2"
+    ask = ("runuser", "-u", "monitor", "--", f"{BIN}/crmadmin", "-S", peer)
+    live.stack.wait_until("the user gets ok", lambda: live.run(*ask)[1].endswith(": ok\n"))
+    assert live.ok("stat", "-c", "%a %G", "/run/quorate/ping.sock").split() == ["660", "haclient"]
+    live.lab.pause(peer)
+    try:
+        code, out, _ = live.run(*ask, "-t", "300ms")
+    finally:
+        live.lab.resume(peer)
+    assert code in (102, 124) and not out
+    live.stack.wait_until("the user gets ok again", lambda: live.run(*ask)[1].endswith(": ok\n"))

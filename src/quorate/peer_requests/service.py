@@ -18,6 +18,7 @@ import os
 import secrets
 import signal
 from collections.abc import Coroutine
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -37,6 +38,7 @@ from quorate.model.messages.peer_requests import PeerAnswers, PeerRequest
 from quorate.model.secrets import Secret
 from quorate.model.sentences import say
 
+from .pings import PingSocket
 from .work import PeerRequestExecutor
 
 # The bookkeeping of requests in flight, without any I/O. A request waits for the last piece of the answer from each
@@ -49,6 +51,7 @@ REQUESTS_MAX = 16
 
 class _PendingRequest(msgspec.Struct):
     awaited_nodes: set[str]
+    is_counted: bool
     pieces: dict[str, list[bytes]] = msgspec.field(default_factory=dict)
     answers: dict[str, peer_requests.NodeAnswer] = msgspec.field(default_factory=dict)
 
@@ -63,17 +66,17 @@ class OpenPeerRequests:
         self._pending: dict[str, _PendingRequest] = {}
         self.members: tuple[str, ...] = ()
 
-    def begin(self, key: str, nodes: tuple[str, ...] | None) -> tuple[str, ...]:
+    def begin(self, key: str, nodes: tuple[str, ...] | None, *, is_counted: bool = True) -> tuple[str, ...]:
         """Register a request and return the group members to ask. Raises ValueError if too many are in flight, or a
-        node does not exist.
+        node does not exist. Users' pings are not counted: they have their own limit, and must not crowd out root.
         """
-        if len(self._pending) >= REQUESTS_MAX:
+        if is_counted and sum(pending.is_counted for pending in self._pending.values()) >= REQUESTS_MAX:
             raise ValueError(f"{REQUESTS_MAX} requests are already in progress; try again")
         targets = tuple(dict.fromkeys(nodes)) if nodes is not None else tuple(sorted({*self._nodes, *self.members}))
         if unknown_nodes := [name for name in targets if name not in self._nodes and name not in self.members]:
             raise ValueError(f"{', '.join(unknown_nodes)}: no such node; the cluster has {', '.join(self._nodes)}")
         reachable_nodes = tuple(name for name in targets if name in self.members)
-        pending = self._pending[key] = _PendingRequest(set(reachable_nodes))
+        pending = self._pending[key] = _PendingRequest(set(reachable_nodes), is_counted)
         for name in targets:
             if name not in self.members:
                 pending.answers[name] = peer_requests.refusal_answer(peer_requests.NODE_OFFLINE_PROBLEM)
@@ -138,7 +141,6 @@ _REQUEST_TIMEOUT_SECONDS = 30.0  # How long a local client may take to send its 
 RENEWAL_POLL_SECONDS = 5.0  # How often to check whether a certificate must be renewed.
 OFFER_WAIT_SECONDS = 3.0  # How long it takes for other nodes' secrets to arrive.
 _CLIENTS_MAX = PEER_REQUESTS.limits[CONNECTIONS].root
-_TIMEOUT_MS_MAX = 600_000
 
 
 class PeerRpcService:
@@ -179,7 +181,13 @@ class PeerRpcService:
         if self._has_console:
             self._spawn(self._maintain_console_files())
             await self._open_console_sockets()
-        async with server:
+        pings = PingSocket(
+            self._paths.run / peer_requests.PING_SOCKET_NAME,
+            partial(self._ask_nodes, is_counted=False),
+            self._wait_for_members,
+        )
+        self._spawn(pings.wait_for_client_group())
+        async with server, await pings.open():
             while True:
                 try:
                     async with await group.join(peer_requests.PEER_RPC_GROUP, config=self._config) as self._group:
@@ -234,7 +242,8 @@ class PeerRpcService:
     async def _answer_request(self, request: peer_requests.PeerTaskMessage) -> None:
         async with self._work_slots:
             answer = await asyncio.to_thread(self._worker.execute_request, request.work)
-            self._secrets_changed.set()
+            if request.work != peer_requests.PING_TASK:
+                self._secrets_changed.set()
             is_change = isinstance(request.work, peer_requests.StoreSecretsRequest) and request.work.secrets
             if is_change and not set(self._open_requests.members) <= set(request.nodes):
                 self._spawn(self._offer_secrets())  # A node has joined since the request was sent.
@@ -346,11 +355,15 @@ class PeerRpcService:
             self._client_count -= 1
             writer.close()
 
-    async def _ask_nodes(self, request: PeerRequest) -> PeerAnswers:
-        # The engine may have just disconnected this process, which rejoins in a moment.
+    async def _wait_for_members(self) -> tuple[str, ...]:
+        """Return the group's members. If the engine has just disconnected this process, wait until it has rejoined."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(_JOIN_TIMEOUT_SECONDS), self._state_changed:
                 await self._state_changed.wait_for(lambda: self._group is not None)
+        return self._open_requests.members
+
+    async def _ask_nodes(self, request: PeerRequest, *, is_counted: bool = True) -> PeerAnswers:
+        await self._wait_for_members()
         membership = self._group
         if membership is None:
             return PeerAnswers(
@@ -358,14 +371,17 @@ class PeerRpcService:
             )
         key = secrets.token_hex(8)
         try:
-            targets = self._open_requests.begin(key, request.nodes)
+            targets = self._open_requests.begin(key, request.nodes, is_counted=is_counted)
         except ValueError as error:
             return PeerAnswers(node=membership.node, problem=str(error))
         problem = ""
         try:
             if targets:
                 await self._send(peer_requests.PeerTaskMessage(id=key, nodes=targets, work=request.work))
-            async with asyncio.timeout(min(request.timeout_ms, _TIMEOUT_MS_MAX) / 1000), self._state_changed:
+            async with (
+                asyncio.timeout(min(request.timeout_ms, peer_requests.TIMEOUT_MS_MAX) / 1000),
+                self._state_changed,
+            ):
                 await self._state_changed.wait_for(lambda: self._open_requests.is_complete(key))
         except TimeoutError:
             pass  # The result has an error for each node that did not answer.

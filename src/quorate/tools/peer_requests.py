@@ -143,17 +143,25 @@ def ask_until_answered(
 def ping_node(environ: Mapping[str, str], node: str, timeout_seconds: float) -> None:
     """Send a request to `node` and wait for its answer, which proves that the node was alive after this call began.
 
-    The request stores an empty list of secrets, because that changes nothing and nodes of every release answer it.
+    Users other than root use the ping socket, which a service of an earlier release lacks.
     Raises CommandFailed(124) if no answer arrives in time, CommandFailed(102) if the node is offline or leaves, and
     whatever `ask_peers` raises.
     """
-    answer = ask_peers(
-        environ,
-        peer_requests.StoreSecretsRequest(secrets=()),
-        (node,),
-        timeout_seconds=timeout_seconds,
-        margin_seconds=_PING_MARGIN_SECONDS,
-    ).answers.get(node)
+    try:
+        outcome = ask_peers(
+            environ,
+            peer_requests.PING_TASK,
+            (node,),
+            timeout_seconds=timeout_seconds,
+            margin_seconds=_PING_MARGIN_SECONDS,
+        )
+    except CommandFailed as failure:
+        path = os.path.join(run_dir(environ), peer_requests.PING_SOCKET_NAME)
+        if failure.code != Exit.INSUFFICIENT_PRIV or not os.path.exists(path):
+            raise
+        request = peer_requests.PingRequest(node=node, timeout_ms=int(timeout_seconds * 1000))
+        outcome = _exchange(path, peer_requests.encode(request), timeout_seconds, _PING_MARGIN_SECONDS)
+    answer = outcome.answers.get(node)
     if answer is None or answer.message_code == "errands.late":
         raise CommandFailed(Exit.TIMEOUT, f"{node} did not answer in time")
     if answer.problem:
@@ -178,6 +186,11 @@ def ask_peers(
     body = peer_requests.encode(
         peer_requests.PeerRequest(work=request, nodes=nodes, timeout_ms=int(timeout_seconds * 1000))
     )
+    return _exchange(path, body, timeout_seconds, margin_seconds)
+
+
+def _exchange(path: str, body: bytes, timeout_seconds: float, margin_seconds: float) -> peer_requests.PeerAnswers:
+    """Send one request to a socket of the peer RPC service, and return its reply."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
         connection.settimeout(timeout_seconds + margin_seconds)
         try:

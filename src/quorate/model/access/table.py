@@ -197,6 +197,14 @@ PEER_REQUESTS = Listener(  # The socket on which local commands send requests to
     },
 )
 
+PINGS = Listener(
+    title="Pings of other nodes",
+    address="`ping.sock`",
+    files=("peer_requests/pings.py",),
+    limits={CONNECTIONS: Limit(root=32, each=32, others=128)},
+    requests={"PingRequest": _restricted_rule("ask whether a node answers now (`crmadmin --status`)", Share.ALL)},
+)
+
 LOGIN = Listener(  # The socket on which local users request a login link for the web console.
     title="Links to the console",
     address="`door.sock`",
@@ -475,7 +483,7 @@ HEARTBEATS = Listener(
 )
 
 LISTENERS = (
-    MANAGER, STORE, STORE_FOR_GATEWAY, GATEWAY, ENGINE, PEER_REQUESTS, LOGIN, CONSOLE_BACKEND, ANSWERS_BACKEND, TOOLS, SCHEDULER,
+    MANAGER, STORE, STORE_FOR_GATEWAY, GATEWAY, ENGINE, PEER_REQUESTS, PINGS, LOGIN, CONSOLE_BACKEND, ANSWERS_BACKEND, TOOLS, SCHEDULER,
     QUORUM_DISK, WATCHDOG, VOLUME_EXPORT, CONSOLE, METRICS, ANSWERS, REMOTE_NODE, LOCK_SERVICE, PLAIN_LOCK_SERVICE, WITNESS, INVITATION,
     HEARTBEATS,
 )  # fmt: skip

@@ -11,7 +11,7 @@ the service is called "courier".
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final, Union
+from typing import Annotated, Final, Union
 
 import msgspec
 
@@ -32,6 +32,8 @@ PIECE_BYTES: Final = 48 * 1024  # The size of one piece of an answer, which is o
 ANSWER_BYTES_MAX: Final = 16 * 1024 * 1024  # Per node.
 FRAME_BYTES_MAX: Final = 64 * ANSWER_BYTES_MAX
 SOCKET_NAME: Final = "courier.sock"
+PING_SOCKET_NAME: Final = "ping.sock"
+TIMEOUT_MS_MAX: Final = 600_000
 # The problems that are reported for a node that is offline, and for one that left before it answered.
 NODE_OFFLINE_PROBLEM: Final = say("errands.not-up")
 NODE_LEFT_PROBLEM: Final = say("errands.went-away")
@@ -41,6 +43,10 @@ class StoreSecretsRequest(msgspec.Struct, frozen=True, kw_only=True, tag="keep-s
     """Store these secrets. The answer is the number of secrets that changed."""
 
     secrets: tuple[Secret, ...]
+
+
+# A ping stores no secrets, because that changes nothing and nodes of every release answer it.
+PING_TASK: Final = StoreSecretsRequest(secrets=())
 
 
 class ReadSecretRequest(msgspec.Struct, frozen=True, kw_only=True, tag="read-secret"):
@@ -197,6 +203,13 @@ class PeerRequest(msgspec.Struct, frozen=True, kw_only=True):
     work: PeerTask
     nodes: tuple[str, ...] | None = None
     timeout_ms: int = 30_000
+
+
+class PingRequest(msgspec.Struct, frozen=True, kw_only=True):
+    """A request on the ping socket to find out whether a node answers now. The reply is `PeerAnswers`."""
+
+    node: str
+    timeout_ms: Annotated[int, msgspec.Meta(ge=0, le=TIMEOUT_MS_MAX)]
 
 
 class NodeAnswer(msgspec.Struct, frozen=True, kw_only=True):

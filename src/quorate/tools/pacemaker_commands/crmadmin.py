@@ -9,6 +9,7 @@ from contextlib import closing
 from lxml import etree
 
 from quorate.model.messages.peer_requests import SOCKET_NAME as PEER_SOCKET_NAME
+from quorate.model.messages.peer_requests import TIMEOUT_MS_MAX
 from quorate.tools.monitor.formatting import format_iso_time
 
 from ..backends import Backend, open_backend
@@ -22,7 +23,6 @@ from .output import CommandOutput, run_with_output
 from .times import check_duration_options, duration_option_ms
 
 DEFAULT_TIMEOUT_MS = 30_000  # as in Pacemaker
-TIMEOUT_MS_MAX = 600_000  # the peer RPC service waits no longer than this
 IDLE_PROBE_MS = 300  # a DC that does not confirm within this time that it is idle counts as busy
 _COMMAND_GROUP, _ADDITIONAL_GROUP = "Command Options", "Additional Options"
 TABLE = OptionTable(
@@ -146,7 +146,7 @@ def _print_controller_state(
 def _ping_if_possible(call: Invocation, node: str, deadline: float) -> bool:
     """Return True once the node has answered, or False if this caller cannot ask it. Raise CommandFailed otherwise.
 
-    Only root may use the peer RPC service, and remote nodes do not have one.
+    Remote nodes have no peer RPC service, and that of an earlier release serves only root.
     """
     if call.manager_transport is not None or not os.path.exists(os.path.join(run_dir(call.environ), PEER_SOCKET_NAME)):
         return False
