@@ -33,8 +33,8 @@ def claim(name: str, *, wait_seconds: float = 0.0) -> Generator[bool]:
     """Try to take the claim, and yield whether this program holds it. Raises ClaimError.
 
     The claim is held until the block is left or the program is killed. If the program started processes inside the
-    block, it is also held until those have exited. A helper process (the *guardian*), which is started with
-    `sys.executable`, ensures this.
+    block, it is also held until those have exited, except for on-demand daemons such as gpg-agent.
+    A helper process (the *guardian*), which is started with `sys.executable`, ensures this.
 
     If the claim cannot be released at once, the end of the block retries for two minutes, even after an exception. A
     second Ctrl-C ends this wait. The guardian then keeps trying in the background.

@@ -67,6 +67,23 @@ def test_the_other_node_waits_for_the_last_process_of_the_job(nodes: Nodes, sign
     until_free(nodes, name)
 
 
+def test_a_worker_that_outlives_its_command_is_named_everywhere(nodes: Nodes) -> None:
+    job = shlex.quote("sleep 600 >/dev/null 2>&1 & echo $! >/tmp/left")
+    code, warning = shell(nodes, "n1", f"quorate claim left -- sh -c {job}")
+    pid = int(shell(nodes, "n1", "cat /tmp/left")[1])
+    worker = f"PID {pid} (sleep)"
+    assert code == 0 and worker in warning
+    for words in ("claim left --for 60 --quiet -- true", "claim left --release", "claim left --show", "store status"):
+        assert worker in shell(nodes, "n1", f"quorate {words}")[1], words
+    for words in ("claim left --show", "store status"):
+        assert f'"pid": {pid}' in shell(nodes, "n1", f"quorate {words} --json")[1], words
+    assert worker in shell(nodes, "n2", "quorate doctor --json")[1]
+    assert worker in shell(nodes, "n1", "grep -r 'claim left' /var/log")[1]
+    shell(nodes, "n1", f"kill {pid}")
+    until_free(nodes, "left")
+    assert "claim-still-held" not in shell(nodes, "n2", "quorate doctor --json")[1]
+
+
 def test_a_guardian_without_a_store_exits_after_sigterm_and_logs_the_remedy(nodes: Nodes) -> None:
     """The job removes the link through which its guardian, which is its parent, would reach the store."""
     job = shlex.quote("echo $PPID; kill -TERM $PPID; rm /tmp/linked/store.sock; kill -KILL $(cat /tmp/caller)")

@@ -9,9 +9,11 @@ import contextlib
 import os
 import pty
 import shlex
+import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -105,7 +107,9 @@ def node(tmp_path: Path) -> Iterator[Node]:
 
 def test_a_daemon_keeps_the_name_but_not_the_caller_or_its_pipe(node: Node) -> None:
     daemon = "(setsid env -i sh worker <&- >&- 2>&- &); echo started; exit 3"
-    assert node.shell(f"quorate claim job -- sh -c {shlex.quote(daemon)}") == (3, "started\n")
+    code, output = node.shell(f"quorate claim job -- sh -c {shlex.quote(daemon)} 2>warning")
+    assert (code, output) == (3, "started\n")
+    assert f"PID {node.worker()} (" in (node.directory / "warning").read_text()
     node.assert_held_until_the_worker_exits()
 
 
@@ -328,3 +332,41 @@ def test_the_servers_of_multiprocessing_do_not_keep_the_name(node: Node) -> None
     node.start(sys.executable, "-c", LIBRARY % block + "os.system('sh worker')")
     node.worker()
     until(lambda: node.holder is None, "it is released while the program runs on")
+
+
+@pytest.fixture
+def encryption(node: Node) -> Iterator[str]:
+    """Yield a gpg command that leaves its agent running."""
+    if shutil.which("gpg") is None or shutil.which("gpg-agent") is None:
+        pytest.skip("GnuPG is not installed")
+    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as home:  # The path of a socket must be short.
+        node.environment["GNUPGHOME"] = home
+        yield "gpg --quiet --batch --passphrase example -c worker"
+        node.shell("gpgconf --kill all")
+
+
+@pytest.mark.parametrize("has_worker", [False, True])
+@pytest.mark.parametrize("caller", ["command", "library"])
+def test_gpg_agent_does_not_keep_the_name_but_a_worker_does(
+    node: Node, encryption: str, caller: str, has_worker: bool
+) -> None:
+    script = encryption + ("; (setsid sh worker &)" if has_worker else "")
+    words = (
+        (QUORATE, "claim", "job", "--", "sh", "-c", script)
+        if caller == "command"
+        else (sys.executable, "-c", LIBRARY % f"os.system({script!r})")
+    )
+    assert node.start(*words).wait(PATIENCE_SECONDS) == 0
+    if has_worker:
+        job = node.store.asked[-1].job
+        assert job.has_command_exited and node.worker() in [process.pid for process in job.processes]
+        node.assert_held_until_the_worker_exits()
+    assert node.holder is None
+    assert node.shell("gpg-connect-agent --no-autostart nop /bye") == (0, "OK\n"), "the agent still runs"
+
+
+def test_a_worker_that_keeps_changing_its_pid_keeps_the_name_beside_gpg_agent(node: Node, encryption: str) -> None:
+    (node.directory / "hopper").write_text("[ -e alive ] && { sh hopper & }\n")
+    script = f"{encryption}; echo $$ >pid; sh hopper"
+    assert node.start(QUORATE, "claim", "job", "--", "sh", "-c", script).wait(PATIENCE_SECONDS) == 0
+    node.assert_held_until_the_worker_exits()

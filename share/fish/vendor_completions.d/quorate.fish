@@ -555,7 +555,7 @@ complete -c quorate -n '__quorate_at "quorate claim"' -l wait -r -f -d 'Wait thi
 complete -c quorate -n '__quorate_at "quorate claim"' -l for -r -f -d 'The claim expires after this time'
 complete -c quorate -n '__quorate_at "quorate claim"' -l release -d 'Release the claim'
 complete -c quorate -n '__quorate_at "quorate claim"' -l show -d 'Only say which node has the claim'
-complete -c quorate -n '__quorate_at "quorate claim"' -s q -l quiet -d 'Say nothing if somebody else has the claim'
+complete -c quorate -n '__quorate_at "quorate claim"' -s q -l quiet -d 'Say nothing if somebody else has the claim, unless it has outlived its command on this node'
 complete -c quorate -n '__quorate_at "quorate claim"' -s E -l conflict-exit-code -r -f -d 'The exit code if somebody else has the claim'
 complete -c quorate -n '__quorate_at "quorate claim"' -l json -d 'Print JSON'
 complete -c quorate -n '__quorate_at "quorate claim"' -s h -l help -d 'Show this message and exit'

@@ -10,6 +10,7 @@ import os
 import shutil
 
 import click
+import msgspec
 
 from quorate.model.store import requests
 from quorate.tools.failure import CommandFailed, Exit
@@ -17,7 +18,7 @@ from quorate.tools.progress import finish_progress
 from quorate.tools.staging import with_error_reporting
 from quorate.tools.store import holding, running
 from quorate.tools.store.channel import JobFinished
-from quorate.tools.store.client import StoreConnection, reply_error
+from quorate.tools.store.client import StoreConnection, format_job, reply_error
 from quorate.tools.store.guarding import GuardedClaim
 
 from .json_output import json_option, print_json
@@ -68,7 +69,12 @@ class _ClaimCommand(click.Command):
 )
 @click.option("--release", is_flag=True, help="Release the claim.")
 @click.option("--show", is_flag=True, help="Only say which node has the claim.")
-@click.option("-q", "--quiet", is_flag=True, help="Say nothing if somebody else has the claim.")
+@click.option(
+    "-q",
+    "--quiet",
+    is_flag=True,
+    help="Say nothing if somebody else has the claim, unless it has outlived its command on this node.",
+)
 @click.option(
     "-E",
     "--conflict-exit-code",
@@ -92,7 +98,7 @@ def claim(
     as_json: bool,
 ) -> int:
     """Claim NAME for this node: at most one node holds it. With a COMMAND (after --), run it, and keep the claim until
-    it and all processes that it started have exited.
+    it and all processes that it started have exited. On-demand daemons such as gpg-agent and ssh-agent do not count.
 
     Exit codes: 0 if this node holds the claim now, or held it already; 1 if another node or command holds it; 75 if
     this cannot be decided now. With a COMMAND: the exit code of the command, or 75 if the claim was lost and the
@@ -108,6 +114,8 @@ def claim(
     def report_conflict(owner: requests.ClaimStatus) -> int:
         if not quiet and not as_json:
             click.echo(f"{owner.node or 'no node'} has the claim {name}")
+        if not as_json:
+            _warn_of_leftovers(name, owner.job)
         return conflict_exit_code if owner.node else 1
 
     try:
@@ -115,11 +123,20 @@ def claim(
             if show:
                 owner = _query_owner(connection, name)
                 if as_json:
-                    print_json({"name": name, "node": owner.node or None, "held_here": owner.is_held_by_requester})
+                    print_json(
+                        {
+                            "name": name,
+                            "node": owner.node or None,
+                            "held_here": owner.is_held_by_requester,
+                            "job": msgspec.to_builtins(owner.job),
+                        }
+                    )
                 if not owner.is_held_by_requester:
                     return report_conflict(owner)
                 if not as_json:
                     click.echo(f"{owner.node} has the claim {name}")
+                    if owner.job is not None:  # Scripts read the single line of standard output.
+                        click.echo(format_job(name, owner.job), err=True)
                 return 0
             if release:
                 owner = holding.release(connection, name)
@@ -138,6 +155,12 @@ def claim(
     if job.is_interrupted:
         running.exit_by_interrupt()
     return exit_code
+
+
+def _warn_of_leftovers(name: str, job: requests.ClaimJob | None) -> None:
+    """Name the processes that hold a claim after its command has exited. Under cron, this sends a mail."""
+    if job is not None and job.has_command_exited:
+        click.echo(f"warning: {format_job(name, job)}", err=True)
 
 
 def _query_owner(connection: StoreConnection, name: str) -> requests.ClaimStatus:
@@ -161,6 +184,8 @@ def _run_command(job: running.GuardedCommand, name: str, program: str) -> int:
     else:
         exit_code = result.returncode if result.returncode >= 0 else 128 - result.returncode
     _release_claim(job.claim, name, result)
+    if result is not None:
+        _warn_of_leftovers(name, result.job)
     return exit_code
 
 

@@ -11,6 +11,7 @@ import time
 from pathlib import Path
 
 import click
+import msgspec
 
 from quorate.base.locations import config_path
 from quorate.model.settings import Settings
@@ -20,7 +21,7 @@ from quorate.tools.monitor.formatting import format_count
 from quorate.tools.node_files import has_stack_exited, read_settings, require_manager_access
 from quorate.tools.staging import config_option, with_error_reporting
 from quorate.tools.store import backups, patroni
-from quorate.tools.store.client import StoreConnection, format_refusal, reply_error
+from quorate.tools.store.client import StoreConnection, format_job, format_refusal, reply_error
 
 _HELP_SETTINGS = {"help_option_names": ["-h", "--help"]}
 LEAVE_TIMEOUT_SECONDS = 15.0  # how long `leave` waits for the other node to continue alone
@@ -53,7 +54,7 @@ def status(as_json: bool, for_patroni: bool) -> int:
             fields = {
                 name: getattr(state, name) for name in state.__struct_fields__ if name not in ("because", "is_counted")
             }
-            click.echo(json.dumps({**fields, "text": problem}))
+            click.echo(json.dumps({**fields, "jobs": msgspec.to_builtins(state.jobs), "text": problem}))
             return Exit.TEMPFAIL if problem else 0
         mode_text = (
             f"works on {state.node} and {state.other}" if state.mode == "both" else f"works on {state.node} alone"
@@ -67,6 +68,8 @@ def status(as_json: bool, for_patroni: bool) -> int:
             )
         key_summary = f"{format_count(state.keys, 'key')}, {state.claims} of them by quorate claim"
         click.echo(f"{key_summary}; {format_count(state.leases, 'lease')}; revision {state.revision}")
+        for name, job in state.jobs.items():
+            click.echo(f"On {state.node}, {format_job(name, job)}")
         for path in state.kept:  # files with values that the store has set aside
             click.echo(f"Discarded values are in {path}. Check whether one is still needed, then delete the file")
         return Exit.TEMPFAIL if problem else 0

@@ -69,6 +69,7 @@ class ClientServer:
     `handle_locally` returns the reply to a request that the process answers itself, or None.
     `role_of_member` says whether ACLs restrict a member of haclient.
     `on_error` receives unexpected errors from the delivery to watches.
+    `job_of` returns the processes on this node that hold a claim.
     """
 
     def __init__(
@@ -79,7 +80,9 @@ class ClientServer:
         handle_locally: LocalHandler,
         role_of_member: MemberRoleLookup = _unknown_role,
         on_error: Callable[[Exception], None] = _raise,
+        job_of: Callable[[str], requests.ClaimJob | None] = lambda name: None,
     ) -> None:
+        self._job_of = job_of
         self._store, self._peer, self._dispatch, self._handle_locally = store, peer, dispatch, handle_locally
         self._role_of_member, self._on_error = role_of_member, on_error
         self._client_group_id = credentials.group_id(credentials.CLIENT_GROUP)
@@ -257,9 +260,16 @@ class ClientServer:
 
     def send_reply(self, number: int, answer: requests.StoreReply) -> None:
         self._quotas.on_answered(number, answer)
+        if isinstance(answer, requests.ClaimStatus):
+            answer = self._with_job(answer)
+        elif isinstance(answer, requests.ClaimList):
+            answer = requests.ClaimList(tuple(map(self._with_job, answer.claims)))
         writer, client_number = self._pending.pop(number, (None, 0))
         if writer is not None:
             self._write(writer, client_number, answer)
+
+    def _with_job(self, status: requests.ClaimStatus) -> requests.ClaimStatus:
+        return msgspec.structs.replace(status, job=self._job_of(status.name))
 
     def on_changed(self, events: tuple[KeyEvent, ...]) -> None:
         self._change_feed.record(events)

@@ -55,6 +55,7 @@ from quorate.model.untrusted import decode_msgpack
 
 from . import faults
 from .acls import AclState
+from .claim_jobs import ClaimJobs
 from .disk_contents import DiskContents
 from .facts import ManagerStatusFollower, local_holdings
 from .files import BackgroundStoreWriter, StoreFiles
@@ -103,6 +104,7 @@ class StoreService:
         self._disk_contents = DiskContents()
         # the connections of the commands that run under a claim
         self._holder_connections: dict[str, asyncio.StreamWriter] = {}
+        self._jobs = ClaimJobs(self._local_holder, self._log_job)
         self._disk_and_replica_set = "", ReplicaSet()  # the disk's identity and its replica set, for the fault record
         # the store's state at the last report of this node's holdings
         self._reported_inputs: tuple[object, ...] = ()
@@ -144,7 +146,13 @@ class StoreService:
         )
         acls = AclState(self._paths.manager_socket, self._paths.run)
         self._client_server = ClientServer(
-            self._store, self._peer, self._dispatch, self._handle_locally, acls.role_of_member, self.disable
+            self._store,
+            self._peer,
+            self._dispatch,
+            self._handle_locally,
+            acls.role_of_member,
+            self.disable,
+            self._jobs.job_of,
         )
         self._disk_writer = BackgroundStoreWriter(
             directory, image_number, lambda answer: _post_to_loop(loop, self._dispatch, answer)
@@ -389,19 +397,27 @@ class StoreService:
                     if not connection.is_closing()
                 }
                 self._holder_connections[request.holder] = writer
+                self._jobs.on_claim_request(request, writer, clock.now())
         return None
+
+    def _local_holder(self, name: str) -> str:
+        """Return the holder of a claim if it is a job of this node and this boot, and "" otherwise."""
+        row = self._store.log.table.rows.get(claims.claim_key(name))
+        holder = claims.holder_of(row) if row is not None else None
+        return holder.name if holder is not None and (holder.node, holder.boot) == (self._node, clock.boot_id()) else ""
+
+    def _log_job(self, name: str, job: requests.ClaimJob) -> None:
+        self._log.write("warning", "store", {"what": requests.job_message(name, job)})
 
     def _release_refusal(self, name: str) -> requests.RefusedReply | requests.UnavailableReply | None:
         """Return a refusal if a command may still run under the claim, and None otherwise.
 
         Releasing such a claim would soon give it two holders.
         """
-        row = self._store.log.table.rows.get(claims.claim_key(name))
-        holder = claims.holder_of(row) if row is not None else None
-        if holder is None or not holder.name or (holder.node, holder.boot) != (self._node, clock.boot_id()):
+        if not (holder := self._local_holder(name)):
             return None
-        if holder.name in self._holder_connections and not self._holder_connections[holder.name].is_closing():
-            return requests.RefusedReply(code="held-by-command", subject=name)
+        if holder in self._holder_connections and not self._holder_connections[holder].is_closing():
+            return requests.RefusedReply(code="held-by-command", subject=name, job=self._jobs.job_of(name))
         return requests.UnavailableReply("starting") if clock.now() - self._started_at < CLAIM_REPEAT_WAIT_NS else None
 
     def _leave_store(self) -> requests.RefusedReply | requests.UnavailableReply | requests.StoreState:
@@ -439,6 +455,7 @@ class StoreService:
             reads_work=store.is_readable and not store.closed_reason,
             leases_work=store.is_renewable and not store.closed_reason,
             is_counted=is_counted,
+            jobs=self._jobs.jobs_by_name(),
         )
 
     def _discarded_files(self) -> tuple[str, ...]:

@@ -126,6 +126,7 @@ STORE_CODES = (
     NO_POWER_CODE,
     NO_WAIT_CODE,
     "store-impatient",
+    "claim-still-held",
     "store-trouble",
 )  # the last two come from the nodes' own reports (`tools/doctor/machine`)
 FABRIC_FENCE_AGENTS = (

@@ -11,7 +11,7 @@ set of in-sync disks changes. The *manager* is quorate's main daemon.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Union
+from typing import Annotated, Union
 
 import msgspec
 
@@ -30,6 +30,8 @@ ETCD_USER = "quorate-store"  # the gateway runs as this user, if it exists
 PUBLIC_PREFIX = b"/"  # the prefix of other programs' keys
 INTERNAL_PREFIX = b"quorate/"  # the prefix of the store's own keys, which all have a lease
 FRAME_BYTES_MAX = 8 * 1024 * 1024  # a reply may contain the whole store
+JOB_PROCESSES_MAX = 5  # how many processes of a job are named
+PROCESS_NAME_LENGTH_MAX = 64
 
 
 class TransactionRequest(msgspec.Struct, frozen=True, tag="do"):
@@ -62,12 +64,28 @@ class RevokeLeaseRequest(msgspec.Struct, frozen=True, tag="revoke"):
     lease: int
 
 
+class JobProcess(msgspec.Struct, frozen=True):
+    """A process that runs under a claim. `command` is its name without the arguments, which may contain secrets."""
+
+    pid: int
+    command: Annotated[str, msgspec.Meta(max_length=PROCESS_NAME_LENGTH_MAX)]
+
+
+class ClaimJob(msgspec.Struct, frozen=True, kw_only=True):
+    """What holds a claim: the command's main process, or the processes that it has left running."""
+
+    processes: Annotated[tuple[JobProcess, ...], msgspec.Meta(max_length=JOB_PROCESSES_MAX)]  # the oldest ones
+    process_count: int
+    has_command_exited: bool
+
+
 class ClaimRequest(msgspec.Struct, frozen=True, tag="claim"):
     """A request to claim a name for this node."""
 
     name: str
     ttl_ms: int = 0  # 0: until the claim is released or the node reboots
     holder: str = ""  # distinguishes holders on this node, which exclude each other
+    job: ClaimJob | None = None  # in a renewal by the guardian of a job
 
 
 class ReleaseClaimRequest(msgspec.Struct, frozen=True, tag="release"):
@@ -158,6 +176,7 @@ class RefusedReply(msgspec.Struct, frozen=True, kw_only=True, tag="refused"):
 
     code: str
     subject: str = msgspec.field(default="", name="about")
+    job: ClaimJob | None = None  # with "held-by-command"
 
 
 class LeaseReply(msgspec.Struct, frozen=True, tag="granted"):
@@ -175,6 +194,7 @@ class ClaimStatus(msgspec.Struct, frozen=True, tag="claimed"):
     is_held_by_requester: bool = msgspec.field(
         name="is_mine"
     )  # In a `ClaimList` this means that any program on this node holds it.
+    job: ClaimJob | None = None  # known only on the node that has the claim
 
 
 class ClaimList(msgspec.Struct, frozen=True, tag="held"):
@@ -215,6 +235,7 @@ class StoreState(msgspec.Struct, frozen=True, kw_only=True, tag="looks"):
     reads_work: bool | None = None
     leases_work: bool | None = None
     is_counted: bool = True  # False while the figures do not include the whole journal yet; the client asks again
+    jobs: dict[str, ClaimJob] = {}  # the jobs on this node, by the name of their claim
 
 
 class WatchStarted(msgspec.Struct, frozen=True, tag="watching"):
@@ -330,3 +351,15 @@ def unavailable_message(reply: UnavailableReply) -> Sentence:
     if reply.because is not None and reply.code == "not-off":
         reason = say("store.not-off-because", node=reply.subject, because=reply.because)
     return say("store.may-count", why=reason) if reply.may_take_effect else reason
+
+
+def job_message(name: str, job: ClaimJob) -> Sentence:
+    """Return the message that names the processes that hold a claim."""
+    processes = [say("store.process", pid=process.pid, command=process.command) for process in job.processes]
+    if job.process_count > len(processes):
+        processes.append(say("store.more-processes", count=job.process_count - len(processes)))
+    return say(
+        "store.held-after-command" if job.has_command_exited else "store.held-by-process",
+        name=name,
+        processes=tuple(processes) or (say("store.unknown-process"),),
+    )

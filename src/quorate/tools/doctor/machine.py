@@ -22,6 +22,7 @@ from quorate.model.messages.peer_requests import MachineProblem
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import LocalizedText, say, with_remedy
 from quorate.model.settings import Settings
+from quorate.model.store.requests import job_message
 from quorate.model.untrusted import decode_json
 from quorate.model.values import is_true
 from quorate.model.zones import LOCALTIME_FILE, ZONEINFO_DIRECTORY, find_zone
@@ -297,6 +298,9 @@ def store_problems(settings: Settings) -> Iterator[MachineProblem]:
         yield _store_problem(say(f"store.{store_status.why}", node=store_status.other))
     for path in store_status.kept:  # the files with values that were set aside
         yield _store_problem(with_remedy(say("store.values-aside", path=path), say("store.look-and-delete", path=path)))
+    for name, job in store_status.jobs.items():
+        if job.has_command_exited:
+            yield _store_problem(with_remedy(job_message(name, job), say("store.stop-processes")), "claim-still-held")
     for scope, database in databases.items():
         if database.retry_timeout < PATRONI_RETRY_TIMEOUT_SECONDS_MIN:
             description = say("store.impatient", scope=scope, seconds=f"{database.retry_timeout:g}")

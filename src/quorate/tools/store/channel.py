@@ -29,6 +29,7 @@ import msgspec
 
 from quorate.base import frames
 from quorate.model.decoding import decoded
+from quorate.model.store.requests import ClaimJob
 
 _FRAME_BYTES_MAX = 16 * 1024 * 1024  # more than the kernel allows for a command line with its environment
 
@@ -74,6 +75,7 @@ class JobFinished(msgspec.Struct, frozen=True, kw_only=True, tag="Finished"):
     )  # the node lost the claim, and the job was killed
     # processes of the job are still running, so the guardian will release the claim
     has_running_processes: bool = msgspec.field(default=False, name="has_leftovers")
+    job: ClaimJob | None = None  # names these processes
 
 
 class DismissGuardian(msgspec.Struct, frozen=True, tag="Dismiss"):

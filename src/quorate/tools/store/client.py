@@ -116,8 +116,15 @@ class StoreConnection:
 def format_refusal(answer: requests.UnavailableReply | requests.RefusedReply) -> str:
     """Return the message that explains why the store did not execute a request."""
     if isinstance(answer, requests.RefusedReply):
-        return in_words(say(f"store.{answer.code}", node=answer.subject))
+        if answer.job is not None and answer.job.has_command_exited:
+            return f"{format_job(answer.subject, answer.job)}; {in_words(say('store.stop-processes'))}"
+        reason = in_words(say(f"store.{answer.code}", node=answer.subject))
+        return reason if answer.job is None else f"{reason}: {format_job(answer.subject, answer.job)}"
     return in_words(unavailable_message(answer))
+
+
+def format_job(name: str, job: requests.ClaimJob) -> str:
+    return in_words(requests.job_message(name, job))
 
 
 def reply_error(answer: requests.StoreReply | requests.StoreState) -> CommandFailed:

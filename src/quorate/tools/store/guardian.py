@@ -79,7 +79,7 @@ class Guardian:
             self._release_claim(message.keep_until)
 
     def _wait_for_job(self) -> JobFinished | None:
-        """Keep the claim until no process of the job is left. Return the report for the caller, or None if it was
+        """Keep the claim until no worker of the job is left. Return the report for the caller, or None if it was
         already sent.
         """
         wakeup_fd = _open_child_exit_pipe()
@@ -109,7 +109,10 @@ class Guardian:
                     send(
                         self._channel,
                         JobFinished(
-                            returncode=self._job.returncode, is_claim_lost=is_claim_lost, has_running_processes=True
+                            returncode=self._job.returncode,
+                            is_claim_lost=is_claim_lost,
+                            has_running_processes=True,
+                            job=self._job.describe(),
                         ),
                     )
             pause_seconds = (
@@ -136,8 +139,9 @@ class Guardian:
         answered for `STORE_SILENCE_SECONDS`. A store that is only waiting for the other node reports itself as
         unavailable too, but the claim stays valid then.
         """
+        request = requests.ClaimRequest(self._job_spec.name, 0, self._job_spec.holder, self._job.describe())
         try:
-            answer = self._connection.send_request(requests.ClaimRequest(self._job_spec.name, 0, self._job_spec.holder))
+            answer = self._connection.send_request(request)
         except CommandFailed:
             return holding.boottime_now() - self._last_reply_at < STORE_SILENCE_SECONDS
         # With these codes, the store rejected the request without checking the claim. It has too many clients, or does

@@ -3,7 +3,7 @@ processes that it started.
 
 A claim is a named lock in the two-node key-value store, which at most one node holds. The guardian is a helper process
 that keeps the claim while the job runs. It uses these classes to start, watch and kill the job. The caller is the
-process that started the guardian.
+process that started the guardian. A worker is any process of the job that is not a session daemon, such as gpg-agent.
 """
 
 from __future__ import annotations
@@ -18,13 +18,33 @@ import socket
 import time
 from typing import NoReturn
 
+from quorate.model.store.requests import JOB_PROCESSES_MAX, PROCESS_NAME_LENGTH_MAX, ClaimJob, JobProcess
+
 from . import processes
 from .channel import JobSpec, socket_pair
+from .session_daemons import is_session_daemon
 
 
 def marker_variable(holder: str) -> str:
     """Return the name of the environment variable that the processes of a block inherit."""
     return f"QUORATE_CLAIM_{holder}"
+
+
+def _describe_job(pids: list[int], *, has_ended: bool) -> ClaimJob:
+    names = {pid: processes.read_proc_file(pid, "comm").strip() or b"?" for pid in pids[:JOB_PROCESSES_MAX]}
+    return ClaimJob(
+        processes=tuple(
+            JobProcess(pid, name[:PROCESS_NAME_LENGTH_MAX].decode(errors="replace")) for pid, name in names.items()
+        ),
+        process_count=len(pids),
+        has_command_exited=has_ended,
+    )
+
+
+def _worker_pids(job_processes: list[processes.Process]) -> list[int]:
+    """Return the PIDs of the workers, oldest first."""
+    by_age = sorted(job_processes, key=lambda process: process.start_ticks)
+    return [process.pid for process in by_age if not is_session_daemon(process)]
 
 
 class CommandJob:
@@ -38,6 +58,7 @@ class CommandJob:
     def __init__(self, job_spec: JobSpec, channel: socket.socket) -> None:
         processes.set_subreaper(True)
         self.returncode = 0
+        self._worker_pids: list[int] = []  # known only after the main process has exited
         self.has_ended = False  # whether the main process has exited
         # a byte on this socket tells the main process to execute the command
         self._trigger, other_end = socket_pair()
@@ -67,14 +88,27 @@ class CommandJob:
         os.waitpid(self.main_pid, 0)
 
     def is_running(self) -> bool:
-        """Reap the processes that have exited, and return whether any is left."""
+        """Reap the processes that have exited, and return whether a worker may be left."""
         try:
             while (wait_result := os.waitpid(-1, os.WNOHANG))[0]:
                 if wait_result[0] == self.main_pid and not self.has_ended:
                     self.returncode, self.has_ended = os.waitstatus_to_exitcode(wait_result[1]), True
         except ChildProcessError:
             return False
-        return True
+        return not self.has_ended or self._scan_workers()
+
+    def _scan_workers(self) -> bool:
+        """Remember the workers, and return False only if all remaining processes are known as session daemons."""
+        all_processes = processes.all_processes()
+        children = [process for process in all_processes if process.parent_pid == os.getpid()]
+        unseen_pids = processes.own_child_pids() - {child.pid for child in children}
+        self._worker_pids = [*_worker_pids(processes.with_descendants(children, all_processes)), *sorted(unseen_pids)]
+        # The scan can miss a worker whose parent forks and exits meanwhile. That leaves a child to be reaped.
+        has_zombie = os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
+        return bool(self._worker_pids) or has_zombie or not children
+
+    def describe(self) -> ClaimJob:
+        return _describe_job(self._worker_pids if self.has_ended else [self.main_pid], has_ended=self.has_ended)
 
     def on_caller_done(self) -> None:
         """Do nothing: the command keeps running if its caller is killed."""
@@ -136,6 +170,7 @@ class BlockJob:
         self._channel_poller = select.poll()  # the channel becomes readable only when the block is left
         self._channel_poller.register(channel, select.POLLIN)
         self._known_processes: set[tuple[int, int]] = set()
+        self._worker_pids: list[int] = []
         self._start_ticks = int(time.clock_gettime(time.CLOCK_BOOTTIME) * os.sysconf("SC_CLK_TCK"))
 
     def start(self) -> int:
@@ -149,7 +184,11 @@ class BlockJob:
             self._scan_processes()
             return True
         # One scan can miss a process whose parent forks and exits meanwhile.
-        return not self._fork_pipe_poller.poll(0) or self._scan_processes() or self._scan_processes()
+        has_forks = not self._fork_pipe_poller.poll(0)
+        return self._scan_processes() or has_forks or self._scan_processes()
+
+    def describe(self) -> ClaimJob:
+        return _describe_job(self._worker_pids if self.has_ended else [self._caller_pid], has_ended=self.has_ended)
 
     def on_caller_done(self) -> None:
         if not self.has_ended:
@@ -174,13 +213,15 @@ class BlockJob:
         ]
 
     def _scan_processes(self) -> bool:
-        """Remember the processes of the job, and return whether there are any."""
+        """Remember the processes of the job, and return whether a worker is among them."""
         recent_processes = [
             process for process in processes.all_processes() if process.start_ticks >= self._start_ticks
         ]
         job_processes = processes.with_descendants(filter(self._is_job_process, recent_processes), recent_processes)
-        self._known_processes = {process.identity for process in job_processes if not self._is_helper_process(process)}
-        return bool(self._known_processes)
+        job_processes = [process for process in job_processes if not self._is_helper_process(process)]
+        self._known_processes = {process.identity for process in job_processes}
+        self._worker_pids = _worker_pids(job_processes)
+        return bool(self._worker_pids)
 
     def _is_job_process(self, process: processes.Process) -> bool:
         if process.identity in self._known_processes or (process.parent_pid == self._caller_pid and not self.has_ended):

@@ -24,6 +24,7 @@ GUARDIAN_MODULE = "quorate.tools.store.guardian"
 KILL_DELAY_SECONDS = 5.0  # between SIGTERM and SIGKILL
 _POLL_SECONDS = 0.05
 _PR_SET_CHILD_SUBREAPER = 36
+_PF_FORKNOEXEC = 0x40
 
 
 class Process(msgspec.Struct, frozen=True, kw_only=True):
@@ -35,6 +36,7 @@ class Process(msgspec.Struct, frozen=True, kw_only=True):
     parent_pid: int = msgspec.field(name="parent")
     group_id: int = msgspec.field(name="group")
     start_ticks: int = msgspec.field(name="started")
+    is_fork: bool = False  # it has executed no program since it was forked
 
     @property
     def identity(self) -> tuple[int, int]:
@@ -48,7 +50,13 @@ def all_processes() -> list[Process]:
         fields = read_proc_file(pid, "stat").rpartition(b")")[2].split()
         if fields and (fields[0] != b"Z" or int(fields[17]) > 1):  # other threads may outlive the main thread
             processes.append(
-                Process(pid=pid, parent_pid=int(fields[1]), group_id=int(fields[2]), start_ticks=int(fields[19]))
+                Process(
+                    pid=pid,
+                    parent_pid=int(fields[1]),
+                    group_id=int(fields[2]),
+                    start_ticks=int(fields[19]),
+                    is_fork=bool(int(fields[6]) & _PF_FORKNOEXEC),
+                )
             )
     return processes
 
@@ -80,6 +88,14 @@ def descendants(pid: int, *, excluded: frozenset[tuple[int, int]] = frozenset())
     processes = all_processes()
     children = [process for process in processes if process.parent_pid == pid and process.identity not in excluded]
     return [process for process in with_descendants(children, processes) if not is_guardian(process)]
+
+
+def own_child_pids() -> set[int]:
+    """Return the children of this process's main thread, including zombies and those that `hidepid` hides.
+
+    The result is empty if the kernel lacks CONFIG_PROC_CHILDREN.
+    """
+    return set(map(int, read_proc_file(os.getpid(), f"task/{os.getpid()}/children").split()))
 
 
 def is_guardian(process: Process) -> bool:

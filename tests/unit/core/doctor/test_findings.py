@@ -237,6 +237,7 @@ BITES: list[tuple[str, Severity, DoctorFacts]] = [
         facts(SETTINGS.replace("[quorum]", "[quorum]\nwait_for_all = false") + '[store]\nnodes = ["n1", "n2"]'),
     ),
     ("store-impatient", W, facts(machine=machine("store-impatient"))),
+    ("claim-still-held", W, facts(machine=machine("claim-still-held"))),
     ("store-trouble", W, facts(machine=machine("store-trouble"))),
     (
         "addresses-crossed",

@@ -213,4 +213,13 @@ def test_a_claim_is_shown_as_json(store: Played, node: str, is_held: bool, exit_
     store.answer = lambda request: rq.ClaimList((rq.ClaimStatus("backup", node, is_held_by_requester=is_held),))
     code, output = run("backup", "--show", "--json")
     assert code == exit_code == run("backup", "--show")[0]
-    assert json.loads(output) == {"name": "backup", "node": node or None, "held_here": is_held}
+    assert json.loads(output) == {"name": "backup", "node": node or None, "held_here": is_held, "job": None}
+
+
+@pytest.mark.parametrize("has_exited", [False, True])
+def test_a_quiet_refusal_names_only_processes_that_outlived_their_command(store: Played, has_exited: bool) -> None:
+    job = rq.ClaimJob(processes=(rq.JobProcess(7, "rs\nync"),), process_count=3, has_command_exited=has_exited)
+    store.answer = lambda request: rq.ClaimStatus("backup", "n1", is_held_by_requester=False, job=job)
+    code, output = run("backup", "--quiet")
+    assert (code, output.count("\n")) == (1, int(has_exited))
+    assert ("PID 7 (rs" in output and "2 more" in output) == has_exited

@@ -93,6 +93,12 @@ SENTENCES: Mapping[str, str] = {
     "other-away": "{node} is not in the store now, so no other node has the data",
     # here {node} is the name of a key or claim that is in use
     "in-use": "programs on this node still use the store ({node}). Stop them first; a claim ends with quorate claim NAME --release",
+    "held-by-process": "the claim {name} is held by {processes:row}",
+    "held-after-command": "the command under the claim {name} has exited, but the claim is still held by {processes:row}",
+    "stop-processes": "wait for these processes or stop them, so that the job can run again",
+    "process": "PID {pid} ({command})",
+    "more-processes": "{count} more",
+    "unknown-process": "a process that could not be identified",
     # The reply to releasing a claim that a running command holds. Here {node} is the name of the claim.
     "held-by-command": (
         "a command on this node runs under the claim {node}, which ends with it. Stop the command instead"
