@@ -14,6 +14,7 @@ import msgspec
 
 from quorate.model.cib.fencing_needs import fencing_needs
 from quorate.model.sentences import Sentence, say
+from quorate.model.words import RETIRED_CODES
 
 from . import (
     addresses,
@@ -189,6 +190,11 @@ FINDING_CODES = (
     storage.NFS_CLIENTS_CODE,
     "accepted-unknown",  # the list of accepted findings has an unknown code
 )
+# The codes that `[doctor.accepted]` may name: those above, and those that only earlier releases report.
+ACCEPTABLE_CODES = (
+    *FINDING_CODES,
+    *(code.removeprefix("findings.") for code in RETIRED_CODES if code.startswith("findings.")),
+)
 NETWORK_CODE_PREFIXES = ("wire-", "cause-")  # network problems keep the codes that they have in the log
 
 
@@ -252,7 +258,9 @@ def examine_cluster(facts: DoctorFacts) -> DoctorDiagnosis:
     ]
     open_findings = [finding for finding in all_findings if finding not in accepted_findings]
     unknown_codes = [
-        code for code in acceptance_reasons if code not in FINDING_CODES and not code.startswith(NETWORK_CODE_PREFIXES)
+        code
+        for code in acceptance_reasons
+        if code not in ACCEPTABLE_CODES and not code.startswith(NETWORK_CODE_PREFIXES)
     ]
     open_findings += [
         Finding(

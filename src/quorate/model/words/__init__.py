@@ -26,6 +26,14 @@ from quorate.model.escaping import escape_one_line
 from quorate.model.sentences import LocalizedText, Sentence
 
 LANGUAGES = ("english", "chinese")
+# Released codes that nothing produces any more. Their texts stay for the messages of earlier releases, and quorate.toml
+# may still accept such a finding.
+RETIRED_CODES = (
+    "advice.longer-watchdog",
+    "advice.watchdog-short",
+    "doctor.watchdog-wait-short",
+    "findings.watchdog-short",
+)
 _REMEDY_SEPARATOR = "\n"
 _PROBLEM_SUFFIX, _REMEDY_SUFFIX = "/problem", "/remedy"  # suffixes of a message code that select only that part
 

@@ -366,6 +366,11 @@ def test_each_defect_is_found_with_its_severity_and_a_remedy(code: str, severity
     assert all(in_words(message) for match in matches for message in (match.problem, match.remedy, match.location))
 
 
+def test_a_retired_code_can_stay_accepted() -> None:
+    given = facts(SETTINGS + '[doctor.accepted]\nwatchdog-short = "the hardware allows only 10 s"\n')
+    assert diagnosed(given).findings == diagnosed(facts(SETTINGS)).findings
+
+
 def test_every_finding_has_a_case() -> None:
     elsewhere = {
         *storage.CODES,

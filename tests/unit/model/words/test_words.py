@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 import quorate
-from quorate.core.doctor import FINDING_CODES, explanation_of
+from quorate.core.doctor import ACCEPTABLE_CODES, explanation_of
 from quorate.model import words
 from quorate.model.options import CLUSTER_OPTIONS_BY_NAME
 from quorate.model.options.option import OptionError
@@ -134,7 +134,9 @@ def _speaker(called: ast.expr) -> str:
 @pytest.mark.parametrize("language", LANGUAGES)
 @pytest.mark.parametrize("part", PARTS)
 def test_every_code_has_a_text_and_every_text_is_used(part: str, language: str) -> None:
-    assert codes_of(part) == set(table(language, part))
+    retired = {code.removeprefix(f"{part}.") for code in words.RETIRED_CODES if code.startswith(f"{part}.")}
+    assert retired <= set(table(language, part))
+    assert codes_of(part) == set(table(language, part)) - retired
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
@@ -170,7 +172,7 @@ def test_each_language_has_the_same_tables_and_fields(language: str) -> None:
 
 
 def test_every_finding_of_the_doctor_has_a_meaning() -> None:
-    assert set(FINDING_CODES) == set(table("english", "findings")) and "more than 180 days ago" in in_words(
+    assert set(ACCEPTABLE_CODES) == set(table("english", "findings")) and "more than 180 days ago" in in_words(
         explanation_of("fencing-test-old")
     )
 

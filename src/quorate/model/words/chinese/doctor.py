@@ -254,4 +254,10 @@ SENTENCES: Mapping[str, str] = {
     "后者恢复时会与新的所有者同时运行服务",
     "add-hypervisor-device": "虚拟机请通过虚拟化平台隔离（fence_virsh、fence_vmware_rest、fence_pve 或云平台的代理）。"
     "物理机请配备硬件看门狗",
+    # Only earlier releases produce what follows (`RETIRED_CODES`).
+    "watchdog-wait-short": (
+        "失联的节点在 {wait_ms:seconds} 后被视为已关闭（stonith-watchdog-timeout）。管理进程挂起的节点要到"
+        " {end_ms:seconds} 之后才会关闭（manager_stall_ms {stall_ms}，看门狗 {watchdog_ms}"
+        " ms）"
+    ),
 }

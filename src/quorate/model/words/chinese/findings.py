@@ -138,4 +138,6 @@ SENTENCES: Mapping[str, str] = {
     "probe-missing": ("无害的虚拟 IP 使用 IPaddr2 或 probe=false，网络分裂后会有两个持有者"),
     "overlap-now": "无害的服务正在多个节点上运行",
     "overlap-refused": "overlap=harmless 设置在了不起作用的位置",
+    # Only earlier releases produce what follows (`RETIRED_CODES`).
+    "watchdog-short": ("看门狗的 timeout_ms 不大于 manager_grace_ms"),
 }

@@ -502,4 +502,9 @@ SENTENCES: Mapping[str, str] = {
     ),
     "add-hypervisor-device": "Fence a virtual machine through its hypervisor (fence_virsh, fence_vmware_rest, fence_pve or your cloud's "
     "agent). Give a physical machine a hardware watchdog",
+    # Only earlier releases produce what follows (`RETIRED_CODES`).
+    "watchdog-wait-short": (
+        "A lost node counts as off after {wait_ms:seconds} (stonith-watchdog-timeout). A node whose manager hangs "
+        "is off {end_ms:seconds} later only (manager_stall_ms {stall_ms}, watchdog {watchdog_ms} ms)"
+    ),
 }

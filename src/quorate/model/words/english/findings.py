@@ -169,4 +169,6 @@ SENTENCES: Mapping[str, str] = {
     "probe-missing": "a harmless virtual IP uses IPaddr2 or probe=false, so a split gives two holders",
     "overlap-now": "a harmless service runs on several nodes",
     "overlap-refused": "overlap=harmless is set where it has no effect",
+    # Only earlier releases produce what follows (`RETIRED_CODES`).
+    "watchdog-short": ("the watchdog's timeout_ms is not longer than manager_grace_ms"),
 }
