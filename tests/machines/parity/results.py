@@ -5,14 +5,15 @@ A run is stored under its scenario, the version of its stack, and the code that 
 
 from __future__ import annotations
 
+import os
 import shutil
 import subprocess
-import sys
 import threading
 from pathlib import Path
 
 import msgspec
 
+from quorate.model import python
 from tests.machines import ROOT
 
 from .outcome import Outcome
@@ -67,9 +68,13 @@ class ResultStore:
         with self._start_lock, log.open("wb") as output:
             if self._is_cancelled.is_set():
                 raise ScenarioError("the campaign was interrupted")
-            argv = [sys.executable, "-m", "tests.machines.parity.player", str(directory)]
             player = subprocess.Popen(
-                argv, cwd=ROOT, stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True
+                python.module("tests.machines.parity.player", str(directory)),
+                env={**os.environ, "PYTHONPATH": ROOT},
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=output,
+                start_new_session=True,
             )
             self._players.append(player)
             self._is_cancelled.wait(START_INTERVAL_S)
