@@ -6,6 +6,8 @@
 # packages.sh modules: ensure that it has modprobe, with which `make defects` looks for kernel modules.
 # packages.sh keepalived: ensure that it has keepalived, besides what the lab's nodes need.
 # packages.sh parity: ensure that it has the peers of `make parity`, besides what the lab's nodes need.
+# packages.sh booth: unpack booth into build/booth, and ensure that it has what the lab's nodes need.
+# packages.sh all: ensure that it has every program without which a test of `make test-all` is skipped. CI calls this.
 # packages.sh [--optional] [ENGINE]: ensure that it has what the lab's nodes need: the stock resource agents, the demo's
 # web server, and the tools that the agents and the lab call.
 #
@@ -21,6 +23,7 @@ for each in apt-get dnf zypper pacman; do
     [ -n "$installer" ] || ! command -v $each >/dev/null || installer=$each
 done
 missing=
+unpacked=
 need() { # FILE-OR-COMMAND, then its package for apt-get, dnf, zypper and pacman ("-" if there is none)
     case $1 in /*) [ -e "$1" ] ;; *) command -v "$1" >/dev/null ;; esac && return
     case $installer in dnf) package=$3 ;; zypper) package=$4 ;; pacman) package=$5 ;; *) package=$2 ;; esac
@@ -32,7 +35,7 @@ need_managers() {
     need dnf dnf - - -
     need zypper zypper - - -
     need dpkg-scanpackages dpkg-dev - - -
-    plugins=$(cd "$(dirname "$0")/../.." && pwd)/build/dnf-plugins
+    unpacked="$unpacked dnf-plugins"
 }
 need_peers() {
     need corosync corosync corosync corosync -
@@ -45,12 +48,57 @@ need_peers() {
     need tmux tmux tmux tmux tmux
     need mkfs.ext4 e2fsprogs e2fsprogs e2fsprogs e2fsprogs
 }
-# Debian does not install dnf's plug-ins beside zypper, so they are only unpacked. Without them one test is skipped.
-plugins=
-unpack_dnf_plugins() {
-    [ -n "$plugins" ] && [ ! -d "$plugins/usr" ] && [ "$installer" = apt-get ] && [ "$(id -u)" = 0 ] || return 0
-    (mkdir -p "$plugins" && cd "$plugins" && apt-get download -qq dnf-plugins-core && dpkg-deb -x ./*.deb .) >/dev/null 2>&1 ||
-        echo "dnf-plugins-core could not be downloaded, so the test of dnf's version locks is skipped."
+need_booth() {
+    unpacked="$unpacked booth"
+}
+need_test_tools() {
+    need prometheus prometheus - - prometheus
+    need spin spin - - - # tests/model
+    need gcc gcc gcc gcc gcc
+    need /usr/include/stdlib.h libc6-dev glibc-devel glibc-devel glibc
+    need ansible-playbook ansible-core ansible-core ansible-core ansible-core
+    need_managers
+}
+need_all() { # Some of these tests have Debian's paths.
+    need_test_tools
+    need_peers
+    need_booth
+    need pcs pcs pcs - -
+    need corosync-qdevice corosync-qdevice corosync-qdevice corosync-qdevice -
+    need corosync-qnetd corosync-qnetd corosync-qnetd corosync-qnetd -
+    need ipmi_sim openipmi - - -
+    need ipmitool ipmitool ipmitool ipmitool ipmitool
+    need etcd etcd-server - - -
+    need /usr/lib/postgresql postgresql - - -
+    need mariadbd mariadb-server - - -
+    need /usr/lib/galera/libgalera_smm.so galera-4 - - -
+    need rsync rsync rsync rsync rsync
+    need lsof lsof lsof lsof lsof
+    need chromium chromium - chromium chromium
+    need dbus-daemon dbus dbus-daemon dbus-1 dbus
+    need dbus-send dbus dbus-tools dbus-1 dbus
+    need systemd-analyze systemd systemd systemd systemd
+    need modprobe kmod kmod kmod kmod
+    need zsh zsh zsh zsh zsh
+    need fish fish fish fish fish
+    need groff groff-base groff-base groff groff
+    need gpg gpg gnupg2 gpg2 gnupg
+    need gpg-agent gpg-agent gnupg2 gpg2 gnupg
+}
+unpack() { # a directory below build/, then the packages to unpack into it
+    directory=$(dirname "$0")/../../build/$1
+    shift
+    [ ! -d "$directory/usr" ] && [ "$installer" = apt-get ] && [ "$(id -u)" = 0 ] || return 0
+    (
+        mkdir -p "$directory" && cd "$directory" || exit
+        apt-get download -qq "$@" || { apt-get update -qq && apt-get download -qq "$@"; } || exit # The lists may be old.
+        for file in *.deb; do dpkg-deb -x "$file" . || exit; done
+    ) >/dev/null 2>&1 || echo "These packages could not be downloaded, so their tests are skipped: $*"
+}
+# Debian does not install dnf's plug-ins beside zypper, nor booth's agent without Pacemaker. So they are only unpacked.
+unpack_packages() {
+    case $unpacked in *dnf-plugins*) unpack dnf-plugins dnf-plugins-core ;; esac
+    case $unpacked in *booth*) unpack booth booth booth-pacemaker ;; esac
 }
 if [ "$engine" = rpm ]; then
     need rpmbuild rpm rpm-build rpm-build -
@@ -82,6 +130,8 @@ else
     [ "$engine" != corosync ] || need corosync corosync corosync corosync -
     [ "$engine" != keepalived ] || need keepalived keepalived keepalived keepalived keepalived
     [ "$engine" != parity ] || need_peers
+    [ "$engine" != booth ] || need_booth
+    [ "$engine" != all ] || need_all
     if [ "$engine" = patroni ]; then
         need /usr/lib/postgresql postgresql postgresql-server postgresql-server postgresql
         need patroni patroni patroni patroni patroni
@@ -99,14 +149,9 @@ else
         need pacemakerd pacemaker - - -
         need /usr/sbin/crm_mon pacemaker-cli-utils - - -
     fi
-    [ -z "$optional" ] || need prometheus prometheus - - prometheus
-    [ -z "$optional" ] || need spin spin - - - # tests/model
-    [ -z "$optional" ] || need gcc gcc gcc gcc gcc
-    [ -z "$optional" ] || need /usr/include/stdlib.h libc6-dev glibc-devel glibc-devel glibc
-    [ -z "$optional" ] || need ansible-playbook ansible-core ansible-core ansible-core ansible-core
-    [ -z "$optional" ] || need_managers
+    [ -z "$optional" ] || need_test_tools
 fi
-[ -n "$missing" ] || { unpack_dnf_plugins; exit 0; }
+[ -n "$missing" ] || { unpack_packages; exit 0; }
 
 case $installer in
 apt-get) install="apt-get install --no-install-recommends$missing" ;;
@@ -146,11 +191,13 @@ if ! { apt-get update -qq && apt-get install -y -qq --no-install-recommends $mis
     exit 1
 fi
 rm -f "$log"
-unpack_dnf_plugins
+unpack_packages
 # These services are for the nodes, and must not start when this host boots.
-for service in nginx corosync pacemaker sbd prometheus apache2 redis-server mariadb haproxy keepalived; do
+for service in nginx corosync corosync-qdevice corosync-qnetd pacemaker pcsd sbd prometheus apache2 redis-server mariadb \
+    haproxy keepalived etcd postgresql openipmi; do
+    case $service in pcsd) package=pcs ;; *) package=$service ;; esac
     case $missing in
-    *$service*) [ -d /run/systemd/system ] && systemctl disable --quiet $service 2>/dev/null ;;
+    *$package*) [ -d /run/systemd/system ] && systemctl disable --quiet $service 2>/dev/null ;;
     esac
 done
 exit 0
