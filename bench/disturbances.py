@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from bench import stock_services
 from bench.ordinary import ORDINARY
 from bench.stock_services import POSTGRES, Service
+from tests.machines import postgresql
 
 MARK = "DISTURBED"
 GAPS_S = (0.5, 2, 10)
@@ -39,7 +40,8 @@ _PID_FILES = {service.name: service.what for service in SERVICES if service.port
 
 _PGDATA = _STOCK["pgsql"].parameters["pgdata"]
 _PG_CTL = f"runuser -u postgres -- {POSTGRES}/pg_ctl -D {_PGDATA} -l /dev/null"
-_PG_CTLCLUSTER = "pg_ctlcluster --skip-systemctl-redirect 15 tried"
+_PG_CTLCLUSTER = f"pg_ctlcluster --skip-systemctl-redirect {postgresql.version()} tried"
+_PG_CONFIG = f"/etc/postgresql/{postgresql.version()}/tried"
 _REDIS_OPTIONS = "/var/lib/redis/tried.conf --unixsocket /run/redis/redis.sock"
 _PYTHON_OPTIONS = _STOCK["python"].parameters["cmdline_options"]
 _PYTHON_DAEMON = "start-stop-daemon --oknodo --pidfile /run/python.pid"
@@ -50,7 +52,7 @@ _PACKAGE_SETTINGS = {
     "nginx": "echo 'DAEMON_OPTS=\"-c /etc/nginx/tried.conf\"' >/etc/default/nginx",
     "apache": "echo 'export APACHE_STARTED_BY_SYSTEMD=1' >>/etc/apache2/envvars",  # or apache2ctl would call systemctl
     "redis": f"echo 'DAEMON_ARGS=\"{_REDIS_OPTIONS}\"' >/etc/default/redis-server",
-    "pgsql": f"mkdir -p /etc/postgresql/15/tried; cd /etc/postgresql/15/tried; cp {_PGDATA}/*.conf .; "
+    "pgsql": f"mkdir -p {_PG_CONFIG}; cd {_PG_CONFIG}; cp {_PGDATA}/*.conf .; "
     f"echo \"data_directory = '{_PGDATA}'\" >>postgresql.conf; chown -R postgres .",
     "mariadb": "echo '#!/bin/sh' >/etc/mysql/debian-start",  # it would check all tables in the background
     "haproxy": "echo CONFIG=/etc/haproxy/tried.cfg >/etc/default/haproxy",

@@ -7,6 +7,8 @@ import struct
 
 import msgspec
 
+from tests.machines import postgresql
+
 NODE = ("n1",)
 PROPERTIES = {"stonith-enabled": "false", "no-quorum-policy": "ignore"}
 PROCESS, WITH_WORKERS = (
@@ -64,7 +66,7 @@ HAPROXY = (
     "defaults\\n mode http\\n timeout connect 1s\\n timeout client 5s\\n timeout server 5s\\n"
     "listen web\\n bind :8091\\n monitor-uri /"
 )
-POSTGRES = "/usr/lib/postgresql/15/bin"
+POSTGRES = postgresql.bin_directory()
 SILENT = {"logfile": "/dev/null", "errlogfile": "/dev/null"}
 # PID 1 of a lab node is not systemd. Instead, a user instance of systemd for root, which knows only these units, serves
 # the system bus.

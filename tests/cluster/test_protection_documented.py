@@ -21,13 +21,13 @@ from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, StackError
 from quorate.lab.stacks.quorate import BIN, HOME
 from tests import REPO_ROOT
+from tests.machines import postgresql
 from tests.machines.transcript import BOTH, Block, find_missing_line, read_transcript
 
 pytestmark = pytest.mark.namespaces
 
 PAIR = ("n1", "n2")
 PATIENCE_S = 150
-POSTGRES = Path("/usr/lib/postgresql/15/bin")
 QUORUM_DISK = "/var/lib/quorum-disk"
 STAND_INS = f"""
 cd {HOME}
@@ -70,6 +70,7 @@ class Site:
             ("10.0.0.100", VIRTUAL_IP),
             ("/dev/disk/by-id/scsi-QUORUM-part1", QUORUM_DISK),
             ("/dev/disk/by-id/scsi-SHARED fstype=ext4", f"{self.shared} fstype=none options=bind"),
+            (f"/usr/lib/postgresql/{postgresql.DOCUMENTED_VERSION}/bin", postgresql.bin_directory()),
             ("fence_ipmilan", "fence_laboratory"),
             ('ip = "10.0.9.$i"', 'port = "n$i"'),
         ):
@@ -107,7 +108,9 @@ class Site:
     def create_database(self) -> None:
         """Create the data on the shared disk, as the tutorial does."""
         shutil.chown(self.shared, "postgres")
-        self.shell("n1", f"cd /; runuser -u postgres -- {POSTGRES}/initdb --no-sync {self.shared}/15/main")
+        self.shell(
+            "n1", f"cd /; runuser -u postgres -- {postgresql.bin_directory()}/initdb --no-sync {self.shared}/15/main"
+        )
         for node in self.nodes:
             self.shell(node, "install -d -o postgres /var/lib/postgresql /run/postgresql /var/log/postgresql")
 
@@ -182,8 +185,8 @@ def test_an_arbiter_is_added_to_the_running_cluster(page: str, third: str, kind:
 @pytest.mark.soak
 @pytest.mark.parametrize("variant", ["lock", "three", "disk"])
 def test_the_database_fails_over_without_a_fence_device(variant: str) -> None:
-    if not POSTGRES.exists():
-        pytest.skip("PostgreSQL 15 is not installed")
+    if not postgresql.is_installed():
+        pytest.skip("PostgreSQL is not installed")
     page = read_page("recipes/no-fence-device.md")
     arbiter_step = {"lock": LOCK_STEP, "three": "", "disk": DISK_STEP}[variant]
     common = [block for block in page if block.heading not in (LOCK_STEP, DISK_STEP)]

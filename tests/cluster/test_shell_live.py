@@ -19,6 +19,7 @@ from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, StackError, web_server_files
 from quorate.lab.timeline import ClientRequest
+from tests.machines import postgresql
 
 pytestmark = pytest.mark.namespaces
 
@@ -34,7 +35,7 @@ primitive server ocf:heartbeat:nginx params configfile=/etc/nginx/nginx.conf htt
 """
 ADDRESS = f"primitive ClusterIP ocf:heartbeat:IPaddr2 params ip={VIRTUAL_IP} cidr_netmask=24 op monitor interval=10s\n"
 LOG = "/var/log/postgresql/db.log"
-PG = "/usr/lib/postgresql/15/bin"
+PG = postgresql.bin_directory()
 T = TypeVar("T")
 
 
@@ -405,7 +406,7 @@ def _instances(live: Live) -> dict[str, str]:
 
 
 DATABASE = f"""\
-primitive db ocf:heartbeat:pgsql params pgctl={PG}/pg_ctl psql=/usr/bin/psql pgdata=/var/lib/postgresql/15/main pgport=5432 \\
+primitive db ocf:heartbeat:pgsql params pgctl={PG}/pg_ctl psql=/usr/bin/psql pgdata=/var/lib/postgresql/main pgport=5432 \\
     socketdir=/run/postgresql logfile=/var/log/postgresql/db.log rep_mode=async node_list="n1 n2 n3" repuser=postgres \\
     master_ip={VIRTUAL_IP} restart_on_promote=false primary_conninfo_opt="keepalives_idle=5 connect_timeout=2" tmpdir=/run/postgresql/tmp \\
     check_wal_receiver=false \\
@@ -423,7 +424,7 @@ unix_socket_directories = '/run/postgresql'
 """
 DATABASE_ACCESS = "host all all 10.77.0.0/24 trust\nhost replication all 10.77.0.0/24 trust\n"
 DATABASE_SETUP = """set -e
-install -d -o postgres -g postgres -m 700 /var/lib/postgresql/15/main
+install -d -o postgres -g postgres -m 700 /var/lib/postgresql/main
 install -d -o postgres -g postgres /run/postgresql /run/postgresql/tmp /var/log/postgresql
 cd /tmp
 """
@@ -451,10 +452,10 @@ def _promoted(live: Live) -> str | None:
 @pytest.mark.soak
 def test_r7_a_replicated_database_fails_over_and_the_old_one_comes_back_as_a_replica(live: Live) -> None:
     """Run PostgreSQL with the stock agent ocf:heartbeat:pgsql and streaming replication over the lab's network."""
-    if not os.path.exists(f"{PG}/initdb"):
-        pytest.skip("PostgreSQL 15 is not installed (apt-get install postgresql)")
+    if not postgresql.is_installed():
+        pytest.skip("PostgreSQL is not installed (apt-get install postgresql)")
     live.begin()
-    main = "/var/lib/postgresql/15/main"
+    main = "/var/lib/postgresql/main"
     _postgres(live, "n1", f"{PG}/initdb -D {main} -A trust >/dev/null")
     live.ok("sh", "-c", f"cat >> {main}/postgresql.conf", stdin=DATABASE_CONF, node="n1")
     live.ok("sh", "-c", f"cat >> {main}/pg_hba.conf", stdin=DATABASE_ACCESS, node="n1")

@@ -6,6 +6,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+from tests.machines import postgresql
+
 TOP = Path(__file__).resolve().parents[3]
 BUILD = TOP / "build" / "patroni"  # inside the checkout, which the nodes can see
 NEWEST = "newest"
@@ -40,10 +42,9 @@ def install(version: str, *, with_etcd: bool) -> str:
 
 def postgres() -> str:
     """Return the directory of the newest PostgreSQL's programs. Raise `Missing` if there is none."""
-    initdb_paths = sorted(Path("/usr/lib/postgresql").glob("*/bin/initdb"), key=lambda path: int(path.parts[4]))
-    if not initdb_paths:
+    if not postgresql.is_installed():
         raise Missing("there is no PostgreSQL in /usr/lib/postgresql")
-    return str(initdb_paths[-1].parent)
+    return postgresql.bin_directory()
 
 
 def _run(argv: list[str], directory: Path | None = None) -> None:
