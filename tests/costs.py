@@ -10,9 +10,12 @@ import argparse
 import json
 import subprocess
 import sys
+import tempfile
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+
+from tests import REPO_ROOT
 
 STORED_FILE = Path(__file__).with_suffix(".json")
 STORE_COMMAND = ".venv/bin/python -m tests.costs --store"
@@ -22,17 +25,22 @@ FALL_PERCENT_MAX = 5  # A larger gain must be stored, or a later change could us
 PROBES = ("cluster", "imports")
 
 
-def measure() -> dict[str, int]:
+class NoBaseline(Exception):
+    """There are no counts that those of this Python version can be compared with."""
+
+
+def measure(checkout: Path = REPO_ROOT) -> dict[str, int]:
     """Return all counts by their descriptions."""
     with ThreadPoolExecutor() as pool:
-        return {name: count for counts in pool.map(_run_probe, PROBES) for name, count in counts.items()}
+        results = pool.map(lambda probe: _run_probe(probe, checkout), PROBES)
+        return {name: count for counts in results for name, count in counts.items()}
 
 
-def _run_probe(probe: str) -> dict[str, int]:
+def _run_probe(probe: str, checkout: Path) -> dict[str, int]:
     process = subprocess.run(
         [sys.executable, "-m", "tests.cost_probes", probe],
-        cwd=Path(__file__).parents[1],
-        env={"PYTHONHASHSEED": "0", "LC_ALL": "C.UTF-8", "TZ": "UTC"},
+        cwd=checkout,
+        env={"PYTHONHASHSEED": "0", "LC_ALL": "C.UTF-8", "TZ": "UTC", "PYTHONPATH": str(checkout / "src")},
         stdout=subprocess.PIPE,
         check=True,
     )
@@ -40,14 +48,24 @@ def _run_probe(probe: str) -> dict[str, int]:
     return counts
 
 
-def load_stored() -> tuple[str, dict[str, int]]:
-    """Return the Python version of the stored counts, and the counts."""
+def load_baseline() -> dict[str, int]:
+    """Return the stored counts. Another Python version counts differently, so it measures the commit that stored them.
+
+    Raises `NoBaseline` if that commit is needed and this checkout lacks it.
+    """
     stored = json.loads(STORED_FILE.read_text(encoding="utf-8"))
-    return stored["python"], stored["counts"]
+    if stored["python"] == PYTHON_VERSION:
+        return dict(stored["counts"])
+    if not (REPO_ROOT / ".git").exists() or _run_git("rev-parse", "--is-shallow-repository").strip() == b"true":
+        raise NoBaseline(f"the stored costs are those of {stored['python']}, so {PYTHON_VERSION} needs the git history")
+    commit = _run_git("log", "-1", "--format=%H", "--", str(STORED_FILE)).decode().strip()
+    with tempfile.TemporaryDirectory() as directory:
+        subprocess.run(["tar", "-x", "-C", directory], input=_run_git("archive", commit), check=True)
+        return measure(Path(directory))
 
 
-def format_version_mismatch(stored_version: str) -> str:
-    return f"NOT CHECKED: the stored costs are those of {stored_version}, and {PYTHON_VERSION} counts differently"
+def _run_git(*arguments: str) -> bytes:
+    return subprocess.check_output(["git", *arguments], cwd=REPO_ROOT)
 
 
 def format_deviations(stored: Mapping[str, int], measured: Mapping[str, int]) -> str:
@@ -76,8 +94,10 @@ def main() -> int:
         text = json.dumps({"python": PYTHON_VERSION, "counts": measured}, indent=2)
         STORED_FILE.write_text(text + "\n", encoding="utf-8")
         return 0
-    version, stored = load_stored()
-    problems = format_deviations(stored, measured) if version == PYTHON_VERSION else format_version_mismatch(version)
+    try:
+        problems = format_deviations(load_baseline(), measured)
+    except NoBaseline as error:
+        problems = f"NOT CHECKED: {error}"
     if problems:
         print(problems, file=sys.stderr)
     return 1 if problems else 0

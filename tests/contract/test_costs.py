@@ -8,9 +8,10 @@ from tests import costs
 
 
 def test_the_costs_are_the_stored_ones() -> None:
-    version, stored = costs.load_stored()
-    if version != costs.PYTHON_VERSION:
-        pytest.skip(costs.format_version_mismatch(version))
+    try:
+        stored = costs.load_baseline()
+    except costs.NoBaseline as error:
+        pytest.skip(str(error))
     if deviations := costs.format_deviations(stored, costs.measure()):
         pytest.fail(deviations, pytrace=False)
 
