@@ -45,8 +45,9 @@ help-all:
 	@echo "make test-all    both in one run"
 	@echo "make test-again  repeat the failed tests, one at a time"
 	@echo "make lowest      test the code that uses dependencies, with the lowest versions that pyproject.toml allows"
-	@echo "make check       lint, types, imports, tests: what CI runs"
+	@echo "make check       lint, types, imports, and all tests whose programs are installed; .ci/run installs them all"
 	@echo "make conformance compares with recorded answers of Pacemaker and crmsh, which are not published: needs ../shared or SHARED=DIR"
+	@echo "make newest-peers  fails if Debian unstable has a newer Pacemaker, Corosync, crmsh or pcs than was tried"
 	@echo "make bench       quorate beside Corosync and Pacemaker, in turns; fails if a target is missed (REPEAT=7 ONLY=killed,cib)"
 	@echo "make bench-scale 2 to 16 complete nodes on both engines and beside Pacemaker (SIZES=2,32); with OTHER=DIR also 1,000 resources"
 	@echo "make bench-alone more measurements of quorate alone, with both engines"
@@ -197,9 +198,9 @@ bundles-podman: deb packages
 	@mkdir -p build && sh tests/machines/bundle_image.sh "$$(ls -t dist/quorate_*.deb | head -1)" build/bundle-image.tar
 	@QUORATE_BUNDLE_IMAGE=$(CURDIR)/build/bundle-image.tar $(BIN)/pytest tests/cluster/test_bundles.py
 
-booth: .venv/.ready packages
-	@rm -rf build/booth && mkdir -p build/booth && cd build/booth && apt-get download -qq booth booth-pacemaker && for each in *.deb; do dpkg -x $$each .; done
-	@QUORATE_BOOTH=$(CURDIR)/build/booth $(BIN)/pytest -s tests/cluster/test_booth.py
+booth: .venv/.ready
+	@sh tests/machines/packages.sh booth
+	@$(BIN)/pytest -s tests/cluster/test_booth.py
 
 soak-store: .venv/.ready packages
 	@$(PYTHON) -m tests.machines.patroni --rounds $(or $(ROUNDS),5) $(WITH)
@@ -241,7 +242,7 @@ test: PARALLEL = $(shell expr $$(nproc) + 2)  # few live clusters run, and each 
 test-long: CHOSEN := -m "long and not soak"
 test test-long test-all: .venv/.ready .venv/.compiled
 	@sh tests/machines/packages.sh --optional
-	@env -u PYTHONDONTWRITEBYTECODE $(BIN)/pytest -n $(PARALLEL) --dist loadfile $(CHOSEN) tests
+	@env -u PYTHONDONTWRITEBYTECODE $(BIN)/pytest -n $(PARALLEL) --dist loadfile $(CHOSEN) $(WITH) tests
 
 # Rerun the failed tests alone. One that fails only in a parallel run hits a race or a limit, in itself or in quorate.
 test-again: .venv/.ready
@@ -252,7 +253,7 @@ test-again: .venv/.ready
 # it was generated with the locked msgspec, and other versions order it differently.
 lowest: .venv/.ready
 	@sh tests/machines/lowest.sh $(PYTHON) .venv-lowest
-	@env -u PYTHONDONTWRITEBYTECODE .venv-lowest/bin/python -Pm pytest -p no:cacheprovider -n $(shell nproc) --dist loadfile $(LOWEST) \
+	@env -u PYTHONDONTWRITEBYTECODE .venv-lowest/bin/python -Pm pytest -p no:cacheprovider -n $(shell nproc) --dist loadfile $(WITH) $(LOWEST) \
 		--deselect tests/unit/console/test_description.py::test_the_stored_description_is_current
 
 lint: .venv/.ready
@@ -270,6 +271,11 @@ check: lint test-all
 # Run in one process, so that the figures are printed. Tests whose data is missing are skipped and listed at the end.
 conformance: .venv/.ready
 	@$(if $(SHARED),QUORATE_SHARED=$(abspath $(SHARED))) $(BIN)/pytest -rs tests/conformance
+
+# CI leaves this out, because its result changes whenever Debian gets a new release of a peer.
+.PHONY: newest-peers
+newest-peers: .venv/.ready
+	@$(BIN)/pytest -rs -m "soak or not soak" tests/conformance/test_newest_peers.py
 
 # Both benchmarks compile the modules first, as an installation does. Otherwise each start of Python may compile some.
 bench: .venv/.ready packages
@@ -361,7 +367,7 @@ else
 endif
 
 truth: .venv/.ready packages
-	@QUORATE_TRUTH=$(or $(CLUSTER),all) $(BIN)/pytest -s tests/cluster/test_proof_is_true.py
+	@QUORATE_TRUTH=$(or $(CLUSTER),all) $(BIN)/pytest -s -m "soak or not soak" tests/cluster/test_proof_is_true.py
 
 .PHONY: predictions
 predictions: .venv/.ready .venv/.compiled packages

@@ -18,11 +18,15 @@ from quorate.lab.kernel import boottime_ns
 from quorate.lab.plan import LabPlan
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, StackError
 from quorate.lab.stacks.quorate import BIN, new_key
+from tests import REPO_ROOT
 from tests.machines.installation.guide import DOCS, code_blocks, put
 from tests.machines.transcript import read_transcript
 
-BOOTH = os.environ.get("QUORATE_BOOTH", "")  # the directory with the unpacked packages
-pytestmark = [pytest.mark.namespaces, pytest.mark.skipif(not BOOTH, reason="needs booth: make booth")]
+BOOTH = str(REPO_ROOT / "build/booth")  # tests/machines/packages.sh unpacks the packages here.
+pytestmark = [
+    pytest.mark.namespaces,
+    pytest.mark.skipif(not os.path.exists(f"{BOOTH}/usr/sbin/boothd"), reason="needs booth: make booth"),
+]
 
 SITES = {"10.77.0.101": ("a1", "a2"), "10.77.0.102": ("b1", "b2")}
 EAST, WEST = SITES

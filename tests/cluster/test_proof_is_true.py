@@ -163,6 +163,7 @@ def _play(played: Played, row: str, after: contextlib.ExitStack) -> tuple[Ending
     return observed, predicted
 
 
+@pytest.mark.soak
 @pytest.mark.skipif(not WANTED, reason="`make truth` plays all rows")
 @pytest.mark.parametrize("played", [name for name in KINDS if WANTED in (name, "all")], indirect=True)
 def test_no_row_is_left_out(played: Played) -> None:

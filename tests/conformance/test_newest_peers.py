@@ -3,6 +3,8 @@
 The newest versions come from this machine's packages, and from Debian unstable if the machine uses a Debian mirror.
 After a failure, try the new version as that page describes, fix what it needs, and update the table. Each source that
 cannot be reached is skipped separately.
+
+`make newest-peers` runs these tests. CI runs only the one that checks the XML output against the installed schema.
 """
 
 from __future__ import annotations
@@ -92,7 +94,7 @@ def unstable(tmp_path_factory: pytest.TempPathFactory) -> Unstable:
     return Unstable(tmp_path_factory.mktemp("apt"))
 
 
-@pytest.fixture(params=["installed", "unstable"])
+@pytest.fixture(params=["installed", pytest.param("unstable", marks=pytest.mark.soak)])
 def source(request: pytest.FixtureRequest) -> str:
     name: str = request.param
     if name == "unstable" and not request.getfixturevalue("unstable").is_reached:
@@ -100,6 +102,7 @@ def source(request: pytest.FixtureRequest) -> str:
     return name
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("package", PROGRAMS)
 def test_no_newer_version_than_was_tried(package: str, source: str, unstable: Unstable) -> None:
     version = (
@@ -112,12 +115,17 @@ def test_no_newer_version_than_was_tried(package: str, source: str, unstable: Un
     )
 
 
-def test_the_newest_schemas_are_followed(
-    source: str, unstable: Unstable, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    directory = unstable.schemas() if source == "unstable" else SCHEMAS
+@pytest.fixture
+def directory(source: str, request: pytest.FixtureRequest) -> Path:
+    """Return the directory of Pacemaker's schemas."""
+    directory = request.getfixturevalue("unstable").schemas() if source == "unstable" else SCHEMAS
     if not (directory / ANSWERS).exists():
         pytest.skip(f"Pacemaker's schemas are not {source}: nothing is compared with them")
+    return directory
+
+
+@pytest.mark.soak
+def test_no_newer_schema_than_was_tried(directory: Path) -> None:
     names = {file.stem for file in directory.glob(CIB)}
     assert {name for name in names if not SCHEMA_NAME_PATTERN.fullmatch(name)} == set()
     assert max(map(number, (name.partition("-")[2] for name in names if name[-1].isdigit()))) <= number(
@@ -130,6 +138,8 @@ def test_the_newest_schemas_are_followed(
     ]
     assert max(versions) <= number(ROWS[ANSWERS])
 
+
+def test_the_xml_output_follows_the_schema(directory: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(output_schema, "SCHEMA_DIRECTORY", str(directory / "api"))
     schema = etree.RelaxNG(etree.parse(str(directory / ANSWERS)))
     refused = {}

@@ -15,14 +15,15 @@ from .changes_while_away_helpers import CHANGES, LOCK
 from .settings_helpers import Life
 
 
-@pytest.mark.parametrize("change", CHANGES)
-@pytest.mark.parametrize("arbiters", [(), (LOCK,)], ids=["alone", "arbiter"])
+@pytest.mark.parametrize(
+    ("arbiters", "change"),
+    [pytest.param((), name, id=f"alone-{name}") for name in CHANGES if name not in ("arbiter remove", "arbiter change")]
+    + [pytest.param((LOCK,), name, id=f"arbiter-{name}") for name in CHANGES],
+)
 @pytest.mark.parametrize("names", [("n1", "n2"), ("n1", "n2", "n3")], ids=["two", "three"])
 def test_a_change_while_a_node_is_away_takes_nobodys_quorum(
     names: tuple[str, ...], arbiters: tuple[Arbiter, ...], change: str
 ) -> None:
-    if change in ("arbiter remove", "arbiter change") and not arbiters:
-        pytest.skip("there is no arbiter")
     life = Life(*names, arbiters=arbiters)
     here = life.nodes["n1"]
     life.nodes["n2"].ask_to_stop()
