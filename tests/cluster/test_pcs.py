@@ -6,6 +6,7 @@ pcs needs only Pacemaker's commands, at their absolute paths, and their output.
 from __future__ import annotations
 
 import dataclasses
+import os
 import shutil
 from collections.abc import Iterator
 
@@ -73,7 +74,9 @@ def pcs() -> Iterator[Pcs]:
     if program is None:
         pytest.skip("pcs is not installed (apt-get install pcs)")
     plan = stack.plan(NODES)
-    with Laboratory(dataclasses.replace(plan, sbin={**plan.sbin, "pcs": program})) as lab:
+    if os.path.realpath(os.path.dirname(program)) != "/usr/sbin":  # There, the added link would point to itself.
+        plan = dataclasses.replace(plan, sbin={**plan.sbin, "pcs": program})
+    with Laboratory(plan) as lab:
         lab.power_on()
         stack.wait_until_online(lab)
         lab.run("n1", ["sh", "-c", LAYER.format(names=" ".join(PACEMAKER_DAEMONS), program=f"{BIN}/crm_attribute")])
