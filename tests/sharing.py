@@ -2,7 +2,7 @@
 
 Tests with live clusters mostly wait, and the others are CPU-bound. One worker per CPU takes the CPU-bound tests and the
 remaining workers take the live clusters. A worker that runs out of its own kind takes the other kind. The longest files
-start first, so that they do not delay the end of the run.
+start first and the short files of the unit tests last, so that all workers end at about the same time.
 
 Tests that share a cluster stay in one worker. The unit of work is a file, except that the Corosync cases of a file in
 tests/cluster form a unit of their own.
@@ -16,10 +16,13 @@ import re
 from xdist.scheduler import LoadScopeScheduling
 from xdist.workermanage import WorkerController
 
+from tests.long import QUICK_DIRECTORIES
+
 WAITING = ("tests/cluster/", "tests/contract/")
 ON_COROSYNC = re.compile(r"\[(?:.*-)?corosync(?:-.*)?\]$")
 # Files that take a minute or more in one worker, longest first. The others follow, ordered by number of tests.
 LONG = (
+    "tests/cluster/test_booth.py",
     "tests/cluster/test_nemesis.py",
     "tests/cluster/test_lock_documented.py",
     "tests/cluster/test_operations.py",
@@ -34,8 +37,18 @@ LONG = (
     "tests/cluster/test_galera.py",
     "tests/cluster/test_membership.py",
     "tests/cluster/test_upgrade.py",
+    "tests/cluster/test_faults.py",
+    "tests/cluster/test_engine_changed.py",
+    "tests/cluster/test_import.py",
+    "tests/cluster/test_keepalived_import.py",
+    "tests/cluster/test_pcs.py",
+    "tests/cluster/test_console_forms.py",
+    "tests/contract/test_corosync_engine.py",
+    "tests/contract/test_corosync_changes.py",
     "tests/conformance/test_scheduler_corpus.py",
     "tests/simulation/test_group.py",
+    "tests/console/test_browser.py",
+    "tests/console/test_forms_in_browser.py",
 )
 
 
@@ -51,7 +64,9 @@ def waits(share: str) -> bool:
 
 def turn(share: str) -> int:
     file = share.partition(" ")[0]
-    return LONG.index(file) if file in LONG else len(LONG)
+    if file in LONG:
+        return LONG.index(file)
+    return len(LONG) + file.removeprefix("tests/").startswith(QUICK_DIRECTORIES)
 
 
 class Sharing(LoadScopeScheduling):

@@ -9,7 +9,7 @@ import pytest
 from xdist.scheduler import LoadScopeScheduling
 
 from tests import REPO_ROOT
-from tests.sharing import LONG, Sharing, together
+from tests.sharing import LONG, Sharing, together, turn
 
 LIVE, OTHER = "tests/cluster/test_order.py", "tests/unit/machinery/test_find.py"
 
@@ -26,6 +26,11 @@ def test_tests_that_share_a_cluster_run_in_one_process() -> None:
         together(f"{name}::test_a[corosync]") == together(f"{name}::test_b[corosync-serving]") == f"{name} on Corosync"
     )
     assert together("tests/contract/test_groups.py::test_a[corosync]") == "tests/contract/test_groups.py"
+
+
+def test_unit_tests_come_last() -> None:
+    simulation = "tests/simulation/test_cluster.py"
+    assert sorted([OTHER, simulation, LONG[-1]], key=turn) == [LONG[-1], simulation, OTHER]
 
 
 def test_long_files_are_there() -> None:
