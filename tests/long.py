@@ -1,4 +1,4 @@
-"""Divides the tests between `make test`, which must end within six minutes on two cores, and `make test-long`.
+"""Divides the tests between `make test`, which must end within five minutes on two cores, and `make test-long`.
 
 `make test` runs the directories in `QUICK_DIRECTORIES` without the tests in `LONG`. Of every other directory it runs
 the sample in `QUICK`. Both tables map a file to a regular expression that is searched for in a test's name and
