@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import dataclasses
 import os
+import re
 import shutil
 from collections.abc import Iterator
 
@@ -106,8 +107,9 @@ def power(pcs: Pcs) -> Iterator[None]:
 def test_agents_are_listed_and_described(pcs: Pcs) -> None:
     assert pcs("stonith", "list", "fence_labora") == "fence_laboratory - Power switch of the namespace laboratory\n"
     described = pcs("stonith", "describe", "fence_laboratory")
-    assert "switch\n    Description: Unix socket of the power switch" in described
-    assert "pcmk_host_list\n" in described
+    # pcs 0.11.5 prints the description behind the name, and later versions below it.
+    assert re.search(r"  switch(\n    Description)?: Unix socket of the power switch", described)
+    assert re.search(r"  pcmk_host_list[:\n]", described)
     assert "not installed" in pcs.refused("stonith", "create", "other", "fence_of_nobody")
     assert "invalid stonith option 'nonsense'" in pcs.refused(
         "stonith", "create", "other", "fence_laboratory", "nonsense=1"
@@ -153,7 +155,7 @@ def test_a_node_is_fenced_and_confirmed(pcs: Pcs, power: None) -> None:
 
 def test_properties_resources_and_constraints(pcs: Pcs, power: None) -> None:
     pcs("property", "set", "stonith-action=off", "no-quorum-policy=freeze")
-    assert "no-quorum-policy=freeze" in pcs("property", "config")
+    assert re.search("no-quorum-policy(=|: )freeze", pcs("property", "config"))
     assert "no-quorum-policy" in pcs.refused("property", "set", "no-quorum-policy=bogus")
     pcs("property", "unset", "no-quorum-policy")
     pcs("resource", "create", "many", "ocf:heartbeat:Dummy", "clone", "interleave=true")
