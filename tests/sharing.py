@@ -24,6 +24,7 @@ ON_COROSYNC = re.compile(r"\[(?:.*-)?corosync(?:-.*)?\]$")
 LONG = (
     "tests/cluster/test_booth.py",
     "tests/cluster/test_nemesis.py",
+    "tests/cluster/test_parity.py",
     "tests/cluster/test_lock_documented.py",
     "tests/cluster/test_operations.py",
     "tests/cluster/test_quorum_disk.py",
