@@ -109,6 +109,8 @@ def test_what_is_shown_can_be_loaded(tmp_path: Path, capsys: pytest.CaptureFixtu
     for number, vector in enumerate(json.loads((directory / "crm_roundtrip.json").read_text())):
         scratch = tmp_path / str(number)
         scratch.mkdir()
+        # crmsh masked the passwords in these listings and then stored the mask, which quorate refuses to do.
+        vector |= {key: vector[key].replace('"******"', '"sesame"') for key in ("input", "configuration")}
         vector = {**vector, "files": {"F1": vector["input"]}}
         code, _, after = run(vector, base, scratch)
         shown = capturing_invocation("crm", "configure", "show", environ={"CIB_file": str(scratch / "cib.xml")})
