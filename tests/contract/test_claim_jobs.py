@@ -370,3 +370,28 @@ def test_a_worker_that_keeps_changing_its_pid_keeps_the_name_beside_gpg_agent(no
     script = f"{encryption}; echo $$ >pid; sh hopper"
     assert node.start(QUORATE, "claim", "job", "--", "sh", "-c", script).wait(PATIENCE_SECONDS) == 0
     node.assert_held_until_the_worker_exits()
+
+
+# Like a ControlPersist master, this has a title, and talks to its proxy through two pipes.
+SSH_MASTER = """
+import os, subprocess, sys
+proxy = subprocess.Popen("cat", stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+for pipe in (proxy.stdin, proxy.stdout):
+    os.set_inheritable(pipe.fileno(), True)
+os.execvp("sh", ["ssh: control [mux]", *sys.argv[1:]])
+"""
+
+
+@pytest.mark.parametrize(
+    ("command", "is_held"),
+    [(f"{sys.executable} master session", False), ("exec -a ssh sh session -W [db]:9000 jump", True)],
+    ids=["proxy", "transfer"],
+)
+def test_ssh_forwarding_keeps_the_name_unless_it_serves_a_master(node: Node, command: str, is_held: bool) -> None:
+    (node.directory / "master").write_text(SSH_MASTER)
+    (node.directory / "session").write_text("{ : >connected; read line; } <hangup")
+    os.mkfifo(node.directory / "hangup")
+    script = f"({command}) & until [ -e connected ]; do sleep 0.05; done"
+    with open(node.directory / "hangup", "r+b", buffering=0):
+        assert node.start(QUORATE, "claim", "job", "--", "bash", "-c", script).wait(PATIENCE_SECONDS) == 0
+        assert (node.holder is not None) == is_held

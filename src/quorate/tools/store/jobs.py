@@ -22,7 +22,7 @@ from quorate.model.store.requests import JOB_PROCESSES_MAX, PROCESS_NAME_LENGTH_
 
 from . import processes
 from .channel import JobSpec, socket_pair
-from .session_daemons import is_session_daemon
+from .session_daemons import session_daemon_pids
 
 
 def marker_variable(holder: str) -> str:
@@ -44,7 +44,8 @@ def _describe_job(pids: list[int], *, has_ended: bool) -> ClaimJob:
 def _worker_pids(job_processes: list[processes.Process]) -> list[int]:
     """Return the PIDs of the workers, oldest first."""
     by_age = sorted(job_processes, key=lambda process: process.start_ticks)
-    return [process.pid for process in by_age if not is_session_daemon(process)]
+    daemon_pids = session_daemon_pids(job_processes)
+    return [process.pid for process in by_age if process.pid not in daemon_pids]
 
 
 class CommandJob:

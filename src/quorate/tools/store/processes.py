@@ -11,6 +11,7 @@ import contextlib
 import ctypes
 import os
 import signal
+import stat
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterable
@@ -67,6 +68,24 @@ def read_proc_file(pid: int, name: str) -> bytes:
         return Path(f"/proc/{pid}/{name}").read_bytes()
     except OSError:
         return b""
+
+
+class OpenPipes(msgspec.Struct, frozen=True, kw_only=True):
+    """The unnamed pipes of which a process has only one end."""
+
+    read_only: set[str]
+    write_only: set[str]
+
+
+def open_pipes(pid: int) -> OpenPipes:
+    """Return the pipes of a process, or none if it has exited or may not be inspected."""
+    read, written = set[str](), set[str]()
+    with contextlib.suppress(OSError):
+        for link in Path(f"/proc/{pid}/fd").iterdir():
+            with contextlib.suppress(FileNotFoundError):  # The descriptor was closed meanwhile.
+                if (target := os.readlink(link)).startswith("pipe:"):
+                    (written if link.lstat().st_mode & stat.S_IWUSR else read).add(target)
+    return OpenPipes(read_only=read - written, write_only=written - read)
 
 
 def with_descendants(roots: Iterable[Process], processes: Iterable[Process]) -> list[Process]:

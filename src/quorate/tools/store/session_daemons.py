@@ -17,19 +17,44 @@ _LAUNCHERS = (b"gpg-agent", b"ssh-agent", b"dbus-launch")
 _GIT_DAEMONS = (b"credential-cache--daemon", b"fsmonitor--daemon")
 
 
-def is_session_daemon(process: processes.Process) -> bool:
-    arguments = processes.read_proc_file(process.pid, "cmdline").split(b"\0")
-    return is_daemon_command(arguments, is_fork=process.is_fork)
+def session_daemon_pids(job_processes: Sequence[processes.Process]) -> set[int]:
+    """Return the PIDs of the session daemons among these processes, and of the proxies of SSH masters."""
+    daemon_pids, master_pids = set[int](), list[int]()
+    for process in job_processes:
+        arguments = processes.read_proc_file(process.pid, "cmdline").split(b"\0")
+        if is_daemon_command(arguments, is_fork=process.is_fork):
+            daemon_pids.add(process.pid)
+        if _is_ssh_master(arguments):
+            master_pids.append(process.pid)
+    return daemon_pids | _proxy_pids(master_pids, {process.pid for process in job_processes} - daemon_pids)
+
+
+def _proxy_pids(master_pids: Sequence[int], other_pids: set[int]) -> set[int]:
+    """Return the processes that carry a master's connection, as ProxyCommand and ProxyJump start them.
+
+    A proxy can be any program, and is not the master's child. It is known by a pipe from the master and a pipe back.
+    """
+    if not master_pids:
+        return set()
+    unmatched = {pid: processes.open_pipes(pid) for pid in other_pids}
+    clients = [processes.open_pipes(pid) for pid in master_pids]
+    for client in clients:  # The list grows, because a proxy may have a proxy of its own.
+        for pid, pipes in list(unmatched.items()):
+            if pipes.read_only & client.write_only and pipes.write_only & client.read_only:
+                clients.append(unmatched.pop(pid))
+    return other_pids - unmatched.keys()
+
+
+def _is_ssh_master(arguments: Sequence[bytes]) -> bool:
+    """Return whether a command line is the title of a ControlPersist master."""
+    return arguments[0].startswith(b"ssh: ") and arguments[0].rstrip().endswith(b" [mux]")
 
 
 def is_daemon_command(arguments: Sequence[bytes], *, is_fork: bool) -> bool:
     """Return whether a command line is that of a session daemon. `is_fork` is as in `Process`."""
-    if arguments[0].startswith(b"ssh: "):  # This is the title of a ControlPersist master.
-        return arguments[0].rstrip().endswith(b" [mux]")
+    if _is_ssh_master(arguments):
+        return True
     program = os.path.basename(arguments[0])
-    if program == b"ssh":  # ProxyJump carries a master's connection with `ssh OPTIONS -W [HOST]:PORT JUMP_HOST`.
-        words = [argument for argument in arguments if argument]
-        return words[-3:-2] == [b"-W"] and words[-2].startswith(b"[")
     if program == b"dbus-daemon":
         return b"--session" in arguments
     if program == b"git":

@@ -14,7 +14,7 @@ from quorate.tools.store.session_daemons import is_daemon_command
         ("dirmngr|--daemon", True, True),
         ("/usr/bin/ssh-agent|backup", True, True),
         ("ssh: /root/.ssh/control [mux]||", True, True),
-        ("ssh|-W|[db]:22|jump|", False, True),
+        ("ssh|-W|[db]:22|jump|", False, False),
         ("/usr/bin/dbus-daemon|--fork|--session", True, True),
         ("/usr/lib/git-core/git|credential-cache--daemon|socket", False, True),
         ("/usr/bin/ssh-agent|backup", False, False),
