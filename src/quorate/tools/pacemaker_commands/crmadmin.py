@@ -10,6 +10,7 @@ from lxml import etree
 
 from quorate.model.messages.peer_requests import SOCKET_NAME as PEER_SOCKET_NAME
 from quorate.model.messages.peer_requests import TIMEOUT_MS_MAX
+from quorate.model.node_names import is_same_name
 from quorate.tools.monitor.formatting import format_iso_time
 
 from ..backends import Backend, open_backend
@@ -119,9 +120,10 @@ def _print_controller_state(
     when it reads "ok". `deadline` is in seconds of CLOCK_BOOTTIME.
     """
     status = backend.status(cib=False)
-    member = next((n for n in status.nodes if n.name == node), None)
+    member = next((n for n in status.nodes if is_same_name(n.name, node)), None)
     if member is None:
         raise CommandFailed(Exit.NOSUCH, f"Node '{node}' is not known to the cluster")
+    node = member.name
     # the node is down, or its manager (the cluster daemon) is not a member
     if not member.in_view or not member.has_manager:
         raise CommandFailed(Exit.DISCONNECT, f"Controller on {node} does not answer: the node is not a member")

@@ -111,6 +111,7 @@ def test_crm_node_and_crmadmin_show_nodes_and_controllers(manager: FakeManager) 
     assert run(manager, "crmadmin", "-S", "node1")[1] == "Controller on node1 in state S_IDLE: ok\n"
     with peer_service(manager):
         assert run(manager, "crmadmin", "-S", "node2")[1] == "Controller on node2 in state S_NOT_DC: ok\n"
+        assert run(manager, "crmadmin", "-S", "NODE2")[1] == "Controller on node2 in state S_NOT_DC: ok\n"
     assert run(manager, "crmadmin", "-S", "nobody")[0] == 105
 
 
