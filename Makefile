@@ -441,6 +441,7 @@ docs: .venv/.ready
 	@$(PYTHON) -Pm quorate.tools.reference.access docs/dev/access.md
 	@$(PYTHON) -Pm quorate.console.api.reference docs/reference/console-api.json docs/reference/console-api.md
 	@$(PYTHON) -Pm quorate.cli.man_pages share
+	@$(PYTHON) -m tests.surface
 
 pictures: .venv/.ready
 	@$(PYTHON) -m tests.console.pictures docs/pictures
