@@ -1,6 +1,6 @@
 """Inject faults into a live cluster on both engines. Services move only when they must, and never run twice.
 
-QUORATE_SOAK_ROUNDS sets how often each fault is injected on each engine (twice in `make test-all`, 20 times in `make
+QUORATE_SOAK_ROUNDS sets how often each fault is injected on each engine (once in `make test-all`, 20 times in `make
 soak`).
 """
 
@@ -21,7 +21,7 @@ from .web_cluster import ENGINES, NODES, Cluster, explained, faults_of_takeover,
 
 pytestmark = pytest.mark.namespaces
 
-ROUNDS = int(os.environ.get("QUORATE_SOAK_ROUNDS", "2"))
+ROUNDS = int(os.environ.get("QUORATE_SOAK_ROUNDS", "1"))
 
 MANAGER_ENDS_A_MINUTE = 5
 

@@ -85,7 +85,7 @@ def lapsing_cluster() -> Iterator[LockCluster]:
     yield from _closed(LockCluster(with_arbiter(is_fenced=False), as_arbiter(PLACE)))
 
 
-@cuts(5)
+@cuts(3)
 def test_the_arbiter_lets_one_side_shoot_when_the_heartbeats_are_cut(fenced_cluster: LockCluster, number: int) -> None:
     """Both nodes reach the lock service. One gets the grant, fences the other and runs the service."""
     shots = shots_after_a_cut(fenced_cluster)

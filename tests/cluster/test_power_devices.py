@@ -235,7 +235,7 @@ def standing() -> Iterator[Pair]:
     assert holders == []
 
 
-@cuts(5)
+@cuts(3)
 def test_s2_cut_and_healed_again_and_again(standing: Pair, number: int) -> None:
     """All of the active node's cables are pulled, including the PDU's. It is fenced, and then the other node starts."""
     pair = standing

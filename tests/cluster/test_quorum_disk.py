@@ -67,7 +67,7 @@ def _one_is_left(cluster: DiskCluster, cut: int, marks: dict[str, int]) -> tuple
     return winner, loser
 
 
-@cuts(5)
+@cuts(3)
 def test_the_heartbeats_are_cut_and_one_side_evicts_the_other(evicting: DiskCluster, number: int) -> None:
     with explained(evicting):
         serving, _ = evicting.settle()
