@@ -192,7 +192,7 @@ class Devices:
             return self._change_reservation(caller, arguments) if "-o" in arguments else (0, "")
 
     def _change_reservation(self, caller: str, arguments: list[str]) -> Reply:
-        """Register a key (-I), reserve the disk (-R), or preempt a key (-A)."""
+        """Register a key (-I), reserve the disk (-R), or preempt other nodes' registrations of a key (-A, -P)."""
         values = dict(zip(arguments, arguments[1:], strict=False))
         if "-I" in arguments:
             self._record_call(f"disk register {caller}")
@@ -201,7 +201,7 @@ class Devices:
             return 0, ""
         if self._keys.get(caller) != values["-K"]:
             return RESERVATION_CONFLICT, "reservation conflict"
-        for node in [node for node, key in self._keys.items() if key == values.get("-S")]:
+        for node in [node for node, key in self._keys.items() if key == values.get("-S") and node != caller]:
             self._record_call(f"disk preempt {node}")
             del self._keys[node]
             self._set_access(node, False)
