@@ -91,7 +91,7 @@ class _ScenarioReader:
             self._setup = _parse_options(line, "setup", Setup)
         elif self._workload is None:
             self._workload = _parse_workload(line, self._setup)
-        elif line.split()[0] == "configure":
+        elif re.match(r"configure\s", line):
             if self._setup.kind == "recipe":
                 raise ScenarioError("quorate would not see this line of keepalived's file: use `setup import`")
             self._configuration.append(line.removeprefix("configure").strip())
@@ -145,6 +145,8 @@ def _parse_options(line: str, keyword: str, options_type: type[Options]) -> Opti
     for name, _, value in (word.partition("=") for word in words[2:]):
         if words[1] not in _KINDS_BY_OPTION.get(name, (words[1],)):
             raise ScenarioError(f"{name} applies only to {', '.join(_KINDS_BY_OPTION[name])}")
+        if name in values:
+            raise ScenarioError(f"{name} is given twice")
         values[name] = value.removesuffix("s") or "true"
     try:
         return msgspec.convert(values, options_type, strict=False)
@@ -161,7 +163,7 @@ def _parse_workload(line: str, setup: Setup) -> Workload:
 
 
 def _parse_steps(line: str, setup: Setup) -> list[Step]:
-    if command := re.fullmatch(r"on\s+([\w,]+):\s*(\S.*)", line):
+    if command := re.fullmatch(r"on\s+([\w,]+):\s*([^\s&].*)(?<!&&)", line):
         nodes = (CLIENT_NAME,) if command[1] == CLIENT_NAME else _parse_nodes(command[1], setup)
         return [Command(node, command[2].removesuffix("&").strip(), line.endswith("&")) for node in nodes]
     match line.split():
@@ -172,6 +174,10 @@ def _parse_steps(line: str, setup: Setup) -> list[Step]:
             if condition not in conditions:
                 raise ScenarioError(f"{condition} is no condition of this set-up, which has {', '.join(conditions)}")
             return [Await(condition, node) for node in _parse_nodes(targets, setup)]
+        case ["await" | "on" | "wait", *_] | ["repair", _]:
+            raise ScenarioError(
+                "expected `await CONDITION NODES`, `on NODES: COMMAND`, `wait 5s` or `repair TROUBLE NODES`"
+            )
         case ["repair", name, targets]:
             return [Repair(name, _parse_nodes(targets, setup))]
         case [name, targets]:

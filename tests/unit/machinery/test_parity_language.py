@@ -37,6 +37,8 @@ def test_a_file_is_read_however_it_was_saved(tmp_path, encoding):
         ("[a]\nsetup switch power-off=3s", "2: power-off applies only to bmc"),
         ("[a]\nsetup recipe\nworkload database", "3: database is no workload"),
         (HEAD, "1: example needs"),
+        ("[a]\nsetup bmc kind=san", "2: kind is given twice"),
+        *((HEAD + line, "4: expected") for line in ("configure", "on n1: &", "on n1: true &&", "await n1")),
         (HEAD + "pause n3", "4: n3 names no nodes"),
         (HEAD + "dead-bmc n1", "4: dead-bmc is no trouble"),
         (HEAD + "wait 5", "4: 5 is no duration"),
