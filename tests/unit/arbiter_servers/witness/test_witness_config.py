@@ -25,6 +25,8 @@ from tests.waiting import PATIENCE_SECONDS
 
 AGENT = REPO_ROOT / "agents" / "fence" / "fence_quorate_witness"
 
+POWER_METADATA = '<resource-agent name="fence"><actions><action name="on"/></actions></resource-agent>'
+
 
 def test_the_example_can_be_used() -> None:
     read = config.parse(config.EXAMPLE_CONFIG.encode(), "x")
@@ -120,7 +122,8 @@ def test_all_devices_of_a_node_must_confirm(tmp_path: Path) -> None:
 def test_a_node_with_two_feeds_is_without_power_when_it_is_rebooted(tmp_path: Path) -> None:
     done = tmp_path / "done"
     for name in ("fence_a", "fence_b"):
-        settings = agent(tmp_path, f'echo "{name} $(grep ^action=)" >> {done}', name)
+        record = f'action=$(grep ^action=); [ $action = action=metadata ] || echo "{name} $action" >> {done}'
+        settings = agent(tmp_path, f"{record}; echo '{POWER_METADATA}'", name)
     both = node(config.FenceDeviceConfig(agent="fence_a"), config.FenceDeviceConfig(agent="fence_b"))
     assert asyncio.run(power.run_fence_action(both, "reboot", settings)).is_confirmed
     assert done.read_text().split("\n") == [
