@@ -41,6 +41,11 @@ ACCEPTED = (
         "A chroot or a container has no writable cgroup file system.",
     ),
     AcceptedSkip(
+        "tests/contract/test_slow_causes.py",
+        "cgroup version 1 has no",
+        "These causes are made with cgroup version 1, which only a boot option enables on Debian 12.",
+    ),
+    AcceptedSkip(
         "tests/contract/test_corosync_changes.py",
         "this engine keeps its first link",
         "Corosync cannot remove link 0. The heartbeat engine runs this case.",

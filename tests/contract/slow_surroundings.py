@@ -14,6 +14,8 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
+import pytest
+
 from tests.waiting import until
 
 GROUPS = Path("/sys/fs/cgroup")
@@ -110,6 +112,8 @@ def silent_file_system(point: Path) -> Iterator[None]:
 @contextlib.contextmanager
 def group(controller: str, **settings: str) -> Iterator[Path]:
     """Create a cgroup (v1). In the names of settings, "__" stands for a dot."""
+    if not (GROUPS / controller / "tasks").exists():
+        pytest.skip(f"cgroup version 1 has no {controller} controller here")
     cgroup = GROUPS / controller / f"slow-{os.getpid()}-{time.monotonic_ns()}"
     cgroup.mkdir()
     try:
