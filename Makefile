@@ -109,7 +109,7 @@ help-all:
 	@echo "make pictures    the manual's pictures of the console, taken with Chromium"
 	@echo "make docs        the reference pages, man pages and completions that are generated from the tables"
 
-.venv/.ready: pyproject.toml requirements-dev.lock $(wildcard scripts scripts/* agents/*/* agents/*/*/*)
+.venv/.ready: pyproject.toml requirements-dev.lock $(filter-out %/__pycache__ %.pyc,$(wildcard scripts scripts/* agents/*/* agents/*/*/*))
 	@test -n "$(PYTHON3)" || { echo "quorate needs Python 3.11 or later: install it (Debian, Ubuntu: apt-get install python3 python3-venv) or name it with PYTHON3=..." >&2; exit 1; }
 	@test -x $(PYTHON) && $(PYTHON) -Pm pip --version >/dev/null 2>&1 || sh tests/machines/environment.sh $(PYTHON3) .venv
 	@echo "Installing Python packages into .venv, which takes a minute or two"

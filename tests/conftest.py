@@ -15,7 +15,7 @@ import pytest
 from quorate.lab import missing_prerequisite
 from quorate.tools.monitor import output_schema
 from tests import REPO_ROOT
-from tests.long import has_quick_tests, is_long
+from tests.long import has_long_tests, has_quick_tests, is_long
 from tests.sharing import Sharing
 
 OF_THE_PRODUCT = (
@@ -83,10 +83,12 @@ def pytest_collection() -> Generator[None, object, object]:
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Skip the files that have only long tests, so that the workers of `make test` do not import them."""
-    if "not long" not in config.getoption("markexpr") or not collection_path.match("test_*.py"):
+    """Keep the workers of `make test` and `make test-long` from importing files that have no test for them."""
+    selection = config.getoption("markexpr")
+    if not collection_path.match("test_*.py") or not ("not long" in selection or selection.startswith("long and ")):
         return None
-    return None if has_quick_tests(str(collection_path.relative_to(REPO_ROOT / "tests"))) else True
+    has_tests = has_quick_tests if "not long" in selection else has_long_tests
+    return None if has_tests(str(collection_path.relative_to(REPO_ROOT / "tests"))) else True
 
 
 @pytest.hookimpl(tryfirst=True)  # run before `-m` selects tests by marker

@@ -12,24 +12,52 @@ import re
 QUICK_DIRECTORIES = ("unit/", "golden/", "fuzz/")
 ALL = "."
 
-# Each of these needs several seconds of CPU time.
+# Each of these needs several seconds.
 LONG = {
+    "fuzz/test_fuzzer.py": ALL,
+    "unit/agents/test_pacemaker_agents.py": "behaves_as_pacemakers",
+    "unit/cli/test_completion.py": ALL,
+    "unit/cli/test_terminal.py": ALL,
+    "unit/console/test_acts.py": ALL,
+    "unit/console/test_description.py": "each_role_at_each_route",
+    "unit/console/test_forms.py": ALL,
+    "unit/console/test_in_chinese.py": ALL,
     "unit/console/test_loaded.py": "what_it_does_not_need",
     "unit/console/test_proving.py": "plays_faults_and_compares",
+    "unit/console/test_sentences.py": "codes_and_templates_match",
     "unit/core/detector/test_keepalived.py": "repeated_lines_have_an_end",
+    "unit/core/doctor/test_outages.py": "begins_with_the_first_point",
+    "unit/core/doctor/test_verdict.py": "most_important_point",
     "unit/core/fencing/test_race.py": "sides_take_turns",
     "unit/core/groups/test_group_layer.py": "held_at_the_bound",
     "unit/core/manager/test_changes_while_away.py": "takes_nobodys_quorum",
-    "unit/core/recording/test_old_recordings.py": "replay_shows_a_recording",
+    "unit/core/recording/test_old_recordings.py": "replay_shows_a_recording|leads_to_the_state",
     "unit/core/scheduler/test_graph_xml.py": "text_is_the_tree_printed",
+    "unit/host/addresses/test_manager.py": ALL,
+    "unit/host/agents/test_looks.py": "sampled_in_time",
+    "unit/host/agents/test_residents.py": ALL,
+    "unit/host/disk/test_disk_service.py": ALL,
     "unit/host/manager/test_storage.py": "every_flipped_byte|every_cut_of_every_file",
+    "unit/host/test_recycling.py": ALL,
     "unit/host/update/test_real_managers.py": ALL,
+    "unit/host/volume_export/test_keeper.py": ALL,
     "unit/lab/test_nemesis_schedule.py": "settings_of_the_recipe",
     "unit/model/cib/test_cib_growth.py": "work_grows_with_the_change",
     "unit/model/cib/test_cib_operations_unit.py": "many_elements_may_name",
+    "unit/model/cib/test_derived_values.py": "after_random_changes",
+    "unit/model/words/test_texts.py": ALL,
+    "unit/model/words/test_words.py": "every_code_has_a_text|gets_the_fields",
+    "unit/peer_requests/test_console_socket.py": "permits_each_action",
+    "unit/repository/test_package_content.py": "manual_is_there_once",
+    "unit/repository/test_public_names.py": "removal_of_each_kind",
+    "unit/repository/test_python_starts.py": "no_code_from_the_current",
+    "unit/supervisor/test_preloading.py": ALL,
+    "unit/supervisor/test_reload.py": ALL,
+    "unit/tools/migration/test_keepalived_election.py": ALL,
     "unit/tools/migration/test_rpm_swap.py": ALL,
     "unit/tools/shell/test_growth.py": "grows_linearly",
     "unit/tools/storage/test_storage_create.py": "time_that_its_agent_advises",
+    "unit/tools/test_named_commands.py": ALL,
     "unit/tools/test_printed_commands.py": "every_printed_command_is_one",
     "unit/tools/test_umask.py": "first_files|copies_of_the_configuration|tool_server",
 }
@@ -39,24 +67,26 @@ QUICK = {
     "cluster/test_faults.py": r"(?:active_node_is_killed|services_are_adopted|cut_and_healed)\[heartbeat-1\]",
     "conformance/test_shell_corpus.py": ALL,
     "contract/test_builds.py": ALL,
-    "contract/test_claim_jobs.py": ALL,
     "contract/test_lock_service.py": ALL,
     "contract/test_refusals.py": ALL,
     "contract/test_stock_agents.py": ALL,
     "contract/test_store_for_patroni.py": ALL,
     "contract/test_systemd_units.py": ALL,
-    "property/test_disk_lease.py": ALL,
     "property/test_replication.py": ALL,
     "property/test_transition.py": ALL,
     "simulation/test_cluster.py": "no_violation",
     "simulation/test_group.py": r"invariants_hold\[.*-[23]\]",
-    "simulation/test_prove_command.py": "sound_cluster",
 }
 
 
 def has_quick_tests(file: str) -> bool:
     """Return whether `make test` runs anything of this file, whose path starts below `tests/`."""
     return file.startswith(QUICK_DIRECTORIES) or file in QUICK
+
+
+def has_long_tests(file: str) -> bool:
+    """Return whether `make test-long` may run anything of this file, whose path starts below `tests/`."""
+    return not file.startswith(QUICK_DIRECTORIES) or file in LONG
 
 
 def is_long(nodeid: str) -> bool:
