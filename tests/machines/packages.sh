@@ -74,6 +74,7 @@ need_all() { # Some of these tests have Debian's paths.
     need /usr/lib/galera/libgalera_smm.so galera-4 - - -
     need rsync rsync rsync rsync rsync
     need lsof lsof lsof lsof lsof
+    need gdb gdb gdb gdb gdb
     need chromium chromium - chromium chromium
     need dbus-daemon dbus dbus-daemon dbus-1 dbus
     need dbus-send dbus dbus-tools dbus-1 dbus
@@ -184,7 +185,9 @@ if [ ! -e $policy ]; then
     trap 'rm -f $policy' EXIT INT TERM
 fi
 log=$(mktemp)
-if ! { apt-get update -qq && apt-get install -y -qq --no-install-recommends $missing; } >"$log" 2>&1; then
+dpkg_options=
+[ "$engine" != all ] || dpkg_options=-oDpkg::Options::=--force-unsafe-io # A machine for CI need not survive a power cut.
+if ! { apt-get update -qq && apt-get install -y -qq --no-install-recommends $dpkg_options $missing; } >"$log" 2>&1; then
     tail -5 "$log" >&2
     rm -f "$log"
     echo "apt-get could not install:$missing" >&2
