@@ -202,7 +202,7 @@ PINGS = Listener(
     address="`ping.sock`",
     files=("peer_requests/pings.py",),
     limits={CONNECTIONS: Limit(root=32, each=32, others=128)},
-    requests={"PingRequest": _restricted_rule("ask whether a node answers now (`crmadmin --status`)", Share.ALL)},
+    requests={"PingRequest": _restricted_rule("ask whether a node answers now (`crmadmin --status NODE`)", Share.ALL)},
 )
 
 LOGIN = Listener(  # The socket on which local users request a login link for the web console.
