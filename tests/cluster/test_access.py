@@ -24,7 +24,7 @@ ROLES = (
     ("olga",),
     ("paul",),
 )
-SOCKETS = {"/run/quorate/manager.sock", "/run/quorate/engine.sock"}
+SOCKETS = {"/run/quorate/manager.sock", "/run/quorate/engine.sock", "/run/quorate/ping.sock"}
 
 
 @pytest.fixture(scope="module")

@@ -44,7 +44,8 @@ class Live:
 
     def until(self, code: int, *findings: str) -> None:
         """Wait for exactly these findings. Links, peer RPC services and histories take a moment to report."""
-        wanted = (code, set(findings))
+        has_cgroups = " cgroup2 " in self.lab.run("n1", ["cat", "/proc/mounts"]).stdout  # A chroot has none.
+        wanted = (code, {*findings, *(() if has_cgroups else ("no-service-groups",))})
         try:
             self.stack.wait_until(
                 f"the doctor says {wanted}", lambda: self.doctor() == wanted, timeout=90, interval_s=1
