@@ -45,7 +45,7 @@ class Live:
     def until(self, code: int, *findings: str) -> None:
         """Wait for exactly these findings. Links, peer RPC services and histories take a moment to report."""
         has_cgroups = " cgroup2 " in self.lab.run("n1", ["cat", "/proc/mounts"]).stdout  # A chroot has none.
-        wanted = (code, {*findings, *(() if has_cgroups else ("no-service-groups",))})
+        wanted = (code, set(findings)) if has_cgroups else (max(code, 1), {*findings, "no-service-groups"})
         try:
             self.stack.wait_until(
                 f"the doctor says {wanted}", lambda: self.doctor() == wanted, timeout=90, interval_s=1
