@@ -107,7 +107,19 @@ def main(verb: str, *words: str) -> int:
         if words[1:] != ("/bin/true",):
             os.execvp(
                 "nsenter",
-                ["nsenter", "--target", pid, "--mount", "--pid", "env", "-i", f"PATH={os.environ['PATH']}", *words[1:]],
+                [
+                    "nsenter",
+                    "--target",
+                    pid,
+                    "--mount",
+                    "--pid",
+                    "--root",
+                    "--wd",
+                    "env",
+                    "-i",
+                    f"PATH={os.environ['PATH']}",
+                    *words[1:],
+                ],
             )
     elif verb == "rm":
         file.unlink()
