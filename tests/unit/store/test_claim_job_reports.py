@@ -5,6 +5,8 @@ from __future__ import annotations
 from quorate.model.ids import SECOND
 from quorate.model.store.requests import ClaimJob, ClaimRequest, JobProcess
 from quorate.store.claim_jobs import ClaimJobs
+from quorate.tools.store.client import format_job
+from tests import REPO_ROOT
 
 JOB = ClaimJob(processes=(JobProcess(7, "rsync"),), process_count=1, has_command_exited=True)
 
@@ -35,3 +37,8 @@ def test_each_job_is_logged_once_and_only_one_a_second() -> None:
         for name, connection in connections.items():
             jobs.on_claim_request(ClaimRequest(name, 0, "a", JOB), connection, second * SECOND)
         assert logged == ["backup", "report"][: second + 1]
+
+
+def test_the_manual_shows_the_real_warning() -> None:
+    job = ClaimJob(processes=(JobProcess(4711, "rsync"),), process_count=1, has_command_exited=True)
+    assert f"warning: {format_job('backup', job)}" in (REPO_ROOT / "docs/recipes/claims.md").read_text().splitlines()
