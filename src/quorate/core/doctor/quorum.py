@@ -128,7 +128,7 @@ STORE_CODES = (
     "store-impatient",
     "claim-still-held",
     "store-trouble",
-)  # the last two come from the nodes' own reports (`tools/doctor/machine`)
+)  # the last three come from the nodes' own reports (`tools/doctor/machine`)
 FABRIC_FENCE_AGENTS = (
     "fence_scsi",
     "fence_mpath",
