@@ -11,7 +11,7 @@ ENGINE ?= heartbeat
 LOWEST = tests/contract/test_lock_interfaces.py tests/unit/host/agents/test_systemd.py $(patsubst %,tests/unit/%,model/cib console arbiter_servers model/settings tools/shell)
 CHANGED = $(wildcard $(shell git ls-files --modified --others --exclude-standard))
 
-.PHONY: help help-all format setup demo pictures deb rpm demo-rpm demo-machines demo-storage bundles-podman booth soak-storage soak-watchdog soak-store soak-claims simulate-store simulate-services simulate-self-fencing soak-update test test-long test-all test-of unit test-again check lint bench bench-alone bench-scale bench-peer bench-commands bench-scheduler bench-locks bench-size bench-size-live bench-growth docs lowest soak soak-access soak-links soak-pair soak-reload truth simulate groups planted pairs fuzz matrix lock clean packages conformance
+.PHONY: help help-all format setup demo pictures deb rpm demo-rpm demo-machines demo-storage bundles-podman booth soak-storage soak-watchdog soak-store soak-claims simulate-store simulate-services simulate-self-fencing soak-update test test-long test-extended test-all test-of unit test-again check lint bench bench-alone bench-scale bench-peer bench-commands bench-scheduler bench-locks bench-size bench-size-live bench-growth docs lowest soak soak-access soak-links soak-pair soak-reload truth simulate groups planted pairs fuzz matrix lock clean packages conformance
 .DEFAULT_GOAL := help
 
 help:
@@ -42,7 +42,8 @@ help-all:
 	@echo "make test-of     the quick tests of a file or directory, FILE=src/...; without FILE: of the files that you changed"
 	@echo "make test        tests of every part; the cluster tests need root (docs/dev/testing.md: which directory tests what)"
 	@echo "make test-long   the long tests, which make test leaves out"
-	@echo "make test-all    both in one run"
+	@echo "make test-extended  further cases of the long tests, which CI leaves out"
+	@echo "make test-all    all three in one run"
 	@echo "make test-again  repeat the failed tests, one at a time"
 	@echo "make lowest      test the code that uses dependencies, with the lowest versions that pyproject.toml allows"
 	@echo "make check       lint, types, imports, and all tests whose programs are installed; .ci/run installs them all"
@@ -239,8 +240,9 @@ demo-confinement: deb
 
 test: CHOSEN := -m "not soak and not long"
 test: PARALLEL = $(shell expr $$(nproc) + 2)  # few live clusters run, and each worker must import the tests
-test-long: CHOSEN := -m "long and not soak"
-test test-long test-all: .venv/.ready .venv/.compiled
+test-long: CHOSEN := -m "long and not extended and not soak"
+test-extended: CHOSEN := -m "long and extended and not soak"
+test test-long test-extended test-all: .venv/.ready .venv/.compiled
 	@sh tests/machines/packages.sh --optional
 	@env -u PYTHONDONTWRITEBYTECODE $(BIN)/pytest -n $(PARALLEL) --dist loadfile $(CHOSEN) $(WITH) tests
 

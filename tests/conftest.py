@@ -15,7 +15,7 @@ import pytest
 from quorate.lab import missing_prerequisite
 from quorate.tools.monitor import output_schema
 from tests import REPO_ROOT
-from tests.long import has_long_tests, has_quick_tests, is_long
+from tests.long import has_long_tests, has_quick_tests, is_extended, is_long
 from tests.sharing import Sharing
 
 OF_THE_PRODUCT = (
@@ -98,6 +98,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if is_long(item.nodeid):
             item.add_marker("long")
+        if is_extended(item.nodeid):
+            item.add_marker("extended")
         if problem and item.get_closest_marker("namespaces"):
             item.add_marker(pytest.mark.skip(reason=problem))
 

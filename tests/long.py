@@ -1,7 +1,8 @@
 """Divides the tests between `make test`, which must end within five minutes on two cores, and `make test-long`.
 
 `make test` runs the directories in `QUICK_DIRECTORIES` without the tests in `LONG`. Of every other directory it runs
-the sample in `QUICK`. Both tables map a file to a regular expression that is searched for in a test's name and
+the sample in `QUICK`. CI runs both targets within 50 minutes, so `make test-long` leaves `EXTENDED` to
+`make test-extended`. Each table maps a file to a regular expression that is searched for in a test's name and
 parameters.
 """
 
@@ -78,6 +79,43 @@ QUICK = {
     "simulation/test_group.py": r"invariants_hold\[.*-[23]\]",
 }
 
+# Costly further cases of a subject that CI tests in the same file: more rounds, seeds, set-ups or manual pages.
+EXTENDED = {
+    "cluster/test_booth.py": r"\[fence\]|site_that_lost_power",
+    "cluster/test_drill.py": r"interrupted_drill.*\[9\]",
+    "cluster/test_engine_changed.py": "before_it_learns_of_the_commit",
+    "cluster/test_fencing_interrupted.py": r"leaves_a_debt.*\[n2\]",
+    "cluster/test_galera.py": "all_lose_their_power",
+    "cluster/test_import.py": r"keeps_running_while.*\[heartbeat\]",
+    "cluster/test_keepalived_import.py": "undo_gives_the_address_back",
+    "cluster/test_lab_command.py": "named_labs_are_independent",
+    "cluster/test_lock_documented.py": "before_the_lock_service_grants|appear_late",
+    "cluster/test_lock_service.py": r"lets_one_side_shoot.*\[[23]\]",
+    "cluster/test_membership.py": r"from_one_node_to_five.*\[corosync\]",
+    "cluster/test_operations.py": r"\[(?:Patch the nodes|Run a drill|Split a cluster in two|Merge two clusters)\]",
+    "cluster/test_pages_documented.py": r"\[operate/prove\]",
+    "cluster/test_pcs.py": "changed_and_has_levels",
+    "cluster/test_people.py": "s9_the_takeover",
+    "cluster/test_promises.py": "lost_in_maintenance",
+    "cluster/test_protection_documented.py": r"arbiter_is_added.*\[(?:quorum-disk|witness)",
+    "cluster/test_reload.py": r"without_stickiness|take_turns\[heartbeat\]|every_process_is_new\[corosync\]",
+    "cluster/test_settings_files.py": "two_of_four_nodes",
+    "cluster/test_started_alone.py": "port_is_changed",
+    "cluster/test_store.py": "backup_is_restored",
+    "cluster/test_two_nodes.py": r"all_networks_are_cut.*\[[23]\]",
+    "cluster/test_upgrade.py": r"\[corosync-(?:cluster|resource)\]|(?:started_last|operator_confirms)\[corosync\]",
+    "console/test_browser.py": r"is_accessible\[(?:390-dark|1100-dark)",
+    "simulation/test_defences.py": r"as_the_page_says\[(?!fencing)",
+    "simulation/test_incident_truth.py": r"agrees_with_the_truth\[(?![0-4]\])",
+    "simulation/test_predictions.py": r"that_are_interrupted\[\d\d",
+    "simulation/test_prove.py": r"found_with_its_remedy\[(?!two nodes|a fenc|a host list|no monitor|a ticket|a device)",
+    "simulation/test_prove_command.py": "json_has_every_fault|makes_worse",
+    "simulation/test_prove_published.py": r"\[external/sbd\]|own_machine\[True\]",
+    "simulation/test_recording_masked.py": "node_report_includes",
+    "simulation/test_self_fencing.py": r"no_violation\[(?!long-cut|pause\]|arbiter-moves)",
+    "simulation/test_self_fencing_schedules.py": r"waits_again\[.*-upgraded\]|costs_one_fencing\[(?:2|50|500)\]",
+}
+
 
 def has_quick_tests(file: str) -> bool:
     """Return whether `make test` runs anything of this file, whose path starts below `tests/`."""
@@ -94,3 +132,8 @@ def is_long(nodeid: str) -> bool:
     if file.startswith(QUICK_DIRECTORIES):
         return file in LONG and re.search(LONG[file], name) is not None
     return file not in QUICK or re.search(QUICK[file], name) is None
+
+
+def is_extended(nodeid: str) -> bool:
+    file, _, name = nodeid.removeprefix("tests/").partition("::")
+    return file in EXTENDED and re.search(EXTENDED[file], name) is not None

@@ -5,10 +5,10 @@ import re
 import pytest
 
 from tests import REPO_ROOT
-from tests.long import LONG, QUICK, is_long
+from tests.long import EXTENDED, LONG, QUICK, is_extended, is_long
 
 
-@pytest.mark.parametrize(("file", "pattern"), (LONG | QUICK).items())
+@pytest.mark.parametrize(("file", "pattern"), [*LONG.items(), *QUICK.items(), *EXTENDED.items()])
 def test_each_row_names_a_test(file, pattern):
     names = " ".join(re.findall(r"def (test_\w+)", (REPO_ROOT / "tests" / file).read_text()))
     alternatives = re.findall(r"\w+", pattern.partition(r"\[")[0])
@@ -19,3 +19,9 @@ def test_each_row_names_a_test(file, pattern):
 def test_a_live_failover_is_quick_and_its_repetitions_are_long():
     assert not is_long("tests/cluster/test_faults.py::test_the_active_node_is_killed[heartbeat-1]")
     assert is_long("tests/cluster/test_faults.py::test_the_active_node_is_killed[heartbeat-2]")
+
+
+def test_ci_keeps_the_first_round_of_a_split():
+    name = "tests/cluster/test_two_nodes.py::test_all_networks_are_cut_and_the_one_that_serves_is_left"
+    assert not is_extended(f"{name}[1]")
+    assert is_extended(f"{name}[2]")
