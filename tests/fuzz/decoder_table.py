@@ -211,7 +211,7 @@ EXEMPT: dict[str, str] = {
     "host.sockets.connections:_parse_connection": "It unpacks a struct of fixed layout that the kernel has filled, without any name in it.",
     **_each("model.agents", "_parse_action _parse_parameter", "`parse_metadata` calls it."),
     **_each("model.alerts", "_parse_alert _parse_recipient", _PARSED_CIB),
-    **_each("model.fencing.devices", "_parse_device _parse_hosts", _PARSED_CIB),
+    **_each("model.fencing.configuration", "_parse_device _parse_hosts", _PARSED_CIB),
     **_each(
         "model.files.keepalived",
         "_parse_addresses _parse_instance _parse_number _parse_seconds _parse_state _parse_statements",

@@ -10,7 +10,7 @@ from quorate.core.scheduler import schedule
 from quorate.core.scheduler.working_set.actions import split_key, split_resource_key
 from quorate.model.agents import parse_metadata
 from quorate.model.cib import Cib
-from quorate.model.fencing.devices import read_devices
+from quorate.model.fencing.configuration import read_devices
 from quorate.model.files import toml
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol

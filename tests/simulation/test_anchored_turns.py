@@ -10,7 +10,7 @@ import pytest
 
 from quorate.core.fencing import anchors
 from quorate.model import entries
-from quorate.model.fencing.devices import read_devices
+from quorate.model.fencing.configuration import read_devices
 from quorate.model.ids import MILLISECOND
 from quorate.model.settings import Settings
 from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive

@@ -30,7 +30,8 @@ from quorate.core.store.machine import Store
 from quorate.host import clock
 from quorate.model.agents import AgentError
 from quorate.model.cib import Cib, CibError, options_at
-from quorate.model.fencing.devices import fencing_levels, node_attributes, parse_agent_capabilities, read_devices
+from quorate.model.fencing.configuration import fencing_levels, node_attributes, read_devices
+from quorate.model.fencing.devices import parse_agent_capabilities
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say

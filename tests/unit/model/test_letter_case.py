@@ -8,7 +8,7 @@ import pickle
 from quorate.core.fencing.execution import parse_hosts
 from quorate.model.cib import status
 from quorate.model.fencing.advice import fencing_findings
-from quorate.model.fencing.devices import read_devices
+from quorate.model.fencing.configuration import read_devices
 from quorate.model.messages import protocol
 from quorate.model.node_names import ByNodeName, canonical_name
 from tests.build import device, primitive

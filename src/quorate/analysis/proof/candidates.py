@@ -29,7 +29,8 @@ from quorate.model.cib.document import Element
 from quorate.model.drbd import is_fence_ban
 from quorate.model.fencing.advice import unfenceable_nodes
 from quorate.model.fencing.agents import agent_limitation
-from quorate.model.fencing.devices import DELAY_OPTIONS, FenceDevice, fencing_levels, read_devices
+from quorate.model.fencing.configuration import fencing_levels, read_devices
+from quorate.model.fencing.devices import DELAY_OPTIONS, FenceDevice
 from quorate.model.patterns import lazy_pattern
 from quorate.model.settings import SerialLink, Settings, UdpLink
 from quorate.model.time import parse_interval_ms

@@ -21,7 +21,8 @@ from quorate.core.prediction import LiveState
 from quorate.model.cib import Cib, CibError, options_at, status, validate
 from quorate.model.cib.document import Element
 from quorate.model.fencing.agents import agent_limitation, suggest_agent
-from quorate.model.fencing.devices import FenceDevice, is_device_starting, nodes_running_device, read_devices
+from quorate.model.fencing.configuration import is_device_starting, nodes_running_device, read_devices
+from quorate.model.fencing.devices import FenceDevice
 from quorate.model.messages import protocol
 from quorate.model.reports import Severity
 from quorate.model.settings import Settings

@@ -26,7 +26,8 @@ from quorate.model.cib import Cib, options_at
 from quorate.model.cib.overlap import has_only_harmless_services
 from quorate.model.cib.private import without_private_attributes
 from quorate.model.cib.remotes import remote_nodes
-from quorate.model.fencing.devices import FenceDevice, read_devices
+from quorate.model.fencing.configuration import read_devices
+from quorate.model.fencing.devices import FenceDevice
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.model.settings import SerialLink, Settings

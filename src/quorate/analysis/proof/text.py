@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from quorate.model.cib.remotes import remote_nodes
-from quorate.model.fencing.devices import read_devices
+from quorate.model.fencing.configuration import read_devices
 from quorate.model.promise_summary import summarize_promises
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import in_words

@@ -20,7 +20,7 @@ from quorate.core.fencing.race import measured_durations
 from quorate.core.prediction.timetable import COUNTERPARTS
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import Cib
-from quorate.model.fencing.devices import read_devices
+from quorate.model.fencing.configuration import read_devices
 from quorate.model.ids import MILLISECOND
 from quorate.model.state.recording import DIRECTORY
 from quorate.model.values import parse_digits

@@ -14,7 +14,7 @@ from quorate.model.agents.kinds import holds_data
 from quorate.model.arbiters import Arbiter
 from quorate.model.cib import Cib, effective_option_name
 from quorate.model.fencing.agents import agent_limitation
-from quorate.model.fencing.devices import read_devices
+from quorate.model.fencing.configuration import read_devices
 from quorate.model.settings import Settings
 from quorate.tools.explain.trials import is_shell_safe
 

@@ -42,7 +42,7 @@ from quorate.model import entries
 from quorate.model.cib import Cib, acl, options_at, status
 from quorate.model.cib.clearing import clear_history
 from quorate.model.fencing.advice import unfenceable_nodes
-from quorate.model.fencing.devices import read_devices
+from quorate.model.fencing.configuration import read_devices
 from quorate.model.messages import protocol
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.node_names import canonical_name

@@ -16,7 +16,8 @@ from quorate.core.promises.choice import PromiseTiming, assumed_promise, desired
 from quorate.model.arbiters import Nature
 from quorate.model.cib import Cib, options_at
 from quorate.model.drbd import DrbdReport
-from quorate.model.fencing.devices import FenceDevice, read_devices
+from quorate.model.fencing.configuration import read_devices
+from quorate.model.fencing.devices import FenceDevice
 from quorate.model.messages import protocol
 from quorate.model.messages.peer_requests import MachineProblem as MachineProblem
 from quorate.model.options import DEFAULT_CLUSTER_OPTIONS, ClusterOptions

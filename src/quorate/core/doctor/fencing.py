@@ -25,14 +25,8 @@ from quorate.model.arbiters import Nature
 from quorate.model.cib import Cib, effective_option_name
 from quorate.model.fencing.advice import UnfenceableNode, option_findings, unfenceable_nodes, ways_to_fence
 from quorate.model.fencing.agents import can_stop_node
-from quorate.model.fencing.devices import (
-    DELAY_OPTIONS,
-    FenceDevice,
-    is_device_starting,
-    node_attributes,
-    nodes_running_device,
-    read_devices,
-)
+from quorate.model.fencing.configuration import is_device_starting, node_attributes, nodes_running_device, read_devices
+from quorate.model.fencing.devices import DELAY_OPTIONS, FenceDevice
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings import Settings
 from quorate.model.state.fencings import MANUAL_DEVICE, FencingAttempts, merge_attempts

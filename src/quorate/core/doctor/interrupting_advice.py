@@ -18,7 +18,7 @@ from quorate.core.prediction.text import format_primaries
 from quorate.core.scheduler import unpack
 from quorate.model.cib import Cib, status
 from quorate.model.cib.document import detach
-from quorate.model.fencing.devices import service_state
+from quorate.model.fencing.configuration import service_state
 from quorate.model.sentences import LocalizedText, say
 
 from .facts import DoctorFacts

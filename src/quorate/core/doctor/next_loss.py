@@ -32,7 +32,7 @@ from quorate.core.scheduler.working_set.parts import current_role, is_colocated
 from quorate.core.scheduler.working_set.reasons import Cause
 from quorate.model.cib import Cib, options_at
 from quorate.model.fencing.advice import ways_to_fence
-from quorate.model.fencing.devices import is_device_starting, nodes_running_device, read_devices
+from quorate.model.fencing.configuration import is_device_starting, nodes_running_device, read_devices
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.usage import NodeUsage

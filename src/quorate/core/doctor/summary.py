@@ -21,7 +21,7 @@ from quorate.core.scheduler.facts.drbd import find_obstacles
 from quorate.core.scheduler.working_set import Resource, ResourceVariant
 from quorate.model.arbiters import POWER_BY_KIND, Nature, Verdict
 from quorate.model.cib import Cib, options_at
-from quorate.model.fencing.devices import read_devices
+from quorate.model.fencing.configuration import read_devices
 from quorate.model.messages.protocol import LinkState, StatusReply, WaitReason
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import problem_and_remedy

@@ -17,7 +17,8 @@ import msgspec
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import Cib
 from quorate.model.engine import group
-from quorate.model.fencing.devices import UNKNOWN_AGENT, FenceDevice, disabled_devices, read_devices
+from quorate.model.fencing.configuration import disabled_devices, read_devices
+from quorate.model.fencing.devices import UNKNOWN_AGENT, FenceDevice
 from quorate.model.ids import MILLISECOND
 from quorate.model.options import ClusterOptions
 from quorate.model.settings.agreed import AgreedSettingsError, agreed_settings

@@ -33,12 +33,12 @@ from quorate.core.replication.refuted import distrusted_devices_for, stops_node_
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import options_at
+from quorate.model.fencing.configuration import read_devices
 from quorate.model.fencing.devices import (
     CHECK_TIMEOUT_MS,
     UNKNOWN_AGENT,
     AgentCapabilities,
     FenceDevice,
-    read_devices,
     timeout_message,
 )
 from quorate.model.ids import MILLISECOND, SECOND

@@ -19,7 +19,7 @@ from quorate.core.quorum.conditions import Presence, stop_evidence
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import status
-from quorate.model.fencing.devices import started_resources
+from quorate.model.fencing.configuration import started_resources
 from quorate.model.ids import SECOND
 
 FAILOVER_TIMER = "fencing-takeover:"

@@ -23,7 +23,7 @@ from quorate.model.cib import Cib, status
 from quorate.model.cib.document import CONFIGURATION_SECTIONS, element_xpath
 from quorate.model.cib.private import get_any_attribute
 from quorate.model.cib.remotes import remote_names
-from quorate.model.fencing.devices import service_state, started_resources
+from quorate.model.fencing.configuration import service_state, started_resources
 from quorate.model.store import won
 from quorate.model.values import parse_score
 

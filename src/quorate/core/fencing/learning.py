@@ -9,7 +9,7 @@ from __future__ import annotations
 from quorate.core.replication.refuted import is_refuted, refuted_devices
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
-from quorate.model.fencing.devices import disabled_devices, read_devices
+from quorate.model.fencing.configuration import disabled_devices, read_devices
 from quorate.model.fencing.stored_times import REFUTED, StoredFenceTime, fingerprint_of, stored_fence_times
 
 from .race import measured_durations

@@ -42,7 +42,8 @@ from quorate.model.cib import options_at
 from quorate.model.cib.remotes import remote_names
 from quorate.model.dlm import FENCE_PROGRAM as DLM_CLIENT
 from quorate.model.engine import group
-from quorate.model.fencing.devices import AgentCapabilities, configured_agents, parse_agent_capabilities, read_devices
+from quorate.model.fencing.configuration import configured_agents, read_devices
+from quorate.model.fencing.devices import AgentCapabilities, parse_agent_capabilities
 from quorate.model.fencing.stored_times import fence_times_xml
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol

@@ -22,6 +22,7 @@ from quorate.core.replication.refuted import distrusted_devices_for
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import Cib
 from quorate.model.fencing.agents import device_limitation, format_device_problem, proves_node_off
+from quorate.model.fencing.configuration import fencing_levels, node_attributes, nodes_running_device, read_devices
 from quorate.model.fencing.devices import (
     CHECK_TIMEOUT_MS,
     UNKNOWN_AGENT,
@@ -29,10 +30,6 @@ from quorate.model.fencing.devices import (
     FenceDevice,
     HostCheck,
     failure_reason,
-    fencing_levels,
-    node_attributes,
-    nodes_running_device,
-    read_devices,
 )
 from quorate.model.sentences import LocalizedText, Sentence, map_texts, say
 

@@ -32,7 +32,8 @@ from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.private import get_any_attribute
 from quorate.model.dlm import FENCE_PROGRAM as DLM_CLIENT
-from quorate.model.fencing.devices import FenceDevice, disabled_devices, node_attributes, read_devices
+from quorate.model.fencing.configuration import disabled_devices, node_attributes, read_devices
+from quorate.model.fencing.devices import FenceDevice
 from quorate.model.fencing.stored_times import fingerprint_of, stored_fence_times
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.options import ClusterOptions

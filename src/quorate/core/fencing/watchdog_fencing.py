@@ -21,7 +21,8 @@ from quorate.core.promises.choice import WATCHDOG_AGENT as WATCHDOG_AGENT
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.apply import SELF_FENCING_DEVICE
 from quorate.model.cib import Cib, status
-from quorate.model.fencing.devices import FenceDevice, read_devices
+from quorate.model.fencing.configuration import read_devices
+from quorate.model.fencing.devices import FenceDevice
 from quorate.model.ids import MILLISECOND
 from quorate.model.options import ClusterOptions
 

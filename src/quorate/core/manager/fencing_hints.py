@@ -11,7 +11,7 @@ from quorate.core.fencing.plan import no_device_reason
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.agents.error_output import shorten
-from quorate.model.fencing.devices import disabled_devices_for, read_devices
+from quorate.model.fencing.configuration import disabled_devices_for, read_devices
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import in_words
 

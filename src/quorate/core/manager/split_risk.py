@@ -18,7 +18,7 @@ from quorate.core.scheduler.constraints.defence import ACCEPTED
 from quorate.model.cib import Cib
 from quorate.model.cib.start_requirements import has_harmless_services
 from quorate.model.engine import group
-from quorate.model.fencing.devices import read_devices
+from quorate.model.fencing.configuration import read_devices
 
 from .cluster import ClusterKnowledge
 

@@ -16,7 +16,7 @@ from quorate.model.cib import Cib, options_at, status
 from quorate.model.cib.shutdown_locks import update_lock
 from quorate.model.cib.status_marks import SHUTDOWN_LOCK_META
 from quorate.model.fencing.advice import ways_to_fence
-from quorate.model.fencing.devices import read_devices
+from quorate.model.fencing.configuration import read_devices
 from quorate.model.graph import Action, ActionKind
 from quorate.model.store import won
 

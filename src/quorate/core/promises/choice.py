@@ -15,7 +15,7 @@ import msgspec
 from quorate.core.quorum.stop_timeouts import clean_stop_ms, longest_configured_stop_ms
 from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.cib import Cib
-from quorate.model.fencing.devices import node_attributes, read_devices
+from quorate.model.fencing.configuration import node_attributes, read_devices
 from quorate.model.options import ClusterOptions
 from quorate.model.promises import AUTO, DRIFT_PPM, GRANT_MS, MARGIN_MS, Promise, failover_ms, has_feeder, off_ms_within
 from quorate.model.values import is_true

@@ -17,7 +17,7 @@ from quorate.core.quorum.conditions import Presence
 from quorate.model.cib import Cib
 from quorate.model.entries import FenceResult
 from quorate.model.fencing.agents import GUARD_SCRIPT_PREFIXES
-from quorate.model.fencing.devices import read_devices
+from quorate.model.fencing.configuration import read_devices
 from quorate.model.sentences import LocalizedText, say
 
 from .state import ReplicatedState

@@ -24,16 +24,8 @@ from quorate.model.time import parse_interval_ms
 from quorate.model.values import parse_digits
 
 from .agents import AgentLimitation, agent_limitation, can_stop_node, device_limitation, format_device_problem
-from .devices import (
-    CHECK_TIMEOUT_MS,
-    DELAY_OPTIONS,
-    LEVEL_INDEX_MAX,
-    FenceDevice,
-    HostCheck,
-    fencing_levels,
-    node_attributes,
-    read_devices,
-)
+from .configuration import LEVEL_INDEX_MAX, fencing_levels, node_attributes, read_devices
+from .devices import CHECK_TIMEOUT_MS, DELAY_OPTIONS, FenceDevice, HostCheck
 
 FENCE_ACTIONS = ("reboot", "off", "on", "list", "monitor", "status")
 # The timeout that applies to an action whose pcmk_ACTION_timeout is invalid, for the message.

@@ -24,7 +24,7 @@ from quorate.model.cib.status import ensure_node_state, find_node_state, set_att
 from quorate.model.cib.unsupported import dlm_resources, unsupported_resources
 from quorate.model.fencing.advice import ineffective_devices
 from quorate.model.fencing.agents import format_agent_problem
-from quorate.model.fencing.devices import read_devices
+from quorate.model.fencing.configuration import read_devices
 from quorate.model.node_names import ByNodeName
 from quorate.model.options import CLUSTER_OPTIONS_BY_NAME
 from quorate.model.options.cluster import SILENTLY_IGNORED_OPTIONS, no_effect_reason

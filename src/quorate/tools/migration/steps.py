@@ -28,7 +28,7 @@ from quorate.base import directories
 from quorate.core.doctor import DoctorFacts, Severity, examine_cluster, unarmed_nodes
 from quorate.model.cib import Cib, options_at
 from quorate.model.cib.options import literal_option_values
-from quorate.model.fencing.devices import read_devices
+from quorate.model.fencing.configuration import read_devices
 from quorate.model.files import authkey
 from quorate.model.migration.configuration import active_nodes_by_resource, with_watchdog_fencing
 from quorate.model.migration.sbd import DISK_AGENT

@@ -16,7 +16,7 @@ from pathlib import Path
 from quorate import __version__
 from quorate.model.cib import Cib, options_at
 from quorate.model.fencing.agents import agent_limitation
-from quorate.model.fencing.devices import read_devices
+from quorate.model.fencing.configuration import read_devices
 from quorate.model.migration.configuration import build_first_cib, carry_over_attributes
 from quorate.model.migration.members import ImportedNode
 from quorate.model.migration.sbd import convert_sbd_configuration

@@ -8,16 +8,8 @@ from quorate.core.fencing.plan import choose_executor, device_delay_ms, levels_f
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.agents import AgentError
 from quorate.model.cib import Cib
-from quorate.model.fencing.devices import (
-    UNKNOWN_AGENT,
-    AgentCapabilities,
-    HostCheck,
-    fencing_levels,
-    node_attributes,
-    nodes_running_device,
-    parse_agent_capabilities,
-    read_devices,
-)
+from quorate.model.fencing.configuration import fencing_levels, node_attributes, nodes_running_device, read_devices
+from quorate.model.fencing.devices import UNKNOWN_AGENT, AgentCapabilities, HostCheck, parse_agent_capabilities
 from tests.build import device, meta
 from tests.unit.core.controller.rig import agent_metadata, cib_with
 

@@ -17,7 +17,7 @@ from quorate.core.fencing.race import (
 from quorate.core.replication.state import FenceState, ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import status
-from quorate.model.fencing.devices import read_devices
+from quorate.model.fencing.configuration import read_devices
 from tests.build import device
 from tests.unit.core.controller.rig import cib_with
 

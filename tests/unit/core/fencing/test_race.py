@@ -15,7 +15,7 @@ from quorate.core.replication.apply import increment_num_updates
 from quorate.model.cib import options_at, status
 from quorate.model.cib.private import set_private_attribute
 from quorate.model.engine import group
-from quorate.model.fencing.devices import read_devices
+from quorate.model.fencing.configuration import read_devices
 from quorate.model.ids import MILLISECOND, SECOND, NodeId, ViewId
 from quorate.model.store import won
 from tests.build import device

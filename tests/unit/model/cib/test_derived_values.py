@@ -14,7 +14,7 @@ from quorate.model.cib.edit import Edit
 from quorate.model.cib.fencing_needs import fencing_needs
 from quorate.model.cib.overlap import cached_overlap_declarations
 from quorate.model.cib.remotes import remote_names, remote_nodes
-from quorate.model.fencing.devices import configured_agents, read_devices
+from quorate.model.fencing.configuration import configured_agents, read_devices
 
 AGENTS = (
     'class="ocf" provider="pacemaker" type="remote"',

@@ -2,7 +2,7 @@
 
 from quorate.model.cib import Cib
 from quorate.model.cib.node_names import NodeReference, node_references, rename_node
-from quorate.model.fencing.devices import read_devices
+from quorate.model.fencing.configuration import read_devices
 from quorate.model.sentences import say
 
 BEFORE = """

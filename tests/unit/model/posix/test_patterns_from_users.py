@@ -8,7 +8,7 @@ from lxml import etree
 
 from quorate.core.scheduler import schedule, unpack
 from quorate.model.cib import Cib, status
-from quorate.model.fencing.devices import fencing_levels
+from quorate.model.fencing.configuration import fencing_levels
 from quorate.tools.commands.attributes import AttributeSelection
 from quorate.tools.monitor.status import constrained_resources
 from tests import build

@@ -15,7 +15,7 @@ from quorate.host.disk import setup as disk_setup
 from quorate.model.cib import Cib
 from quorate.model.cib.document import parse_fragment
 from quorate.model.cib.options import options_at
-from quorate.model.fencing.devices import read_devices
+from quorate.model.fencing.configuration import read_devices
 from quorate.model.migration.sbd import node_vote_factor, parse_sbd_settings
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.corosync import needs_two_node

@@ -23,7 +23,7 @@ from quorate.core.fencing import Fencer, race
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.refuted import is_refuted
 from quorate.model import dlm
-from quorate.model.fencing.devices import read_devices
+from quorate.model.fencing.configuration import read_devices
 from quorate.model.ids import MILLISECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import say

@@ -33,7 +33,7 @@ from quorate.model.cib.recovery import has_event_option, is_monitored_on_event
 from quorate.model.cib.remotes import min_rules_version_for_remotes
 from quorate.model.entries import DRILLS, HANDOVERS
 from quorate.model.fencing.advice import ineffective_devices
-from quorate.model.fencing.devices import read_devices
+from quorate.model.fencing.configuration import read_devices
 from quorate.model.messages import protocol
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.settings import Link, SerialLink

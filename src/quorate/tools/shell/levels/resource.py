@@ -14,7 +14,7 @@ from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.cib import apply
 from quorate.model.cib.nvpairs import resource_location, set_pair
 from quorate.model.cib.overlap import OVERLAP_META, overlap_declarations
-from quorate.model.fencing.devices import is_fence_device
+from quorate.model.fencing.configuration import is_fence_device
 from quorate.model.node_names import is_same_name
 from quorate.model.options import RESOURCE_OPTIONS_BY_NAME
 from quorate.model.patterns import lazy_pattern
