@@ -202,6 +202,8 @@ class RunFenceAgent(msgspec.Struct, frozen=True, kw_only=True):
     device: str = ""  # id of the resource, for its secrets
     # After this time (BOOTTIME ns) the agent must not be started, and the answer has `is_refused`. 0 means no limit.
     start_by: int = 0
+    target: str = ""  # The node that is being fenced. The parameters may have other names for it.
+    monitor_tries: int = 0  # For the device's monitor, how often the driver tries it. 0 for the runs of a fencing.
 
 
 class KillAgent(msgspec.Struct, frozen=True, kw_only=True):

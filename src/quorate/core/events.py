@@ -121,7 +121,8 @@ class AgentExited(msgspec.Struct, frozen=True, kw_only=True):
     is_polled: bool = False  # the service runs, but its exit would cause no event, so only a monitor can detect it
     # the reason as a localized message, if it comes from quorate and not the agent
     localized_reason: Sentence | None = msgspec.field(default=None, name="said")
-    is_refused: bool = False  # the driver did not run the agent, for the reason in `localized_reason`
+    # The driver did not run the agent, for the reason in `localized_reason`, or a fence device was busy with its monitor.
+    is_refused: bool = False
     is_recovering: bool = False  # the service's own supervisor is restarting it
 
 

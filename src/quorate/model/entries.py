@@ -94,8 +94,9 @@ LOST_HISTORIES = 12  # A cleanup keeps the history of a node that is lost and no
 # The delay in a fence race counts disabled devices and the stored times of fence agents, and may be counted from the
 # last heartbeats.
 STORED_FENCE_TIMES = 13
+FABRIC_FENCES = 14  # A node that keeps running refutes no fabric device, whatever its agent.
 # The newest rule version that this release supports. Each shared setting has a rule version too.
-RULES = max(STORED_FENCE_TIMES, *(key.rules for key in SHARED_KEYS.values()))
+RULES = max(FABRIC_FENCES, *(key.rules for key in SHARED_KEYS.values()))
 
 
 class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):

@@ -30,6 +30,7 @@ from quorate.core.store.machine import Store
 from quorate.host import clock
 from quorate.model.agents import AgentError
 from quorate.model.cib import Cib, CibError, options_at
+from quorate.model.fencing.agents import is_fabric_device
 from quorate.model.fencing.configuration import fencing_levels, node_attributes, read_devices
 from quorate.model.fencing.devices import parse_agent_capabilities
 from quorate.model.ids import SECOND
@@ -188,10 +189,10 @@ def successful_fencings(status: protocol.StatusReply, peer: str) -> list[protoco
 def agents_by_fencing_level(cib: Cib, fence: protocol.FenceRecord) -> list[set[str]]:
     """Return the agents of each fencing level that may have performed this fencing.
 
-    The record names only one device, and several levels may contain it. A device that is no longer configured is left
-    out.
+    The record names only one device, and several levels may contain it. A device that is no longer configured, or
+    that leaves the node running, is left out.
     """
-    agents = {device.id: device.agent for device in read_devices(cib)}
+    agents = {device.id: device.agent for device in read_devices(cib) if not is_fabric_device(device)}
     levels = [
         level
         for level in fencing_levels(cib, fence.target, node_attributes(cib, fence.target))

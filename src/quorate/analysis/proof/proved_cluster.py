@@ -455,7 +455,7 @@ class SimulatedUserCluster(SimulatedCluster):
 
     def fence(self, requester: str, effect: fx.RunFenceAgent, on_exit: Callable[[int], None]) -> None:
         """Simulate a call of a fence agent on the node `requester`. `on_exit` is called with the agent's exit code."""
-        device, target = self.fence_devices.get(effect.device), effect.parameters.get("nodename", "")
+        device, target = self.fence_devices.get(effect.device), effect.target
         action = effect.action
         if device is None or not self._can_reach_device(requester, device):
             self.world.after(min(DEVICE_TIMEOUT_NS, effect.timeout_ms * MILLISECOND), lambda: on_exit(1))

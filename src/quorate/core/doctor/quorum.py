@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from urllib.parse import urlsplit
 
 from quorate.model.arbiters import Arbiter, Nature
+from quorate.model.fencing.agents import is_fabric_device
 from quorate.model.sentences import say
 from quorate.model.settings import Advice, NetworkLink, SerialLink, Settings
 
@@ -129,11 +130,6 @@ STORE_CODES = (
     "claim-still-held",
     "store-trouble",
 )  # the last three come from the nodes' own reports (`tools/doctor/machine`)
-FABRIC_FENCE_AGENTS = (
-    "fence_scsi",
-    "fence_mpath",
-    "fence_ifmib",
-)  # these cut off a disk or a network port; the node keeps running with its memory intact
 
 
 def store_findings(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
@@ -145,7 +141,7 @@ def store_findings(facts: DoctorFacts, protection: SplitBrainProtection) -> Iter
         yield Finding(
             code=NO_WAIT_CODE, severity=Severity.WARNING, problem=description, location="[store]", remedy=remedy
         )
-    if protection.is_fencing_enabled and any(device.agent not in FABRIC_FENCE_AGENTS for device in protection.devices):
+    if protection.is_fencing_enabled and not all(map(is_fabric_device, protection.devices)):
         return
     yield Finding(
         code=NO_POWER_CODE,

@@ -11,12 +11,10 @@ from __future__ import annotations
 
 from quorate.core import effects as fx
 from quorate.model.entries import ActionRequest
+from quorate.model.fencing.devices import parameters_for_agent, parse_attempt_count
 from quorate.model.time import parse_interval_ms
 
 from .queue import ResourceKey
-
-_CONTROL_PREFIXES = ("pcmk_", "CRM_meta_")
-_WITHHELD_PARAMETERS = frozenset({"crm_feature_set", "action", "provides", "priority"})
 
 
 class RegisteredDevices:
@@ -40,21 +38,15 @@ def monitor_timeout_ms(request: ActionRequest) -> int:
 
 
 def monitor_effect(request: ActionRequest, run_key: str) -> fx.RunFenceAgent:
-    """Return the effect that has the fence agent check the device, honouring `pcmk_monitor_action` and
-    `pcmk_monitor_timeout`.
-    """
+    """Return the effect that has the fence agent check the device, honouring the `pcmk_monitor_*` options."""
     parameters = request.parameters
     action = parameters.get("pcmk_monitor_action") or "monitor"
-    agent_parameters = {
-        name: value
-        for name, value in parameters.items()
-        if not name.startswith(_CONTROL_PREFIXES) and name not in _WITHHELD_PARAMETERS
-    }
     return fx.RunFenceAgent(
         key=run_key,
         agent=request.agent,
         action=action,
         timeout_ms=monitor_timeout_ms(request),
-        parameters={"action": action, **agent_parameters},
+        parameters={"action": action, **parameters_for_agent(parameters)},
+        monitor_tries=parse_attempt_count(parameters.get("pcmk_monitor_retries", "")),
         device=request.resource,
     )

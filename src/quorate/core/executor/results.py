@@ -129,7 +129,9 @@ def exit_outcome(event: AgentExited, request: ActionRequest) -> ActionOutcome:
     if event.killed:
         return OCF_ERROR, ERROR, exit_reason or say("reasons.ended-early")
     if request.agent_class == "stonith" and event.rc:  # fence agents do not print ocf-exit-reason
-        return event.rc, COMPLETE, exit_reason or failure_reason(event.errors)
+        # The monitor of fence_kdump checks only this, and prints nothing.
+        silent_reason = say("reasons.no-crash-kernel") if request.agent == "fence_kdump" else ""
+        return event.rc, COMPLETE, exit_reason or failure_reason(event.errors) or silent_reason
     reason: LocalizedText = exit_reason
     if event.rc == OCF_UNIMPLEMENTED and not reason:
         reason = say("reasons.no-action", agent=agent_name(request), operation=request.operation)
@@ -324,9 +326,10 @@ class MetadataWaitQueue:
                 self._metadata_by_agent.popitem(last=False)
         elif loading_since is not None:
             self._unavailable[event.agent] = loading_since
-            self._effects.report(
-                "warning", "no-metadata", agent=event.agent, error=event.error or "it is not valid XML"
-            )
+            if not event.agent.startswith("stonith:"):  # The fencer reports those, with their devices.
+                self._effects.report(
+                    "warning", "no-metadata", agent=event.agent, error=event.error or "it is not valid XML"
+                )
         self.release_results(event.agent)
 
     def release_results(self, agent: str) -> None:

@@ -17,11 +17,12 @@ In a *fence race*, both partitions may fence each other. After a failure they re
 *turns*.
 
 A device runs at most `pcmk_action_limit` actions at once; further ones are queued here. The device's own monitor is not
-counted, because a hung monitor must not hold up a fencing.
+counted, because a hung monitor must not hold up a fencing; `host/agents/fence_sessions` keeps the two apart.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 
 import msgspec
@@ -36,6 +37,8 @@ from quorate.model.cib import options_at
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.fencing.devices import (
     CHECK_TIMEOUT_MS,
+    RETRY_PAUSE_MS,
+    RETRY_TIME_FRACTION,
     UNKNOWN_AGENT,
     AgentCapabilities,
     FenceDevice,
@@ -60,20 +63,19 @@ from .plan import (
 )
 from .race import yields_to_earlier_request
 from .turns import FenceRaceTurns
+from .unfencing import must_stay_fenced, unfencing_obstacle
 from .wall import WallTime
-from .watchdog_fencing import WATCHDOG_AGENT, SelfFenceWaits, self_fence_waits
+from .watchdog_fencing import SelfFenceWaits, self_fence_waits
 
 CONTROLLER_CLIENT = "quorate-controller"  # The client name in the DC's own requests.
 STATUS_OFF = 2  # The exit code of a fence agent's `status` action if the target is off.
 JOB_TIMER = "fencing-job:"
 _STEP_MESSAGES = {"off": "reasons.step-off", "on": "reasons.step-on", "reboot": "reasons.step-reboot"}
-METADATA_WAIT_NS = 5 * SECOND  # After this, the agent is assumed to behave like a typical one.
 LIST_VALID_NS = 60 * SECOND  # How long a device's host list is cached, as in Pacemaker.
 # A node that was really powered off drops out of the view within this many token timeouts plus this time.
 LEAVE_VIEW_TOKENS, LEAVE_VIEW_NS = 5, 5 * SECOND
 # While a retry waits for its turn, the device is asked at this interval whether the target is off.
 STATUS_POLL_NS = 10 * SECOND
-RETRY_TIME_FRACTION = 0.7  # As in Pacemaker, an action is not retried once it has used this fraction of its timeout.
 
 
 class FenceJob(msgspec.Struct):
@@ -169,8 +171,13 @@ class FenceExecution:
         turns = self.turns_by_target.get(target)
         return turns if turns is not None and turns.boot_id == boot_id else None
 
-    def start_job(self, request: entries.FenceRequest, now: int, state: ReplicatedState) -> list[fx.Effect]:
-        """Start executing a committed request that names this node as its executor."""
+    def start_job(
+        self, request: entries.FenceRequest, now: int, state: ReplicatedState, metadata_deadlines: Mapping[str, int]
+    ) -> list[fx.Effect]:
+        """Start executing a committed request that names this node as its executor.
+
+        `metadata_deadlines` has the agents whose metadata is being loaded, each with the end of the wait for it.
+        """
         fence = state.fences.get(request.id)
         if request.id in self.jobs or fence is None or not fence.is_open:
             return []
@@ -196,11 +203,10 @@ class FenceExecution:
             self._fail_job(job, now, reason=say("dlm.crossed"), is_obsolete=True)
             return self._drain_effects()
         self._report("notice", "fencing-begun", job, devices=" ".join(request.devices), cause=request.cause)
-        agent_names = {device.agent for device in read_devices(state.cib) if device.id in request.devices}
-        job.awaited_agents = agent_names - set(self._agent_capabilities) - {WATCHDOG_AGENT}
+        agent_names = {device.agent for device in read_devices(state.cib) if _may_use(request, device)}
+        job.awaited_agents = agent_names & set(metadata_deadlines)
         if job.awaited_agents:
-            self._effects += [fx.LoadMetadata(agent=f"stonith:{agent}") for agent in sorted(job.awaited_agents)]
-            self._wait(job, now + METADATA_WAIT_NS)
+            self._wait(job, max(metadata_deadlines[agent] for agent in job.awaited_agents))
         else:
             self._wait_for_delay(job, now, state)
         return self._drain_effects()
@@ -349,7 +355,7 @@ class FenceExecution:
             return self._drain_effects()
         if job is None or event.key != job.agent_key:
             return []
-        if event.is_refused:  # The turn closed before the agent could be started.
+        if event.is_refused:  # The turn closed before the agent could start, or the monitor had the device's session.
             job.agent_key = job.running_device = ""
             job.begins_try = True
             self._drop_job(job) if job.is_result_submitted else self._await_next_turn(job, now)
@@ -457,7 +463,7 @@ class FenceExecution:
         return tuple(
             level
             for level in levels
-            if all(device.id in request.devices and self.node not in device.banned_nodes for device in level.devices)
+            if all(_may_use(request, device) and self.node not in device.banned_nodes for device in level.devices)
         )
 
     def _step_timeout_ms(self, state: ReplicatedState, request: entries.FenceRequest) -> int:
@@ -470,6 +476,11 @@ class FenceExecution:
         step = job.steps[job.step_index]
         if step.device.self_fence_wait_ms:
             self._wait_for_virtual_device(job, step, now, state)
+            return
+        if job.request.action == "on" and (
+            obstacle := unfencing_obstacle(step.device, job.request.target, self.node, self._agent_capabilities)
+        ):
+            self._fail_level(job, obstacle, now, state)
             return
         if not self._check_target(job, step.device, now, state):
             return
@@ -520,11 +531,11 @@ class FenceExecution:
             if device.node_alias(target).lower() in cached_list[1]:
                 job.verified_devices.add(device.id)
                 return True
-            self._fail_level(job, say("reasons.not-on-list", device=device.id, node=target), now, state)
+            self._on_target_unlisted(job, device, now, state)
             return False
         job.checked_device = device
         job.check_tries += 1
-        timeout_ms = device.action_timeout_ms(check_action, CHECK_TIMEOUT_MS)
+        timeout_ms = device.action_timeout_ms(check_action, self._step_timeout_ms(state, job.request))
         self._start_agent(job, device, check_action, self._remaining_ms(job, timeout_ms, now), now, state)
         return False
 
@@ -581,7 +592,7 @@ class FenceExecution:
             self._drop_job(job) if job.is_result_submitted else self._run_step(job, now, state)
             return
         succeeded = not event.timed_out and event.rc in ((0,) if check_action == "list" else (0, 2))
-        timeout_ms = device.action_timeout_ms(check_action, CHECK_TIMEOUT_MS)
+        timeout_ms = device.action_timeout_ms(check_action, self._step_timeout_ms(state, job.request))
         if (
             not succeeded
             and not job.is_result_submitted
@@ -607,14 +618,21 @@ class FenceExecution:
         elif can_fence:
             job.verified_devices.add(device.id)
             self._run_step(job, now, state)
+        elif event.rc == 0:
+            self._on_target_unlisted(job, device, now, state)
         else:
-            is_target_unlisted = event.rc == 0
-            reason = (
-                say("reasons.not-on-list", device=device.id, node=target)
-                if is_target_unlisted
-                else (say("reasons.of-device", device=device.id, why=agent_failure_message(event)))
+            self._fail_level(
+                job, say("reasons.of-device", device=device.id, why=agent_failure_message(event)), now, state
             )
-            self._fail_level(job, reason, now, state)
+
+    def _on_target_unlisted(self, job: FenceJob, device: FenceDevice, now: int, state: ReplicatedState) -> None:
+        """Fail the level, unless this is an unfencing, which needs only the devices that know the target."""
+        if job.request.action != "on" or len(job.steps) == 1:
+            self._fail_level(job, say("reasons.not-on-list", device=device.id, node=job.request.target), now, state)
+            return
+        del job.steps[job.step_index]
+        job.step_index -= 1
+        self._on_step_done(job, now, state)
 
     def _start_agent(
         self, job: FenceJob, device: FenceDevice, action: str, timeout_ms: int, now: int, state: ReplicatedState
@@ -652,6 +670,7 @@ class FenceExecution:
             timeout_ms=timeout_ms,
             parameters=parameters,
             device=device.id,
+            target=job.request.target,
         )
 
     def _has_capacity(self, device: FenceDevice) -> bool:
@@ -682,6 +701,8 @@ class FenceExecution:
         )
         reason = say(_STEP_MESSAGES[step.action], device=step.device.id, why=cause)
         self._report("warning", "fencing-step-failed", job, device=step.device.id, step=step.action, reason=reason)
+        if self._pause_before_retry(job, event, now):
+            return
         if not step.is_essential:
             self._on_step_done(job, now, state)
             return
@@ -698,6 +719,17 @@ class FenceExecution:
             self._run_step(job, now, state)
             return
         self._fail_level(job, reason, now, state)
+
+    def _pause_before_retry(self, job: FenceJob, event: ev.AgentExited, now: int) -> bool:
+        """Retry a failed step after a pause, and return whether it did. In a fence race, the turns decide instead."""
+        step, retry_at = job.steps[job.step_index], now + RETRY_PAUSE_MS * MILLISECOND
+        if step.is_essential and (job.is_result_submitted or self._turns_of(job) is not None):
+            return False
+        if job.step_tries >= step.tries or not self._has_time(job, step.timeout_ms, event, retry_at):
+            return False
+        job.step_tries += 1
+        self._wait(job, retry_at)
+        return True
 
     @staticmethod
     def _has_time(job: FenceJob, timeout_ms: int, event: ev.AgentExited, now: int) -> bool:
@@ -776,7 +808,7 @@ class FenceExecution:
         from its messaging engine.
 
         This is always False for a virtual device, which has already waited for the target to stop. It is also False for
-        a device that only revokes disk access, because the node then resets itself.
+        a fabric device, which leaves the node running.
         """
         request, situation = job.request, self._situation
         record = state.nodes.get(request.target)
@@ -789,6 +821,8 @@ class FenceExecution:
             return False
         if not record.id or not stops_node_immediately(state.cib, job.successful_device):
             # A remote node (id 0) is never in a view, so its loss cannot be checked here.
+            return False
+        if self._agent_capabilities.get(job.steps[job.step_index - 1].device.agent, UNKNOWN_AGENT).unfences_on_join:
             return False
         view = situation.view if situation is not None else None
         return record.presence is Presence.ONLINE or (view is not None and record.id in view.nodes)
@@ -805,6 +839,7 @@ class FenceExecution:
         - "no-right": this partition has lost its permission to fence.
         - "postponed": the cluster now waits before it acts against the target (`arbitration/lost_node_waits`).
         - "back": the target is online again.
+        - "fenced": the target of the cluster's unfencing is lost or is being fenced.
         - "timeout": the job's deadline has passed.
 
         "postponed" and "back" apply only to the DC's own requests against an absent node, and only until an agent has
@@ -819,6 +854,9 @@ class FenceExecution:
             return "booted"
         if situation is not None and not situation.rights.may_fence:
             return "no-right"
+        is_cluster_unfencing = job.request.action == "on" and job.request.client == CONTROLLER_CLIENT
+        if is_cluster_unfencing and must_stay_fenced(job.request.target, state):
+            return "fenced"
         if job.was_absent and not job.has_acted and job.request.client == CONTROLLER_CLIENT:
             if situation is not None and job.request.target in situation.postponed_nodes:
                 return "postponed"
@@ -845,6 +883,8 @@ class FenceExecution:
                 self._fail_job(job, now, reason=say("reasons.member-again", node=job.request.target), is_obsolete=True)
             case "postponed":
                 self._fail_job(job, now, reason=say("reasons.postponed", node=job.request.target), is_obsolete=True)
+            case "fenced":
+                self._fail_job(job, now, reason=say("reasons.stays-fenced", node=job.request.target))
             case "no-right":
                 self._fail_job(job, now, reason=say("reasons.right-lost"))
             case _:
@@ -904,11 +944,20 @@ class FenceExecution:
         return effects
 
 
+def _may_use(request: entries.FenceRequest, device: FenceDevice) -> bool:
+    """Return whether the request covers the device. For an unfencing, the executor's own metadata decides."""
+    return request.action == "on" or device.id in request.devices
+
+
 def parse_hosts(output: str) -> frozenset[str]:
-    """Parse the output of an agent's `list` action (name,alias per line) into a set of lowercase names and aliases."""
+    """Parse the output of an agent's `list` action into a set of lowercase names and aliases.
+
+    Most agents print name,alias on each line, where either may contain spaces. As in Pacemaker, each word counts too.
+    """
     hosts: set[str] = set()
     for line in set(output.lower().splitlines()):
         fields = [part.strip() for part in line.strip().replace("\t", ",").split(",", 2)]
         hosts.update(part for part in fields[:2] if part)
-        hosts.update(fields[0].split()[:1])
+        if "invalid" not in line and "variable" not in line:  # Such a line complains about a parameter.
+            hosts.update(set(re.split(r"[\s,;]|\\n", line)) - {"", "on", "off"})
     return frozenset(hosts)

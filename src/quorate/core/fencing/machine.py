@@ -34,16 +34,15 @@ from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.apply import SELF_FENCING_DEVICE
 from quorate.core.replication.guard import INTERNAL_CLIENT_NAME
 from quorate.core.replication.outbox import NO_ROOM_CAUSES
-from quorate.core.replication.refuted import distrusted_devices_for, refuted_devices, result_reason
+from quorate.core.replication.refuted import distrusted_devices_for, own_fencing_report, refuted_devices, result_reason
 from quorate.core.replication.state import FenceState, ReplicatedState
 from quorate.model import entries
-from quorate.model.agents import AgentError
 from quorate.model.cib import options_at
 from quorate.model.cib.remotes import remote_names
 from quorate.model.dlm import FENCE_PROGRAM as DLM_CLIENT
 from quorate.model.engine import group
 from quorate.model.fencing.configuration import configured_agents, read_devices
-from quorate.model.fencing.devices import AgentCapabilities, parse_agent_capabilities
+from quorate.model.fencing.devices import AgentCapabilities
 from quorate.model.fencing.stored_times import fence_times_xml
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
@@ -65,6 +64,7 @@ from .execution import CONTROLLER_CLIENT, JOB_TIMER, FenceExecution
 from .failover_report import FailoverReporter
 from .last_owners import SharedLoadTracker
 from .learning import Measurements, measurement_of, times_to_store
+from .metadata import MetadataLoads
 from .plan import FenceLevel, choose_executor, levels_for, may_self_fence, total_timeout_ms
 from .race import TIMER as LINKS_TIMER
 from .race import LateFenceCommands, LinkFaultTracker, busy_executors, late_command_deadline
@@ -126,7 +126,7 @@ class Fencer(ManagerPart):
         # What each node ran before a split. It decides which partition wins if both try to fence each other.
         self.load_tracker = SharedLoadTracker()
         self._agent_capabilities: dict[str, AgentCapabilities] = {}  # By fence agent name.
-        self._metadata_requested: set[str] = set()
+        self._metadata_loads = MetadataLoads()
         self._wall = WallTime()
         self._execution = FenceExecution(node, self._agent_capabilities, self._wall, token_ms)
         self._situation: ev.ClusterSituation | None = None
@@ -308,7 +308,7 @@ class Fencer(ManagerPart):
         self._reported_postponements = {
             boot for boot in self._reported_postponements if boot[0] in situation.postponed_nodes
         }
-        self._load_agent_metadata(state)
+        self._load_agent_metadata(now, state)
         self._report_refuted_devices(state)
         self._retry_operator_requests(now, state)
         self._expired_requests.clear()
@@ -351,7 +351,7 @@ class Fencer(ManagerPart):
             case entries.Change():
                 if state.cib.configuration_changes != self._configuration_changes:
                     self._end_backoff(now)
-                self._load_agent_metadata(state)
+                self._load_agent_metadata(now, state)
                 if self._measurements and not times_to_store(self._measurements, state):
                     self._measurements = {}
             case entries.ActionResult(agent_class="stonith", operation="start", rc=0, status=0):
@@ -386,8 +386,10 @@ class Fencer(ManagerPart):
             self._effects.append(fx.SetTimer(name=DUE_TIMER, at=now))
 
     def _on_request_committed(self, request: entries.FenceRequest, now: int, state: ReplicatedState) -> None:
+        self._effects += self._metadata_loads.request_missing(self._agents, self._agent_capabilities, now)
         if request.executor == self.node:
-            self._effects += self._execution.start_job(request, now, state)
+            deadlines = self._metadata_loads.deadlines(self._agents, now)
+            self._effects += self._execution.start_job(request, now, state, deadlines)
         elif (
             request.target == self.node
             and request.action != "on"
@@ -415,13 +417,7 @@ class Fencer(ManagerPart):
             # Nothing is wrong: the result concerns an earlier boot, or only says that this node's services stopped.
             return
         stop_mode = "off" if result.action == "off" and not result.by_hand else "reboot"
-        self._report(
-            "critical",
-            "fenced-and-alive",
-            device=result.device,
-            executor=result.executor,
-            remedy="the node goes down by itself; test the device: it confirmed what did not happen",
-        )
+        self._effects.append(own_fencing_report(state.cib, result.device, result.executor))
         self._effects.append(fx.StopNode(mode=stop_mode, cause=f"fenced according to {result.device}, and still alive"))
 
     def _on_result(self, result: entries.FenceResult, now: int, state: ReplicatedState) -> None:
@@ -686,6 +682,9 @@ class Fencer(ManagerPart):
                 continue
             if now < due_request.not_before:
                 retry_times.append(due_request.not_before)
+                continue
+            if due_request.action == "on" and (deadlines := self._metadata_loads.deadlines(self._agents, now)):
+                retry_times.append(max(deadlines.values()))  # The metadata decides on the devices and the executor.
                 continue
             if may_self_fence(situation, due_request.target):
                 self._submit(due_request, due_request.target, (), 1, now)
@@ -971,31 +970,24 @@ class Fencer(ManagerPart):
             localized_reason=entries.localized_field(reason),  # The reason as a localized message.
         )
 
-    def _load_agent_metadata(self, state: ReplicatedState) -> None:
+    def _load_agent_metadata(self, now: int, state: ReplicatedState) -> None:
         """Load the metadata of the devices' agents once per configuration, long before it is needed."""
         changes = state.cib.configuration_changes
         if changes == self._configuration_changes:
             return
         self._configuration_changes = changes
         previous_agents, self._agents = self._agents, state.cib.derived(configured_agents, "resources")
-        # An agent whose metadata fails to load is asked again when it is needed.
-        for agent in sorted(self._agents - previous_agents):
-            if agent not in self._agent_capabilities and agent not in self._metadata_requested:
-                self._metadata_requested.add(agent)
-                self._effects.append(fx.LoadMetadata(agent=f"stonith:{agent}"))
+        self._effects += self._metadata_loads.request_missing(
+            self._agents - previous_agents, self._agent_capabilities, now
+        )
 
     def _on_metadata_loaded(self, event: ev.MetadataLoaded, now: int, state: ReplicatedState) -> None:
         if not event.agent.startswith("stonith:"):
             return
-        agent = event.agent.removeprefix("stonith:")
-        self._metadata_requested.discard(agent)
-        try:
-            if event.xml is None:
-                raise ValueError(event.error or "no metadata")
-            self._agent_capabilities[agent] = parse_agent_capabilities(event.xml, event.agent)
-        except (AgentError, ValueError) as error:
-            self._report("warning", "fence-agent-metadata", agent=agent, error=str(error))
-        self._effects += self._execution.on_metadata_loaded(agent, now, state)
+        self._effects += self._metadata_loads.on_loaded(event, self._agent_capabilities, now, state.cib)
+        self._effects += self._execution.on_metadata_loaded(event.agent.removeprefix("stonith:"), now, state)
+        if any(due_request.action == "on" for due_request in self._due_requests.values()):
+            self._submit_due(now, state)
 
     def _report(self, severity: str, code: str, **fields: LocalizedText) -> None:
         texts = {name: in_words(field) for name, field in fields.items()}

@@ -24,7 +24,6 @@ from quorate.model.cib import Cib
 from quorate.model.fencing.agents import device_limitation, format_device_problem, proves_node_off
 from quorate.model.fencing.configuration import fencing_levels, node_attributes, nodes_running_device, read_devices
 from quorate.model.fencing.devices import (
-    CHECK_TIMEOUT_MS,
     UNKNOWN_AGENT,
     AgentCapabilities,
     FenceDevice,
@@ -71,8 +70,9 @@ def levels_for(
     own level.
 
     * A device with a static host list must list the target, also within a topology level. Devices that must first be
-      asked whether they can fence the target come after those that are known to.
-    * If some devices require unfencing, `on` is run on all of those and on no others.
+      asked whether they can fence the target come after those that are known to, and so do those without metadata.
+    * If some devices require unfencing, `on` is run on all of those and on no others. A device without that action
+      is left out of its level.
     * A level is skipped if its success would not prove that the node is stopped (`proof`), or if it has a `distrusted`
       device.
     * The watchdog is used if a level names it, or if there is no other way.
@@ -98,13 +98,18 @@ def levels_for(
             proves_node_off(level, cib, target) and all(device.id not in distrusted for device in level)
         )
 
-    unfencing_devices = tuple(
-        device
-        for device in suitable_devices.values()
-        if capabilities_by_agent.get(device.agent, UNKNOWN_AGENT).unfences_on_join
-    )
-    if action == "on" and unfencing_devices:
-        return (FenceLevel(devices=unfencing_devices),)
+    def capabilities_of(device: FenceDevice) -> AgentCapabilities:
+        return capabilities_by_agent.get(device.agent, UNKNOWN_AGENT)
+
+    if action == "on":
+        unable = {name for name, device in suitable_devices.items() if device.lacks_on_action(capabilities_of(device))}
+        suitable_devices = {name: device for name, device in suitable_devices.items() if name not in unable}
+        if required := tuple(
+            device for device in suitable_devices.values() if device.unfences(capabilities_of(device))
+        ):
+            return (FenceLevel(devices=required),)
+        topology_levels = tuple(tuple(name for name in names if name not in unable) for names in topology_levels)
+        last_resort, watchdog = (), None
     if topology_levels:
         levels = (
             tuple(suitable_devices[name] for name in names if name in suitable_devices) for names in topology_levels
@@ -120,10 +125,9 @@ def levels_for(
             continue
         if not is_sufficient((device,)):
             continue
-        check = device.host_check(capabilities_by_agent.get(device.agent, UNKNOWN_AGENT))
-        (certain_levels if check in (HostCheck.STATIC, HostCheck.NONE) else uncertain_levels).append(
-            FenceLevel(devices=(device,))
-        )
+        capabilities = capabilities_of(device)
+        is_certain = not host_check_actions(device, capabilities) and not capabilities.metadata_error
+        (certain_levels if is_certain else uncertain_levels).append(FenceLevel(devices=(device,)))
     if not certain_levels and not uncertain_levels and watchdog is not None:
         certain_levels.append(FenceLevel(devices=(watchdog,)))
     return (*certain_levels, *uncertain_levels, *last_resort)
@@ -145,10 +149,14 @@ def steps_of(
     delays = {device.id: device_delay_ms(device, target, request_id) for device in level.devices}
 
     def make_step(device: FenceDevice, step_action: str, *, delayed: bool, essential: bool = True) -> FenceStep:
+        is_configured_reboot = (
+            action == "reboot" and len(level.devices) == 1 and device.action_name(action) == step_action
+        )
+        default_ms = device.action_timeout_ms(action, timeout_ms) if is_configured_reboot else timeout_ms
         step_timeout_ms = (
             device.self_fence_wait_ms + WAIT_MARGIN_MS
             if device.self_fence_wait_ms
-            else device.action_timeout_ms(step_action, timeout_ms)
+            else device.action_timeout_ms(step_action, default_ms)
         )
         return FenceStep(
             device=device,
@@ -160,10 +168,7 @@ def steps_of(
         )
 
     def can_reboot(device: FenceDevice) -> bool:
-        capabilities = capabilities_by_agent.get(device.agent, UNKNOWN_AGENT)
-        return (
-            bool(device.self_fence_wait_ms) or "pcmk_reboot_action" in device.options or capabilities.supports("reboot")
-        )
+        return device.can_reboot(capabilities_by_agent.get(device.agent, UNKNOWN_AGENT))
 
     if action != "reboot" or (len(level.devices) == 1 and can_reboot(level.devices[0])):
         return [make_step(device, action, delayed=action != "on") for device in level.devices]
@@ -210,8 +215,11 @@ def total_timeout_ms(
         for step in steps_of(level, action, target, request_id, timeout_ms, capabilities_by_agent):
             total += step.timeout_ms + step.delay_ms
         for device in level.devices:
-            actions = host_check_actions(device, capabilities_by_agent.get(device.agent, UNKNOWN_AGENT))
-            total += sum(device.action_timeout_ms(check_action, CHECK_TIMEOUT_MS) for check_action in actions)
+            capabilities = capabilities_by_agent.get(device.agent, UNKNOWN_AGENT)
+            actions = host_check_actions(device, capabilities)
+            if capabilities.metadata_error:  # The executor may know of more actions than this node.
+                actions = (*host_check_actions(device, UNKNOWN_AGENT), action)
+            total += sum(device.action_timeout_ms(further_action, timeout_ms) for further_action in actions)
     return max(total, timeout_ms)
 
 
@@ -236,30 +244,36 @@ def choose_executor(
 ) -> str | None:
     """Return the node that should execute the request, or None if no node can.
 
-    The executor is never the target, unless unfencing must run there. Location constraints may ban devices from nodes,
-    so this takes the first level that some node is allowed to run. The nodes that are allowed to run it are the
-    candidates. A node where the level's first device is started comes first, then the requesting `node`, then the
-    others. Each retry uses the next candidate.
+    Location constraints may ban devices from nodes. The candidates are the nodes that may run the first level, then
+    those that may run only later ones. Within a level, a node that is still unfencing the target comes first, so that
+    its `on` cannot follow the `off`. Next is a node where the level's first device is started, then the requesting
+    `node`. Each retry uses the next candidate.
+
+    The target never fences itself. It unfences itself if the metadata says so or might say so, or if no other node can.
     """
+    unfencing_nodes = {
+        fence.request.executor
+        for fence in state.fences.values()
+        if fence.is_open and (fence.request.target, fence.request.action) == (target, "on")
+    }
+
+    def needs_target(device: FenceDevice) -> bool:
+        capabilities = capabilities_by_agent.get(device.agent, UNKNOWN_AGENT)
+        return capabilities.unfences_on_target or (device.provides_unfencing and bool(capabilities.metadata_error))
 
     def candidates_for(devices: Sequence[FenceDevice]) -> list[str]:
-        return [
-            name for name in online if name != target and all(name not in device.banned_nodes for device in devices)
-        ]
+        allowed = [name for name in online if all(name not in device.banned_nodes for device in devices)]
+        if action == "on" and (allowed == [target] or any(map(needs_target, devices))):
+            return [target] if target in allowed else []
+        hosting_nodes = nodes_running_device(state.cib, devices[0].id) if devices else ()
+        return sorted(
+            (name for name in allowed if name != target),
+            key=lambda name: (name not in unfencing_nodes, name not in hosting_nodes, name != node, name),
+        )
 
-    devices = next(
-        (level.devices for level in levels if candidates_for(level.devices)), levels[0].devices if levels else ()
-    )
-    if action == "on" and any(
-        capabilities_by_agent.get(device.agent, UNKNOWN_AGENT).unfences_on_target for device in devices
-    ):
-        return target if target in online else None
-    candidates = candidates_for(devices)
-    if not candidates:
-        return None
-    hosting_nodes = nodes_running_device(state.cib, devices[0].id) if devices else ()
-    candidates.sort(key=lambda name: (name not in hosting_nodes, name != node, name))
-    return candidates[(attempt - 1) % len(candidates)]
+    device_sets = [level.devices for level in levels] or [()]
+    candidates = list(dict.fromkeys(name for devices in device_sets for name in candidates_for(devices)))
+    return candidates[(attempt - 1) % len(candidates)] if candidates else None
 
 
 REASON_CHARS_MAX = 300

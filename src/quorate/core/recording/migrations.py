@@ -34,7 +34,7 @@ REMOVED_ATTRIBUTES: dict[str, tuple[str, ...]] = {
     "arbiter-line": ("renewals_due", "renewals_until"),
     "arbitration-inputs": ("_effective_token", "_stop_at", "_stop_ms", "keepless_since", "unmoved"),
     "boot-facts": ("keepless_since", "quorum"),
-    "fencer": ("_races",),
+    "fencer": ("_metadata_asked", "_metadata_requested", "_races"),
     "situation": ("unrivalled",),
     "split-risk-reporter": ("_fencer",),
 }
@@ -130,7 +130,7 @@ RENAMED_ATTRIBUTES: dict[str, dict[str, str]] = {
         "_absent": "_absent_nodes", "_asked": "_operator_requests", "_configuration_at": "_configuration_changes",
         "_due": "_due_requests", "_facts": "_agent_capabilities", "_faults": "_link_faults._last_error_at",
         "_given_up": "_expired_requests", "_late": "_late_commands", "_late_orders": "_late_commands",
-        "_liars": "_refuted_devices", "_links": "_link_faults", "_metadata_asked": "_metadata_requested",
+        "_liars": "_refuted_devices", "_links": "_link_faults",
         "_number": "_request_count", "_postponed": "_reported_postponements", "_sent": "_submitted_requests",
         "_wants": "_due_requests", "_words": "_confirmations", "last_owners": "load_tracker", "serving": "load_tracker",
         "takeovers": "failover_reporter",

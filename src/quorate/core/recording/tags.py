@@ -34,6 +34,7 @@ from quorate.core.executor import onset as executor_onset
 from quorate.core.executor import queue as executor_queue
 from quorate.core.fencing import due_requests, execution, failover_report, last_owners, plan, race, turns, wall
 from quorate.core.fencing import machine as fencing_machine
+from quorate.core.fencing import metadata as fencing_metadata
 from quorate.core.manager import (
     arbitration_inputs,
     cluster,
@@ -247,6 +248,7 @@ CLASSES: dict[str, type] = {
     "fence-history": protocol.FenceHistoryRequest,
     "fence-job": execution.FenceJob,
     "fence-level": plan.FenceLevel,
+    "fence-metadata-loads": fencing_metadata.MetadataLoads,
     "fence-record": protocol.FenceRecord,
     "fence-request": entries.FenceRequest,
     "fence-requests": fence_requests.ClientFenceRequests,

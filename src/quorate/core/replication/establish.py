@@ -41,7 +41,7 @@ from quorate.model.words import in_words
 from .apply import drop_pending_actions, increment_num_updates, mark_lost_again, mark_stopped, write_node_state
 from .membership import sync_nodes_with_settings
 from .notices import on_node_lost
-from .refuted import refute_fencing
+from .refuted import own_fencing_report, presumed_device, refute_fencing
 from .remotes import reprobe_node, reprobe_remotes_of
 from .state import ReplicatedState, entry_for_rules, fence_result_for_rules
 from .unseen import is_still_followed, set_followed_since_boot
@@ -319,13 +319,12 @@ def self_fence_effects(
     results = [fence.result for fence in state.fences.values() if fence.result is not None]
     own_fencing = next((result for result in reversed(results) if result.target == node and result.confirmed), None)
     stays_off = is_marked_down and own_fencing is not None and own_fencing.action == "off" and not own_fencing.by_hand
-    fields = {
-        "device": own_fencing.device if is_marked_down and own_fencing is not None else "a device",
-        "executor": own_fencing.executor if is_marked_down and own_fencing is not None else "another node",
-        "remedy": "the node goes down by itself; test the device: it confirmed what did not happen",
-    }
+    if is_marked_down and own_fencing is not None:
+        device, executor = own_fencing.device, own_fencing.executor
+    else:
+        device, executor = presumed_device(state.cib, node), "another node"
     return [
-        fx.Report(severity="critical", code="fenced-and-alive", fields=fields),
+        own_fencing_report(state.cib, device, executor),
         fx.StopNode(mode="off" if stays_off else "reboot", cause="fenced while it was away, and still alive"),
     ]
 
@@ -397,7 +396,7 @@ def _admit_member(
         drop_pending_actions(state, hello.node, kept_keys=hello.running)
     if plan.rules_version >= entries.REFUTED_FENCINGS and record.presence is Presence.DOWN and not has_rebooted:
         # the node was reported as fenced, but is back in the same boot
-        refute_fencing(state, hello.node, hello.boot_id)
+        refute_fencing(state, hello.node, hello.boot_id, plan.rules_version)
     _void_obsolete_fencings(state, hello, running_keys, plan.rules_version)
     record.id = hello.node_id
     record.boot_id = hello.boot_id

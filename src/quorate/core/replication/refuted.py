@@ -4,20 +4,21 @@ The fence history keeps such a result with the reason `STILL_RUNNING_REASON`; a 
 members, and the next DC, therefore know which device to distrust. The device is trusted again once it has really fenced
 the same node.
 
-Devices that only revoke a node's disk access are an exception, because they do not stop the node at once. The node's
-watchdog notices the missing disks within about a minute and resets the node (`model/fencing/agents`). A node that still
-runs right after such a fencing does not refute it.
+Fabric devices are an exception. They cut a node off from its storage or network and leave it running
+(`model/fencing/agents`), so a node that still runs does not refute them.
 """
 
 from __future__ import annotations
 
 import msgspec
 
+from quorate.core import effects as fx
 from quorate.core.quorum.conditions import Presence
 from quorate.model.cib import Cib
-from quorate.model.entries import FenceResult
-from quorate.model.fencing.agents import GUARD_SCRIPT_PREFIXES
+from quorate.model.entries import FABRIC_FENCES, RULES, FenceResult
+from quorate.model.fencing.agents import GUARD_SCRIPT_PREFIXES, is_fabric_device
 from quorate.model.fencing.configuration import read_devices
+from quorate.model.fencing.devices import UNKNOWN_AGENT
 from quorate.model.sentences import LocalizedText, say
 
 from .state import ReplicatedState
@@ -34,23 +35,44 @@ def result_reason(result: FenceResult) -> LocalizedText:
     return say("reasons.ran-on") if is_refuted(result) else result.why
 
 
-def stops_node_immediately(cib: Cib, device: str) -> bool:
+def stops_node_immediately(cib: Cib, device: str, rules_version: int = RULES) -> bool:
     """Return whether the node must be down as soon as this device reports a successful fencing."""
-    return all(
-        configured.agent not in GUARD_SCRIPT_PREFIXES for configured in read_devices(cib) if configured.id == device
+    return not any(
+        is_fabric_device(configured) if rules_version >= FABRIC_FENCES else configured.agent in GUARD_SCRIPT_PREFIXES
+        for configured in read_devices(cib)
+        if configured.id == device
     )
 
 
-def refute_fencing(state: ReplicatedState, node: str, boot_id: str) -> None:
+def presumed_device(cib: Cib, node: str) -> str:
+    """Return the device that fenced a running node which lacks the result: its fabric device, if it has one."""
+    devices = (device for device in read_devices(cib) if not device.excludes_node(node, UNKNOWN_AGENT))
+    return next((device.id for device in devices if is_fabric_device(device)), "a device")
+
+
+def own_fencing_report(cib: Cib, device: str, executor: str) -> fx.Report:
+    """Return the report of a running node that learns that it was fenced, and goes down."""
+    fields = {"device": device, "executor": executor}
+    if not stops_node_immediately(cib, device):
+        return fx.Report(severity="critical", code="fenced-from-storage", fields=fields)
+    remedy = "the node goes down by itself; test the device: it confirmed what did not happen"
+    return fx.Report(severity="critical", code="fenced-and-alive", fields=fields | {"remedy": remedy})
+
+
+def refute_fencing(state: ReplicatedState, node: str, boot_id: str, rules_version: int = RULES) -> None:
     """Mark the node's latest confirmed fencing as refuted, if the node is back with the same boot id and so was never
     off.
 
-    Manual confirmations, and devices that only revoke disk access, are never refuted.
+    Manual confirmations and fabric devices are never refuted.
     """
     for fence in reversed(state.fences.values()):
         result = fence.result
         if result is not None and result.confirmed and result.target == node and result.action != "on":
-            if not result.by_hand and result.boot_id == boot_id and stops_node_immediately(state.cib, result.device):
+            if (
+                not result.by_hand
+                and result.boot_id == boot_id
+                and stops_node_immediately(state.cib, result.device, rules_version)
+            ):
                 fence.result = msgspec.structs.replace(
                     result, reason=STILL_RUNNING_REASON, localized_reason=msgspec.UNSET
                 )
@@ -77,4 +99,5 @@ def refuted_devices(state: ReplicatedState) -> dict[str, str]:
             devices[result.device] = result.target
         elif devices.get(result.device) == result.target:
             del devices[result.device]
-    return devices
+    # Earlier releases have marked the results of fabric devices too.
+    return {device: node for device, node in devices.items() if stops_node_immediately(state.cib, device)}

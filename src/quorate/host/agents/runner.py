@@ -38,6 +38,7 @@ from quorate.host.services.definition import ServiceDefinition
 from quorate.host.services.lifecycle import SPAWNING_ACTIONS, ServiceTracker
 from quorate.host.timers import Loop
 from quorate.model.agents import AgentError, parse_metadata
+from quorate.model.agents.error_output import REASON_CHARACTERS_MAX, likeliest_cause
 from quorate.model.agents.programs import NoSuchAgent, is_valid_name
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import LocalizedError
@@ -45,6 +46,7 @@ from quorate.model.words import LocalizedError
 from . import agents_log, bundle_keys
 from .agents_log import AgentsLog
 from .environment import shared_environment
+from .fence_sessions import FenceSessions
 from .ledger import ACTION_MARK_VARIABLE, ActionLedger, OrphanedAction
 from .loaded_keeper import ForkedKeeper, ForkedKeeperRun, LoadedKeeper
 from .plans import (
@@ -114,7 +116,8 @@ class AgentRunner:
         )
         self._shutdown_detector = SystemShutdownDetector(loop)
         self._loop = loop
-        self._deliver = deliver
+        self._deliver_to_core = deliver
+        self._fence_sessions = FenceSessions(loop, self._run_fence_agent, self._kill, deliver)
         self._shared_environment = shared_environment(settings, os.environ)
         self._residents = ResidentPool(loop, self._shared_environment, settings.working_directory)
         self._loaded_keeper = LoadedKeeper(
@@ -159,8 +162,9 @@ class AgentRunner:
             case fx.RunAgent():
                 self._run_agent(effect)
             case fx.RunFenceAgent():
-                self._run_fence_agent(effect)
+                self._fence_sessions.run(effect)
             case fx.KillAgent():
+                self._fence_sessions.cancel(effect.key)
                 self._kill(effect.key)
             case fx.LoadMetadata():
                 self._load_metadata(effect.agent, self._deliver)
@@ -169,6 +173,7 @@ class AgentRunner:
     def running_count(self) -> int:
         """The number of actions in flight."""
         waiting_count = len(self._pending_reload_keys) + len(self._is_killed_by_forking_key)
+        waiting_count += self._fence_sessions.waiting_count
         return len(self._running_processes) + len(self._unit_tasks) + waiting_count + self._secret_values.waiting_count
 
     def _run_agent(self, effect: fx.RunAgent, is_reload_resolved: bool = False, has_waited: bool = False) -> None:
@@ -551,6 +556,12 @@ class AgentRunner:
         if task is not None:
             task.cancel()
 
+    def _deliver(self, event: ev.AgentExited | ev.MetadataLoaded | ev.ServiceStopHint) -> None:
+        if isinstance(event, ev.AgentExited):
+            self._fence_sessions.on_exit(event)
+        else:
+            self._deliver_to_core(event)
+
     def _deliver_soon(self, event: ev.AgentExited | ev.MetadataLoaded) -> None:
         self._loop.call_soon(self._deliver, event)
 
@@ -630,6 +641,7 @@ class AgentRunner:
         """Shut down with the daemon. Agent processes in flight stay in the ledger for the next manager."""
         for task in (*self._unit_tasks.values(), *self._metadata_tasks):
             task.cancel()
+        self._fence_sessions.close()
         self._secret_values.close()
         self._samplers.close()
         self._residents.close()
@@ -730,5 +742,6 @@ def _metadata_error(exit: Exit) -> str:
     if exit.timed_out:
         return f"it did not answer within {METADATA_TIMEOUT_S:g} s"
     if exit.code != 0:
-        return exit.reason or f"it exited with code {exit.code}"
+        cause = likeliest_cause(exit.errors.decode("utf-8", "replace"))[:REASON_CHARACTERS_MAX]
+        return exit.reason or f"it exited with code {exit.code}{cause and ': '}{cause}"
     return "" if b"<resource-agent" in exit.output else "it printed no metadata"

@@ -250,5 +250,5 @@ def _parse_action(element: etree._Element) -> AgentAction:
         depth=parse_digits(depth) if depth.isdecimal() else 0,
         role=element.get("role"),
         on_target=is_true(element.get("on_target")),
-        automatic=is_true(element.get("automatic")),
+        automatic=is_true(element.get("automatic")) or is_true(element.get("required")),  # That is its older name.
     )

@@ -56,6 +56,15 @@ _LIMITATIONS = {
     **dict.fromkeys(GUARD_SCRIPT_PREFIXES, AgentLimitation.ONLY_REVOKES_DISK),
 }
 _HEURISTICS_PREFIX = "fence_heuristics_"
+# This list is used while the log is applied, so a change needs a new rule version.
+_FABRIC_AGENTS = frozenset(
+    f"fence_{name}" for name in ("aws_vpc_net", "brocade", "cisco_mds", "ifmib", "mpath", "sanbox2", "scsi")
+)
+
+
+def is_fabric_device(device: FenceDevice) -> bool:
+    """Return whether the device cuts a node off from its storage or network, and leaves it running."""
+    return device.provides_unfencing or device.agent in _FABRIC_AGENTS
 
 
 def device_limitation(device: FenceDevice, cib: Cib, node: str) -> AgentLimitation | None:

@@ -23,7 +23,10 @@ from quorate.model.time import parse_interval_ms
 from quorate.model.values import parse_digits, parse_integer
 
 RETRIES_DEFAULT = 2  # The total number of attempts of an action, as in Pacemaker.
-CHECK_TIMEOUT_MS = 20_000  # The timeout of list and status, which is Pacemaker's default action timeout.
+RETRY_PAUSE_MS = 1_000  # A busy device gets this long before the next attempt, as in Pacemaker.
+RETRY_TIME_FRACTION = 0.7  # As in Pacemaker, an action is not retried once it has used this fraction of its timeout.
+CHECK_TIMEOUT_MS = 20_000  # The timeout of a status probe, which is Pacemaker's default action timeout.
+_PLUG_NAMES = ("port", "plug")  # The agents take both for the same parameter.
 # The library of fence-agents prints this for a wrong password, a wrong address and a missing program alike.
 _GENERIC_ERROR = "Unable to obtain correct plug status or plug is not available"
 DELAY_OPTIONS = ("pcmk_delay_base", "pcmk_delay_max")
@@ -41,13 +44,15 @@ class HostCheck(enum.Enum):
 class AgentCapabilities(msgspec.Struct, frozen=True, kw_only=True):
     """The parts of a fence agent's metadata that fencing needs."""
 
-    # Empty if the metadata is unknown; the usual actions are then assumed.
+    # If this is empty, the agent may have any action.
     actions: frozenset[str] = frozenset()
     port_parameter: str = "port"
     # `on` is run by the target itself (unfencing).
     unfences_on_target: bool = msgspec.field(default=False, name="on_target")
     unfences_on_join: bool = msgspec.field(default=False, name="automatic")  # `on` is run when a node joins.
     takes_boot_id: bool = False  # The agent accepts the boot ID of the target.
+    takes_node_id: bool = False  # The agent accepts the node ID of the target.
+    metadata_error: str = ""  # Why the agent has no usable metadata, or "" if it has.
 
     def supports(self, action: str) -> bool:
         return not self.actions or action in self.actions
@@ -62,7 +67,12 @@ class AgentCapabilities(msgspec.Struct, frozen=True, kw_only=True):
         return "on" in self.actions and not self.unfences_on_join and not self.unfences_on_target
 
 
-UNKNOWN_AGENT = AgentCapabilities()
+UNKNOWN_AGENT = AgentCapabilities()  # For code that judges a configuration without asking the agents.
+
+
+def minimal_capabilities(metadata_error: str) -> AgentCapabilities:
+    """Return what an agent without usable metadata is used for. As in Pacemaker, that is `off` alone."""
+    return AgentCapabilities(actions=frozenset({"off"}), metadata_error=metadata_error)
 
 
 class FenceDevice(msgspec.Struct, frozen=True, kw_only=True):
@@ -94,7 +104,7 @@ class FenceDevice(msgspec.Struct, frozen=True, kw_only=True):
         """
         if self.self_fence_wait_ms:
             return HostCheck.STATIC if self.hosts else HostCheck.NONE
-        configured_check = self.options.get("pcmk_host_check", "")
+        configured_check = self.options.get("pcmk_host_check", "").lower()
         for check in HostCheck:
             if configured_check == check.value:
                 return check
@@ -102,7 +112,7 @@ class FenceDevice(msgspec.Struct, frozen=True, kw_only=True):
             return HostCheck.STATIC
         if not capabilities.actions:
             return HostCheck.DYNAMIC
-        if "list" in capabilities.actions or "list-status" in capabilities.actions:
+        if "list" in capabilities.actions:
             return HostCheck.DYNAMIC
         return HostCheck.STATUS if "status" in capabilities.actions else HostCheck.NONE
 
@@ -114,6 +124,22 @@ class FenceDevice(msgspec.Struct, frozen=True, kw_only=True):
         """Return whether a reboot may end with this device's `on`."""
         stays_off = bool(self.self_fence_wait_ms) or self.action_name("reboot") == "off"
         return capabilities.restores_power and not self.provides_unfencing and not stays_off
+
+    def can_reboot(self, capabilities: AgentCapabilities) -> bool:
+        """Return whether the agent has an action for a reboot, by its metadata or by `pcmk_reboot_action`."""
+        if self.self_fence_wait_ms or capabilities.supports("reboot"):
+            return True
+        configured_action = self.options.get("pcmk_reboot_action", "off")
+        return bool(capabilities.metadata_error) if configured_action == "reboot" else configured_action != "off"
+
+    def lacks_on_action(self, capabilities: AgentCapabilities) -> bool:
+        """Return whether the device is known to have no action `on`."""
+        may_have_it = capabilities.supports("on") or capabilities.metadata_error or self.action_name("on") != "on"
+        return bool(self.self_fence_wait_ms) or not may_have_it
+
+    def unfences(self, capabilities: AgentCapabilities) -> bool:
+        """Return whether every unfencing of a node needs this device."""
+        return self.provides_unfencing or capabilities.unfences_on_join
 
     def node_alias(self, node: str) -> str:
         """Return the name or port by which the device knows a node."""
@@ -128,8 +154,7 @@ class FenceDevice(msgspec.Struct, frozen=True, kw_only=True):
         return default_ms if not value or value < 0 else value
 
     def attempt_count(self, action: str) -> int:
-        text = self.options.get(f"pcmk_{action}_retries", "")
-        return max(1, min(10, parse_digits(text))) if text.isdecimal() else RETRIES_DEFAULT
+        return parse_attempt_count(self.options.get(f"pcmk_{action}_retries", ""))
 
     @property
     def action_limit(self) -> int:
@@ -151,22 +176,34 @@ class FenceDevice(msgspec.Struct, frozen=True, kw_only=True):
     def agent_parameters(
         self, capabilities: AgentCapabilities, action: str, node: str | None, node_id: int, boot_id: str = ""
     ) -> dict[str, str]:
-        """Return everything that is passed on the agent's standard input, including the action."""
-        parameters = dict(self.parameters)
-        parameters["action"] = self.action_name(action)
-        if node is not None:
-            parameters["nodename"] = node
-            if node_id:
-                parameters["nodeid"] = str(node_id)
-            if boot_id and capabilities.takes_boot_id:
-                parameters["boot_id"] = boot_id
-            argument = self.options.get("pcmk_host_argument", "")
-            if argument != "none" and (argument or capabilities.port_parameter):
-                name = argument or capabilities.port_parameter
-                # A fixed `port=` means that the device is for one node, so it is not overridden.
-                if self.parameters.get(name, "dynamic").lower() == "dynamic":
-                    parameters[name] = self.node_alias(node)
-        return parameters
+        """Return everything that is passed on the agent's standard input, including the action.
+
+        The configured parameters win over those that the cluster adds. They also come last, because an agent that has
+        two names for a parameter takes the last value.
+        """
+        added, configured = {"action": self.action_name(action)}, dict(self.parameters)
+        if node is None:
+            return added | configured
+        added["nodename"] = node
+        if node_id and capabilities.takes_node_id:
+            added["nodeid"] = str(node_id)
+        if boot_id and capabilities.takes_boot_id:
+            added["boot_id"] = boot_id
+        argument = self.options.get("pcmk_host_argument") or capabilities.port_parameter
+        if argument and argument.lower() != "none":
+            # A user who asks for `plug` may have an agent whose `port` is a TCP port.
+            names = _PLUG_NAMES if argument == "port" else (argument,)
+            for name in names:
+                if configured.get(name, "").lower() in ("", "dynamic"):
+                    configured.pop(name, None)
+            if not any(name in configured for name in names):
+                added[argument] = self.node_alias(node)
+        return added | configured
+
+
+def parse_attempt_count(text: str) -> int:
+    """Return the number of attempts for a value of pcmk_ACTION_retries."""
+    return max(1, min(10, parse_digits(text))) if text.isdecimal() else RETRIES_DEFAULT
 
 
 def failure_reason(error_output: str) -> str:
@@ -225,7 +262,7 @@ def _parse_int(text: str | None, default: int = 0) -> int:
 def parse_agent_capabilities(xml: bytes, agent: str) -> AgentCapabilities:
     """Parse the relevant parts of a fence agent's metadata. Raises AgentError if it cannot be read."""
     metadata = parse_metadata(xml, agent)
-    port = next((name for name in ("port", "plug") if metadata.parameter(name) is not None), "")
+    port = next((name for name in _PLUG_NAMES if metadata.parameter(name) is not None), "")
     on_action = metadata.action("on")
     return AgentCapabilities(
         actions=frozenset(action.name for action in metadata.actions),
@@ -233,4 +270,5 @@ def parse_agent_capabilities(xml: bytes, agent: str) -> AgentCapabilities:
         unfences_on_target=on_action is not None and on_action.on_target,
         unfences_on_join=metadata.requires_unfencing,
         takes_boot_id=metadata.parameter("boot_id") is not None,
+        takes_node_id=metadata.parameter("nodeid") is not None,
     )

@@ -305,8 +305,6 @@ def _action_options(
     action: str,
     timeout: str | None = "60s",
     timeout_help: str = "Replaces stonith-timeout.",
-    *,
-    is_retried: bool = True,
 ) -> tuple[Option, ...]:
     """Return the options `pcmk_<action>_action`, `pcmk_<action>_timeout` and `pcmk_<action>_retries`."""
     return (
@@ -330,11 +328,9 @@ def _action_options(
         Option(
             name=f"pcmk_{action}_retries",
             kind=_INTEGER,
-            default="2" if is_retried else None,
+            default="2",
             advanced=True,
-            summary=f"How many times {action!r} is tried at most within its timeout"
-            if is_retried
-            else "No effect in quorate",
+            summary=f"How many times {action!r} is tried at most within its timeout",
         ),
     )
 
@@ -408,9 +404,7 @@ FENCING_OPTIONS: tuple[Option, ...] = (
     *_action_options("reboot"),
     *_action_options("off"),
     *_action_options("on"),
-    *_action_options("list", "20s", ""),
-    *_action_options(
-        "monitor", None, "The default is the timeout of the device's monitor operation.", is_retried=False
-    ),
-    *_action_options("status", "20s", ""),
+    *_action_options("list"),
+    *_action_options("monitor", None, "The default is the timeout of the device's monitor operation."),
+    *_action_options("status"),
 )

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from quorate.core import effects as fx
 from tests.rig import all_of, only
 
@@ -56,3 +58,15 @@ def test_the_timeout_that_the_agent_had_is_reported() -> None:
         outcome.reason
         == "Fence agent did not complete within 90s; pcmk_monitor_timeout makes it longer; asking 10.0.0.9"
     )
+
+
+def test_the_monitor_gets_its_tries_and_no_parameter_of_the_cluster() -> None:
+    start = device("start", pcmk_monitor_retries="3", **{"stonith-timeout": "9"})
+    run = only(ExecutorRig().commit(start), fx.RunFenceAgent)
+    assert (run.monitor_tries, run.parameters) == (3, {"action": "monitor", "ipaddr": "10.0.0.1"})
+
+
+def test_the_silent_failure_of_fence_kdump_is_explained() -> None:
+    rig = ExecutorRig()
+    run = only(rig.commit(replace(device("start"), agent="fence_kdump")), fx.RunFenceAgent)
+    assert "crashkernel=" in result(rig.exit(run, 1)).reason

@@ -92,12 +92,12 @@ def test_status_tells_whether_a_device_knows_the_target(rc: int, action: str) ->
     assert rig.agents()[-1].action == action
 
 
-def test_without_metadata_the_agent_is_assumed_to_be_typical() -> None:
+def test_without_metadata_the_agent_gets_off_as_in_pacemaker() -> None:
     rig = ControllerRig(cib_with(resources=DEVICE))
     rig.metadata = None
     rig.all_online()
     lost(rig)
     want(rig)
     assert rig.agents() == []
-    rig.wait(5_000)
-    assert rig.agents()[-1].action == "reboot"
+    rig.wait(10_000)
+    assert rig.agents()[-1].action == "off"

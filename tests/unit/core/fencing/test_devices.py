@@ -92,7 +92,7 @@ def test_parameters_passed_to_the_agent() -> None:
         cib_with(resources=device("f", pcmk_host_map="n2:plug7", pcmk_reboot_action="off", ip="10.0.0.9"))
     )
     parameters = parsed.agent_parameters(FACTS["fence_test"], "reboot", "n2", 2)
-    assert parameters == {"ip": "10.0.0.9", "action": "off", "nodename": "n2", "nodeid": "2", "port": "plug7"}
+    assert parameters == {"ip": "10.0.0.9", "action": "off", "nodename": "n2", "port": "plug7"}
 
 
 @pytest.mark.parametrize(

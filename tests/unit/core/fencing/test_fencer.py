@@ -102,7 +102,8 @@ def test_the_delay_of_a_device_is_applied_once() -> None:
     rig.wait(3_000)
     assert len(rig.agents()) == 1
     rig.agent_exits(rc=1)
-    assert len(rig.agents()) == 2  # the second try at once
+    rig.wait(1_000)
+    assert len(rig.agents()) == 2  # the second try has only the usual pause
 
 
 def test_the_right_is_checked_again_after_the_delay() -> None:
@@ -151,6 +152,7 @@ def test_a_node_that_returns_after_a_failed_attempt_is_not_retried() -> None:
     rig.situation()
     rig.agent_exits(rc=1)
     assert len(rig.agents()) == 1
+    rig.wait(1_000)
     assert results(rig)[0].is_obsolete
 
 
@@ -267,6 +269,7 @@ def test_a_failed_action_is_retried_while_there_is_time() -> None:
     lost(rig)
     want(rig)
     rig.agent_exits(rc=1)
+    rig.wait(1_000)
     assert len(rig.agents()) == 2
     rig.agent_exits(rc=1, errors="no route\nlogin failed")
     (result,) = results(rig)
@@ -303,7 +306,7 @@ def test_all_tries_of_a_device_share_its_timeout_so_that_the_next_level_has_its_
     while rig.agents()[-1].device == "bmc":
         rig.wait(25_000)
         rig.agent_exits(rc=1)
-    assert [(run.device, run.timeout_ms) for run in rig.agents()] == [("bmc", 60_000), ("bmc", 35_000), ("pdu", 60_000)]
+    assert [(run.device, run.timeout_ms) for run in rig.agents()] == [("bmc", 60_000), ("bmc", 34_000), ("pdu", 60_000)]
     rig.agent_exits(rc=0)
     assert results(rig)[0].device == "pdu"
 
@@ -358,7 +361,7 @@ def test_a_node_that_is_about_to_be_fenced_fences_nobody() -> None:
     assert [(request.target, request.executor) for request in requests(rig)] == [("n1", "n2"), ("n2", "n1")]
 
 
-def test_metadata_that_arrives_while_a_device_is_queried() -> None:
+def test_a_device_is_not_queried_before_its_metadata_arrives() -> None:
     """The metadata shows that the device does not support the query."""
     rig = ControllerRig(cib_with(resources=device("f")))
     rig.metadata = None
@@ -366,10 +369,9 @@ def test_metadata_that_arrives_while_a_device_is_queried() -> None:
     lost(rig)
     want(rig)
     rig.wait(5_100)
-    assert [run.action for run in rig.agents()] == ["list"]
+    assert rig.agents() == []
     rig.give(ev.MetadataLoaded(agent="stonith:fence_test", xml=agent_metadata("off monitor metadata")))
-    rig.agent_exits(rc=0)
-    assert rig.agents()[-1].action in ("off", "reboot")
+    assert [run.action for run in rig.agents()] == ["off"]
 
 
 def test_a_failed_unfencing_blocks_no_fencing() -> None:
@@ -552,9 +554,10 @@ def test_the_node_counts_as_fenced_when_it_is_off() -> None:
 def test_a_failed_on_changes_nothing() -> None:
     rig = off_and_on()
     rig.agent_exits(rc=0)
-    rig.agent_exits(rc=1)
-    rig.agent_exits(rc=1)
-    assert [agent.action for agent in rig.agents()] == ["off", "off", "on", "on"]
+    for _ in range(4):
+        rig.agent_exits(rc=1)
+        rig.wait(1_000)
+    assert [agent.action for agent in rig.agents()] == ["off", "off", "on", "on", "on", "on"]
     assert len(results(rig)) == 1
     assert rig.fencer._execution.jobs == {}
 

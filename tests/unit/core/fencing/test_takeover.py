@@ -128,5 +128,6 @@ def test_a_failed_fencing_of_a_member_is_no_failover() -> None:
     rig = rig_of()
     want(rig)
     rig.agent_exits(rc=1)
+    rig.wait(1_000)
     rig.agent_exits(rc=1)
     assert rig.fencer.failover_reporter.timelines == {} and stories(rig) == []

@@ -57,7 +57,8 @@ def test_an_unfencing_is_no_fencing_of_the_same_node() -> None:
     rig = rig_with('automatic="1"')
     rig.schedule(synapse(fencing(1, "n2", "on")), synapse(fencing(2, "n2", "off")))
     assert sorted(request.action for request in requests(rig)) == ["off", "on"]
-    assert results(rig) == []
+    assert [(result.action, result.confirmed) for result in results(rig)] == [("on", False)]
+    assert [run.action for run in rig.agents()] == ["off"]
 
 
 def test_a_node_is_unfenced_by_exactly_the_devices_that_require_it() -> None:

@@ -38,6 +38,8 @@ def schedule_fencing_and_shutdowns(ws: WorkingSet) -> None:
             if node.remote_requires_reset and has_managed_resources and can_fence(ws, node):
                 _fence_guest(ws, node)
             continue
+        if ws.enable_unfencing and has_managed_resources and not node.maintenance and _has_outdated_unfencing(ws, node):
+            trigger_unfencing(ws, None, node, "Device definition changed")
         fencing: Action | None = None
         if has_managed_resources and node.unclean and can_fence(ws, node):
             fencing = fence_action(ws, node, None, False, say("reasons.node-unclean"))
@@ -183,6 +185,17 @@ def _imply_stops_by_fencing(ws: WorkingSet, rsc: Resource, fencing: Action, targ
 def _is_unfenced(node: Node) -> bool:
     text = node.attributes.get("#node-unfenced")
     return text is not None and parse_score_integer(text) != 0
+
+
+def _has_outdated_unfencing(ws: WorkingSet, node: Node) -> bool:
+    """Return whether an unfencing device was added or changed since the node was unfenced, as by a further disk."""
+    unfencing = ws.fence_actions.get(f"stonith-{node.name}-on")
+    if unfencing is None or not node.attributes.get("#digests-all"):
+        return False
+    kinds = ("all", "secure")  # The second leaves out passwords and the cluster's own options.
+    recorded = {entry for kind in kinds for entry in (node.attributes.get(f"#digests-{kind}") or "").split(",")}
+    entries_by_device = zip(*(unfencing.meta[f"digests_{kind}"].split(",")[:-1] for kind in kinds), strict=True)
+    return any(recorded.isdisjoint(entries) for entries in entries_by_device)
 
 
 def trigger_unfencing(ws: WorkingSet, rsc: Resource | None, node: Node, reason: str) -> None:

@@ -141,6 +141,10 @@ SENTENCES: Mapping[str, str] = {
     "said-code": "{why} (exit code {code})",  # the agent's message, with its exit code
     "no-device-for": "no fencing device can fence {node}",
     "device-gone": "{device}: cannot be counted on any more",  # the device is no longer usable
+    "unfencing-needs-metadata": "{device} cannot unfence without the metadata of its agent: {error}",
+    "unfencing-on-target": "{device} can unfence {node} only on {node} itself, which must be online",
+    "stays-fenced": "{node} is not unfenced, because it was lost or is being fenced",
+    "no-crash-kernel": "this node was booted without crashkernel=; set up kdump and reboot it",
     "not-on-list": "{device} does not know {node}",
     # this and the next two: the node survived its fencing ("ran on" means kept running)
     "ran-on": "the device said that the node is off, and the node ran on",

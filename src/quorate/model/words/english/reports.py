@@ -483,6 +483,10 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "fenced-and-alive": (
         "{device} (run by {executor}) confirmed that this node was fenced, but it is alive: {remedy}",
     ),
+    "fenced-from-storage": (
+        "{device} (run by {executor}) has cut this node off from its storage or network: the node goes down, and is "
+        "unfenced when it rejoins",
+    ),
     "fencing-refuted": (  # the node survived its fencing
         "Device {device} reported {target} as off, but {target} kept running: it is not trusted for lost nodes "
         "until it has really fenced {target}",
@@ -517,5 +521,8 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "{target} is lost. Shall what it served be taken over now? {before} asked before have not answered",
         "{target} is lost. Shall what it served be taken over now?",
     ),
-    "fence-agent-metadata": ("The metadata of fence agent {agent} cannot be used: {error}",),
+    "fence-agent-metadata": (
+        "Device {devices} can neither reboot nor unfence, because the metadata of {agent} cannot be used: {error}",
+        "The metadata of fence agent {agent} cannot be used: {error}",
+    ),
 }

@@ -1,0 +1,1 @@
+"""Compares the calls that each installed fence agent gets from quorate and from Pacemaker (`make fence-agents`)."""
