@@ -60,17 +60,16 @@ def test_the_wait_names_the_cause_and_ends_when_it_is_fixed(cause: str) -> None:
 
 def test_the_command_for_the_survivor_of_a_pair_works() -> None:
     cluster = lose_web_node(("n1", "n2"), "resource stop power")
-    assert fencing_wait(cluster).command == "crm -F resource start power"
-    crm(cluster, "-F resource start power")
+    assert fencing_wait(cluster).command == "crm resource start power"
+    crm(cluster, "resource start power")
     wait(cluster, 20)  # A pair may be split, so its node still waits for its turn.
     assert len(cluster.owners("web")) == 1
 
 
-def test_the_survivor_of_a_pair_is_told_to_force_any_other_fix() -> None:
+def test_the_survivor_of_a_pair_removes_the_ban_of_its_device() -> None:
     cluster = lose_web_node(("n1", "n2"), "resource ban power n1")
-    assert "only cibadmin with --force" in fencing_wait(cluster).text
-    xml = b'<rsc_location id="cli-ban-power-on-n1"/>'
-    assert ask(cluster, protocol.CibChange(serial=1, request="fix", kind="delete", xml=xml, forced=True)).rc == 0
+    assert "ban its fence device power" in fencing_wait(cluster).text
+    crm(cluster, "resource clear power")
     wait(cluster, 20)
     assert len(cluster.owners("web")) == 1
 
@@ -114,7 +113,7 @@ def test_both_halves_of_a_pair_keep_their_turns_when_they_enable_the_device(paus
     boots = {name: node.machine.boot_id for name, node in cluster.nodes.items()}
     cluster.fence_device.duration_range_ns = (3 * SECOND, 3 * SECOND)
     for name in cluster.nodes:
-        assert run_crm(cluster, name, "-F resource start power")[0] == 0
+        assert run_crm(cluster, name, "resource start power")[0] == 0
         wait(cluster, pause_s)
     wait(cluster, 60)
     machines = {name: node.machine for name, node in cluster.nodes.items()}
@@ -126,7 +125,7 @@ def test_halves_that_have_both_enabled_the_device_merge_without_loss() -> None:
     cluster = split_pair_without_device()
     owners, cluster.fence_device.fail_probability = cluster.owners("web"), 1.0
     for name in cluster.nodes:
-        assert run_crm(cluster, name, "-F resource start power")[0] == 0
+        assert run_crm(cluster, name, "resource start power")[0] == 0
     cluster.network.heal()
     cluster.on_network_changed()
     wait(cluster, 30)

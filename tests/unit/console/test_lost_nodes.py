@@ -70,11 +70,6 @@ def test_chinese_has_one_term_for_each_thing(part: str) -> None:
     assert [term for term in ("备用", "来宾", "同处", "请打开 {node") if term in text] == []
 
 
-def test_the_survivor_of_a_pair_is_given_the_safe_command_above_the_answers() -> None:
-    status = replace(samples.LOST, verdict=Text(text="db1 is lost", command="crm -F resource start power"))
-    assert page(StandIn(status), "/").xpath("//*[@class='question']//code/text()") == ["crm -F resource start power"]
-
-
 def test_a_service_that_is_only_on_a_lost_node_is_not_up_in_the_metrics() -> None:
     started = (history(name, recorded(name, "start", AT - 300)) for name in ("ip", "server"))
     lost = reply(node(1), node(2, *started, state=LOST), presences=("online", "lost"))

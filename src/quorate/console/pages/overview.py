@@ -125,7 +125,7 @@ def _question_section(view: PageView, question: Question) -> Element:
     i18n = view.i18n
     # a user who came through the link in an alert may also answer
     may_answer = view.may_act or bool(view.principal.incident)
-    remedies, forced_commands = _safe_remedies(view), _forced_remedies(view)
+    remedies = _safe_remedies(view)
     # A wrong confirmation that a node is off loses data, so that answer is never the highlighted one.
     choices: Child = remedies + [
         button(
@@ -140,10 +140,6 @@ def _question_section(view: PageView, question: Question) -> Element:
         "section",
         element("h2", i18n.text(question.text), id=heading_id),
         _deadline_note(view, question.until) if question.until is not None else None,
-        [
-            element("p", i18n("forms.first-type"), " ", element("code", command), class_="note ok")
-            for command in forced_commands
-        ],
         element("p", choices, class_="choices")
         if may_answer
         else element("p", i18n("pages.may-not-answer"), class_="soft"),
@@ -166,15 +162,6 @@ def _safe_remedies(view: PageView) -> list[Element]:
         for name in names
         if view.may_act
     ]
-
-
-def _forced_remedies(view: PageView) -> list[str]:
-    """Return the advised commands that start a fence device on the survivor of a pair.
-
-    They force a change of the configuration, which the console may not do, so there is no button for them.
-    """
-    commands = (text.command for text in (view.status.verdict, *view.status.notes))
-    return list(dict.fromkeys(command for command in commands if command.startswith("crm -F resource start ")))
 
 
 def _deadline_note(view: PageView, deadline: int) -> Element:

@@ -18,13 +18,10 @@ from quorate.model.words import in_words
 _REASON_CHARACTERS_MAX = 200
 
 
-def fencing_hint(
-    state: ReplicatedState, fencer: Fencer, node: str, reason: LocalizedText, *, may_write: bool
-) -> LocalizedText:
+def fencing_hint(state: ReplicatedState, fencer: Fencer, node: str, reason: LocalizedText) -> LocalizedText:
     """Return what is wrong with the node's fencing, and what to do first.
 
-    `reason` is why the last attempt failed. Without `may_write`, as on the survivor of a pair, a change of the
-    configuration must be forced.
+    `reason` is why the last attempt failed.
     """
     enabled_devices = {device.id: device for device in read_devices(state.cib)}
     devices = [enabled_devices[name] for name in fencer.device_ids(state, node) if name in enabled_devices]
@@ -38,12 +35,9 @@ def fencing_hint(
     elif devices:
         hint = say("unknown.device-banned", device=devices[0].id)
     if disabled_ids := disabled_devices_for(state.cib, node):
-        command = f"crm {'' if may_write else '-F '}resource start {' '.join(disabled_ids)}"
+        command = f"crm resource start {' '.join(disabled_ids)}"
         return say("unknown.device-disabled", devices=disabled_ids, command=command, look=hint)
-    if runnable_devices:
-        return hint
-    hint = hint or _missing_device_hint(state, node, tuple(enabled_devices))
-    return hint if may_write else say("unknown.change-by-force", look=hint)
+    return hint or _missing_device_hint(state, node, tuple(enabled_devices))
 
 
 def _missing_device_hint(state: ReplicatedState, node: str, enabled_ids: tuple[str, ...]) -> Sentence:

@@ -57,6 +57,7 @@ from .departure import NodeDeparture
 from .effective_token import EffectiveTokenTimeout
 from .engine_restarts import HEARTBEAT_REFUSED_CODE
 from .feeder_terms import FeederLink, is_promise_covered_start
+from .fork_adoption import ForkAdoption
 from .link_facts import EngineLinkReports
 from .log_input import LogInput, NodeLoadRecorder
 from .losses import NodeLossHistory
@@ -126,6 +127,7 @@ class Manager:
         self.watchdog_waits = WatchdogWaits(cluster, self.promise_records, arbitration)
         # what the cluster is waiting for, for the status
         self.waiting_for = WaitReporter(cluster, arbitration, engine_restarts, self.fencer, signs)
+        self.fork_adoption = ForkAdoption(cluster)
         self.safety = SplitBrainGuard(cluster)  # maintains the option `two-nodes-without-defence`
         self.members = NodeElementUpkeep(cluster)  # adds missing members to the CIB's `nodes` section
         self.updating = RollingUpdateCoordinator(cluster, self.controller)  # rolling updates

@@ -26,6 +26,7 @@ from .arbitration_inputs import ArbitrationInputs
 from .clients import ClientRequestHandler
 from .departure import NodeDeparture
 from .feeder_terms import FeederLink
+from .fork_adoption import ForkAdoption
 from .link_facts import EngineLinkReports
 from .log_input import LogInput, NodeLoadRecorder
 from .losses import NodeLossHistory
@@ -52,6 +53,7 @@ PARTS: Mapping[str, type[ManagerPart]] = {  # the keys are attribute names of `M
     "feeder_link": FeederLink,
     "safety": SplitBrainGuard,
     "members": NodeElementUpkeep,
+    "fork_adoption": ForkAdoption,
     "settings": SettingsTracker,
     "updating": RollingUpdateCoordinator,
     "departure": NodeDeparture,

@@ -1,7 +1,7 @@
 """Corrections that the DC makes to the configuration on its own, whenever the configuration or the membership has
 changed.
 
-This module has the base class. The corrections are in `node_elements` and `safety`.
+This module has the base class. The corrections are in `fork_adoption`, `node_elements` and `safety`.
 """
 
 from __future__ import annotations

@@ -103,8 +103,6 @@ def lost_node_wait(
     fencer: Fencer,
     node: str,
     sign: SignOfLife | None,
-    *,
-    may_write: bool,
 ) -> ClusterWait:
     """Describe the wait for the fencing of a lost node.
 
@@ -123,7 +121,7 @@ def lost_node_wait(
         for resource in possibly_active_resources(state.cib, node)
         if resource not in running_elsewhere and not needs.is_exempt(resource)
     )
-    hint = fencing_hint(state, fencer, node, last_failure[1] if last_failure else "", may_write=may_write)
+    hint = fencing_hint(state, fencer, node, last_failure[1] if last_failure else "")
     if sign is not None:
         services = (
             say("manager.alive-serving", services=format_with_spaces(waiting_services, LISTED_SERVICES_MAX))
@@ -181,7 +179,7 @@ def member_fencing_waits(state: ReplicatedState, fencer: Fencer) -> Iterator[Clu
         if last_failure is None or not cause:
             continue
         command = f"{CONFIRM_COMMAND} {name}"
-        hint = fencing_hint(state, fencer, name, last_failure[1], may_write=True)
+        hint = fencing_hint(state, fencer, name, last_failure[1])
         message = say("manager.unfenced-member", node=name, resource=resource, cause=cause, look=hint, command=command)
         yield ClusterWait(code="fencing", localized_message=message, command=safe_command_of(hint) or command)
 
@@ -372,11 +370,7 @@ class WaitReporter(ManagerPart):
                     format_with_commas(pending, LISTED_SERVICES_MAX) if pending else None,
                     may_write=situation.rights.may_write,
                 )
-                hint = (
-                    fencing_hint(state, self._fencer, name, last_failure[1], may_write=situation.rights.may_write)
-                    if last_failure
-                    else ""
-                )
+                hint = fencing_hint(state, self._fencer, name, last_failure[1]) if last_failure else ""
                 command = f"{CONFIRM_COMMAND} {name}" if sign is None else ""
                 message = format_absence(name, sign, consequences, hint, command, was_seen=presence is Presence.LOST)
                 yield ClusterWait(code=PEER_WAIT_CODE, localized_message=message, command=command)
@@ -536,14 +530,7 @@ class WaitReporter(ManagerPart):
                 message = say("promise.unproven", node=name, promise=describe_promise(record.promise), command=command)
                 yield ClusterWait(code="unproven", localized_message=message, command=command)
             else:
-                yield lost_node_wait(
-                    cluster.state,
-                    situation.online,
-                    self._fencer,
-                    name,
-                    sign,
-                    may_write=situation.rights.may_write,
-                )
+                yield lost_node_wait(cluster.state, situation.online, self._fencer, name, sign)
 
     def _postponed_wait(self, name: str, sign: SignOfLife | None, now: int) -> ClusterWait:
         """Describe a failover that is postponed or that an operator has denied."""

@@ -33,6 +33,8 @@ RETIRED_CODES = (
     "advice.watchdog-short",
     "doctor.watchdog-wait-short",
     "findings.watchdog-short",
+    "forms.first-type",
+    "unknown.change-by-force",
 )
 _REMEDY_SEPARATOR = "\n"
 _PROBLEM_SUFFIX, _REMEDY_SUFFIX = "/problem", "/remedy"  # suffixes of a message code that select only that part

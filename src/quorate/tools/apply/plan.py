@@ -20,6 +20,8 @@ from lxml import etree
 from quorate.base.locations import config_path
 from quorate.core.prediction import LiveState, OutageTimer
 from quorate.model.cib import Cib, options_at
+from quorate.model.fencing.configuration import configured_agents
+from quorate.model.fencing.scope import changes_only_fencing
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.agreed import AgreedSettings
@@ -237,9 +239,8 @@ class ApplyRun:
             self._invocation, document, current_cib, {node.name: node.id for node in nodes}, force=force
         )
         if status is not None:
-            warnings += _absent_node_warnings(
-                status, requires_known_state=new_settings is not None or (bool(change.diff_lines) and not force)
-            )
+            is_risky = bool(change.diff_lines) and not force and not _repairs_fencing(status, current_cib, change)
+            warnings += _absent_node_warnings(status, requires_known_state=new_settings is not None or is_risky)
         if settings_client is not None and new_settings is not None:
             with _detecting_concurrent_change(new_settings):
                 warnings += _check_settings(settings_client, new_settings, force)
@@ -323,6 +324,16 @@ def _check_settings(settings_client: SettingsClient, new_settings: AgreedSetting
         raise CommandFailed(failure.code, failure.message.removesuffix("\nnothing was changed")) from None
 
 
+def _repairs_fencing(status: protocol.StatusReply, current_cib: Cib, change: resources.ResourceChange) -> bool:
+    """Return whether the change concerns only the fencing that an unreachable node needs.
+
+    The first device of a cluster whose nodes have not all started yet is no repair.
+    """
+    presences = {node.presence for node in status.nodes}
+    needs_fencing = bool(configured_agents(current_cib)) if "unseen" in presences else "lost" in presences
+    return needs_fencing and not change.cleared_attributes and changes_only_fencing(current_cib, change.new_cib)
+
+
 def _absent_node_warnings(status: protocol.StatusReply, *, requires_known_state: bool) -> Iterator[str]:
     """Yield a warning for each absent node. With `requires_known_state`, raise `ClusterNotReady` for a node whose state
     is unknown.
@@ -334,7 +345,10 @@ def _absent_node_warnings(status: protocol.StatusReply, *, requires_known_state:
         if node.presence in _UNREACHABLE_STATES:
             problem = f"{node.name} is unreachable and may still run services"
             if requires_known_state:
-                remedy = f"start or reconnect it, or if it is certainly off: stonith_admin --confirm {node.name}"
+                remedy = (
+                    "start or reconnect it, or first repair only its fencing; "
+                    f"if it is certainly off: stonith_admin --confirm {node.name}"
+                )
                 raise ClusterNotReady(Exit.UNSAFE, f"{problem}; {remedy}")
             yield problem
         elif node.presence in _OFFLINE_STATES:

@@ -59,13 +59,11 @@ def set_parameter(
     pair_id: str | None = None,
     force: bool = False,
     recursive: bool = False,
-    may_fork: bool = False,
 ) -> list[ParameterChange]:
     """Set a parameter or a meta attribute of a resource, and return the changes.
 
     With `force`, `set_id` or `pair_id`, only this resource is changed, not its parent or members. With `recursive`, the
-    resources that are colocated with it are changed too. With `may_fork`, the change is written even in a partition
-    that may not change the configuration. Nothing is changed when CommandFailed is raised.
+    resources that are colocated with it are changed too. Nothing is changed when CommandFailed is raised.
     """
     names = [resource, *(_colocated_resources(backend, resource) if recursive else ())]
     only_this_resource = force or set_id is not None or pair_id is not None
@@ -79,7 +77,7 @@ def set_parameter(
             for target, note in _add_duplicates_note(targets, name, kind, only_this_resource)
         ]
         for update, _ in updates:
-            backend.change("modify", section="resources", xml=etree.tostring(update), forced=may_fork)
+            backend.change("modify", section="resources", xml=etree.tostring(update))
         changes += [change for _, change in updates]
     return changes
 

@@ -1,7 +1,6 @@
 """Tests for how managers state their promises to self-fence, and which promise sets the wait for a lost node."""
 
 from quorate.core import effects as fx
-from quorate.core import events as ev
 from quorate.core.promises.table import decode_table
 from quorate.model.ids import MILLISECOND
 from quorate.model.promises import wait_ms
@@ -59,9 +58,7 @@ def test_a_lone_node_with_the_grant_says_why_it_may_not_end_the_maintenance():
     nodes.words = {("n2", "lock"): None}
     nodes.views((1,), (2,))
     nodes.later(2_000)
-    assert set_option(nodes, "maintenance-mode", "false") is None
-    nodes.later(21_000)
-    nodes.give("n1", ev.TimerFired(name="request-deadline"))
+    assert set_option(nodes, "maintenance-mode", "false").rc == 106
     assert has_message(nodes.answers["n1"][-1].message, "refusals.node-not-off", node="n2")
 
 

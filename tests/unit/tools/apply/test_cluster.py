@@ -168,8 +168,16 @@ def test_a_change_is_refused_while_a_node_is_unreachable(desk: Desk, manager: Ma
         )
     desk.refused(SLOWER, "--force", code=107)
     assert manager.changes == []
-    desk.applied(document(), "--force")  # as when the fence device must be corrected
+    desk.applied(document(), "--force")
     assert desk.unchanged(document())["warnings"] == ["node2 is unreachable and may still run services"]
+
+
+def test_the_fencing_alone_is_changed_while_a_node_is_lost(desk: Desk, manager: Manager) -> None:
+    desk.applied(document("primitive power stonith:fence_dummy params pcmk_host_list=node1\n"), "--force")
+    manager.presence = "lost"
+    repair = "primitive power stonith:fence_dummy params pcmk_host_list=node2\n"
+    assert "repair only its fencing" in desk.refused(document(repair + "property batch-limit=7\n"), code=107)
+    desk.applied(document(repair))
 
 
 def test_a_node_that_is_known_to_be_off_gives_a_warning(desk: Desk, manager: Manager) -> None:

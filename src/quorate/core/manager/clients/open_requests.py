@@ -17,7 +17,6 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.access import changes
 from quorate.core.effects import ManagerOutput
-from quorate.core.quorum.conditions import blocks_failover
 from quorate.core.replication.machine import ReplicationMachine
 from quorate.core.replication.outbox import NO_ROOM_CAUSES
 from quorate.model import entries
@@ -27,6 +26,7 @@ from quorate.model.messages import protocol
 from quorate.model.sentences import LocalizedText, say
 
 from ..cluster import ClusterKnowledge
+from . import fencing_repairs
 from .answers import RC_DISCONNECTED, RC_INDETERMINATE, RC_QUORUM, RC_TIMEOUT, reply_to_client, reply_to_request
 
 OPEN_REQUESTS_MAX = 2_000
@@ -56,6 +56,8 @@ class OpenRequest(msgspec.Struct):
     is_from_root: bool = msgspec.field(
         default=False, name="is_roots"
     )  # the request comes from root; see `_is_from_root`
+    is_repair: bool = False  # the change was last submitted as a repair of the fencing (`fencing_repairs`)
+    is_held: bool = False  # the change is no repair, and waits until this partition may write
 
 
 def _is_from_root(event: ev.Asked) -> bool:
@@ -188,8 +190,8 @@ class LoggedRequests:
             return [*self._open_requests.redirect(request_id, event)]
         open_request = self._open_requests.add(request_id, event, entry, now + REQUEST_TIMEOUT_NS)
         outputs: list[ManagerOutput] = [fx.SetTimer(name=TIMER, at=now + SECOND)]
-        if request_id not in self._cluster.state.request_outcomes and self._may_submit(entry):
-            outputs.append(self._submit_entry(request_id, open_request, entry))
+        if request_id not in self._cluster.state.request_outcomes:
+            outputs += self._submit_if_allowed(request_id, open_request, entry)
         return outputs
 
     def final_outcome(self, key: str, entry: entries.Entry | None = None) -> tuple[int, str] | None:
@@ -203,7 +205,8 @@ class LoggedRequests:
             return None
         if entry is not None and not isinstance(entry, entries.Change):
             return outcome
-        forced = isinstance(entry, entries.Change) and entry.forced
+        open_request = self._open_requests.get(key)
+        forced = (entry is not None and entry.forced) or (open_request is not None and open_request.is_repair)
         return outcome if (replica.writable or (forced and replica.is_synced)) and replica.is_committed(key) else None
 
     def _may_submit(self, entry: entries.Entry) -> bool:
@@ -218,15 +221,27 @@ class LoggedRequests:
             entry.forced and not acl.is_restricted(state.cib, entry.user, wall)
         )
 
-    def _submit_entry(self, key: str, open_request: OpenRequest, entry: entries.Entry) -> ManagerOutput:
-        """Submit an entry in the form that fits the current state, or close the request if the change is refused."""
+    def _submit_if_allowed(self, key: str, open_request: OpenRequest, entry: entries.Entry) -> list[ManagerOutput]:
+        """Submit an entry in the form that fits the current state, or close the request if the change is refused.
+        Return nothing if the entry has to wait.
+        """
+        must_be_repair = not self._may_submit(entry)
+        if must_be_repair and (open_request.is_held or not fencing_repairs.is_survivor(self._cluster)):
+            return []
         if isinstance(entry, entries.Change):
-            prepared_change = changes.prepare_for_log(self._cluster.state.cib, entry)
-            if isinstance(prepared_change, changes.ChangeRefusal):
-                return self._open_requests.close(key, rc=prepared_change.rc, message=prepared_change.message)
-            open_request.entry = entry = prepared_change
+            change = changes.prepare_for_log(self._cluster.state.cib, entry)
+            if isinstance(change, changes.ChangeRefusal):
+                return [self._open_requests.close(key, rc=change.rc, message=change.message)]
+            verdict = must_be_repair and fencing_repairs.judge_repair(self._cluster, change)
+            if isinstance(verdict, changes.ChangeRefusal):
+                return [self._open_requests.close(key, rc=verdict.rc, message=verdict.message)]
+            open_request.is_repair, open_request.is_held = verdict, must_be_repair and not verdict
+            if open_request.is_held:
+                return []
+            open_request.entry = change  # It stays unforced, so that it is judged again if the log loses it.
+            entry = msgspec.structs.replace(change, forced=True) if open_request.is_repair else change
         open_request.is_submitted = True
-        return fx.SubmitEntry(entry=entry)
+        return [fx.SubmitEntry(entry=entry)]
 
     def find(self, entry: entries.Entry) -> OpenRequest | None:
         """Return the open request that this entry was created for, or None."""
@@ -270,12 +285,8 @@ class LoggedRequests:
             outcome = self.final_outcome(key, entry)
             if outcome is not None:  # it was applied before the view changed, and survived
                 return [self._open_requests.close(key, rc=outcome[0], message=outcome[1])]
-            if (
-                key not in self._cluster.state.request_outcomes
-                and now >= open_request.not_before
-                and self._may_submit(entry)
-            ):
-                return [self._submit_entry(key, open_request, entry)]
+            if key not in self._cluster.state.request_outcomes and now >= open_request.not_before:
+                return self._submit_if_allowed(key, open_request, entry)
             return []
         return (
             [self._open_requests.close(key, rc=open_request.rc, message=open_request.message)]
@@ -320,14 +331,10 @@ class LoggedRequests:
             return self._open_requests.close(key, rc=RC_INDETERMINATE, message=say("refusals.not-confirmed"))
         if not self._cluster.situation.synced:
             return self._open_requests.close(key, rc=RC_DISCONNECTED, message=say("refusals.not-joined"))
-        lost_nodes = [
-            # absent and not known to be stopped
-            name
-            for name in self._cluster.electorate.names
-            if blocks_failover(self._cluster.state.presence(name))
-        ]
-        if lost_nodes and self._cluster.situation.rights.quorate:
-            return self._open_requests.close(
-                key, rc=RC_QUORUM, message=say("refusals.node-not-off", node=lost_nodes[0])
-            )
+        if fencing_repairs.is_survivor(self._cluster):
+            return self.refuse_for_loss(key, fencing_repairs.unfenced_nodes(self._cluster)[0])
         return self._open_requests.close(key, rc=RC_QUORUM, message=say("refusals.no-quorum"))
+
+    def refuse_for_loss(self, key: str, node: str) -> ManagerOutput:
+        """Close a request that cannot proceed until `node` is back or known to be off."""
+        return self._open_requests.close(key, rc=RC_QUORUM, message=fencing_repairs.format_refusal(self._cluster, node))

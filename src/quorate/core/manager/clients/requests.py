@@ -3,6 +3,7 @@
 The work is done by the other modules of this package:
 - `queries` answers read-only requests from this node's copy of the state.
 - `writes` turns changes into entries, which `open_requests` takes through the replicated log.
+- `fencing_repairs` decides which changes may be written before a lost node is fenced.
 - `fence_requests` tracks requested fencings.
 - `dlm_requests` answers `dlm_stonith`.
 - `waits` tracks the clients that wait for the cluster to become idle.
@@ -52,7 +53,7 @@ from ..link_facts import EngineLinkReports
 from ..settings import SettingsTracker
 from ..updating import RollingUpdateCoordinator
 from ..waiting_for import WaitReporter
-from . import restricted
+from . import fencing_repairs, restricted
 from .answers import (
     RC_DISCONNECTED,
     RC_ERROR,
@@ -67,7 +68,7 @@ from .dlm_requests import DlmFenceRequests
 from .fence_requests import ClientFenceRequests
 from .liveness_checks import LivenessChecks
 from .named_nodes import reply_for_unavailable_node
-from .open_requests import TIMER, LoggedRequests, OpenRequests
+from .open_requests import REQUEST_TIMEOUT_NS, TIMER, LoggedRequests, OpenRequests
 from .queries import ClientQueries
 from .status_page import StatusReplyBuilder
 from .waits import IdleWait, IdleWaits
@@ -447,10 +448,30 @@ class ClientRequestHandler(ManagerPart):
                 outputs += self._writes.answer_if_quorum_lost(key, open_request) or self._logged_requests.advance(
                     key, open_request, open_request.entry, replica, now
                 )
+        outputs += self._refuse_held_changes(now) if self._open_requests else ()
         outputs += self._writes.tickets.repeat_withdrawals(self._cluster.situation, replica.epoch)
         if results := self._idle_waits.advance(now):
             outputs += self._answer_finished_waits(results)
         return outputs + self._notify_subscribers()
+
+    def _refuse_held_changes(self, now: int) -> list[ManagerOutput]:
+        """Refuse the changes that wait in vain for a lost node, oldest first, up to one that may still succeed."""
+        outputs: list[ManagerOutput] = []
+        for key, request in self._open_requests if fencing_repairs.is_survivor(self._cluster) else ():
+            if not request.is_held:
+                continue
+            node = fencing_repairs.find_lasting_loss(
+                self._cluster,
+                self._fencer,
+                self._arbitration.lost_at,
+                asked_at=request.deadline - REQUEST_TIMEOUT_NS,
+                deadline=request.deadline,
+                now=now,
+            )
+            if not node:
+                break
+            outputs.append(self._logged_requests.refuse_for_loss(key, node))
+        return outputs
 
     def _refusal_reply(self, event: ev.Asked, objection: Sentence) -> ManagerOutput:
         """Return the reply to a request that is refused because its target is alive."""

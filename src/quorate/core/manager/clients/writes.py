@@ -40,6 +40,7 @@ from ..cluster import ClusterKnowledge
 from ..node_elements import node_element, removal_refusal
 from . import restricted
 from .answers import RC_CONFIGURATION, RC_NO_SUCH, RC_PERMISSION, RC_QUORUM, RC_UNSAFE, RC_USAGE, reply_to_request
+from .fencing_repairs import is_survivor
 from .open_requests import LoggedRequests, OpenRequest, OpenRequests
 from .promise_status import failover_time_refusal
 from .queries import ClientQueries
@@ -154,6 +155,7 @@ class ClientWrites:
             situation.synced
             and not situation.rights.quorate
             and not situation.rights.may_write
+            and not is_survivor(cluster)
             and not entries.changes_only_status(request.kind, request.section, request.xpath)
             and not (request.forced and may_force)
             and request.request not in state.request_outcomes

@@ -80,7 +80,6 @@ SENTENCES: Mapping[str, str] = {
     "about-restart": "此资源及依赖它的资源将先停止，再重新启动。如果本节点在此期间发生故障，资源将保持停止，直到您启动它。",
     "restarts": "重启完成之前，{names:and} 不可用",
     "may-still-run": "{places}；可能仍在 {nodes:and} 上运行",
-    "first-type": "安全的做法是启动隔离设备。请在本节点上输入：",
     "not-simulated": "中断时间未经模拟，只计入了停止和启动，不含隔离或选举",
     "start-device": "启动隔离设备 {name}",
     "cannot-restart": "{name} 未运行、正在停止或不受集群管理，因此无法重启。请启动它，或结束其维护状态",
@@ -100,4 +99,6 @@ SENTENCES: Mapping[str, str] = {
     "restricted": "{user} 受 ACL 限制，而 ACL 无法应用于配置历史和日志。请联系 root",
     "bad-period": "日志的时段不能超过一小时",
     "unreadable": "此节点无法读取：{why}",
+    # Only earlier releases produce what follows (`RETIRED_CODES`).
+    "first-type": "安全的做法是启动隔离设备。请在本节点上输入：",
 }

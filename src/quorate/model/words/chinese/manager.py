@@ -13,7 +13,7 @@ SENTENCES: Mapping[str, str] = {
     "no-answer": "没有响应",
     "fencing-off": "隔离已关闭（stonith-enabled=false）：失联的节点未经证实就被视为已断电",
     "quorum-ignored": "法定票数被忽略（no-quorum-policy=ignore）：只有隔离能防止两侧同时提供服务",
-    "forked": "配置已分叉：在没有法定票数时写入，位置：{where}",
+    "forked": "配置已分叉：在没有多数节点时写入，位置：{where}",
     "vetoed": "没有法定票数：votequorum 判定为否，以它的计票为准（用 `corosync-quorumtool -s` 查看）",
     "two-accepted": "两个节点没有任何脑裂防护（two-nodes-without-defence=accepted）：一旦互相失联，两边都会运行所有服务",
     "nodes-accepted": "{count} 个节点没有任何脑裂防护（two-nodes-without-defence=accepted）：一旦互相失联，两侧都会运行所有服务",

@@ -95,7 +95,6 @@ SENTENCES: Mapping[str, str] = {
     ),
     "restarts": "{names:and} {names:is|are} unavailable until the restart has finished",
     "may-still-run": "{places}; may still run on {nodes:and}",
-    "first-type": "The safe way is to start the fence device. Run this on this node:",
     "not-simulated": "The outage was not simulated. It counts only stops and starts, not fencing or an election",
     "start-device": "Start the fence device {name}",
     "cannot-restart": (
@@ -118,4 +117,6 @@ SENTENCES: Mapping[str, str] = {
     "restricted": "ACLs restrict {user}, and cannot be applied to the history and the log. Ask root",
     "bad-period": "The period of the log must be at most one hour",
     "unreadable": "This node cannot read it: {why}",
+    # Only earlier releases produce what follows (`RETIRED_CODES`).
+    "first-type": "The safe way is to start the fence device. Run this on this node:",
 }

@@ -27,7 +27,7 @@ SENTENCES: Mapping[str, str] = {
         "QUORUM IS IGNORED (no-quorum-policy=ignore): only fencing keeps two partitions from running the same services"
     ),
     # the configuration has diverged from the cluster's
-    "forked": "FORKED CONFIGURATION: written without quorum on {where}",
+    "forked": "FORKED CONFIGURATION: written without a majority of the nodes on {where}",
     "vetoed": (  # Corosync denies quorum
         "NO QUORUM: votequorum reports no quorum, whatever quorate counts (corosync-quorumtool -s shows its votes)"
     ),

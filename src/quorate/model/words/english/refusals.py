@@ -46,8 +46,17 @@ SENTENCES: Mapping[str, str] = {
     ),
     "no-quorum": "this partition may not change the configuration: no quorum",
     "node-not-off": (
-        "this partition may not change the configuration until {node} is back or known to be off. If it is "
+        "this partition may not change the configuration until {node} is back or known to be off. Start or reconnect "
+        "it. Only if it is definitely powered off: stonith_admin --confirm {node}"
+    ),
+    "node-not-fenced": (
+        "until {node} is back or fenced, this partition may change only fence devices and fencing levels. Bring {node} "
+        "back, or repair the fencing in a change of its own: `crm status` says what is wrong. Only if {node} is "
         "definitely powered off: stonith_admin --confirm {node}"
+    ),
+    "shortens-wait": (
+        "this change would shorten the time that {node} has to self-fence; leave the device's `{setting}` as it is "
+        "until {node} is back or fenced"
     ),
     "no-right": "this partition may not change the configuration ({why}); {remedy}",
     # this and the next are inserted into "no-right" as {remedy}

@@ -18,16 +18,17 @@ SENTENCES: Mapping[str, str] = {
     # The following are inserted as {look} into the messages about a node that is not fenced.
     "device-disabled": (
         "Its fence {devices:device|devices} {devices:several} {devices:is|are} disabled. Run `{command}`, and the "
-        "cluster fences the node at once. {look}"
+        "cluster tries again to fence the node. {look}"
     ),
     "device-banned": (
         "Constraints ban its fence device {device} from every node that could use it. Remove such a constraint, and "
-        "the cluster fences the node at once: `crm resource constraints {device}` lists them. "
+        "the cluster tries again to fence the node: `crm resource constraints {device}` lists them. "
     ),
-    "change-by-force": "{look}Until it is fenced, only cibadmin with --force can change the configuration. ",
     "device-unfit": "No fence device can be used ({reason}). ",
     "device-for-others": (
         "No fence device is set up for this node: check the host list of {devices:several}, and the fencing topology, "
         "with `crm configure show`. "
     ),
+    # Only earlier releases produce what follows (`RETIRED_CODES`).
+    "change-by-force": "{look}Until it is fenced, only cibadmin with --force can change the configuration. ",
 }

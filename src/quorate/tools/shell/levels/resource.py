@@ -14,7 +14,6 @@ from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.cib import apply
 from quorate.model.cib.nvpairs import resource_location, set_pair
 from quorate.model.cib.overlap import OVERLAP_META, overlap_declarations
-from quorate.model.fencing.configuration import is_fence_device
 from quorate.model.node_names import is_same_name
 from quorate.model.options import RESOURCE_OPTIONS_BY_NAME
 from quorate.model.patterns import lazy_pattern
@@ -57,15 +56,10 @@ def require_resource(session: Session, name: str) -> ConfigObject:
 
 def set_meta(session: Session, names: list[str], attribute: str, value: str) -> int:
     """Check that all named resources exist, then set a meta attribute on each of them."""
-    elements = [require_resource(session, name).element for name in names]
-    # The survivor of a pair may not change the configuration until it has fenced its peer, for which it needs a device.
-    may_fork = (
-        session.options.force
-        and (attribute, value) == ("target-role", "Started")
-        and all(is_fence_device(session.cib(), element) for element in elements)
-    )
     for name in names:
-        parameters.set_parameter(session.backend, name, attribute, value, kind=META_ATTRIBUTES, may_fork=may_fork)
+        require_resource(session, name)
+    for name in names:
+        parameters.set_parameter(session.backend, name, attribute, value, kind=META_ATTRIBUTES)
     session.record_direct_change()
     working_set = resources.load_working_set(session.backend, session.call.now())
     for name in names:

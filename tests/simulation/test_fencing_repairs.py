@@ -1,0 +1,144 @@
+"""The survivor of a pair changes its fencing, and nothing else, before it has fenced its peer."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from unittest import mock
+
+import pytest
+
+from quorate.analysis.shell import run_crm
+from quorate.core.manager.clients import fencing_repairs
+from quorate.core.manager.fork_adoption import ForkAdoption
+from quorate.model.ids import SECOND
+from quorate.model.messages import protocol
+from quorate.simulation.cluster import SimulatedCluster
+from tests.unit.tools.served_cluster import ask, crm, start_cluster, status, wait
+
+from .regressions import assert_catches
+
+WRONG_PLUG = "resource param power set pcmk_host_map n1:nowhere;n2:nowhere"
+RIGHT_PLUG = "resource param power delete pcmk_host_map"
+SPARE = "configure primitive spare stonith:fence_sim params pcmk_host_list=n2"
+# The mistakes, and their repair.
+REPAIRS = {
+    "parameter": ([WRONG_PLUG], RIGHT_PLUG),
+    "first device": (["resource stop power", "configure delete power"], f"-F {SPARE}"),
+    "level": ([WRONG_PLUG, SPARE, "configure fencing_topology n2: power"], "configure delete fencing_topology"),
+}
+
+
+def start_pair(*lines: str) -> SimulatedCluster:
+    """Return a pair in which n2 runs `web`."""
+    cluster = start_cluster(Path("/unused"), ("n1", "n2"))
+    for line in ("configure location web-home web 1000: n2", *lines):
+        crm(cluster, f"-F {line}")
+        wait(cluster, 5)
+    assert cluster.owners("web") == ["n2"]
+    return cluster
+
+
+def split(cluster: SimulatedCluster) -> None:
+    cluster.network.partition(*([node.id] for node in status(cluster).nodes))
+    cluster.on_network_changed()
+    wait(cluster, 120)
+
+
+@pytest.mark.parametrize("case", REPAIRS)
+def test_only_the_repair_is_accepted_and_the_service_fails_over(case: str) -> None:
+    mistakes, repair = REPAIRS[case]
+    cluster = start_pair(*mistakes)
+    cluster.nodes["n2"].power_off()
+    wait(cluster, 120)
+    asked_at = cluster.world.now
+    code, message = run_crm(cluster, "n1", "resource stop web")
+    assert code and "repair the fencing" in message.partition("--confirm")[0]
+    crm(cluster, repair)
+    assert cluster.world.now - asked_at < SECOND
+    assert cluster.owners("web") == []
+    wait(cluster, 120)
+    assert len(cluster.owners("web")) == 1
+
+
+@pytest.mark.parametrize("fails", [False, True])
+def test_a_change_during_the_first_fencing_waits_for_its_result(fails: bool) -> None:
+    cluster = start_pair()
+    cluster.fence_device.duration_range_ns = (4 * SECOND, 4 * SECOND)
+    cluster.fence_device.fail_probability = float(fails)
+    cluster.nodes["n2"].power_off()
+    wait(cluster, 2)
+    asked_at = cluster.world.now
+    assert bool(run_crm(cluster, "n1", "resource stop web")[0]) is fails
+    assert SECOND < cluster.world.now - asked_at < 15 * SECOND
+
+
+def test_a_change_does_not_wait_for_a_device_that_has_hung_for_long() -> None:
+    cluster = start_pair("resource param power set pcmk_reboot_timeout 600")
+    cluster.fence_device.hang_probability = 1.0
+    cluster.nodes["n2"].power_off()
+    wait(cluster, 120)
+    asked_at = cluster.world.now
+    assert run_crm(cluster, "n1", "resource stop web")[0]
+    assert cluster.world.now - asked_at < SECOND
+
+
+def test_a_change_that_is_no_repair_cannot_make_two_owners() -> None:
+    def scenario() -> None:
+        cluster = start_pair(WRONG_PLUG)
+        split(cluster)
+        run_crm(cluster, "n1", "resource meta web set requires quorum")
+        wait(cluster, 90)
+        assert cluster.owners("web") == ["n2"], "two owners"
+
+    assert_catches(mock.patch.object(fencing_repairs, "changes_only_fencing", lambda *_: True), scenario, "two owners")
+
+
+def test_neither_the_status_nor_the_version_changes_with_a_repair() -> None:
+    cluster = start_pair(WRONG_PLUG)
+    split(cluster)
+    repair = '<configuration><resources><primitive id="power" description="new"/></resources></configuration>'
+    documents = {
+        f'<cib admin_epoch="7">{repair}</cib>': 106,
+        f'<cib>{repair}<status><tickets><ticket_state id="t" granted="true"/></tickets></status></cib>': 106,
+        f"<cib>{repair.replace('description', 'nonsense')}</cib>": 78,
+        f"<cib>{repair}</cib>": 0,
+    }
+    for number, (xml, rc) in enumerate(documents.items()):
+        assert (
+            ask(cluster, protocol.CibChange(serial=1, request=f"r{number}", kind="modify", xml=xml.encode())).rc == rc
+        )
+    assert ask(cluster, protocol.CibChange(serial=1, request="bump", kind="bump")).rc == 106
+
+
+def test_the_repair_of_the_fenced_half_is_kept_as_a_fork() -> None:
+    def scenario() -> None:
+        cluster = start_pair(WRONG_PLUG)
+        split(cluster)
+        for guess in ("first-guess", "second-guess", "third-guess"):
+            assert run_crm(cluster, "n2", f"resource param power set login {guess}")[0] == 0
+        crm(cluster, RIGHT_PLUG)
+        wait(cluster, 120)
+        assert cluster.owners("web") == ["n1"]
+        cluster.network.heal()
+        cluster.on_network_changed()
+        wait(cluster, 30)
+        assert [node.presence for node in status(cluster).nodes] == ["online", "online"]
+        assert "nowhere" not in crm(cluster, "configure show power"), "the working repair is lost"
+        (fork,) = cluster.nodes["n2"].machine.disk.forks.values()
+        assert b"third-guess" in fork
+
+    assert_catches(mock.patch.object(ForkAdoption, "_corrections", lambda self: []), scenario, "working repair is lost")
+
+
+def test_of_two_repairs_that_fence_nobody_one_is_in_use_and_the_other_is_kept() -> None:
+    cluster = start_pair(WRONG_PLUG)
+    split(cluster)
+    for name in cluster.nodes:
+        assert run_crm(cluster, name, f"resource param power set login guess-of-{name}")[0] == 0
+    cluster.network.heal()
+    cluster.on_network_changed()
+    wait(cluster, 30)
+    (fork,) = (fork for node in cluster.nodes.values() for fork in node.machine.disk.forks.values())
+    both = fork.decode() + crm(cluster, "configure show power")
+    assert "guess-of-n1" in both and "guess-of-n2" in both
+    assert cluster.owners("web") == ["n2"]
