@@ -9,10 +9,12 @@ import os
 import random
 import subprocess
 import sys
+from unittest import mock
 
 import pytest
 
 from quorate.analysis.shell import run_crm
+from quorate.core.scheduler.placement import doubts
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
 from quorate.simulation import idle
@@ -167,6 +169,27 @@ def test_a_stray_instance_with_a_failing_agent_is_ended_before_another_starts(mu
         assert day.cluster.owners("shop") == ["n2" if drains_owner else "n1"], "not resolved"
 
     assert_catches(bug_applied(BUGS[mutant]), scenario, "two-owners" if drains_owner else "not resolved")
+
+
+def test_a_stray_instance_is_ended_even_if_the_fencing_costs_quorum() -> None:
+    def scenario() -> None:
+        day = start_chain("stop")
+        owner, spare, stray = day.cluster.nodes.values()
+        day.fencing_checker.allow_fencing("n2", "n3")
+        ActionsFail(node="n3", resource="shop", operations=FAILING_OPERATIONS).inject(day.cluster)
+        stray.power_off()
+        day.wait(4_000, 4_000)
+        stray.boot()
+        stray.machine.services["shop"] = copy.copy(owner.machine.services["shop"])
+        day.wait(10_000, 10_000)
+        assert day.crm("configure property stonith-action=off") == 0
+        spare.power_off()
+        day.wait(100_000, 100_000)
+        assert day.cluster.owners("shop") == ["n1", "n3"]
+        day.wait(150_000, 150_000)
+        assert "n3" not in day.cluster.owners("shop"), "not resolved"
+
+    assert_catches(mock.patch.object(doubts, "REPROBES_MAX", 1_000), scenario, "not resolved")
 
 
 @pytest.mark.parametrize("name", QUICK_BUGS)

@@ -12,9 +12,10 @@ from __future__ import annotations
 
 import msgspec
 
+from quorate.model.cib import Cib
 from quorate.model.cib.fencing_needs import fencing_needs
 from quorate.model.sentences import Sentence, say
-from quorate.model.words import RETIRED_CODES
+from quorate.model.words import RETIRED_CODES, in_words
 
 from . import (
     addresses,
@@ -28,9 +29,11 @@ from . import (
     outages,
     promises,
     quorum,
+    same_machine,
     services,
     storage,
     timing,
+    unfenced_data,
 )
 from .address_states import address_notes, unreachable_notes, unreachable_resources
 from .cluster_states import NodeState, pending_fencings, running_and_lost_nodes, state_of_node, state_of_remote_node
@@ -93,6 +96,7 @@ __all__ = [
     "examine_cluster",
     "explanation_of",
     "failed_resource_ids",
+    "format_dangerous_settings",
     "format_point",
     "format_point_with_command",
     "impact_of_leaving",
@@ -133,6 +137,8 @@ FINDING_CODES = (
     "no-watchdog",
     "node-without-device",
     "device-for-anybody",  # a device that controls one machine is not limited to that node
+    same_machine.CODE,
+    unfenced_data.CODE,
     "device-stopped",
     "fencing-options",
     "fencing-failed",
@@ -203,6 +209,15 @@ def explanation_of(code: str) -> Sentence:
     return say(f"findings.{code}", days=fencing.FENCING_TEST_AGE_DAYS_MAX)
 
 
+def _dangerous_settings(cib: Cib, now: int) -> list[Finding]:
+    return [*same_machine.findings(cib), *unfenced_data.findings(cib, now)]
+
+
+def format_dangerous_settings(cib: Cib, now: int) -> list[str]:
+    """Return a warning for each valid setting that can give a service two owners, for the tools that check a change."""
+    return [f"{in_words(finding.problem)}. {in_words(finding.remedy)}" for finding in _dangerous_settings(cib, now)]
+
+
 class DoctorDiagnosis(msgspec.Struct, frozen=True, kw_only=True):
     """All findings of one examination."""
 
@@ -228,6 +243,7 @@ def examine_cluster(facts: DoctorFacts) -> DoctorDiagnosis:
         *live.unhealthy_node_findings(facts),
         *live.machine_findings(facts, points),
         *fencing.fencing_findings(facts, protection),
+        *(_dangerous_settings(facts.cib, facts.now) if facts.cib is not None and len(facts.settings.nodes) > 1 else ()),
         *quorum.findings(facts, protection),
         *quorum.shared_path_findings(facts),
         *quorum.store_findings(facts, protection),

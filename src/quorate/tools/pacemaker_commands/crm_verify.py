@@ -7,6 +7,7 @@ from contextlib import closing
 
 from lxml import etree
 
+from quorate.core.doctor import format_dangerous_settings
 from quorate.core.scheduler import schedule
 from quorate.model.cib import Cib, CibError, validate
 from quorate.model.cib.acl import unsupported_xpaths
@@ -132,6 +133,7 @@ def verify_cib(data: bytes, now: float) -> tuple[list[str], list[str], list[str]
         notices += _invisible_character_notices(cib)
         notices += (f"{format_problem(address)}; use {SHARED_AGENT}" for address in cloned_addresses(cib.configuration))
         notices += map(in_words, fencing_findings(cib, int(now)))
+        notices += format_dangerous_settings(cib, int(now))
         # without a status section, the nodes' state is unknown
         if etree.fromstring(data).find("status") is not None:
             warnings += [f"Node {node.name} is unclean" for node in ws.nodes if node.unclean]

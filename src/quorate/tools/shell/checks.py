@@ -90,6 +90,7 @@ def check_configuration(
             ConfigFinding(is_error=False, text=in_words(message), is_note=True)
             for message in fencing_findings(cib, int(now))
         )
+        findings += _check_dangerous_settings(cib, now)
         findings += _check_unmonitored(cib, changed_objects)
         findings += _check_database_storage(cib, changed_objects)
     objects_by_id = {obj.id: obj for obj in objects(configuration) if obj.keyword != "node"}
@@ -250,6 +251,13 @@ def _check_split_brain_protection(cib: Cib, now: float) -> Iterator[ConfigFindin
             f"two nodes without fencing and without an arbiter would both run {', '.join(names)} when they lose contact with each other: "
             f"not started until fencing or an arbiter is configured, or {TWO_NODE_DEFENCE_OPTION}={ACCEPTED} is set"
         )
+        yield ConfigFinding(is_error=False, text=text, is_note=True)
+
+
+def _check_dangerous_settings(cib: Cib, now: float) -> Iterator[ConfigFinding]:
+    from quorate.core.doctor import format_dangerous_settings
+
+    for text in format_dangerous_settings(cib, int(now)):
         yield ConfigFinding(is_error=False, text=text, is_note=True)
 
 

@@ -34,7 +34,7 @@ from quorate.model.settings import Settings
 from quorate.model.state import left_running
 from quorate.model.state.fencings import FencingAttempts
 from quorate.model.words import in_words
-from tests.build import device, parameters, primitive
+from tests.build import device, meta, monitored, parameters, primitive
 from tests.messages import has_message
 
 from .clusters import (
@@ -152,6 +152,22 @@ BITES: list[tuple[str, Severity, DoctorFacts]] = [
         "node-without-device",
         U,
         facts(configuration=pair_cib(device("p", "fence_apc", pcmk_host_list="n1"), status=started("p"))),
+    ),
+    (
+        "same-machine",
+        U,
+        facts(configuration=pair_cib(device("p", "fence_apc", pcmk_host_map="n1:1;n2:1"), status=started("p"))),
+    ),
+    (
+        "data-without-fencing",
+        U,
+        facts(
+            configuration=pair_cib(
+                device("p", "fence_apc")
+                + monitored("data", meta("data", requires="quorum"), "ocf:heartbeat:Filesystem"),
+                status=started("p"),
+            )
+        ),
     ),
     ("device-for-anybody", U, facts(configuration=pair_cib(device("p", "fence_ipmilan"), status=started("p")))),
     (

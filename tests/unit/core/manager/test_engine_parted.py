@@ -6,7 +6,8 @@ import msgspec
 import pytest
 
 from quorate.core.manager.signs_of_life import SIGNS_OF_LIFE_ATTRIBUTE, SignOfLife, encode_signs
-from quorate.model.ids import SECOND
+from quorate.core.quorum.conditions import Presence
+from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 
 from .engine_search_helpers import Life
@@ -17,10 +18,12 @@ class Parted(Life):
     reports that the other one answers.
     """
 
-    def part(self) -> None:
+    def part(self, after_ms: int | None = None) -> None:
         self.fence_device.fail_probability = 1.0
         self.send_settings_request("n1", msgspec.structs.replace(self.present_of("n1"), engine="corosync"))
-        while len(self.having()) != 1:
+        if after_ms is not None:
+            self.world.run_until(self.world.now + after_ms * MILLISECOND)
+        while after_ms is None and len(self.having()) != 1:
             self.world.step()
         self.network.partition([1], [2])
         self.on_network_changed()
@@ -58,6 +61,25 @@ def test_the_nodes_find_each_other_when_the_network_is_healed(stonith: str, part
     life.heal()
     life.until(lambda: life.is_calm() and len(set(life.engines.values())) == 1, 90)
     assert boots == {name: node.machine.boot_count for name, node in life.nodes.items()}
+
+
+def running_services(life: Life) -> set[tuple[str, str]]:
+    return {(name, service) for name, node in life.nodes.items() for service in node.machine.services}
+
+
+@pytest.mark.parametrize("cut_after_ms", [500, 1_600, None], ids=["announced", "switching", "agreeing"])
+def test_a_node_that_goes_missing_is_lost_and_nothing_starts_until_it_is_fenced(cut_after_ms: int | None) -> None:
+    life = Parted("n1", "n2")
+    before = running_services(life)
+    assert before
+    life.part(cut_after_ms)
+    for _ in range(90):
+        life.world.run_until(life.world.now + SECOND)
+        assert running_services(life) == before
+    for name, other in (("n1", "n2"), ("n2", "n1")):
+        manager = life.nodes[name].manager
+        assert manager is not None and manager.state.presence(other) is Presence.LOST
+        assert not manager.situation.rights.may_take_over
 
 
 def test_a_node_that_is_off_is_not_searched_for() -> None:

@@ -12,7 +12,7 @@ from quorate.tools.explain import causes, trials
 from quorate.tools.explain.text import format_cause
 from quorate.tools.shell.agents import AgentRegistry
 from quorate.tools.shell.checks import check_configuration
-from tests.build import NOW, history, live_cib, primitive
+from tests.build import NOW, clone, history, live_cib, primitive
 from tests.messages import has_message
 from tests.unit.core.doctor.clusters import WEB
 from tests.unit.core.doctor.clusters import pair_cib as document
@@ -46,6 +46,29 @@ def test_a_running_service_may_continue_and_move() -> None:
     here, not_there = history("a", ("start", 0, 0)), history("a", ("monitor", 0, 7))
     away = '<rsc_location id="l" rsc="a" node="n1" score="-INFINITY"/>'
     assert started(primitive("a"), away, status={1: here, 2: not_there}) == {"a"}
+
+
+@pytest.mark.parametrize("promotable", ["true", "false"])
+def test_a_clone_with_fewer_instances_than_nodes_is_exclusive(promotable: str) -> None:
+    assert started(clone("c", primitive("a"), clone_max=1, promotable=promotable)) == set()
+    assert "a" in started(clone("c", primitive("a"), clone_max=2, promotable=promotable))
+
+
+def test_a_single_instance_starts_if_it_is_harmless_or_behind_a_lock() -> None:
+    assert started(clone("c", primitive("a"), clone_max=1, overlap="harmless")) == {"a"}
+    assert started(clone("c", f'<group id="g">{LOCK}{primitive("a")}</group>', clone_max=1)) == {"lock", "a"}
+
+
+@pytest.mark.parametrize("nodes", [2, 3])
+def test_an_exclusive_clone_that_an_earlier_release_started_keeps_running_with_its_dependents(nodes: int) -> None:
+    status = {
+        node: "".join(history(name, ("start", 0, 0) if node == 2 else ("monitor", 0, 7)) for name in "ab")
+        for node in range(1, nodes + 1)
+    }
+    resources = clone("c", primitive("a"), clone_max=nodes - 1) + primitive("b")
+    constraints = '<rsc_order id="o" first="c" then="b"/><rsc_colocation id="w" rsc="b" with-rsc="c" score="INFINITY"/>'
+    root = live_cib(resources, constraints, nodes=nodes, options=REFUSED, status=status)
+    assert [key for key, node in actions(root) if node is not None] == []
 
 
 def test_a_promotion_is_exclusive() -> None:

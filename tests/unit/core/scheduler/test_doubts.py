@@ -11,6 +11,7 @@ from lxml import etree
 
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.apply import mark_stopped, write_node_state
+from quorate.core.scheduler.placement.doubts import REPROBES_MAX
 from quorate.model.cib import status
 from tests.build import clone, meta, primitive
 from tests.unit.core.replication.never_seen_helpers import FENCING, ON_FAIL, SVC, Cluster, service
@@ -94,20 +95,30 @@ def test_a_node_whose_agent_keeps_failing_is_fenced_and_the_healthy_instance_kee
     assert cluster.actions() == {FENCING}
 
 
-@pytest.mark.parametrize("why", ["on-fail=block", "a node is down", "two are in doubt"])
-def test_the_node_is_not_fenced_against_the_configuration_or_at_the_cost_of_quorum(why: str) -> None:
-    cluster = Cluster(ON_FAIL.format("block") if why == "on-fail=block" else SVC)
-    cluster.did("start", "n2")
-    cluster.fails("monitor", "stop")
-    if why == "two are in doubt":
-        cluster.fails("monitor", "stop", node="n3")
-    else:
-        cluster.did("monitor", "n3", rc=7)
-    if why == "a node is down":
-        mark_stopped(cluster.state, "n3", Presence.DOWN)
-    for _ in range(3):
+def test_the_node_is_not_fenced_against_the_configuration() -> None:
+    cluster = in_doubt(ON_FAIL.format("block"))
+    for _ in range(REPROBES_MAX + 1):
         cluster.is_asked_again()
         assert operations(cluster) <= {"monitor"}
+
+
+def test_a_fencing_that_costs_quorum_is_deferred_but_not_for_ever() -> None:
+    cluster = in_doubt()
+    mark_stopped(cluster.state, "n3", Presence.DOWN)
+    for _ in range(REPROBES_MAX):
+        assert operations(cluster) <= {"monitor"}
+        cluster.is_asked_again()
+    assert cluster.actions() == {FENCING}
+
+
+def test_of_two_nodes_in_doubt_one_is_fenced_first_so_that_quorum_stays() -> None:
+    cluster = Cluster(SVC)
+    cluster.did("start", "n2")
+    for node in ("n1", "n3"):
+        cluster.fails("monitor", "stop", node=node)
+    for node in ("n1", "n3", "n3", "n1"):
+        cluster.is_asked_again(node)
+    assert {action for action in cluster.actions() if "monitor" not in action[0]} == {FENCING}
 
 
 @pytest.mark.parametrize("fencing", [True, False])

@@ -1,8 +1,8 @@
 """Decides which resources are not started in a two-node cluster without split-brain protection (a "defence").
 
 `core/manager/safety` sets `two-nodes-without-defence=refused` when there is neither fencing nor an arbiter (an external
-tie-breaker). Until the operator accepts the risk of running a resource twice, resources that must run on only one node
-are "refused": `new_actions` makes their starts and promotions unrunnable.
+tie-breaker). Until the operator accepts the risk of running a resource twice, exclusive resources
+(`working_set/exclusive`) are "refused": `new_actions` makes their starts and promotions unrunnable.
 
 Harmless services are exempt, and so are resources behind a lock. `ocf:quorate:lock` runs on one node at a time, whether
 or not the nodes can see each other. The same is then true of:
@@ -18,6 +18,7 @@ from quorate.model.values import INFINITY
 from ..facts.lock_waits import LOCK_AGENT
 from ..working_set import Resource, ResourceVariant, WorkingSet
 from ..working_set.actions import split_key
+from ..working_set.exclusive import is_exclusive
 from ..working_set.parts import is_colocated, is_ordered
 from ..working_set.terms import FIRST_IMPLIES_THEN, UNRUNNABLE_FIRST_BLOCKS
 
@@ -33,14 +34,16 @@ def mark_refused_resources(ws: WorkingSet) -> None:
         ws.refused_resource_indexes = {
             rsc.index
             for rsc in ws.all_resources
-            if rsc.kind is ResourceVariant.PRIMITIVE and rsc.index not in protected_indexes and _is_exclusive(rsc)
+            if rsc.kind is ResourceVariant.PRIMITIVE
+            and rsc.index not in protected_indexes
+            and not rsc.is_harmless
+            and is_exclusive(ws, rsc)
         }
 
 
-def _is_exclusive(rsc: Resource) -> bool:
-    """Return whether a resource must not run twice. For a promotable clone, this applies to the promoted role."""
+def _has_one_instance(rsc: Resource) -> bool:
     clone = rsc.enclosing_clone
-    return not rsc.is_fencing_device and not rsc.is_harmless and (clone is None or clone.unique or clone.promotable)
+    return clone is None or (clone.clone is not None and clone.clone.clone_max == 1)
 
 
 def _lock_protected_indexes(ws: WorkingSet) -> set[int]:
@@ -59,7 +62,7 @@ def _lock_protected_indexes(ws: WorkingSet) -> set[int]:
         if colocation.score >= INFINITY and (primary.index, dependent.index) in ordered_pairs:
             dependents.setdefault(primary.index, []).append(dependent)
     protected_indexes: set[int] = set()
-    stack = [rsc for rsc in ws.all_resources if rsc.agent == LOCK_AGENT and rsc.enclosing_clone is None]
+    stack = [rsc for rsc in ws.all_resources if rsc.agent == LOCK_AGENT and _has_one_instance(rsc)]
     while stack:
         rsc = stack.pop()
         if rsc.index in protected_indexes:

@@ -15,6 +15,7 @@ from ..facts.nodes import is_quorate_cib
 from ..facts.operations import operation_settings
 from ..working_set import Action, Node, QuorumPolicy, Requires, Resource, Role, WorkingSet
 from ..working_set.actions import find_existing_action, op_key
+from ..working_set.exclusive import has_instance_limit
 from ..working_set.parts import is_active_now
 from ..working_set.terms import ON_DC, OPTIONAL, PSEUDO, RUNNABLE
 
@@ -91,7 +92,7 @@ def _update_runnable(ws: WorkingSet, action: Action, rsc: Resource) -> None:
     if action.flags & PSEUDO:
         return
     # a two-node cluster without split-brain protection starts nothing that must run only once (see `defence`)
-    if rsc.index in ws.refused_resource_indexes and _is_exclusive_activation(action, rsc):
+    if rsc.index in ws.refused_resource_indexes and _is_exclusive_activation(ws, action, rsc):
         action.flags &= ~RUNNABLE
         action.reason = "two-nodes-without-defence=refused"
         return
@@ -126,15 +127,14 @@ def _update_runnable(ws: WorkingSet, action: Action, rsc: Resource) -> None:
         action.flags |= RUNNABLE
 
 
-def _is_exclusive_activation(action: Action, rsc: Resource) -> bool:
+def _is_exclusive_activation(ws: WorkingSet, action: Action, rsc: Resource) -> bool:
     """Return whether the action newly starts or promotes something that two partitioned nodes would both run.
 
     What is already active may keep running.
     """
     if action.task == "promote":
         return rsc.role is not Role.PROMOTED
-    clone = rsc.enclosing_clone
-    return action.task in ("start", "migrate_from") and not is_active_now(rsc) and (clone is None or clone.unique)
+    return action.task in ("start", "migrate_from") and not is_active_now(rsc) and has_instance_limit(ws, rsc)
 
 
 def effective_quorum_policy(ws: WorkingSet, rsc: Resource) -> QuorumPolicy:

@@ -28,9 +28,13 @@ from ..facts.fencing import can_fence, fence_node
 from ..facts.operations import operation_settings
 from ..facts.unseen import REPROBES_BEFORE_FENCING, UnseenResource, active_nodes_of, unseen_resources_of
 from ..working_set import Node, OnFail, QuorumPolicy, Resource, WorkingSet
+from ..working_set.exclusive import has_instance_limit, is_exclusive
 from ..working_set.terms import HoldLevel
 
 IN_DOUBT_BAN_REASON = "in-doubt-elsewhere"
+# After this many repeated probes, a node is fenced even if that costs quorum. The time since `REPROBES_BEFORE_FENCING`
+# lets another node in doubt, which was fenced then, come back.
+REPROBES_MAX = 8
 # Maps an operation to the kind of hold that blocks it.
 _HOLD_KIND_BY_OPERATION = {"start": "start", "migrate_to": "start", "promote": "promote"}
 HoldsByOperation = Mapping[tuple[str, str], HoldLevel]  # The key is (resource ID, "start" or "promote").
@@ -95,12 +99,7 @@ def _doubts(ws: WorkingSet) -> Iterator[UnseenResource]:
     """
     for unseen in unseen_resources_of(ws):
         rsc = unseen.rsc
-        if (
-            unseen.is_active_elsewhere
-            and unseen.node.online
-            and not rsc.is_fencing_device
-            and (_has_instance_limit(ws, rsc) or _is_promotable(rsc))
-        ):
+        if unseen.is_active_elsewhere and unseen.node.online and is_exclusive(ws, rsc):
             if (
                 operation_settings(ws, rsc, unseen.node, "stop", 0).on_fail is not OnFail.IGNORE
                 or not unseen.cannot_stop
@@ -108,30 +107,12 @@ def _doubts(ws: WorkingSet) -> Iterator[UnseenResource]:
                 yield unseen
 
 
-def _is_promotable(rsc: Resource) -> bool:
-    return rsc.enclosing_clone is not None and rsc.enclosing_clone.promotable
-
-
-def _has_instance_limit(ws: WorkingSet, rsc: Resource) -> bool:
-    """Return whether one more instance could be too many. Only an anonymous clone that may run on every node has no
-    such limit.
-    """
-    clone = rsc.enclosing_clone
-    if clone is None or clone.unique:
-        return True
-    return (
-        not rsc.is_bundled
-        and clone.clone is not None
-        and clone.clone.clone_max < sum(not node.is_remote_or_guest for node in ws.nodes)
-    )
-
-
 def _conflicts_with_doubt(ws: WorkingSet, rsc: Resource, hold_kind: str, instance_name: str) -> bool:
     """Return whether a start or a promotion of the instance with this name conflicts with a doubt about `rsc`."""
     has_same_base_name = strip_instance_number(instance_name) == strip_instance_number(rsc.id)
     if hold_kind == "promote":
         return has_same_base_name
-    return _has_instance_limit(ws, rsc) and (instance_name == rsc.id if rsc.unique else has_same_base_name)
+    return has_instance_limit(ws, rsc) and (instance_name == rsc.id if rsc.unique else has_same_base_name)
 
 
 def _hold_starts(ws: WorkingSet, rsc: Resource) -> None:
@@ -166,8 +147,9 @@ def _may_fence(ws: WorkingSet, doubt: UnseenResource) -> bool:
 def _must_fence(ws: WorkingSet, doubt: UnseenResource, doubts: list[UnseenResource]) -> bool:
     """Return whether the doubt must be resolved by fencing now.
 
-    If fencing would cost the cluster its quorum, all services would stop until the node has rebooted. In that case the
-    node is fenced only if the service is on hold, the agent keeps failing, and no other node is in doubt.
+    If fencing would cost the cluster its quorum, all services would stop until the node has rebooted. In that case a
+    node whose agent keeps failing is fenced if the cluster can spare it alone, or if the service is on hold and no other
+    node is in doubt. Otherwise it is fenced after `REPROBES_MAX` probes.
     """
     if doubt.node.shutdown:
         return True
@@ -178,9 +160,16 @@ def _must_fence(ws: WorkingSet, doubt: UnseenResource, doubts: list[UnseenResour
     }
     is_held = any((doubt.rsc.id, hold_kind) in ws.holds for hold_kind in ("start", "promote"))
     is_persistent = doubt.reprobe_count >= REPROBES_BEFORE_FENCING and not doubt.has_pending_operation
-    if _keeps_quorum(ws, node_indexes):
-        return is_held or is_persistent and bool(list(active_nodes_of(doubt.rsc)))
-    return is_held and is_persistent and len(node_indexes) == 1
+    if is_held and _keeps_quorum(ws, node_indexes):
+        return True
+    may_run_twice = len(node_indexes) > 1 or bool(list(active_nodes_of(doubt.rsc)))
+    if not is_persistent or not (is_held or may_run_twice):
+        return False
+    return (
+        _keeps_quorum(ws, {doubt.node.index})
+        or (is_held and len(node_indexes) == 1)
+        or doubt.reprobe_count >= REPROBES_MAX
+    )
 
 
 def _keeps_quorum(ws: WorkingSet, fenced_indexes: set[int]) -> bool:

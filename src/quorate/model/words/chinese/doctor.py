@@ -44,6 +44,15 @@ SENTENCES: Mapping[str, str] = {
     "or-accept": "（或者接受服务可能同时运行两份：`crm configure property {option}={value}`）",
     "node-without-device": "没有设备可以关闭 {node}：{why}。它失联之后，其上的服务会一直停止，直到有人确认它已关闭",
     "device-for-several": _ONE_MACHINE + "却被分配给 {nodes:listed}" + _ANOTHER,
+    "same-machine": (
+        "{devices:several} 为 {first} 和 {second} 控制的是同一台机器："
+        "隔离其中一个节点会关闭另一个节点，而目标节点会被误认为已关机"
+    ),
+    "correct-address-or-plug": "请更正地址或插口",
+    "data-without-fencing": (
+        "{service} 保存数据，却设置了 requires={value}：它不等失联节点被隔离就会启动，可能同时在两个节点上运行并损坏数据"
+    ),
+    "remove-requires": "请从 {service} 或设置该值的模板、组、克隆或 rsc_defaults 中删除 requires",
     "device-for-anybody": _ONE_MACHINE + "却没有说明是哪一台" + _ANOTHER,
     "name-its-node": "写明它控制哪个节点的电源",
     "name-its-node-and-others": "写明它控制哪个节点的电源，并为其他每个节点各配一个设备",

@@ -45,6 +45,8 @@ SENTENCES: Mapping[str, str] = {
     "no-watchdog": "由仲裁器代替隔离，但没有看门狗来停止挂起的机器",
     "node-without-device": "有一个节点不能由任何隔离设备隔离",
     "device-for-anybody": "一个隔离设备只能关闭一台机器，却被配置给多个节点，或没有写明它的节点",
+    "same-machine": "两个节点的隔离设备使用相同的 BMC 地址或插口",
+    "data-without-fencing": "保存数据的服务设置了 requires=quorum 或 requires=nothing",
     "device-stopped": "一个隔离设备没有在任何节点上启动",
     "fencing-options": "隔离设备的选项或隔离级别的值无效",
     "fencing-failed": "对某个节点的上一次隔离失败",

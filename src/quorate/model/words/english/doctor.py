@@ -83,6 +83,16 @@ SENTENCES: Mapping[str, str] = {
         "{device} ({agent}) controls one machine and is configured for {nodes:listed}: it may be used to fence "
         "another node, which is then wrongly assumed to be off"
     ),
+    "same-machine": (
+        "{devices:several} {devices:controls|control} the same machine for {first} and for {second}: fencing one of "
+        "these nodes powers off the other, and the target is wrongly assumed to be off"
+    ),
+    "correct-address-or-plug": "Correct the address or the plug",
+    "data-without-fencing": (
+        "{service} holds data and has requires={value}: it starts before a lost node is fenced, so it can run on two "
+        "nodes and corrupt its data"
+    ),
+    "remove-requires": "Remove requires from {service}, or from the template, group, clone or rsc_defaults that sets it",
     "device-for-anybody": (  # the device does not name its node
         "{device} ({agent}) controls one machine and does not say which: it may be used to fence another node, "
         "which is then wrongly assumed to be off"

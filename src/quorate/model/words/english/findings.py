@@ -60,6 +60,8 @@ SENTENCES: Mapping[str, str] = {
     "device-for-anybody": (
         "a fence device controls only one machine, but it is configured for several nodes or does not name its node"
     ),
+    "same-machine": "the fence devices of two nodes have the same BMC address or the same plug",
+    "data-without-fencing": "a service with data has requires=quorum or requires=nothing",
     "device-stopped": "a fence device is not started on any node",
     "fencing-options": "an option of a fence device or a fencing level has an invalid value",
     "fencing-failed": "the last fencing of a node failed",

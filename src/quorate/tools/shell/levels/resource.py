@@ -14,6 +14,7 @@ from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.cib import apply
 from quorate.model.cib.nvpairs import resource_location, set_pair
 from quorate.model.cib.overlap import OVERLAP_META, overlap_declarations
+from quorate.model.fencing.configuration import is_fence_device
 from quorate.model.node_names import is_same_name
 from quorate.model.options import RESOURCE_OPTIONS_BY_NAME
 from quorate.model.patterns import lazy_pattern
@@ -113,11 +114,29 @@ def _make_attribute_handler(option: str | None, command_name: str) -> Callable[[
             session.has_pending_change = True
         else:
             argv += ["--get-parameter" if action == "show" else "--delete-parameter", attribute]
+        known_dangers = _dangers(session, args)
         code = session.run("crm_resource", *argv)
         session.drop_staged()
+        for text in _dangers(session, args):
+            if text not in known_dangers:
+                session.warn_stderr(text)
         return code
 
     return run
+
+
+def _dangers(session: Session, args: list[str]) -> list[str]:
+    """Return the warnings about dangerous settings, if `RESOURCE ACTION NAME` changes a fence device or a `requires`."""
+    name, action, attribute = args[:3]
+    if action == "show":
+        return []
+    cib = session.cib()
+    element = cib.find_configured(name)
+    if element is None or not (attribute == "requires" or is_fence_device(cib, element)):
+        return []
+    from quorate.core.doctor import format_dangerous_settings
+
+    return format_dangerous_settings(cib, int(session.call.now()))
 
 
 def _refuse_mask(session: Session, args: list[str], set_tag: str) -> None:

@@ -1,0 +1,75 @@
+"""The finding about fence devices that are configured for different nodes, but control the same machine.
+
+Fencing one of these nodes powers off the other, while the target keeps running and counts as off. Addresses are
+compared as they are written: no name is resolved.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from quorate.model.cib import Cib
+from quorate.model.cib.remotes import remote_nodes_in
+from quorate.model.fencing.agents import agent_limitation
+from quorate.model.fencing.configuration import fencing_levels, node_attributes, read_devices
+from quorate.model.fencing.devices import FenceDevice
+from quorate.model.secrets import MARK, MASKED
+from quorate.model.sentences import say
+
+from .fencing import SINGLE_HOST_BMC_AGENTS, is_single_target
+from .findings import Finding, Severity, location_in_configuration
+
+CODE = "same-machine"
+# The parameters of fence-agents that tell apart machines with the same address and plug.
+_SELECTORS = (
+    *("target", "systems_uri", "switch", "managed", "suborg", "vmware_datacenter", "pve_node", "namespace"),
+    *("region", "zone", "project", "resourceGroup", "subscriptionId", "cloud", "auth_url", "instance", "kubeconfig"),
+    *("multicast_address", "channel_address", "serial_device", "url"),
+)
+_STANDARD_PORTS = ("22", "23", "80", "161", "443", "623")  # Any other port may be forwarded to another machine.
+
+
+def findings(cib: Cib) -> Iterator[Finding]:
+    """Yield a finding for each device that would fence a node through the BMC or the plug of another node."""
+    first_users: dict[tuple[str, ...], tuple[str, str]] = {}
+    for node, device in _assignments(cib):
+        users = [first_users.setdefault(outlet, (node, device.id)) for outlet in _outlets(device, node)]
+        for other_node, other_id in dict.fromkeys(users):
+            # One BMC for several nodes has a finding of its own, `device-for-anybody`.
+            if other_node == node or (other_id == device.id and is_single_target(device)):
+                continue
+            device_ids = tuple(dict.fromkeys((other_id, device.id)))
+            yield Finding(
+                code=CODE,
+                severity=Severity.UNSAFE,
+                problem=say("doctor.same-machine", devices=device_ids, first=other_node, second=node),
+                location=location_in_configuration(device.id),
+                remedy=say("doctor.correct-address-or-plug"),
+                remedy_lines=(f"crm configure edit {' '.join(device_ids)}",),
+            )
+
+
+def _assignments(cib: Cib) -> Iterator[tuple[str, FenceDevice]]:
+    """Yield each node with each power device that names it, or that its levels name."""
+    devices = [device for device in read_devices(cib) if agent_limitation(device.agent) is None]
+    names = (element.get("uname", "") for element in cib.configuration.iterfind("nodes/node"))
+    for node in dict.fromkeys((*names, *remote_nodes_in(cib.configuration))) if devices else ():
+        level_ids = {id for level in fencing_levels(cib, node, node_attributes(cib, node)) for id in level}
+        for device in devices:
+            if node in device.hosts or (not device.hosts and device.id in level_ids):
+                yield node, device
+
+
+def _outlets(device: FenceDevice, node: str) -> list[tuple[str, ...]]:
+    """Return a key for each BMC or plug that the device switches to fence the node, unless a part of it is secret."""
+    parameters = device.parameters
+    address = parameters.get("ip") or parameters.get("ipaddr") or ""
+    plugs = parameters.get("plug") or parameters.get("port") or "dynamic"
+    if plugs.lower() == "dynamic":
+        plugs = device.node_alias(node)
+    if device.agent in SINGLE_HOST_BMC_AGENTS and is_single_target(device):
+        address, plugs = address or plugs, ""
+    port = parameters.get("ipport") or parameters.get("udpport") or ""
+    endpoint = (address.strip("[] ").lower() or device.agent, "" if port in _STANDARD_PORTS else port)
+    keys = ((*endpoint, *(parameters.get(name, "") for name in _SELECTORS), plug) for plug in plugs.split(","))
+    return [key for key in keys if MARK not in key and MASKED not in key]
