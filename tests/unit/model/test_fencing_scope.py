@@ -10,7 +10,7 @@ from tests.build import cib, clone, device, meta, parameters, primitive
 
 WEB, BMC, NEW_BMC = primitive("web"), device("bmc", password="old"), device("bmc", password="new")
 LOGIN = '<instance_attributes id-ref="bmc-parameters"/>'
-PASSWORD = '<instance_attributes id="own"><nvpair id-ref="bmc-parameters-password"/></instance_attributes>'
+PASSWORD = '<instance_attributes id="own"><nvpair id-ref="bmc-password"/></instance_attributes>'
 LEVEL = '<fencing-topology><fencing-level id="l" target="n2" index="1" devices="bmc"/></fencing-topology>'
 PLAIN = cib(WEB + BMC)
 

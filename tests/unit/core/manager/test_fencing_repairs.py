@@ -31,7 +31,7 @@ def write(nodes, xml, section="resources", node="n1", user="root"):
     request = change(
         nodes.now, f"<configuration><{section}>{xml}</{section}></configuration>".encode(), "configuration"
     )
-    nodes.give(node, ev.Asked(client=1, request=request, user=user))
+    nodes.give(node, ev.Asked(client=1, request=request, user=user, uid=0 if user == "root" else 1000))
     nodes.later(100)
     answers = (effect.answer for effect in nodes.effects[node] if isinstance(effect, fx.AnswerClient))
     return next(answer for answer in answers if answer.serial == request.serial)

@@ -99,7 +99,7 @@ def _poison_pill_waits_ms(cib: Cib) -> list[int]:
 
 def format_refusal(cluster: ClusterKnowledge, node: str) -> Sentence:
     """Return why a survivor refuses a change that is no repair. It names no device, because ACLs may hide them."""
-    return say("refusals.node-not-fenced" if cluster.options.stonith_enabled else "refusals.node-not-off", node=node)
+    return say("refusals.node-not-off" if cluster.options.stonith_enabled else "refusals.node-not-back", node=node)
 
 
 def find_lasting_loss(

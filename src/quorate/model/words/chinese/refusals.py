@@ -23,9 +23,9 @@ SENTENCES: Mapping[str, str] = {
     "no-section": "CIB 中没有这样的部分或元素",
     "slow-search": "搜索 {search} 可能耗时过长，集群管理进程不执行它：请读取该部分，然后在其中搜索",
     "no-quorum": "集群的这一侧没有达到法定票数，不能更改配置",
-    "node-not-off": "在 {node} 恢复或确认已关机之前，集群的这一侧不能更改配置。请启动它或恢复连接。"
+    "node-not-back": "在 {node} 恢复或确认已关机之前，集群的这一侧不能更改配置。请启动它或恢复连接。"
     "仅当确定它已断电时：stonith_admin --confirm {node}",
-    "node-not-fenced": (
+    "node-not-off": (
         "在 {node} 恢复或被隔离之前，本分区只能更改隔离设备和隔离级别。请恢复 {node}，或用一次单独的更改修复隔离配置："
         "`crm status` 会说明问题所在。仅当确定 {node} 已断电时：stonith_admin --confirm {node}"
     ),

@@ -45,11 +45,11 @@ SENTENCES: Mapping[str, str] = {
         "{search!r} may take long, so the cluster's manager does not evaluate it: query the section and search in that"
     ),
     "no-quorum": "this partition may not change the configuration: no quorum",
-    "node-not-off": (
+    "node-not-back": (
         "this partition may not change the configuration until {node} is back or known to be off. Start or reconnect "
         "it. Only if it is definitely powered off: stonith_admin --confirm {node}"
     ),
-    "node-not-fenced": (
+    "node-not-off": (
         "until {node} is back or fenced, this partition may change only fence devices and fencing levels. Bring {node} "
         "back, or repair the fencing in a change of its own: `crm status` says what is wrong. Only if {node} is "
         "definitely powered off: stonith_admin --confirm {node}"
