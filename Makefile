@@ -97,6 +97,8 @@ help-all:
 	@echo "make soak-claims the store on live nodes: 10,000 claims at once, long histories under faults, each refusal, an upgrade and the way back"
 	@echo "make soak-access a read-only user and a restricted operator send random requests to a live cluster, for HOURS=1 or MINUTES=... (SEED=1)"
 	@echo "make simulate    SEEDS=2000 simulated clusters with faults"
+	@echo "make simulate-races  SEEDS=2000 simulated splits of a pair with slow, failing and repaired fence devices (SEED=0: the first)"
+	@echo "make soak-races  50 such splits on live pairs"
 	@echo "make simulate-self-fencing  SEEDS=2000 simulated runs of failover without a fence device"
 	@echo "make simulate-services  SEEDS=2000 simulated gaps and crashes of a service, with events and with polling only"
 	@echo "make simulate-addresses  SEEDS=2000 simulated runs of a harmless virtual IP beside a database"
@@ -389,6 +391,13 @@ soak-access: .venv/.ready packages
 
 simulate: .venv/.ready
 	@$(BIN)/quorate simulate --seeds $(SEEDS)
+
+.PHONY: simulate-races soak-races
+simulate-races: .venv/.ready
+	@$(PYTHON) -m tests.simulation.fence_races --seeds $(SEEDS) --first $(or $(SEED),0)
+
+soak-races: .venv/.ready packages
+	@$(BIN)/pytest -m soak -n $(or $(JOBS),10) -rP tests/cluster/test_fence_races.py
 
 simulate-self-fencing: .venv/.ready
 	@$(BIN)/quorate simulate --self-fencing --seeds $(SEEDS)

@@ -8,6 +8,7 @@ from __future__ import annotations
 import functools
 import json
 import math
+import re
 import statistics
 import subprocess
 import sys
@@ -41,7 +42,7 @@ IDLE_SETTLE_S, IDLE_WINDOW_S_MIN, IDLE_TOTAL_S_MIN = 20, 20, 60
 # Both stacks run these on the measured node before it idles, because a daemon may keep the memory that they need.
 IDLE_COMMANDS = (("crm_mon", "-1"), ("crm_mon", "-1", "--output-as=xml"), ("cibadmin", "--query"))
 SCHEDULER_SIZE, SCHEDULER_RUNS = (8, 210), 3
-PEER_DEADTIME = "3s"
+PRIORITY = '<meta_attributes id="favor"><nvpair id="favor-priority" name="priority" value="1"/></meta_attributes>'
 
 # A group takes the names that are wanted, in its own order, and the repeat count. It yields the rows for each name.
 Group = Callable[[Sequence[str], int], Iterator[list[Row]]]
@@ -102,46 +103,27 @@ def _compare_kills(sides: Sequence[Side], repeat: int) -> Row:
 
 
 def compare_two_nodes(names: Sequence[str], repeat: int) -> Iterator[list[Row]]:
-    """Cut the active node off. The targets apply to the peer with its default `consensus`."""
-    stacks = (QuorateStack(), PeerStack(), *([EqualTimersPeerStack()] if "cut" in names else []))
-    name = "Two nodes, all links of the active one cut"
+    """Cut the active node off. Both stacks have a fencing delay of 15 s."""
     method = (
         f"IPaddr2 and nginx, a request every {outages.CLIENT_EVERY_MS} ms. The node also loses its cable to the fence "
-        'device. "Defaults" means a token of 1 s on both stacks, and no other timer set: quorate gives one node a head '
-        "start, and the peer has no fencing delay and waits 1.2 s for consensus. The first cut is the first use of the "
-        f"fence device. A restart cuts the power of both nodes; the peer then has `dc-deadtime={PEER_DEADTIME}`, to boot sooner."
+        "device. Both stacks have a token of 1 s. quorate has its automatic fencing delay of 15 s, and the peer has "
+        "`priority-fencing-delay=15s`."
     )
-    row = functools.partial(Row, unit="s", method=method)
-    with start_sides(stacks, TWO, [web_group_configuration(TWO)] * len(stacks)) as sides:
-        pair = sides[:2]
-        ours, theirs = take_turns(pair, 1, _cut_active_node, functools.partial(restore, sides))
-        if "cut" in names:
-            first = row(name=f"{name}; defaults, the first cut", ours=ours, theirs=theirs)
-            ours, theirs, tuned = take_turns(sides, repeat, _cut_active_node, functools.partial(restore, sides))
-            sides[2].lab.close()
-            yield [
-                row(name=f"{name}; defaults", ours=ours, theirs=theirs, target=1.25),
-                first,
-                row(name=f"{name}; equal timers", ours=ours, theirs=tuned),
-            ]
-        if "restart" in names:
-            restore(pair)
-            pair[1].lab.run(TWO[0], ["crm_attribute", "--name", "dc-deadtime", "--update", PEER_DEADTIME])
-            wait_until_idle(pair[1].lab)
-            ours, theirs = take_turns(pair, repeat, _cut_active_node, functools.partial(_restart, pair))
-            yield [row(name=f"{name}; defaults, after a restart of both", ours=ours, theirs=theirs, target=1.25)]
+    automatic = web_group_configuration(TWO)
+    delayed = msgspec.structs.replace(
+        automatic,
+        properties={**automatic.properties, "priority-fencing-delay": "15s"},
+        resources=tuple(re.sub("(<group [^>]*>)", rf"\1{PRIORITY}", resource) for resource in automatic.resources),
+    )
+    with start_sides((QuorateStack(), PeerStack()), TWO, [automatic, delayed]) as sides:
+        ours, theirs = take_turns(sides, repeat, _cut_active_node, functools.partial(restore, sides))
+    name = "Two nodes, all links of the active one cut; equal fencing delays"
+    yield [Row(name=name, unit="s", method=method, ours=ours, theirs=theirs, target=1.0)]
 
 
 def _cut_active_node(side: Side) -> float:
     with outages.watch_service(side.lab) as victim:
         return outages.cut_node(side.lab, victim)
-
-
-def _restart(sides: Sequence[Side]) -> None:
-    for _, lab in sides:
-        for node in lab.plan.nodes:
-            lab.power_off(node)
-    restore(sides)
 
 
 def compare_moves(names: Sequence[str], repeat: int) -> Iterator[list[Row]]:
@@ -247,12 +229,12 @@ def compare_schedulers(names: Sequence[str], repeat: int) -> Iterator[list[Row]]
 
 GROUPS: Mapping[tuple[str, ...], Group] = {
     ("cib", "killed"): compare_three_nodes,
-    ("cut", "restart"): compare_two_nodes,
+    ("cut",): compare_two_nodes,
     ("move",): compare_moves,
     ("idle",): compare_idle_nodes,
     ("scheduler",): compare_schedulers,
 }
-NAMES = ("killed", "cut", "restart", "move", "idle", "cib", "scheduler")  # This is the order of the table.
+NAMES = ("killed", "cut", "move", "idle", "cib", "scheduler")  # This is the order of the table.
 
 
 def run_groups(groups: Mapping[tuple[str, ...], Group], wanted: Sequence[str], repeat: int, report: Report) -> bool:

@@ -175,7 +175,6 @@ def cut_links(stack: ClusterStack, repeat: int) -> list[Figure]:
     )
     if stack.name != "quorate":
         return [without]
-    method = f"{method}; the first times, the other node does not know yet how fast the power switch is"
     return [without, Figure(name=name, unit="s", samples=tuple(_cut_outages(stack, repeat, {})), method=method)]
 
 

@@ -1,65 +1,98 @@
-/* Two nodes that have lost each other and may both fence, with turns that count from the last heartbeats.
+/* Two nodes that have lost each other and may both fence. Each has a topology of two levels.
 
-   A tick is a tenth of a token timeout. Time 0 is the anchor of the active node: a token after it sent the last heartbeat
-   that was echoed. The standby heard that one or a later one, so its anchor is `skew` ticks later. Each node may be late
-   for any time, before it decides and before its agent starts. Any command may fail. One that works cannot be revoked. */
+   A tick is half a token timeout. Time 0 is the anchor of the active node, and the standby's is `skew` ticks later. Each
+   node may be late for any time, before it decides and before its agent starts. Any command may fail, and any level may be
+   tried again. A command that works cannot be revoked. A repair may give a node a device that is slower than all others. */
 
-#define POWER_OFF 8            /* the longest fencing that the delay allows for */
-#define DELAY (20 + POWER_OFF)
-#define FIRST_TURN 12          /* of the active node; the standby begins early by the rest of the two tokens */
-#define TURN 9
-#define OTHER_TURN (no_short_turns -> TURN : 5)
-#define SKEW_MAX 15            /* a token, and heartbeat intervals */
-#define END (5 * DELAY)
+#define SKEW 4                 /* two tokens */
+#define GUARD (no_guard -> 2 : 3)
+#define SKEW_MAX 3             /* a token, and two heartbeat intervals */
+#define RETRIES 6
+#define SLOW 130               /* the device that a long turn has room for */
+#define CYCLE 4                /* turns, of which the last two are long; the code has 16 */
+#define MAX(a, b) ((a) > (b) -> (a) : (b))
+#define SPAN(i) (MAX(device[2 * i] + device[2 * i + 1], MAX(device[2 * i], device[2 * i + 1]) + RETRIES))
 
 c_decl {
 \#include <stdlib.h>
 \#include <string.h>
 \#define WITHOUT(word) (getenv("WITHOUT") && strstr(getenv("WITHOUT"), " " word " "))
+\#define WITH(word) (getenv("WITH") && strstr(getenv("WITH"), " " word " "))
 }
-hidden byte no_expiry, no_echo, no_short_turns, no_first_turn_limit;
-hidden byte both_off;
+hidden byte no_deadline, no_guard, no_device_time, no_shared_schedule, no_long_turns, slow_devices;
+hidden byte both_off, no_turn;
 
-short time;
-byte skew;
-bit  decided[2];       /* it has ordered its agent, which has not started yet */
-short deadline[2];     /* the end of the turn in which it did */
-byte command[2];       /* 1 + ticks until its working command must have switched the other node off */
+byte device[4];        /* ticks until the power is off: two levels for each node */
+short length[2];       /* of a later turn, as each node computes it */
+byte turn[2];          /* the turn that each node believes it is; after CYCLE comes 1 again */
+short left[2];         /* ticks until that turn ends */
+byte decided[2];       /* the time of the device whose agent it has ordered, which has not started yet */
+bit  expired[2];       /* the last moment for that start has passed */
+byte command[2];       /* ticks until its working command has switched the other node off, at the latest */
 
-/* Without the echo, the active node counts from when it last heard its peer. That may be as much later. */
-#define CLOCK(i) ((i) == 0 -> (no_echo -> time - skew : time) : (no_echo -> time : time - skew))
-#define PHASE(i) (((i) == 0 -> CLOCK(0) : CLOCK(1) - DELAY) % (2 * DELAY))
-#define LENGTH(i) ((i) == 1 -> OTHER_TURN : (CLOCK(0) < 2 * DELAY -> FIRST_TURN + no_first_turn_limit : TURN))
-#define IS_OPEN(i) (CLOCK(i) >= ((i) == 0 -> 0 : FIRST_TURN + POWER_OFF) && PHASE(i) <= LENGTH(i))
+#define LENGTH(i) (turn[i] >= CYCLE - 1 && !no_long_turns -> MAX(length[i], SKEW + SLOW + RETRIES) : length[i])
+#define FITS(i, time) (turn[i] % 2 == i && left[i] >= (no_device_time -> device[2 * i] : time) + GUARD)
+#define MAY_ORDER(i, time) (!decided[i] && !command[i] && FITS(i, time))
 
-inline act(i) {
+inline choose(time) {
   if
-  :: !decided[i] && !command[i] && IS_OPEN(i) -> decided[i] = 1; deadline[i] = time + LENGTH(i) - PHASE(i)
-  :: decided[i] -> decided[i] = 0; deadline[i] = 0   /* the agent is refused, or its command fails */
-  :: decided[i] && (time <= deadline[i] || no_expiry) ->
-     both_off = command[1 - i] > 1;
-     assert(!both_off);
-     decided[i] = 0; deadline[i] = 0; command[i] = POWER_OFF + 1
+  :: time = 1
+  :: time = 20
+  :: slow_devices -> time = 120
   fi
 }
 
+inline act(i) {
+  if
+  :: MAY_ORDER(i, device[2 * i]) -> decided[i] = device[2 * i]
+  :: MAY_ORDER(i, device[2 * i + 1]) -> decided[i] = device[2 * i + 1]
+  :: MAY_ORDER(i, SLOW) -> decided[i] = SLOW
+  :: no_shared_schedule && length[i] < SKEW + SLOW -> length[i] = SKEW + SLOW   /* a repair moves its turns */
+  :: decided[i] -> decided[i] = 0; expired[i] = 0   /* the agent is refused, or its command fails */
+  :: decided[i] && (!expired[i] || no_deadline) ->
+     both_off = command[1 - i] > 0;
+     assert(!both_off);
+     command[i] = decided[i]; decided[i] = 0; expired[i] = 0
+  fi
+}
+
+inline tick(i) {
+  left[i]--;
+  if
+  :: !left[i] ->
+     turn[i] = turn[i] % CYCLE + 1;
+     left[i] = LENGTH(i);
+     no_turn = turn[i] % 2 == i && (!FITS(i, SPAN(i)) || (turn[i] >= CYCLE - 1 && !FITS(i, SLOW)));
+     assert(!no_turn)
+  :: else
+  fi;
+  expired[i] = decided[i] && (expired[i] || !FITS(i, decided[i]));
+  decided[i] = (expired[i] && !no_deadline -> 0 : decided[i]);   /* it can only be refused now */
+  expired[i] = expired[i] && decided[i];
+  command[i] = (command[i] -> command[i] - 1 : 0)
+}
+
 active proctype race() {
+  byte skew;
   c_code {
-    no_expiry = WITHOUT("turn-expires");
-    no_echo = WITHOUT("echo-anchor");
-    no_short_turns = WITHOUT("short-turns");
-    no_first_turn_limit = WITHOUT("first-turn-limit");
+    no_deadline = WITHOUT("start-deadline");
+    no_guard = WITHOUT("guard");
+    no_device_time = WITHOUT("device-time");
+    no_shared_schedule = WITHOUT("shared-schedule");
+    no_long_turns = WITHOUT("long-turns");
+    slow_devices = WITH("slow-devices");
   };
-  select(skew : 0 .. SKEW_MAX);
-  do
+  atomic {
+    choose(device[0]); choose(device[1]); choose(device[2]); choose(device[3]);
+    select(skew : 0 .. SKEW_MAX);
+    length[0] = SKEW + MAX(SPAN(0), SPAN(1));
+    length[1] = length[0];
+    left[0] = SKEW + SPAN(0);
+    left[1] = left[0] + skew
+  };
+  do   /* It ends when a command has taken effect: one node is off, and sends nothing more. */
   :: atomic { act(0) }
   :: atomic { act(1) }
-  :: command[0] == 1 || command[1] == 1 || time == END -> break   /* one node is off, and sends nothing more */
-  :: d_step {
-       command[0] != 1 && command[1] != 1 && time < END ->
-       time++;
-       command[0] = (command[0] -> command[0] - 1 : 0);
-       command[1] = (command[1] -> command[1] - 1 : 0)
-     }
+  :: d_step { command[0] != 1 && command[1] != 1 -> tick(0); tick(1) }
   od
 }

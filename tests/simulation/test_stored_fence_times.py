@@ -1,4 +1,4 @@
-"""What a pair has learnt about its fence device lasts, and both halves of a split use the same time."""
+"""An observed power-off can only lengthen the fencing delay. It lasts, and both halves of a split use it."""
 
 from __future__ import annotations
 
@@ -9,16 +9,18 @@ import pytest
 from quorate.analysis.proof.times import ActionDurations
 from quorate.analysis.shell import run_crm
 from quorate.core.replication.state import ReplicatedState
-from quorate.model import entries
 from quorate.model.cib.agent_state import remove_agent_state
+from quorate.model.fencing.configuration import read_devices
 from quorate.model.fencing.stored_times import stored_fence_times
-from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.ids import SECOND
 from quorate.model.options.lookup import check_cluster_options
 from quorate.simulation.cluster import SimulatedCluster
+from tests.simulation.fence_races import Device, Pair
 from tests.simulation.pair_race import NODES, boot_ids, measure_device, measured_pair, split, survivors
 from tests.unit.tools.served_cluster import crm, start_cluster, wait
 
-MEASURED_MS, UNMEASURED_MS = 2_800, 10_000
+USUAL_MS = 15_000
+SLOW_DEVICE_MS, LENGTHENED_MS = 12_000, 23_000
 
 
 def state_of(cluster: SimulatedCluster, name: str = "n1") -> ReplicatedState:
@@ -41,52 +43,67 @@ def delay_after_split_ms(cluster: SimulatedCluster) -> int:
     split(cluster)
     wait(cluster, 3)
     managers = [node.manager for node in cluster.nodes.values() if node.manager is not None]
-    delays = [turns.delay_ns for manager in managers for turns in manager.fencer._execution.turns_by_target.values()]
+    delays = [
+        turns.schedule.first_turn_ms
+        for manager in managers
+        for turns in manager.fencer._execution.turns_by_target.values()
+    ]
     assert len(delays) == 2 and delays[0] == delays[1]
-    return delays[0] // MILLISECOND
+    return delays[0]
 
 
-def test_the_time_outlasts_a_restart_of_both_nodes() -> None:
-    cluster = measured_pair()
+def test_a_fast_device_does_not_shorten_the_delay() -> None:
+    assert delay_after_split_ms(measured_pair()) == USUAL_MS
+
+
+def test_the_time_outlasts_a_faster_fencing_and_a_restart_of_both_nodes() -> None:
+    cluster = measure_device(measured_pair(SLOW_DEVICE_MS))
     restart_both(cluster)
     assert not state_of(cluster).fences
-    assert delay_after_split_ms(cluster) == pytest.approx(MEASURED_MS, abs=50)
+    assert delay_after_split_ms(cluster) == pytest.approx(LENGTHENED_MS, abs=50)
 
 
-def test_the_time_outlasts_a_cleanup_of_the_history() -> None:
-    cluster = measured_pair()
-    for name in NODES:
-        state_of(cluster, name).fences.clear()
-    assert delay_after_split_ms(cluster) == pytest.approx(MEASURED_MS, abs=50)
-
-
-def test_a_faster_fencing_does_not_replace_a_slower_one() -> None:
-    cluster = measured_pair(2_000)
-    restart_both(cluster)
-    restart_both(measure_device(cluster))
-    assert delay_after_split_ms(cluster) == pytest.approx(5_000, abs=50)
-
-
-@pytest.mark.parametrize(("device_ms", "shortest_ms"), [(300, UNMEASURED_MS), (9_000, 15_500)])
-def test_a_changed_device_is_unmeasured_but_not_faster(device_ms: int, shortest_ms: int) -> None:
-    cluster = measured_pair(device_ms)
+def test_a_changed_device_is_not_assumed_to_be_faster() -> None:
+    cluster = measured_pair(SLOW_DEVICE_MS)
     crm(cluster, "-F resource param power set pcmk_reboot_retries 3")
-    restart_both(cluster)
-    assert delay_after_split_ms(cluster) >= shortest_ms
+    measure_device(cluster)
+    assert delay_after_split_ms(cluster) == pytest.approx(LENGTHENED_MS, abs=50)
 
 
 def test_the_time_can_be_deleted() -> None:
-    cluster = measured_pair()
+    cluster = measured_pair(SLOW_DEVICE_MS)
     crm(cluster, "configure delete quorate-fence-times")
-    restart_both(cluster)
-    assert delay_after_split_ms(cluster) >= UNMEASURED_MS
+    wait(cluster, 5)
+    assert delay_after_split_ms(cluster) == USUAL_MS
 
 
-def test_the_time_is_ignored_with_an_older_release(monkeypatch: pytest.MonkeyPatch) -> None:
-    cluster = measured_pair()
-    monkeypatch.setattr(entries, "STORED_FENCE_TIMES", entries.RULES + 1)
-    restart_both(cluster)
-    assert delay_after_split_ms(cluster) >= UNMEASURED_MS
+def test_a_target_that_was_off_already_gives_no_time() -> None:
+    cluster = start_cluster(Path("/unused"), NODES)
+    cluster.nodes["n2"].power_off()
+    wait(cluster, 60)
+    assert any(fence.result and fence.result.confirmed for fence in state_of(cluster).fences.values())
+    assert not stored_fence_times(state_of(cluster).cib)
+
+
+def test_only_the_device_that_stopped_the_target_gets_a_time() -> None:
+    pair = Pair({"kdump": Device("n2", 0, {"timeout": 30}, "fence_kdump"), "bmc": Device("n2", 3, {"delay": 5})})
+    pair.test_fencing("n2")
+    times = stored_fence_times(state_of(pair.cluster).cib)
+    assert {name: time.longest_ms for name, time in times.items()} == {"device-bmc": pytest.approx(3_000, abs=50)}
+
+
+@pytest.mark.parametrize(
+    ("stored_ms", "is_tested", "delay_ms"),
+    [(300, False, USUAL_MS), (SLOW_DEVICE_MS, False, LENGTHENED_MS), (SLOW_DEVICE_MS, True, USUAL_MS)],
+)
+def test_a_time_of_an_earlier_release_lengthens_the_delay_until_a_test(
+    stored_ms: int, is_tested: bool, delay_ms: int
+) -> None:
+    cluster = start_cluster(Path("/unused"), NODES)
+    agent = read_devices(state_of(cluster).cib)[0].agent
+    crm(cluster, f"-F configure property quorate-fence-times: fence-time-{agent}={stored_ms}")
+    wait(cluster, 5)
+    assert delay_after_split_ms(measure_device(cluster) if is_tested else cluster) == delay_ms
 
 
 def test_a_proof_without_a_recording_uses_the_stored_time() -> None:

@@ -95,8 +95,9 @@ LOST_HISTORIES = 12  # A cleanup keeps the history of a node that is lost and no
 # last heartbeats.
 STORED_FENCE_TIMES = 13
 FABRIC_FENCES = 14  # A node that keeps running refutes no fabric device, whatever its agent.
+CONFIGURED_TURNS = 15  # The turns of a fence race follow from the configuration, and each covers a whole topology.
 # The newest rule version that this release supports. Each shared setting has a rule version too.
-RULES = max(FABRIC_FENCES, *(key.rules for key in SHARED_KEYS.values()))
+RULES = max(CONFIGURED_TURNS, *(key.rules for key in SHARED_KEYS.values()))
 
 
 class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):

@@ -83,6 +83,8 @@ def format_status(reply: protocol.StatusReply) -> str:
         lines.append(f"  {node.id:>4}  {node.name:<{width}}  {format_node_state(node)}  votes {node.votes}")
     if reply.promises:
         lines += ["", *(f"Promise:  {text}" for text in format_promises(reply))]
+    if reply.fence_race is not None:
+        lines += ["", f"Split:    {format_fence_race(reply.fence_race)}"]
     down_links = [link for link in reply.links if not link.up]
     if reply.links:
         lines += [
@@ -102,6 +104,16 @@ def format_status(reply: protocol.StatusReply) -> str:
             "monitor notices when they exit",
         ]
     return "\n".join(map(escape_one_line, lines)) + "\n"
+
+
+def format_fence_race(race: protocol.FenceRacePrediction) -> str:
+    first_time, second_time = (
+        f"after {wait_ms / 1000:g} s" if wait_ms else "at once"
+        for wait_ms in (race.first_after_ms, race.second_after_ms)
+    )
+    verdict = f"{race.first} wins if it is alive" if race.has_turns else "both nodes may be powered off"
+    random_text = f", plus up to {race.random_ms / 1000:g} s at random" if race.random_ms else ""
+    return f"{verdict}: {race.first} would fence {first_time}, and {race.second} {second_time}{random_text}"
 
 
 def format_node_state(node: protocol.NodeInfo) -> str:

@@ -165,7 +165,7 @@ def _address_agent_candidates(verdict: FaultVerdict, cib: Cib) -> Iterator[Remed
 def _fence_race_candidates(cib: Cib) -> Iterator[RemedyCandidate]:
     """Yield fencing delays for two nodes that fence each other.
 
-    One node must wait longer than a fence device needs to act. A device's own delay would override the cluster's, so
+    One node must wait longer than a fence device needs to act. A device's own delay would be added to the cluster's, so
     the candidates also delete the devices' delays.
     """
     delay_removals = [

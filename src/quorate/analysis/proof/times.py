@@ -16,11 +16,10 @@ import msgspec
 
 from quorate.analysis.incidents.facts import Fact, FactKind, FactReader, fencing_duration_ns
 from quorate.analysis.replay.sources import RecordingSegment, find_recordings
-from quorate.core.fencing.race import measured_durations
 from quorate.core.prediction.timetable import COUNTERPARTS
-from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import Cib
 from quorate.model.fencing.configuration import read_devices
+from quorate.model.fencing.stored_times import longest_stored_ms
 from quorate.model.ids import MILLISECOND
 from quorate.model.state.recording import DIRECTORY
 from quorate.model.values import parse_digits
@@ -99,12 +98,9 @@ class ActionDurations:
                 _keep_longest(self._longest_ms, key, ms)
             else:
                 self._usual_ms.setdefault(key[:2], {})[key[2]] = ms
-        # The fencing delay follows from the stored times, so a device that the recording lacks must follow them too.
-        devices = read_devices(cib)
-        stored_ms = measured_durations(ReplicatedState(cib=cib), devices, counts_stored=True)
-        for device in devices:
-            if device.agent in stored_ms:
-                self._usual_ms.setdefault((device.id, FENCE_OPERATION), {"": stored_ms[device.agent]})
+        for device in read_devices(cib):
+            if stored_ms := longest_stored_ms(cib, device):
+                self._usual_ms.setdefault((device.id, FENCE_OPERATION), {"": stored_ms})
 
     def is_measured(self, resource: str, operations: Iterable[str] = ("start", "stop")) -> bool:
         """Return whether any of these actions of the resource was measured."""

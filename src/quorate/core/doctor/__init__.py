@@ -145,6 +145,7 @@ FINDING_CODES = (
     "fencing-untested",
     "fencing-test-old",
     "head-start-short",  # the fencing delay is too short
+    "fencing-delay-long",
     "shared-power",  # a node can be fenced only by its own BMC
     "policy-ignore",
     "policy-overrides-arbiter",

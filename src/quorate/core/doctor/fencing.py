@@ -13,26 +13,23 @@ cluster. `say` builds a localized message from its code.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from itertools import combinations
 
-from quorate.core.fencing.last_owners import resource_priority
-from quorate.core.fencing.race import fencing_delay_ms, measured_durations
 from quorate.core.fencing.watchdog_fencing import WATCHDOG_DEVICE
 from quorate.core.replication.apply import SELF_FENCING_DEVICE
-from quorate.core.replication.state import ReplicatedState
 from quorate.core.scheduler.constraints.defence import ACCEPTED, REFUSED, TWO_NODE_DEFENCE_OPTION
 from quorate.model.arbiters import Nature
 from quorate.model.cib import Cib, effective_option_name
 from quorate.model.fencing.advice import UnfenceableNode, option_findings, unfenceable_nodes, ways_to_fence
 from quorate.model.fencing.agents import can_stop_node
 from quorate.model.fencing.configuration import is_device_starting, node_attributes, nodes_running_device, read_devices
-from quorate.model.fencing.devices import DELAY_OPTIONS, FenceDevice
+from quorate.model.fencing.devices import FenceDevice
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings import Settings
 from quorate.model.state.fencings import MANUAL_DEVICE, FencingAttempts, merge_attempts
 from quorate.model.values import is_true
 
 from .facts import DoctorFacts, SplitBrainProtection
+from .fencing_delay import fencing_delay_findings
 from .findings import CONFIGURATION_LOCATION, Finding, Severity, as_sentence, location_in_configuration
 from .harmless import unfenced_ids
 from .primitives import agent_spec_of, all_primitives
@@ -49,7 +46,6 @@ _ADD_LOCK_ARBITER_COMMAND = (
     "quorate arbiter add office lock url=https://HOST:5480 server_ca=/etc/quorate/arbiter.crt "
     "token_file=/etc/quorate/lock-token"
 )
-ASSUMED_POWER_OFF_S = 5  # the time that a BMC is assumed to need to power off, if it was never measured
 _DAY_S = 86_400
 _SHOW_FAILURES_COMMAND = "crm_mon -1"
 _SHOWN_NODES_MAX = 4  # commands are shown for this many nodes; those for the others are similar
@@ -117,7 +113,7 @@ def fencing_findings(facts: DoctorFacts, protection: SplitBrainProtection) -> It
         {unfenceable_node.node for unfenceable_node in unfenceable},
         both_may_continue=protection.both_may_continue,
     )
-    yield from _check_fencing_delay(facts, protection)
+    yield from fencing_delay_findings(facts, protection)
 
 
 def _check_no_device(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
@@ -501,80 +497,3 @@ def _query_commands(facts: DoctorFacts, node: str) -> tuple[str, ...]:
 
 def _test_commands(nodes: Sequence[str]) -> tuple[str, ...]:
     return tuple(f"stonith_admin --reboot {node}" for node in nodes)
-
-
-def _check_fencing_delay(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
-    """Yield a finding if the fencing delay is too short to decide a fence race.
-
-    If both nodes may fence each other, the one that should survive needs a lead that is longer than the device takes to
-    power off.
-    """
-    if not protection.both_may_continue or facts.cib is None:
-        return
-    names = [node.name for node in facts.settings.nodes]
-    if _is_delay_from_measurements(facts, protection.devices):
-        return
-    lead_ms = _fence_race_lead_ms(facts, protection.devices, names)
-    attempts = (
-        [facts.fencing_attempts[name] for name in names if name in facts.fencing_attempts]
-        if facts.fencing_attempts
-        else []
-    )
-    # `took_s` is measured in whole seconds, so one second is added
-    needed_s = max((attempt.took_s + 1 for attempt in attempts if attempt.succeeded_at), default=0)
-    if lead_ms > needed_s * 1000:
-        return
-    delays = [(device.id, name) for device in protection.devices for name in DELAY_OPTIONS if name in device.options]
-    yield Finding(
-        code="head-start-short",  # the fencing delay is too short
-        severity=Severity.WARNING,
-        problem=say(
-            "doctor.head-start-short" if needed_s else "doctor.head-start-unknown", lead_ms=lead_ms, needed_s=needed_s
-        ),
-        location=CONFIGURATION_LOCATION,
-        remedy=say("doctor.lengthen-lead-not-delays" if delays else "doctor.lengthen-lead"),
-        remedy_lines=(
-            *(f"crm_resource --resource {device} --delete-parameter {name}" for device, name in delays),
-            f"crm configure property priority-fencing-delay={(needed_s or ASSUMED_POWER_OFF_S) + 1}s",
-        ),
-    )
-
-
-def _is_delay_from_measurements(facts: DoctorFacts, devices: Sequence[FenceDevice]) -> bool:
-    """Return whether the fencing delay is derived from the durations in the running cluster's fencing history, or
-    from the stored ones. A configured delay overrides that.
-    """
-    if facts.options.priority_fencing_delay_ms is not None or any(device.has_delay for device in devices):
-        return False
-    successful_devices = (
-        {fence.device for fence in facts.running_cluster.status.fences if fence.state == "success"}
-        if facts.running_cluster is not None
-        else set()
-    )
-    measured_agents = {device.agent for device in devices if device.id in successful_devices}
-    if facts.cib is not None:
-        measured_agents.update(measured_durations(ReplicatedState(cib=facts.cib), devices, counts_stored=True))
-    return {device.agent for device in devices} <= measured_agents
-
-
-def _fence_race_lead_ms(facts: DoctorFacts, devices: Sequence[FenceDevice], names: Sequence[str]) -> int:
-    """Return the time by which one of two nodes is certain to fence before the other.
-
-    If no device has a delay of its own, this is the automatic fencing delay. Otherwise it follows from the devices'
-    delays, or from priority-fencing-delay if some resource has a priority.
-    """
-    cib, options = facts.cib, facts.options
-    assert cib is not None
-    if not any(device.has_delay for device in devices):
-        return fencing_delay_ms(ReplicatedState(cib=cib), options, devices, facts.settings.token_ms, counts_stored=True)
-    bounds = []
-    for name in names:
-        device_bounds = [device.delay_bounds_ms(name) for device in next(iter(ways_to_fence(cib, name, devices)), ())]
-        bounds.append((sum(min_ms for min_ms, _ in device_bounds), sum(max_ms for _, max_ms in device_bounds)))
-    gap_ms = min(max(first[0] - second[1], second[0] - first[1]) for first, second in combinations(bounds, 2))
-    resources = cib.section("resources")
-    services = resources.iterfind(".//primitive") if resources is not None else ()
-    if any(service.get("class") != "stonith" and resource_priority(cib, service.get("id", "")) for service in services):
-        spread_ms = max(max_ms for _, max_ms in bounds) - min(min_ms for min_ms, _ in bounds)
-        gap_ms = max(gap_ms, (options.priority_fencing_delay_ms or 0) - spread_ms)
-    return max(0, gap_ms)

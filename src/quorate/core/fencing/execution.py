@@ -13,8 +13,7 @@ A job continues only while the request is open, this node is permitted to fence,
 is checked again before each agent run, also after a delay. While the situation is not synced, the job waits. A running
 agent is never interrupted, because half a reboot is worse than a whole one.
 
-In a *fence race*, both partitions may fence each other. After a failure they retry in alternating time slots, their
-*turns*.
+In a *fence race*, both partitions may fence each other. An agent then starts only in one of this partition's *turns*.
 
 A device runs at most `pcmk_action_limit` actions at once; further ones are queued here. The device's own monitor is not
 counted, because a hung monitor must not hold up a fencing; `host/agents/fence_sessions` keeps the two apart.
@@ -23,7 +22,7 @@ counted, because a hung monitor must not hold up a fencing; `host/agents/fence_s
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 import msgspec
 
@@ -44,10 +43,13 @@ from quorate.model.fencing.devices import (
     FenceDevice,
     timeout_message,
 )
+from quorate.model.fencing.stored_times import StoredFenceTime
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.words import in_words
 
+from .device_times import is_passive
+from .observations import PowerOffWatch
 from .plan import (
     REASON_CHARS_MAX,
     FenceLevel,
@@ -61,8 +63,10 @@ from .plan import (
     steps_of,
     truncate_reason,
 )
-from .race import yields_to_earlier_request
-from .turns import FenceRaceTurns
+from .race import node_id, yields_to_earlier_request
+from .race_delays import AnyTurns
+from .race_times import DETECTION_SKEW_TOKENS
+from .turns import AgentRun, Turns
 from .unfencing import must_stay_fenced, unfencing_obstacle
 from .wall import WallTime
 from .watchdog_fencing import SelfFenceWaits, self_fence_waits
@@ -121,6 +125,7 @@ class FenceJob(msgspec.Struct):
     status_probes: set[str] = msgspec.field(name="looks", default_factory=set)
     # The next agent run begins a try: it is the first of a level, or repeats a failed action. It must begin in a turn.
     begins_try: bool = True
+    power_off_watch: PowerOffWatch = msgspec.field(default_factory=PowerOffWatch)  # That of the current level.
 
     @property
     def is_irrevocable(self) -> bool:
@@ -144,12 +149,14 @@ class FenceExecution:
     ) -> None:
         self.node = node
         self._leave_view_ns = LEAVE_VIEW_NS + LEAVE_VIEW_TOKENS * token_ms * MILLISECOND
+        self._notice_ns = DETECTION_SKEW_TOKENS * token_ms * MILLISECOND
         self.jobs: dict[str, FenceJob] = {}
         self.unapplied_results: dict[str, entries.FenceResult] = {}
         # For the successes among `unapplied_results`: how long the devices took, also if the target was off already.
         self.device_ms_by_request: dict[str, int] = {}
         # By target: the turns in the fence races in which this node has requested fencing.
-        self.turns_by_target: dict[str, FenceRaceTurns] = {}
+        self.turns_by_target: dict[str, AnyTurns] = {}
+        self.observed_times: dict[str, StoredFenceTime] = {}  # Those that may not be in the configuration yet.
         self._agent_capabilities = agent_capabilities  # What each fence agent supports, by agent name.
         self._wall = wall
         # Device id -> (time of the read, hosts, the device's configuration at that time).
@@ -166,7 +173,7 @@ class FenceExecution:
             sorted({key for key, job in self.jobs.items() if not job.is_result_submitted} | set(self.unapplied_results))
         )
 
-    def turns_against(self, target: str, boot_id: str) -> FenceRaceTurns | None:
+    def turns_against(self, target: str, boot_id: str) -> AnyTurns | None:
         """Return this partition's turns if it is in a fence race against this boot of the target."""
         turns = self.turns_by_target.get(target)
         return turns if turns is not None and turns.boot_id == boot_id else None
@@ -226,20 +233,20 @@ class FenceExecution:
             self._start_next_level(job, now, state)
 
     def _probe_power_status(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
-        """Ask the first level's devices whether the target is already off, while this node waits in a fence race.
+        """Ask the next level that can stop the target whether it is already off, while this node waits in a fence race.
 
-        A target without power cannot fence this node, so the delay is then unnecessary. A delay that the operator has
-        configured is always kept.
+        A target without power cannot fence this node, so the delay is then unnecessary.
         """
-        has_configured_delay = options_at(state.cib, self._wall.local_time).priority_fencing_delay_ms is not None
         # `has_exclusive_fencing` means that no other partition can have permission to fence.
-        is_race = self._situation is not None and not self._situation.has_exclusive_fencing and not has_configured_delay
+        is_race = self._situation is not None and not self._situation.has_exclusive_fencing
         if not is_race or not job.was_absent or job.request.client != CONTROLLER_CLIENT:
             return
-        levels = self._levels(job.request, state)
-        devices = levels[0].devices if levels else ()
+        has_configured_delay = options_at(state.cib, self._wall.local_time).priority_fencing_delay_ms is not None
+        if has_configured_delay and not isinstance(self._turns_of(job), Turns):
+            return  # The former turns keep such a delay in full.
+        devices = _first_active_devices(job.levels[job.level_index :] or self._levels(job.request, state))
         capabilities = {device.id: self._agent_capabilities.get(device.agent, UNKNOWN_AGENT) for device in devices}
-        if any(device.self_fence_wait_ms or not capabilities[device.id].supports("status") for device in devices):
+        if any(not capabilities[device.id].supports("status") for device in devices):
             return
         for number, device in enumerate(devices):
             key = f"fence:{job.request.id}:look{number}-{(job.delay_ends_at - now) // SECOND}"
@@ -253,7 +260,7 @@ class FenceExecution:
         job.status_probes.discard(event.key)
         if event.rc != STATUS_OFF or event.timed_out:
             job.status_probes.clear()  # The results of the other probes no longer matter.
-        elif not job.status_probes and job.level_index < 0 and not job.is_result_submitted and now < job.delay_ends_at:
+        elif not job.status_probes and not job.agent_key and not job.is_result_submitted and now < job.delay_ends_at:
             self._report("notice", "fencing-at-once", job)
             job.was_off = True
             job.delay_ends_at, job.timer_fires_at = now, 0
@@ -274,6 +281,9 @@ class FenceExecution:
         jobs, and ends those that must not continue.
         """
         self._situation = situation
+        for job in self.jobs.values():
+            if (watch := job.power_off_watch).runs:
+                watch.left_at = 0 if self._is_in_view(job.request.target, state) else watch.left_at or now
         if not situation.synced:
             for job in self.jobs.values():
                 job.virtual_wait_until = 0  # The target may have rejoined in the meantime, so the wait starts over.
@@ -303,6 +313,22 @@ class FenceExecution:
             ):
                 self._continue_job(job, now, state)
         self._start_queued(now, state)
+        return self._drain_effects()
+
+    def _is_in_view(self, node: str, state: ReplicatedState) -> bool:
+        view = self._situation.view if self._situation is not None else None
+        return view is not None and node_id(state, node) in view.nodes
+
+    def on_configuration_changed(self, now: int) -> list[fx.Effect]:
+        """End the jobs that wait for a turn after a failure, so that the turn is used with the repaired devices."""
+        for job in list(self.jobs.values()):
+            is_waiting = not (job.agent_key or job.has_acted or job.is_result_submitted) and now < job.delay_ends_at
+            if not is_waiting or not isinstance(self._turns_of(job), Turns):
+                continue
+            if job.level_failure_reasons:
+                self._fail_job(job, now, reason=join_reasons(job.level_failure_reasons))
+            elif job.request.attempt > 1:
+                self._fail_job(job, now, reason=say("reasons.replanned"), is_obsolete=True)
         return self._drain_effects()
 
     @staticmethod
@@ -358,7 +384,7 @@ class FenceExecution:
         if event.is_refused:  # The turn closed before the agent could start, or the monitor had the device's session.
             job.agent_key = job.running_device = ""
             job.begins_try = True
-            self._drop_job(job) if job.is_result_submitted else self._await_next_turn(job, now)
+            self._drop_job(job) if job.is_result_submitted else self._await_turn(job, now, now)
             self._start_queued(now, state)
             return self._drain_effects()
         succeeded = event.rc == 0 and not event.timed_out
@@ -408,36 +434,32 @@ class FenceExecution:
             self._agent_capabilities,
         )
         job.step_index, job.step_tries, job.virtual_wait_until, job.step_began_at = 0, 0, 0, 0
-        job.begins_try = True
-        wait_ns = (
-            self._wait_for_turn_ns(job, now) if job.level_index and not job.steps[0].device.self_fence_wait_ms else 0
-        )
-        if not wait_ns:
-            self._run_step(job, now, state)
-            return
-        self._report(
-            "info", "fencing-delayed", job, device=job.steps[0].device.id, delay_ms=str(wait_ns // MILLISECOND)
-        )
-        job.delay_ends_at += wait_ns  # This wait must not be measured as part of the device's time.
-        self._wait(job, now + wait_ns)
+        job.begins_try, job.power_off_watch = True, PowerOffWatch()
+        self._run_step(job, now, state)
 
-    def _wait_for_turn_ns(self, job: FenceJob, now: int) -> int:
-        """Return how long to wait after a failed device command, so that both partitions of a fence race do not fence
-        at the same time.
-        """
+    def _may_retry_in_turn(self, job: FenceJob, now: int, state: ReplicatedState) -> bool:
+        """Return whether this turn has room to repeat the failed step, and for the next level if it fails again."""
         turns = self._turns_of(job)
-        return turns.wait_ns(now) if turns is not None else 0
+        if turns is None:
+            return True
+        fails_again_at = now + (now - job.step_began_at) // job.step_tries
+        next_runs = [AgentRun(device=device) for device in _first_active_devices(job.levels[job.level_index + 1 :])]
+        return turns.window(AgentRun(device=job.steps[job.step_index].device), state.cib, now)[0] == now and all(
+            turns.window(run, state.cib, fails_again_at) == (fails_again_at, turns.window(run, state.cib, now)[1])
+            for run in next_runs
+        )
 
-    def _turns_of(self, job: FenceJob) -> FenceRaceTurns | None:
+    def _turns_of(self, job: FenceJob) -> AnyTurns | None:
         request = job.request
         is_race = job.was_absent and not job.was_off and request.client == CONTROLLER_CLIENT and request.action != "on"
         return self.turns_against(request.target, request.boot_id) if is_race else None
 
-    def _await_next_turn(self, job: FenceJob, now: int) -> None:
-        """Put off the agent run that the job has just prepared, because this partition has missed its turn."""
-        wait_ns = self._wait_for_turn_ns(job, now)
-        device = job.steps[job.step_index].device.id
-        self._report("info", "fencing-delayed", job, device=device, delay_ms=str(wait_ns // MILLISECOND))
+    def _await_turn(self, job: FenceJob, opens_at: int, now: int) -> None:
+        """Put off the agent run that the job has just prepared, because it is not this partition's turn."""
+        wait_ns = opens_at - now
+        if wait_ns:
+            device = job.steps[job.step_index].device.id
+            self._report("info", "fencing-delayed", job, device=device, delay_ms=str(wait_ns // MILLISECOND))
         job.checked_device, job.check_tries, job.step_began_at = None, 0, 0
         job.delay_ends_at = now + wait_ns  # Neither the lateness nor the wait is part of the device's time.
         job.deadline += wait_ns
@@ -641,13 +663,23 @@ class FenceExecution:
             job.queued_run = (device, action, timeout_ms)
             self._report("info", "fencing-queued", job, device=device.id, limit=str(device.action_limit))
             return
-        turns, start_by = self._turns_of(job) if job.begins_try else None, 0
-        if turns is not None and turns.is_anchored:
-            if turns.wait_ns(now):
-                self._await_next_turn(job, now)
+        turns, start_by, is_check = self._turns_of(job), 0, job.checked_device is not None
+        if turns is not None and not job.is_result_submitted:
+            is_first_try = job.step_tries <= 1 and not _first_active_devices(job.levels[: job.level_index])
+            if isinstance(turns, Turns):
+                is_first_try = is_first_try and job.request.attempt == 1
+            else:
+                is_first_try = is_first_try and not job.level_index
+            run = AgentRun(device=device, is_host_check=is_check, begins_try=job.begins_try, is_first_try=is_first_try)
+            opens_at, start_by = turns.window(run, state.cib, now)
+            if opens_at > now:
+                self._await_turn(job, opens_at, now)
+                if opens_at > now + STATUS_POLL_NS and not job.status_probes:
+                    self._probe_power_status(job, now, state)
                 return
-            start_by = turns.closes_at(now)
-        job.begins_try = False
+        if not is_check and action != "on" and self._is_in_view(job.request.target, state):
+            job.power_off_watch.runs.append((device, now))
+        job.begins_try = job.begins_try and is_passive(device)
         job.run_count += 1
         job.agent_key = f"fence:{job.request.id}:{job.run_count}"
         job.step_began_at = job.step_began_at or now
@@ -660,9 +692,8 @@ class FenceExecution:
     ) -> fx.RunFenceAgent:
         capabilities = self._agent_capabilities.get(device.agent, UNKNOWN_AGENT)
         target = None if action == "list" else job.request.target
-        record = state.nodes.get(job.request.target)
-        node_id = record.id if record is not None else 0
-        parameters = device.agent_parameters(capabilities, action, target, node_id, job.request.boot_id)
+        target_id = node_id(state, job.request.target)
+        parameters = device.agent_parameters(capabilities, action, target, target_id, job.request.boot_id)
         return fx.RunFenceAgent(
             key=key,
             agent=device.agent,
@@ -712,7 +743,7 @@ class FenceExecution:
         if (
             job.step_tries < step.tries
             and self._has_time(job, step.timeout_ms, event, now)
-            and not self._wait_for_turn_ns(job, now)
+            and self._may_retry_in_turn(job, now, state)
         ):
             job.step_tries += 1
             job.begins_try = True
@@ -777,6 +808,7 @@ class FenceExecution:
         if is_alive and state.presence(job.request.target) is not Presence.ONLINE:
             self._fail_level(job, say("reasons.ran-on-device", device=device), now, state)
             return
+        self.observed_times |= job.power_off_watch.observed_times(job.success_reported_at, self._notice_ns)
         device_ms = max(1, (job.success_reported_at - job.delay_ends_at) // MILLISECOND)
         self.device_ms_by_request[job.request.id] = device_ms
         self._submit_result(
@@ -947,6 +979,12 @@ class FenceExecution:
 def _may_use(request: entries.FenceRequest, device: FenceDevice) -> bool:
     """Return whether the request covers the device. For an unfencing, the executor's own metadata decides."""
     return request.action == "on" or device.id in request.devices
+
+
+def _first_active_devices(levels: Sequence[FenceLevel]) -> list[FenceDevice]:
+    """Return the devices that are not passive, of the first level that has any."""
+    devices_by_level = ([device for device in level.devices if not is_passive(device)] for level in levels)
+    return next(filter(None, devices_by_level), [])
 
 
 def parse_hosts(output: str) -> frozenset[str]:

@@ -6,7 +6,8 @@ and until then the replicated log advances in one partition, or differently in b
 both might wait or both might fence at once.
 
 Each partition therefore uses the newest state that every member of the view (the agreed membership) has acknowledged.
-The two partitions' states can then differ only by the log entries that were in flight at the moment of the split.
+The two partitions' states can then differ only by the log entries that were in flight at the moment of the split. The
+same holds for the configured times of the race, which are kept with the loads.
 """
 
 from __future__ import annotations
@@ -26,6 +27,8 @@ from quorate.model.cib.remotes import remote_names
 from quorate.model.fencing.configuration import service_state, started_resources
 from quorate.model.store import won
 from quorate.model.values import parse_score
+
+from .race_times import RaceTimes
 
 SNAPSHOTS_MAX = 256  # This is enough, because a member that lags this far behind is about to be declared lost.
 
@@ -79,6 +82,7 @@ class _LoadSnapshot(msgspec.Struct, frozen=True):
 
     index: int
     loads: Mapping[str, NodeLoad]
+    race_times: RaceTimes | None = None
 
 
 class _LoadCounter:
@@ -163,6 +167,7 @@ class SharedLoadTracker:
     def __init__(self) -> None:
         # The loads just before a member was lost. None if no member was lost, or if a node has joined since.
         self.shared_loads: Mapping[str, NodeLoad] | None = None
+        self.shared_race_times: RaceTimes | None = None  # The times of the race at that moment.
         self.lost_members: frozenset[int] = frozenset()  # The ids of the members that were lost then.
         # The ids of all nodes that have shared a view (membership) with this process.
         self.seen_members: frozenset[int] = frozenset()
@@ -172,6 +177,7 @@ class SharedLoadTracker:
         # This process has shared a view with another member, and all members of the last such view knew the rules of
         # `entries.STORED_FENCE_TIMES`.
         self.shares_fence_times = False
+        self.has_former_turns = False  # The last shared view had a member that lacks `entries.CONFIGURED_TURNS`.
         self._members: frozenset[int] = frozenset()
         self._snapshots: deque[_LoadSnapshot] = deque(maxlen=SNAPSHOTS_MAX)
         self._cib_version: tuple[int, ...] = ()
@@ -191,7 +197,14 @@ class SharedLoadTracker:
         elif not _keeps_histories(entry):
             self._counters.clear()
 
-    def record_loads(self, index: int, state: ReplicatedState, *, include_store_load: bool = True) -> None:
+    def record_loads(
+        self,
+        index: int,
+        state: ReplicatedState,
+        *,
+        include_store_load: bool = True,
+        race_times: RaceTimes | None = None,
+    ) -> None:
         """Record the load of each node after entry `index` of the view.
 
         Everything is recounted unless `on_entry_applied` has reported what changed. `include_store_load` must be false
@@ -205,8 +218,8 @@ class SharedLoadTracker:
         loads = self._loads(state)
         if include_store_load:
             loads = {name: _sum((node_load, store_load(state.cib, name))) for name, node_load in loads.items()}
-        if not self._snapshots or loads != self._snapshots[-1].loads:
-            self._snapshots.append(_LoadSnapshot(index, loads))
+        if not self._snapshots or (loads, race_times) != (self._snapshots[-1].loads, self._snapshots[-1].race_times):
+            self._snapshots.append(_LoadSnapshot(index, loads, race_times))
 
     def _loads(self, state: ReplicatedState) -> dict[str, NodeLoad]:
         cib, changed_resources = state.cib, self._changed_resources
@@ -245,8 +258,9 @@ class SharedLoadTracker:
         if self._members - set(members):
             self.lost_members = self._members - set(members)
             self.shared_loads = self._snapshots[0].loads if self._snapshots else None
+            self.shared_race_times = self._snapshots[0].race_times if self._snapshots else None
         elif set(members) - self._members:
-            self.shared_loads, self.lost_members = None, frozenset()
+            self.shared_loads, self.shared_race_times, self.lost_members = None, None, frozenset()
         self._members = frozenset(members)
         self.seen_members |= self._members
         self._snapshots.clear()

@@ -62,12 +62,17 @@ from .due_requests import (
 )
 from .execution import CONTROLLER_CLIENT, JOB_TIMER, FenceExecution
 from .failover_report import FailoverReporter
+from .former import anchors as former_anchors
+from .former import delay as former_delay
+from .former.turns import FenceRaceTurns
 from .last_owners import SharedLoadTracker
-from .learning import Measurements, measurement_of, times_to_store
 from .metadata import MetadataLoads
+from .observations import times_to_store
 from .plan import FenceLevel, choose_executor, levels_for, may_self_fence, total_timeout_ms
 from .race import TIMER as LINKS_TIMER
 from .race import LateFenceCommands, LinkFaultTracker, busy_executors, late_command_deadline
+from .race_delays import begin_turns, request_start
+from .race_times import RaceTimes, read_race_times
 from .wall import WallTime
 from .watchdog_fencing import relies_on_self_fencing, self_fence_waits
 
@@ -159,7 +164,6 @@ class Fencer(ManagerPart):
         self._configuration_changes = -1
         self._agents: frozenset[str] = frozenset()  # The devices' agents as of `_configuration_changes`.
         self._last_contacts: anchors.LastContacts = {}
-        self._measurements: Measurements = {}  # Those that may not be stored in the configuration yet.
         self._effects: list[fx.Effect] = []
 
     def unfinished_requests(self) -> tuple[str, ...]:
@@ -320,18 +324,17 @@ class Fencer(ManagerPart):
         self._store_fence_times(now, state)
 
     def _store_fence_times(self, now: int, state: ReplicatedState) -> None:
-        """On the DC, store the measured times of fence agents, if two partitions could fence each other.
+        """Store the power-off times that this node has observed, if two partitions could fence each other.
 
-        This waits until the fenced node is back, because a change of the configuration would delay the failover. A
-        write that the log loses is repeated in the next view.
+        A write that the log loses is repeated in the next view.
         """
-        situation = self._situation
-        if situation is None or not situation.synced or not self.load_tracker.shares_fence_times:
+        situation, observed_times = self._situation, self._execution.observed_times
+        if situation is None or not situation.synced or not observed_times:
             return
-        times = times_to_store(self._measurements, state)
+        times = times_to_store(observed_times, state.cib) if self.load_tracker.shares_fence_times else {}
         if not times:
-            self._measurements = {}
-        elif situation.dc == self.node and situation.rights.may_write and len(situation.online) > 1:
+            observed_times.clear()
+        elif situation.rights.may_write:
             self._request_count += 1
             change = entries.Change(
                 request_id=f"fence-times:{self._new_id()}",
@@ -351,9 +354,10 @@ class Fencer(ManagerPart):
             case entries.Change():
                 if state.cib.configuration_changes != self._configuration_changes:
                     self._end_backoff(now)
+                    self._effects += self._execution.on_configuration_changed(now)
                 self._load_agent_metadata(now, state)
-                if self._measurements and not times_to_store(self._measurements, state):
-                    self._measurements = {}
+                if self._execution.observed_times:
+                    self._execution.observed_times = times_to_store(self._execution.observed_times, state.cib)
             case entries.ActionResult(agent_class="stonith", operation="start", rc=0, status=0):
                 self._end_backoff(now)
             case entries.FenceRequest():
@@ -362,9 +366,7 @@ class Fencer(ManagerPart):
                 self._set_expiry_timer(now, state)
             case entries.FenceResult():
                 self._on_result(entry, now, state)
-                if self.load_tracker.shares_fence_times:
-                    self._measurements |= measurement_of(entry, state)
-                    self._store_fence_times(now, state)
+                self._store_fence_times(now, state)
                 self._self_fence_if_declared_fenced(entry, state)
             case entries.AttributeUpdate():
                 self._link_faults.on_attribute_applied(entry, now)
@@ -760,7 +762,8 @@ class Fencer(ManagerPart):
             # Submit it anyway. It fails on this node, so the operator gets a reply and the history gets an entry.
             executor, levels = self.node, ()
         if executor is None:
-            self._begin_turns(due_request, attempt, now, state, situation)
+            # Each partition may get a usable device at any time, so the turns must count from the split.
+            self._fencing_delay_ms(due_request, (), attempt, now, state, situation)
             self._failures[failure_key] = (attempt, now)
             self._schedule_retry(due_request, now + backoff_ns(attempt))
             context = {"target": due_request.target, "action": due_request.action, "cause": due_request.cause}
@@ -769,74 +772,84 @@ class Fencer(ManagerPart):
             else:
                 self._report("error", "fencing-no-executor", **context)
             return
-        due_request = self._with_fencing_delay(due_request, attempt, now, state, situation)
-        self._submit(due_request, executor, levels, attempt, now)
+        delay_ms = self._fencing_delay_ms(due_request, levels, attempt, now, state, situation)
+        if delay_ms and delay_ms != due_request.delay_ms:
+            self._report("notice", "fencing-head-start", target=due_request.target, delay_ms=str(delay_ms))
+        self._submit(msgspec.structs.replace(due_request, delay_ms=delay_ms), executor, levels, attempt, now)
 
-    def _race_position(
-        self, target: str, now: int, state: ReplicatedState, situation: ev.ClusterSituation
-    ) -> race.RacePosition | None:
-        faulty_links, options = self._link_faults.faulty_count(now, state), self._options(state)
-        devices = read_devices(state.cib)
-        position = race.race_position(
-            state, situation, target, devices, faulty_links, options, self.token_ms, self.load_tracker
+    def race_times(self, state: ReplicatedState) -> RaceTimes:
+        """Return the times of a fence race: those from before the split, if this manager has seen one."""
+        return self.load_tracker.shared_race_times or read_race_times(
+            state.cib, self._options(state), self.token_ms, state.nodes
         )
-        contact = self._last_contacts.get(race.node_id(state, target)) if self.load_tracker.shares_fence_times else None
-        if position is None or contact is None or not anchors.can_anchor_turns(state, options):
-            return position
-        return anchors.anchor_position(position, contact, self.token_ms)
 
-    def _begin_turns(
+    def _fencing_delay_ms(
         self,
         due_request: PendingFenceRequest,
+        levels: Sequence[FenceLevel],
         attempt: int,
         now: int,
         state: ReplicatedState,
         situation: ev.ClusterSituation,
-    ) -> None:
-        """Begin the turns of a fence race although no node can use a device.
+    ) -> int:
+        """Return the delay of a request, and begin this partition's turns if the request opens a fence race.
 
-        Each partition may get a usable device at any time, so the turns must count from the split.
-        """
-        if attempt == 1 and _may_race(due_request, state):
-            position = self._race_position(due_request.target, now, state, situation)
-            if position is not None:
-                turns, _ = anchors.first_turns(position, due_request.boot_id, self.token_ms, now, is_first_attempt=True)
-                self._execution.turns_by_target[due_request.target] = turns
-
-    def _with_fencing_delay(
-        self,
-        due_request: PendingFenceRequest,
-        attempt: int,
-        now: int,
-        state: ReplicatedState,
-        situation: ev.ClusterSituation,
-    ) -> PendingFenceRequest:
-        """Return the request with its fencing delay. If both partitions may be about to fence each other, the one that
-        should lose waits.
-
-        This replaces the delay from the transition graph. The scheduler computes `priority-fencing-delay` from a
-        different sum of priorities than `race` does. With the graph's delay, both partitions might wait and then fence
-        each other.
+        In a race this replaces the delay from the transition graph. The scheduler computes `priority-fencing-delay`
+        from a different sum of priorities than `race` does, so both partitions might wait and then fence each other.
         """
         if not _may_race(due_request, state):
-            return due_request
-        position = self._race_position(due_request.target, now, state, situation)
-        if position is None:
-            self._execution.turns_by_target.pop(due_request.target, None)
-            return due_request
-        # After a failed attempt, the partitions retry in alternating time slots, their turns.
-        turns = self._execution.turns_against(due_request.target, due_request.boot_id)
-        if attempt > 1 and turns is not None:
-            delay_ms = turns.retry_delay_ms(now, is_faulty=position.is_faulty)
-        else:
-            self._execution.turns_by_target[due_request.target], delay_ms = anchors.first_turns(
+            return due_request.delay_ms
+        target, boot_id = due_request.target, due_request.boot_id
+        turns = self._execution.turns_against(target, boot_id) if attempt > 1 else None
+        self._execution.turns_by_target.pop(target, None)
+        partitions = race.race_partitions(
+            state, situation, target, self._link_faults.faulty_count(now, state), self.load_tracker
+        )
+        if partitions is None:
+            return due_request.delay_ms
+        contact = self._last_contacts.get(race.node_id(state, target)) if self.load_tracker.shares_fence_times else None
+        if isinstance(turns, FenceRaceTurns) or (turns is None and self.load_tracker.has_former_turns):
+            return self._former_delay_ms(due_request, turns, partitions, contact, attempt, now, state)
+        earliest = now
+        if turns is None:
+            times = self.race_times(state)
+            if times.configured_delay_ms == 0:
+                return due_request.delay_ms
+            turns = begin_turns(
+                times, partitions, boot_id, now, contact=contact, token_ms=self.token_ms, is_first_attempt=attempt == 1
+            )
+        elif partitions.is_target_unseen or (partitions.is_faulty and not turns.schedule.is_set_by_devices):
+            earliest = max(now, self._failures[target, boot_id, False][1] + turns.skipped_ns())
+        self._execution.turns_by_target[target] = turns
+        options = self._options(state)
+        starts_at = request_start(turns, levels, target, state.cib, options, earliest, is_first_attempt=attempt == 1)
+        return -((now - starts_at) // MILLISECOND)
+
+    def _former_delay_ms(
+        self,
+        due_request: PendingFenceRequest,
+        turns: FenceRaceTurns | None,
+        partitions: race.RacePartitions,
+        contact: tuple[int, int] | None,
+        attempt: int,
+        now: int,
+        state: ReplicatedState,
+    ) -> int:
+        """Do the same as `_fencing_delay_ms` by the rules of a peer that has not been upgraded."""
+        options = self._options(state)
+        position = former_delay.race_position(state, partitions, options, self.token_ms, self.load_tracker)
+        if position is not None and contact is not None and former_anchors.can_anchor_turns(state, options):
+            position = former_anchors.anchor_position(position, contact, self.token_ms)
+        if turns is not None:
+            delay_ms = turns.retry_delay_ms(now, is_faulty=(position or partitions).is_faulty)
+        elif position is not None:
+            turns, delay_ms = former_anchors.first_turns(
                 position, due_request.boot_id, self.token_ms, now, is_first_attempt=attempt == 1
             )
-        if delay_ms == due_request.delay_ms:
-            return due_request
-        if delay_ms:
-            self._report("notice", "fencing-head-start", target=due_request.target, delay_ms=str(delay_ms))
-        return msgspec.structs.replace(due_request, delay_ms=delay_ms)
+        else:
+            return due_request.delay_ms
+        self._execution.turns_by_target[due_request.target] = turns
+        return delay_ms
 
     def _submit(
         self, due_request: PendingFenceRequest, executor: str, levels: Sequence[FenceLevel], attempt: int, now: int
@@ -849,8 +862,8 @@ class Fencer(ManagerPart):
             if due_request.action != "on" and not due_request.by_operator
             else None
         )
-        # Each further level may have to wait for a turn.
-        turns_ms = 2 * turns.delay_ns // MILLISECOND * len(levels[1:]) if turns else 0
+        # Each device may have to wait for a turn.
+        turns_ms = turns.longest_wait_ms * sum(len(level.devices) for level in levels) if turns else 0
         request = entries.FenceRequest(
             id=due_request.id or self._new_id(),
             target=due_request.target,

@@ -8,17 +8,14 @@ last state that they shared. A partition cannot tell that the other one is unhea
 longer than any healthy one, favored or not. After a failed attempt, the partitions retry in alternating time slots,
 their *turns*.
 
-The delay is as long as the winner's fencing needs. If the active node of a two-node cluster dies, the delay lengthens
-the outage, unless the device reports that the node is already off (`execution`). `priority-fencing-delay` sets a
-different delay, even if no resource has a priority, or disables it (0). If any device has `pcmk_delay_base` or
-`pcmk_delay_max`, that applies instead.
+`race_times` derives the length of the delay, and `turns` says when an agent may start.
 
 Source: scenario S3 of docs/dev/scenarios.md; Pacemaker Explained, priority-fencing-delay.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 
 import msgspec
 
@@ -26,22 +23,16 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.quorum.conditions import blocks_failover, is_present
-from quorate.core.replication.refuted import is_refuted, refuted_devices
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.private import get_any_attribute
 from quorate.model.dlm import FENCE_PROGRAM as DLM_CLIENT
-from quorate.model.fencing.configuration import disabled_devices, node_attributes, read_devices
-from quorate.model.fencing.devices import FenceDevice
-from quorate.model.fencing.stored_times import fingerprint_of, stored_fence_times
+from quorate.model.fencing.configuration import node_attributes, read_devices
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.options import ClusterOptions
-from quorate.model.time import INTERVAL_MS_MAX, parse_interval_ms
-from quorate.model.values import parse_digits
 
+from .device_times import agent_delay_ms, power_off_time
 from .last_owners import NodeLoad, SharedLoadTracker, load_of_node
-from .turns import FenceRaceTurns
 
 # Link faults. A node whose NIC has no carrier may be the one that is cut off, so it waits longer in a fence race. It
 # reports the fault in a node attribute over a remaining link, so that its peer knows that it need not wait. When the
@@ -125,248 +116,53 @@ class LinkFaultTracker:
         ]
 
 
-# The length of the fencing delay. The winner's fencing must have taken effect before the loser's begins. Each partition
-# counts from when it noticed the loss. So the delay covers the difference between those times, plus the time that a
-# device needs to power a node off. That time is taken from the fence history, per fence agent. Until an agent has been
-# seen to work, a typical BMC's time is assumed. Twice the duration of the device's monitor is added to that, as an
-# estimate of how slow the login is. Both partitions have the same history, so both compute the same delay.
-#
-# With `counts_stored`, the times in the configuration count too (`learning`). That needs a peer that has shared this
-# configuration and does the same. Disabled devices then count as well, because an operator may enable them during the
-# split.
-
-
-DETECTION_SKEW_TOKENS = 2  # After a one-way failure, one partition notices the loss this many token timeouts later.
-DEFAULT_POWER_OFF_MS = 5_000  # The longest time that a BMC normally needs once it has been reached.
-# The part of `DETECTION_SKEW_TOKENS` that a retry may use up. The observed difference has never exceeded 1.1 token
-# timeouts.
-RETRY_TOKENS = 0.9
-# Extra time for retries with a device that has never been seen to work, and may also be slow to fail.
-UNMEASURED_RETRIES_MS = 3_000
-# The next fencing may take longer than the slowest so far: by this factor or by this time, whichever is more.
-MEASURED_FACTOR, MEASURED_MARGIN_MS = (
-    1.5,
-    500,
-)
-
-
-def required_lead_ms(
-    state: ReplicatedState, devices: Sequence[FenceDevice], token_ms: int, *, counts_stored: bool = False
-) -> int:
-    """Return the lead that the favored node needs in order to be certain to fence first."""
-    return DETECTION_SKEW_TOKENS * token_ms + max(
-        (power_off_ms(state, device, devices, counts_stored=counts_stored) for device in devices),
-        default=DEFAULT_POWER_OFF_MS,
-    )
-
-
-def are_all_agents_measured(
-    state: ReplicatedState, devices: Sequence[FenceDevice], *, counts_stored: bool = False
-) -> bool:
-    """Return whether the agent of every device has been seen to power a node off."""
-    durations = measured_durations(state, devices, counts_stored=counts_stored)
-    return all(device.agent in durations for device in devices)
-
-
-def power_off_ms(
-    state: ReplicatedState, device: FenceDevice, devices: Sequence[FenceDevice], *, counts_stored: bool = False
-) -> int:
-    """Return the longest time that this kind of device may need from the command until the power is off."""
-    longest_ms = measured_durations(state, devices, counts_stored=counts_stored).get(device.agent)
-    if longest_ms is not None:
-        return _with_margin_ms(longest_ms)
-    own_delay_ms = parse_interval_ms(device.parameters.get("delay"), 0) or 0
-    assumed_ms = DEFAULT_POWER_OFF_MS + 2 * _login_ms(state.cib, device.id) + max(0, own_delay_ms)
-    # A device that was slow is not assumed to be faster because its parameters have changed.
-    outdated_time = stored_fence_times(state.cib).get(device.agent) if counts_stored else None
-    return assumed_ms if outdated_time is None else max(assumed_ms, _with_margin_ms(outdated_time.longest_ms))
-
-
-def _with_margin_ms(longest_ms: int) -> int:
-    return max(round(longest_ms * MEASURED_FACTOR), longest_ms + MEASURED_MARGIN_MS)
-
-
-def _valid_stored_durations(state: ReplicatedState) -> dict[str, int]:
-    """Return the stored times of the agents whose devices have neither changed nor falsely reported a success."""
-    devices, refuted_ids = (*read_devices(state.cib), *disabled_devices(state.cib)), refuted_devices(state)
-    refuted_agents = {device.agent for device in devices if device.id in refuted_ids}
-    return {
-        agent: time.longest_ms
-        for agent, time in stored_fence_times(state.cib).items()
-        if time.fingerprint == fingerprint_of(agent, devices) and agent not in refuted_agents
-    }
-
-
-def measured_durations(
-    state: ReplicatedState, devices: Iterable[FenceDevice], *, counts_stored: bool = False
-) -> dict[str, int]:
-    """Return the duration of the slowest successful fencing for each agent, in milliseconds.
-
-    Older quorate versions record only whole seconds, so one second is added for their results.
-    """
-    agents = {device.id: device.agent for device in devices}
-    durations = _valid_stored_durations(state) if counts_stored else {}
-    for fence in state.fences.values():
-        request, result = fence.request, fence.result
-        if (
-            result is None
-            or not result.confirmed
-            or is_refuted(result)
-            or result.by_hand
-            or result.is_obsolete
-            or result.action == "on"
-        ):
-            continue
-        took_s = result.at - request.at - max(0, request.delay_ms) // 1000
-        agent = agents.get(result.device)
-        took_ms = result.took_ms if isinstance(result.took_ms, int) else 0
-        if agent is None or not took_ms and (took_s < 0 or request.origin != result.executor):
-            continue  # The target was already off, or the times come from two different clocks.
-        durations[agent] = max(durations.get(agent, 0), took_ms or (took_s + 1) * 1000)
-    return durations
-
-
-def _login_ms(cib: Cib, device: str) -> int:
-    """Return the longest recorded duration of the device's successful start or monitor, on any node."""
-    status = cib.section("status")
-    longest_ms = 0
-    for resource in status.iter("lrm_resource") if status is not None else ():
-        if resource.get("id") == device:
-            for operation in resource.iterchildren("lrm_rsc_op"):
-                text = operation.get("exec-time", "")
-                if (
-                    operation.get("operation") in ("start", "monitor")
-                    and operation.get("rc-code") == "0"
-                    and text.isdecimal()
-                ):
-                    longest_ms = max(longest_ms, min(parse_digits(text), INTERVAL_MS_MAX))
-    return longest_ms
-
-
-# The number of extra fencing delays for a partition that knows it is unhealthy. It should win only if the other
-# partition is dead.
-UNHEALTHY_DELAYS = 2
 HEALTH_PREFIX = "#health"
 
 # A partition's load (resource priorities, promoted instances, instances), followed by its negated lowest node id.
 PartitionWeight = tuple[int, int, int, int]
 
 
-class RacePosition(msgspec.Struct, frozen=True, kw_only=True):
-    """This partition's position in the fence race against a lost node."""
+class RacePartitions(msgspec.Struct, frozen=True, kw_only=True):
+    """The two partitions of a fence race, as one of them sees them."""
 
-    delay_ms: int  # The fencing delay.
-    turn_length_ms: int
-    is_favoured: bool  # It was running more than the other partition.
-    is_faulty: bool  # It knows of a fault of its own, or does not know what the target runs.
+    local_nodes: tuple[str, ...]
+    other_nodes: tuple[str, ...]
+    is_heavier: bool  # This partition was running more than the other.
+    is_faulty: bool  # It knows of a fault of its own.
+    is_target_unseen: bool = (
+        False  # This manager has never been in a view with the target, which may be about to fence.
+    )
     is_target_faulty: bool  # The target has reported a fault of its own, and therefore waits.
-    anchor: int = 0  # The time from which the turns count (`anchors`), or 0 if they count from the first request.
-
-    @property
-    def first_delay_ms(self) -> int:
-        """The delay of the first attempt."""
-        wait_ms = 0 if self.is_favoured else self.delay_ms
-        if self.is_faulty:
-            return wait_ms + UNHEALTHY_DELAYS * self.delay_ms
-        return 0 if self.is_target_faulty else wait_ms
-
-    def make_turns(self, boot_id: str, now: int, *, is_first_attempt: bool) -> FenceRaceTurns:
-        """Return the turns for a race that begins now. `is_first_attempt` is false if another node has already tried,
-        in which case the target's remaining delay is unknown.
-        """
-        # A faulty target waits longer, so this partition may retry freely until one fencing delay before the target's
-        # first attempt.
-        free_retry_ms = (UNHEALTHY_DELAYS - (not self.is_favoured)) * self.delay_ms + self.turn_length_ms
-        may_retry_freely = is_first_attempt and self.is_target_faulty and not self.is_faulty
-        return FenceRaceTurns(
-            boot_id=boot_id,
-            began_at=now,
-            delay_ns=self.delay_ms * MILLISECOND,
-            turn_length_ns=self.turn_length_ms * MILLISECOND,
-            is_favoured=self.is_favoured,
-            free_retry_until=now + free_retry_ms * MILLISECOND if may_retry_freely else 0,
-        )
 
 
-def race_position(
+def race_partitions(
     state: ReplicatedState,
     situation: ev.ClusterSituation,
     target: str,
-    devices: Sequence[FenceDevice],
     faulty_links: int,
-    options: ClusterOptions,
-    token_ms: int,
     load_tracker: SharedLoadTracker,
-) -> RacePosition | None:
-    """Return this partition's position in the fence race against an absent node.
-
-    Return None if there is no race, or if devices have delays of their own. `faulty_links` is this node's own count of
-    its faulty links.
+) -> RacePartitions | None:
+    """Return the partitions of the fence race against an absent node, or None if that node cannot fence this one.
 
     A node that was offline before the split belongs to neither partition. Otherwise each partition would count it as
     part of the other one, so both would wait and then fence each other.
-
-    If this node's manager (main cluster process) has never been in a membership with the target, it does not know what
-    the target runs. The target may be about to fence, so this node waits as if it had a fault.
     """
     # `has_exclusive_fencing` means that no other partition can have permission to fence.
     if situation.has_exclusive_fencing or is_present(state.presence(target)):
         return None
     if situation.view is not None and node_id(state, target) in situation.view.nodes:
         return None  # The node is reachable but its manager is gone, so it cannot fence.
-    counts_stored = load_tracker.shares_fence_times
-    delay_ms = fencing_delay_ms(
-        state, options, devices, token_ms, has_older_version=load_tracker.has_older_version, counts_stored=counts_stored
-    )
-    if not delay_ms:
-        return None
     local_nodes, other_nodes = (*situation.online, *situation.nodes_in_grace_period), situation.absent
     if node_id(state, target) in load_tracker.lost_members:
         other_nodes = tuple(name for name in other_nodes if node_id(state, name) in load_tracker.lost_members)
-    is_favoured = partition_weight(state, local_nodes, load_tracker.shared_loads) > partition_weight(
-        state, other_nodes, load_tracker.shared_loads
-    )
-    spare_devices = disabled_devices(state.cib) if counts_stored else ()
-    lead_ms = required_lead_ms(state, (*devices, *spare_devices), token_ms, counts_stored=counts_stored)
-    # A disabled device runs no monitor, so nothing hints at its speed. It gets the time that is meant for retries.
-    is_spare_time_needed = options.priority_fencing_delay_ms is None and not are_all_agents_measured(
-        state, spare_devices, counts_stored=counts_stored
-    )
-    spare_ms = max(0, delay_ms - lead_ms) if is_favoured and not is_spare_time_needed else 0
-    return RacePosition(
-        delay_ms=delay_ms,
-        turn_length_ms=spare_ms
-        + min(round(RETRY_TOKENS * token_ms), delay_ms // 3),  # A manually set delay may be very short.
-        is_favoured=is_favoured,
-        is_faulty=bool(faulty_links)
-        or node_id(state, target) not in load_tracker.seen_members
-        or any(is_unhealthy(state.cib, node) for node in local_nodes),
+    loads = load_tracker.shared_loads
+    return RacePartitions(
+        local_nodes=local_nodes or (situation.node,),
+        other_nodes=other_nodes or (target,),
+        is_heavier=partition_weight(state, local_nodes, loads) > partition_weight(state, other_nodes, loads),
+        is_faulty=bool(faulty_links) or any(is_unhealthy(state.cib, node) for node in local_nodes),
+        is_target_unseen=node_id(state, target) not in load_tracker.seen_members,
         is_target_faulty=len(local_nodes) == len(other_nodes) == 1 and has_reported_fault(state.cib, target),
-    )
-
-
-def fencing_delay_ms(
-    state: ReplicatedState,
-    options: ClusterOptions,
-    devices: Sequence[FenceDevice],
-    token_ms: int,
-    *,
-    has_older_version: bool = False,
-    counts_stored: bool = False,
-) -> int:
-    """Return how long the partition that should lose waits before it fences.
-
-    The result is 0 if the configuration disables the delay or sets it on the devices. Both partitions must compute the
-    same time, so if the other one runs an older quorate version, that version's formula is used.
-    """
-    if any(device.has_delay for device in devices):
-        return 0
-    if options.priority_fencing_delay_ms is not None:
-        return options.priority_fencing_delay_ms
-    devices = (*devices, *disabled_devices(state.cib)) if counts_stored else devices
-    is_measured = are_all_agents_measured(state, devices, counts_stored=counts_stored)
-    return required_lead_ms(state, devices, token_ms, counts_stored=counts_stored) + (
-        0 if has_older_version or is_measured else UNMEASURED_RETRIES_MS
     )
 
 
@@ -497,7 +293,12 @@ def late_command_deadline(
     deadline = 0
     for request in requests:
         needed_ms = max(
-            (power_off_ms(state, device, devices) for device in devices if device.id in request.devices), default=0
+            (
+                agent_delay_ms(device) + power_off_time(state.cib, device).known_ms
+                for device in devices
+                if device.id in request.devices
+            ),
+            default=0,
         )
         deadline = max(deadline, waits.late_order_until(open_since.get(request.id, now), needed_ms, request.delay_ms))
     return deadline if now < deadline else 0

@@ -1,100 +1,125 @@
-"""Keeps two partitions that are trying to fence each other from both succeeding when they retry.
+"""Keeps two partitions that are trying to fence each other from both succeeding.
 
-In such a *fence race*, one partition is *favored*, and the other waits for a fencing delay before its first attempt
-(`race`). That is not enough if the fence devices fail at first. They may work again at any moment, and a command to a
-device cannot be revoked, so two simultaneous retries could power off both partitions.
-
-The partitions therefore take *turns*, each counting from its own first request. With a fencing delay of 10 s, the turns
-of the favored partition begin at 0 s, 20 s, 40 s and so on, and those of the other at 10 s, 30 s and 50 s. A fencing
-may begin only early in a turn, so that it is certain to finish before the other partition's next turn.
-
-If the engine reports the last heartbeats, the turns are *anchored*: they count from those instead of from the requests,
-and no agent starts after its turn has closed. A partition that is late then misses its turn, but cannot shift it. So
-the other partition's first turn can begin earlier.
+A command to a fence device cannot be revoked, and a device that fails may work again at any moment. So the partitions
+take *turns*. An agent may start only if its device will have acted before the other partition's next turn. A turn has
+room for all levels of a topology (`race_times`).
 
 Source: docs/decisions/0122-how-long-the-head-start-is.md.
 """
 
 from __future__ import annotations
 
+from itertools import count
+
 import msgspec
 
+from quorate.model.cib import Cib
+from quorate.model.fencing.devices import FenceDevice
 from quorate.model.ids import MILLISECOND, SECOND
 
+from .device_times import SLOW_POWER_OFF_MS, PowerOffTime, agent_delay_ms, is_passive, power_off_time
 from .due_requests import BACKOFF_NS_MAX, backoff_ns
+from .race_times import RETRIES_MS, RaceSchedule
 
-# The first backoff within the first turn. Each further failure doubles it, up to a second.
-RETRY_NS = 125 * MILLISECOND
-EVERY_TURN_PERIOD_NS = (
-    120 * SECOND
-)  # The favored partition uses every turn for this long; then the usual backoff applies.
+# The part of the detection skew that is kept free at the end of a turn. The counts of two partitions differ by at most
+# a token timeout and two heartbeat intervals.
+GUARD_FRACTION = 0.75
+# A repair may bring a device that is too slow for the turns, and the other partition cannot know that. So the last two
+# of every so many turns are long.
+TURNS_PER_CYCLE = 16
+PROMPT_START_MS = 1_200  # A healthy node needs no longer from the loss until its first agent starts.
+RETRY_NS = 125 * MILLISECOND  # The first backoff within the first turn. Each failure doubles it, up to a second.
+EVERY_TURN_PERIOD_NS = 120 * SECOND  # For this long no turn is left unused; then the usual backoff applies.
 
 
-class FenceRaceTurns(msgspec.Struct, frozen=True, kw_only=True):
+class AgentRun(msgspec.Struct, frozen=True, kw_only=True):
+    """A run of a fence agent that may have to wait for a turn."""
+
+    device: FenceDevice
+    is_host_check: bool = False
+    begins_try: bool = True  # It is the first of a level, or repeats a failed action.
+    is_first_try: bool = False  # Nothing has failed yet in its request.
+
+
+class Turns(msgspec.Struct, frozen=True, kw_only=True):
     """This partition's turns in the race against one boot of a lost node."""
 
     boot_id: str
-    began_at: int = msgspec.field(name="began")  # The time of this partition's first request or its anchor, in ns.
-    delay_ns: int  # The fencing delay at that time.
-    turn_length_ns: int = msgspec.field(name="open_ns")
-    is_favoured: bool  # This partition should win, unless it has a fault of its own.
-    free_retry_until: int = msgspec.field(
-        default=0, name="clear_until"
-    )  # Until this time (ns) the other partition is known to wait, regardless of the turns.
-    # Both are 0 unless the turns are anchored.
-    first_turn_length_ns: int = 0  # The length of the favored partition's first turn.
-    early_ns: int = 0  # By how much the other partition's first turn begins before a whole delay has passed.
+    began_at: int  # When this partition noticed the loss, in ns.
+    schedule: RaceSchedule
+    first_turn: int  # The number of this partition's first turn. Every second turn after it is its own too.
+    rival_turn: int  # The other partition sends no command before this turn.
 
     @property
-    def is_anchored(self) -> bool:
-        return bool(self.first_turn_length_ns)
+    def longest_wait_ms(self) -> int:
+        """The longest time for which an agent may wait for its turn."""
+        return (self.begins_at(TURNS_PER_CYCLE + 1) - self.began_at) // MILLISECOND
 
     @property
-    def _first_turn_closes_at(self) -> int:
-        """When the favored partition's first turn closes."""
-        return self.began_at + (self.first_turn_length_ns or self.turn_length_ns)
+    def _long_turn_ms(self) -> int:
+        schedule = self.schedule
+        slow_ms = schedule.power_off_ms(PowerOffTime(known_ms=SLOW_POWER_OFF_MS))
+        return max(schedule.turn_ms, schedule.times.skew_ms + slow_ms + RETRIES_MS)
 
-    def closes_at(self, now: int) -> int:
-        """Return the last moment of the anchored turn that is open now."""
-        first_turn_at = self.began_at + (0 if self.is_favoured else self.delay_ns)
-        rounds = max(0, now - first_turn_at) // (2 * self.delay_ns)
-        if self.is_favoured and not rounds:
-            return max(self._first_turn_closes_at, self.free_retry_until)
-        return max(first_turn_at + 2 * rounds * self.delay_ns + self.turn_length_ns, self.free_retry_until)
+    @property
+    def _guard_ms(self) -> int:
+        return round(GUARD_FRACTION * self.schedule.times.skew_ms)
 
-    def wait_ns(self, now: int) -> int:
-        """Return the time until this partition may send a command to a device, or 0 if it may do so now."""
-        if self.is_anchored and now > self.free_retry_until:
-            if self.is_favoured and now <= self._first_turn_closes_at:
-                return 0
-            if not self.is_favoured and now < self.began_at + self.delay_ns:
-                return max(0, self.began_at + self.delay_ns - self.early_ns - now)
-        elapsed_in_turn_ns = (now - self.began_at - (0 if self.is_favoured else self.delay_ns)) % (2 * self.delay_ns)
-        return (
-            0
-            if elapsed_in_turn_ns <= self.turn_length_ns or now <= self.free_retry_until
-            else 2 * self.delay_ns - elapsed_in_turn_ns
+    def begins_at(self, turn: int) -> int:
+        if not turn:
+            return self.began_at
+        schedule = self.schedule
+        cycles, rest = divmod(turn - 1, TURNS_PER_CYCLE)
+        long_turns = 2 * cycles + (rest == TURNS_PER_CYCLE - 1)
+        later_ms = (turn - 1 - long_turns) * schedule.turn_ms + long_turns * self._long_turn_ms
+        return self.began_at + (schedule.lead_in_ms + schedule.first_turn_ms + later_ms) * MILLISECOND
+
+    def window(self, run: AgentRun, cib: Cib, now: int) -> tuple[int, int]:
+        """Return the first and the last moment, from now on, at which an agent may start. A last of 0 means no limit."""
+        schedule, sleep_ns = self.schedule, agent_delay_ms(run.device) * MILLISECOND
+        if schedule.stated_ms and run.is_first_try and not self.first_turn and now + sleep_ns < self.begins_at(1):
+            # An administrator's delay is meant for the whole first level, so only its start has a deadline.
+            needs_turn = run.begins_try and not is_delay_tight(schedule)
+        else:
+            needs_turn = not run.is_host_check
+        if not needs_turn or is_passive(run.device):
+            return now, 0
+        shared_time = schedule.times.power_off_times.get(run.device.id, PowerOffTime())
+        needed_ms = max(map(schedule.power_off_ms, (shared_time, power_off_time(cib, run.device))))
+        opens_at, closes_at = self.command_window(needed_ms, now + sleep_ns)
+        return opens_at - sleep_ns, closes_at - sleep_ns
+
+    def command_window(self, needed_ms: int, earliest: int) -> tuple[int, int]:
+        """Return the next period in which this partition may send a command that takes effect within `needed_ms`."""
+        # A device that is too slow even for a long turn begins at the start of one.
+        longest_ms = self._long_turn_ms - self.schedule.times.skew_ms - RETRIES_MS
+        reserved_ns = (min(needed_ms, longest_ms) + self._guard_ms) * MILLISECOND
+        if self.first_turn < self.rival_turn and self.first_turn <= 1:
+            if earliest <= (closes_at := self.begins_at(self.rival_turn) - reserved_ns):
+                return earliest, closes_at
+        cycle_ns = self.begins_at(TURNS_PER_CYCLE + 1) - self.begins_at(1)
+        past_turns = max(0, earliest - self.begins_at(1)) // cycle_ns * TURNS_PER_CYCLE
+        periods = (
+            (max(earliest, self.begins_at(turn)), self.begins_at(turn + 1) - reserved_ns)
+            for turn in count(max(self.first_turn, past_turns + self.first_turn % 2), 2)
         )
+        return next((opens_at, closes_at) for opens_at, closes_at in periods if opens_at <= closes_at)
 
-    def delay_ms(self, now: int, not_before: int) -> int:
-        """Return the time until the first moment, from `not_before` on, at which this partition may send a command."""
-        earliest = max(now, not_before)
-        return -(-(earliest - now + self.wait_ns(earliest)) // MILLISECOND)
-
-    def retry_delay_ms(self, now: int, *, is_faulty: bool) -> int:
-        """Return the delay of a retry.
-
-        A partition with a fault of its own should win only if the other partition is dead. It skips one turn if it is
-        favored, and otherwise a minute's worth of turns.
-        """
-        skipped_ns = 0 if not is_faulty else 2 * self.delay_ns if self.is_favoured else BACKOFF_NS_MAX
-        return self.delay_ms(now, now + skipped_ns)
+    def skipped_ns(self) -> int:
+        """Return the pause after a failure in a partition with a fault of its own, which should not win if both live."""
+        return BACKOFF_NS_MAX if self.first_turn % 2 else min(BACKOFF_NS_MAX, 2 * self.schedule.turn_ms * MILLISECOND)
 
     def backoff_ns(self, failures: int, failed_at: int) -> int:
         """Return the backoff after a failed attempt. It is shorter than the usual one if that would waste a turn."""
-        usual_ns = backoff_ns(failures)
-        if failed_at <= max(self.free_retry_until, self._first_turn_closes_at if self.is_favoured else 0):
+        if failed_at < self.began_at + EVERY_TURN_PERIOD_NS:
             return min(SECOND, RETRY_NS << min(failures - 1, 10))
-        if self.is_favoured and failed_at < self.began_at + EVERY_TURN_PERIOD_NS:
-            return min(usual_ns, self.wait_ns(failed_at) or usual_ns, self.delay_ns)
-        return usual_ns
+        return backoff_ns(failures)
+
+
+def is_delay_tight(schedule: RaceSchedule) -> bool:
+    """Return whether the administrator has set a delay that leaves the favored partition no room to be late.
+
+    It would then often miss its first turn, so its first try may use all of that turn, as in Pacemaker.
+    """
+    spare_ms = schedule.stated_ms - GUARD_FRACTION * schedule.times.skew_ms - schedule.first_device_ms
+    return bool(schedule.stated_ms) and spare_ms < PROMPT_START_MS

@@ -13,6 +13,7 @@ from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
 from quorate.core.executor import Executor
 from quorate.core.fencing.last_owners import SharedLoadTracker
+from quorate.core.fencing.race_times import RaceTimes, read_race_times
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.model import entries
 from quorate.model.engine import group
@@ -94,6 +95,9 @@ class NodeLoadRecorder(ManagerPart):
     def __init__(self, cluster: ClusterKnowledge, last_owners: SharedLoadTracker) -> None:
         self._cluster = cluster
         self._last_owners = last_owners
+        self.token_ms = cluster.configuration.token_ms  # The effective token timeout.
+        self._race_times: RaceTimes | None = None
+        self._race_times_key: tuple[object, ...] = ()  # What `_race_times` was read from.
 
     def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         match event:
@@ -121,7 +125,18 @@ class NodeLoadRecorder(ManagerPart):
                 replica.applied_index,
                 cluster.state,
                 include_store_load=not replica.members_older_than(entries.WON_KEYS),
+                race_times=self._current_race_times(replica.epoch),
             )
             if len(replica.hellos) > 1:  # `hellos` has one item for each current member
                 self._last_owners.has_older_version = bool(replica.members_older_than(entries.PROMISES))
                 self._last_owners.shares_fence_times = not replica.members_older_than(entries.STORED_FENCE_TIMES)
+                self._last_owners.has_former_turns = bool(replica.members_older_than(entries.CONFIGURED_TURNS))
+
+    def _current_race_times(self, log_epoch: int) -> RaceTimes | None:
+        """Return the times of a fence race. They are read again in each view and after each change of the configuration."""
+        cluster, cib = self._cluster, self._cluster.state.cib
+        key = (log_epoch, self.token_ms, cib.configuration_changes, cluster.options.priority_fencing_delay_ms)
+        if key != self._race_times_key:
+            self._race_times_key = key
+            self._race_times = read_race_times(cib, cluster.options, self.token_ms, cluster.electorate.votes)
+        return self._race_times

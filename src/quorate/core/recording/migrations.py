@@ -34,13 +34,15 @@ REMOVED_ATTRIBUTES: dict[str, tuple[str, ...]] = {
     "arbiter-line": ("renewals_due", "renewals_until"),
     "arbitration-inputs": ("_effective_token", "_stop_at", "_stop_ms", "keepless_since", "unmoved"),
     "boot-facts": ("keepless_since", "quorum"),
-    "fencer": ("_metadata_asked", "_metadata_requested", "_races"),
+    "fencer": ("_measurements", "_metadata_asked", "_metadata_requested", "_races"),
     "situation": ("unrivalled",),
     "split-risk-reporter": ("_fencer",),
 }
 
 # Attributes that an earlier release did not have, by the tag of their class. The function gets the restored object and its manager.
-ADDED_ATTRIBUTES: dict[str, dict[str, Callable[[Any, Manager], object]]] = {}
+ADDED_ATTRIBUTES: dict[str, dict[str, Callable[[Any, Manager], object]]] = {
+    "last-owners": {"has_former_turns": lambda tracker, manager: True},
+}
 
 # Renamed attributes and fields, by the tag of their class, as {former name: present name}. The former names are those
 # found in old recordings. A present name of the form `part.name` moves the attribute into that part.

@@ -32,9 +32,22 @@ from quorate.core.executor import gaps as executor_gaps
 from quorate.core.executor import machine as executor_machine
 from quorate.core.executor import onset as executor_onset
 from quorate.core.executor import queue as executor_queue
-from quorate.core.fencing import due_requests, execution, failover_report, last_owners, plan, race, turns, wall
+from quorate.core.fencing import (
+    device_times,
+    due_requests,
+    execution,
+    failover_report,
+    last_owners,
+    observations,
+    plan,
+    race,
+    race_times,
+    turns,
+    wall,
+)
 from quorate.core.fencing import machine as fencing_machine
 from quorate.core.fencing import metadata as fencing_metadata
+from quorate.core.fencing.former import turns as former_turns
 from quorate.core.manager import (
     arbitration_inputs,
     cluster,
@@ -101,6 +114,7 @@ from quorate.model import update as model_update
 from quorate.model.agents import waits as agents_waits
 from quorate.model.engine import group
 from quorate.model.fencing import devices as fencing_devices
+from quorate.model.fencing import stored_times
 from quorate.model.messages import protocol, remote
 from quorate.model.messages import settings as messages_settings
 from quorate.model.messages import update as messages_update
@@ -250,6 +264,7 @@ CLASSES: dict[str, type] = {
     "fence-job": execution.FenceJob,
     "fence-level": plan.FenceLevel,
     "fence-metadata-loads": fencing_metadata.MetadataLoads,
+    "fence-race-prediction": protocol.FenceRacePrediction,
     "fence-record": protocol.FenceRecord,
     "fence-request": entries.FenceRequest,
     "fence-requests": fence_requests.ClientFenceRequests,
@@ -257,7 +272,7 @@ CLASSES: dict[str, type] = {
     "fence-state": state.FenceState,
     "fence-step": plan.FenceStep,
     "fencer": fencing_machine.Fencer,
-    "fencing-turns": turns.FenceRaceTurns,
+    "fencing-turns": former_turns.FenceRaceTurns,
     "file-place": agents_waits.FileSystem,
     "file-read": ev.SettingsFileChanged,
     "firing": firing.ActionDispatcher,
@@ -355,6 +370,8 @@ CLASSES: dict[str, type] = {
     "planned": alerts_content.PlannedOutages,
     "poke": remote.Poke,
     "position": entries.Position,
+    "power-off-time": device_times.PowerOffTime,
+    "power-off-watch": observations.PowerOffWatch,
     "presence": conditions.Presence,
     "proceed": entries.Proceed,
     "process-sample": agents_waits.ProcessSample,
@@ -370,6 +387,10 @@ CLASSES: dict[str, type] = {
     "queue": alerts_queue.AlertQueue,
     "queued": alerts.AlertQueued,
     "quorum": settings_parts.Quorum,
+    "race-schedule": race_times.RaceSchedule,
+    "race-step-times": race_times.StepTimes,
+    "race-times": race_times.RaceTimes,
+    "race-turns": turns.Turns,
     "reach": history.LineageProgress,
     "reading": reading.ParsedOptions,
     "ready": remote.Ready,
@@ -458,6 +479,7 @@ CLASSES: dict[str, type] = {
     "stop-node": fx.StopNode,
     "stop-signal": entries.StopSignal,
     "store-table": settings_parts.StoreTable,
+    "stored-fence-time": stored_times.StoredFenceTime,
     "stored-state": ev.StoredState,
     "struct-fields": StructFields,
     "submission-lost": group.SubmissionLost,

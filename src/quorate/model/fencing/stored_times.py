@@ -1,9 +1,9 @@
-"""Stores how long each fence agent needs, so that the time outlasts a restart of the cluster and a cleanup of the fence
-history.
+"""Stores how long each fence device took to stop a running node.
 
-The times are cluster properties in a set of their own, such as `fence-time-fence_ipmilan="1200 3f9c0a41d2e7"`. The value
-has the milliseconds of the slowest fencing, and a fingerprint of the devices that used the agent then. They are state,
-and no part of an exported configuration (`model/cib/agent_state`).
+The times are cluster properties in a set of their own, such as `fence-time-device-bmc1="1200 3f9c0a41d2e7"`. The value
+has the milliseconds of the slowest power-off, and a fingerprint of the device at that time. Releases up to 0.2.0 stored
+whole fencings by agent, as `fence-time-fence_ipmilan`. The times are state, and no part of an exported configuration
+(`model/cib/agent_state`).
 """
 
 from __future__ import annotations
@@ -23,11 +23,10 @@ from quorate.model.values import parse_digits
 from .devices import FenceDevice
 
 FENCE_TIMES_SET_ID = "quorate-fence-times"
-REFUTED = "refuted"  # It replaces the fingerprint after a device has falsely reported a success.
 
 
 class StoredFenceTime(msgspec.Struct, frozen=True):
-    """The slowest fencing by one agent."""
+    """The slowest fencing by one device or agent."""
 
     longest_ms: int
     fingerprint: str
@@ -47,7 +46,7 @@ def fingerprint_of(agent: str, devices: Iterable[FenceDevice]) -> str:
 
 
 def stored_fence_times(cib: Cib) -> dict[str, StoredFenceTime]:
-    """Return the stored times by agent. A value that does not begin with a positive number is ignored."""
+    """Return the stored times by name. A value that does not begin with a positive number is ignored."""
     property_set = cib.find_id(FENCE_TIMES_SET_ID)
     times: dict[str, StoredFenceTime] = {}
     for pair in property_set.iterchildren("nvpair") if property_set is not None else ():
@@ -59,14 +58,34 @@ def stored_fence_times(cib: Cib) -> dict[str, StoredFenceTime]:
     return times
 
 
+def observed_name(device: FenceDevice) -> str:
+    return f"device-{device.id}"
+
+
+def observed_ms(cib: Cib, device: FenceDevice) -> int:
+    """Return the slowest power-off by the device as it is configured now, or 0 if none was observed."""
+    time = stored_fence_times(cib).get(observed_name(device))
+    return time.longest_ms if time is not None and time.fingerprint == fingerprint_of(device.agent, [device]) else 0
+
+
+def longest_stored_ms(cib: Cib, device: FenceDevice) -> int:
+    """Return the slowest power-off by the device, even if it has been changed since, or 0 if none is known.
+
+    Until one is observed, the time of its agent counts, so that an upgrade does not forget that a device is slow.
+    """
+    times = stored_fence_times(cib)
+    time = times.get(observed_name(device)) or times.get(device.agent)
+    return 0 if time is None else time.longest_ms
+
+
 def fence_times_xml(cib: Cib, times: Mapping[str, StoredFenceTime]) -> bytes:
     """Return the XML for a modification of `crm_config` that stores these times."""
     current_set = cib.find_id(FENCE_TIMES_SET_ID)
     ids = {pair.get("name"): pair.get("id") for pair in (current_set if current_set is not None else ())}
     section = etree.Element("crm_config")
     property_set = etree.SubElement(section, "cluster_property_set", id=FENCE_TIMES_SET_ID)
-    for agent, time in sorted(times.items()):
-        name = FENCE_TIME_PREFIX + agent
+    for key, time in sorted(times.items()):
+        name = FENCE_TIME_PREFIX + key
         pair_id = ids.get(name) or f"{FENCE_TIMES_SET_ID}-{name}"
         etree.SubElement(property_set, "nvpair", id=pair_id, name=name, value=f"{time.longest_ms} {time.fingerprint}")
     return etree.tostring(section)

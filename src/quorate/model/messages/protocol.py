@@ -436,6 +436,17 @@ class NodePromise(msgspec.Struct, frozen=True, kw_only=True):
     is_assumed: bool
 
 
+class FenceRacePrediction(msgspec.Struct, frozen=True, kw_only=True):
+    """When each node of a pair would send its first fencing command, counted from when it notices a split."""
+
+    first: str
+    first_after_ms: int
+    second: str
+    second_after_ms: int
+    random_ms: int  # What `pcmk_delay_max` may add to these times.
+    has_turns: bool  # If not, nothing but the devices' own delays keeps the nodes from fencing each other.
+
+
 class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply"):
     """The reply to `StatusQuery`: the state of the cluster as this node sees it."""
 
@@ -491,6 +502,7 @@ class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply")
     # The longest time for which no majority confirmed this node's membership while it ran services. If such a gap gets
     # too long, the node's watchdog resets it.
     renewal_gap_ms: int = 0
+    fence_race: FenceRacePrediction | None = None  # None unless two online nodes could fence each other.
 
 
 class NetworkProblem(msgspec.Struct, frozen=True, kw_only=True):

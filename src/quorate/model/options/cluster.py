@@ -315,8 +315,8 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         summary="How long the partition with the less important resources waits before it fences, if both may fence",
         description="The sum of the priorities of the resources in each partition decides. If no resource has a priority, "
         "the partition that runs services "
-        "fences first. If the option is not set, the cluster computes the time from earlier fencings. 0 means no wait. The time should be "
-        "at least twice the largest pcmk_delay_base or pcmk_delay_max.",
+        "fences first. If the option is not set, the time follows from the fence devices and their levels. "
+        "0 means no wait. The time should cover two token timeouts, a power-off, and 3 s for retries.",
     ),
     # limits
     Option(

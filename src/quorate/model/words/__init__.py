@@ -31,6 +31,7 @@ LANGUAGES = ("english", "chinese")
 RETIRED_CODES = (
     "advice.longer-watchdog",
     "advice.watchdog-short",
+    "doctor.lengthen-lead-not-delays",
     "doctor.watchdog-wait-short",
     "findings.watchdog-short",
     "forms.first-type",

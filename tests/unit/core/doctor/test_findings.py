@@ -27,6 +27,8 @@ from quorate.core.doctor import (
     storage,
 )
 from quorate.model.cib import Cib
+from quorate.model.fencing.configuration import read_devices
+from quorate.model.fencing.stored_times import StoredFenceTime, fence_times_xml, fingerprint_of, observed_name
 from quorate.model.messages import peer_requests
 from quorate.model.messages.protocol import LinkState, NetworkProblem, NodeInfo, WaitReason
 from quorate.model.sentences import say, with_remedy
@@ -119,6 +121,14 @@ MATTERS = WEB.replace(
 )
 
 
+def observed(cib: Cib, power_off_ms: int) -> Cib:
+    """Return the configuration with this stored time for its device."""
+    (power,) = read_devices(cib)
+    times = {observed_name(power): StoredFenceTime(power_off_ms, fingerprint_of(power.agent, [power]))}
+    property_set = fence_times_xml(cib, times).removeprefix(b"<crm_config>")
+    return Cib.parse(cib.serialize().replace(b"</crm_config>", property_set))
+
+
 def delayed(base: str, *resources: str, priority_fencing_delay: str = "60s", **values: str) -> Cib:
     power = device("power", "fence_apc", pcmk_host_list="n1 n2", pcmk_delay_base=base, **values)
     return pair_cib(power, *resources, status=started("power"), priority_fencing_delay=priority_fencing_delay)
@@ -206,17 +216,16 @@ BITES: list[tuple[str, Severity, DoctorFacts]] = [
     ("dlm-links", W, facts(machine=machine("dlm-links"))),
     ("dlm-arbiter", W, with_dlm(POWER, three(ARBITRATED))),
     ("fencing-test-old", A, facts(fencing_attempts=tried(n1=FencingAttempts(succeeded_at=NOW - 200 * DAY)))),
+    ("head-start-short", W, facts(configuration=delayed("5s", priority_fencing_delay="0"), fencing_attempts={})),
     (
         "head-start-short",
         W,
-        facts(fencing_attempts=tried(n2=FencingAttempts(succeeded_at=NOW - DAY, took_s=9))),
-    ),  # and nobody remembers it
-    ("head-start-short", W, facts(configuration=delayed("5s"), fencing_attempts={})),  # each waits as long as the other
-    ("head-start-short", W, facts(configuration=delayed("n1:5s;n2:1s"), fencing_attempts=TOOK_4_S)),
+        facts(configuration=delayed("n1:5s;n2:1s", priority_fencing_delay="0"), fencing_attempts=TOOK_4_S),
+    ),
     (
-        "head-start-short",
-        W,
-        facts(configuration=delayed("n1:9s;n2:0s", pcmk_delay_max="5s"), fencing_attempts=TOOK_4_S),
+        "fencing-delay-long",
+        A,
+        facts(configuration=observed(delayed("0s", priority_fencing_delay="#default", power_timeout="60"), 2_000)),
     ),
     (
         "head-start-short",
@@ -654,21 +663,13 @@ def test_the_remedy_for_a_node_without_device_follows_from_the_reason(configurat
     assert len(lines) == 1 and lines[0].endswith(f" {line}")
 
 
-def test_delays_that_conflict_with_the_automatic_fencing_delay_are_removed() -> None:
-    (finding,) = diagnosed(facts(configuration=delayed("5s"), fencing_attempts=TOOK_4_S)).findings
-    assert finding.remedy_lines == (
-        "crm_resource --resource power --delete-parameter pcmk_delay_base",
-        "crm configure property priority-fencing-delay=6s",
-    )
-    assert (
-        codes(
-            facts(
-                configuration=pair_cib(POWER, priority_fencing_delay="6s", status=started("power")),
-                fencing_attempts=TOOK_4_S,
-            )
-        )
-        == []
-    )
+def test_the_advised_fencing_delay_covers_the_observed_device() -> None:
+    def diagnose(delay: str) -> tuple:
+        return diagnosed(facts(configuration=observed(delayed("0s", priority_fencing_delay=delay), 4_000))).findings
+
+    (finding,) = diagnose("0")
+    assert finding.remedy_lines == ("crm configure property priority-fencing-delay=11s",)
+    assert not diagnose("11s")
 
 
 def test_orders_and_sets_count_towards_the_slowest_stop() -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from quorate.core.fencing.race import DEFAULT_POWER_OFF_MS, DETECTION_SKEW_TOKENS, UNMEASURED_RETRIES_MS
 from quorate.model.cib import status
 from quorate.model.entries import ActionResult
 from tests.build import device
@@ -10,8 +9,7 @@ from tests.unit.core.controller.rig import WALL, ControllerRig, cib_with
 
 from .fencer_helpers import want
 
-# The fencing delay with a token timeout of one second and a device whose speed has never been measured.
-HEAD_START_MS = DETECTION_SKEW_TOKENS * 1_000 + DEFAULT_POWER_OFF_MS + UNMEASURED_RETRIES_MS
+HEAD_START_MS = 15_000  # The fencing delay with a token timeout of one second and one ordinary device.
 
 
 def started(rig: ControllerRig, node: str, resource: str, promoted: bool = False) -> ActionResult:
@@ -70,7 +68,7 @@ def half(
 
 def first_shot_ms(rig: ControllerRig) -> int:
     want(rig, target="n2" if rig.node == "n1" else "n1")
-    for waited in range(0, 40_000, 250):
+    for waited in range(0, 60_000, 250):
         if any(agent.action != "status" for agent in rig.agents()):
             return waited
         rig.wait(250)

@@ -10,23 +10,19 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.fencing import race
 from quorate.core.fencing.last_owners import SharedLoadTracker
-from quorate.core.fencing.race import DEFAULT_POWER_OFF_MS, DETECTION_SKEW_TOKENS, RETRY_TOKENS
 from quorate.core.replication.apply import increment_num_updates
-from quorate.model.cib import options_at, status
+from quorate.model.cib import status
 from quorate.model.cib.private import set_private_attribute
 from quorate.model.engine import group
-from quorate.model.fencing.configuration import read_devices
 from quorate.model.ids import MILLISECOND, SECOND, NodeId, ViewId
 from quorate.model.store import won
 from tests.build import device
-from tests.unit.core.controller.rig import WALL, ControllerRig, cib_with, operation, synapse
+from tests.unit.core.controller.rig import ControllerRig, cib_with, operation, synapse
 
 from .fencer_helpers import want
 from .race_helpers import HEAD_START_MS, first_shot_ms, half, started
 
-APART_MS = (
-    round((DETECTION_SKEW_TOKENS - RETRY_TOKENS) * 1_000) + DEFAULT_POWER_OFF_MS
-)  # the minimum time between the commands of the two nodes
+APART_MS = 11_500  # The least time between the commands of the two nodes: a power-off and 1.5 token timeouts.
 
 
 def just_parted(rig: ControllerRig, node: str, other: str) -> SharedLoadTracker:
@@ -81,25 +77,24 @@ def test_a_third_node_that_was_already_offline_counts_for_neither_partition() ->
             has_exclusive_fencing=False,
         )
         rig.presence(**{other: "lost"})
-        known = (read_devices(rig.state.cib), 0, options_at(rig.state.cib, WALL), 1_000)
-        position = race.race_position(rig.state, apart, other, *known, just_parted(rig, node, other))
-        assert position is not None
-        waits.append(position.first_delay_ms)
-    assert waits == [0, HEAD_START_MS]
+        partitions = race.race_partitions(rig.state, apart, other, 0, just_parted(rig, node, other))
+        assert partitions is not None
+        waits.append(not partitions.is_heavier)
+    assert waits == [False, True]
 
 
 def test_against_an_earlier_release_the_delay_is_the_one_that_it_knows() -> None:
     rig = half("n2")
-    rig.fencer.load_tracker.has_older_version = True
+    rig.fencer.load_tracker.has_older_version = rig.fencer.load_tracker.has_former_turns = True
     assert first_shot_ms(rig) == 7_000
 
 
 def shots_ms(rig: ControllerRig, fails_after_ms: int) -> list[int]:
-    """Return the times of all fencing commands within two minutes, if each command fails after `fails_after_ms`."""
+    """Return the times of all fencing commands within three minutes, if each command fails after `fails_after_ms`."""
     orders: dict[str, int] = {}
     target = "n2" if rig.node == "n1" else "n1"
     began, failures = rig.now, -1
-    while rig.now - began < 120 * SECOND:
+    while rig.now - began < 180 * SECOND:
         if rig.codes().count("fencing-failed") > failures:
             failures = rig.codes().count("fencing-failed")
             want(rig, target=target)
@@ -143,16 +138,14 @@ def test_the_serving_node_retries_while_its_delay_leaves_room(options: dict[str,
 
 def test_the_serving_node_uses_each_of_its_turns() -> None:
     command_times = shots_ms(half("n1"), 250)
-    assert {at // HEAD_START_MS for at in command_times} >= {0, 2, 4, 6, 8, 10}
+    assert {at // HEAD_START_MS for at in command_times} >= {0, 2, 4, 6}
 
 
-def test_a_standby_whose_own_links_are_down_tries_once_a_minute() -> None:
-    rig = half("n2", options={"priority-fencing-delay": "3s"})
-    rig.fencer.handle(
-        group.Diagnosis(code="send-error", peer=None, link="net0", fields={"cause": "network is down"}), rig.moment
-    )
-    turns = sorted({at // 3_000 for at in shots_ms(rig, 250)})
-    assert turns[0] == 3 and turns[1] - turns[0] >= 20
+def test_a_standby_with_a_fault_of_its_own_tries_once_a_minute() -> None:
+    rig = half("n2")
+    status.set_attribute(rig.state.cib, "n2", "#health-smart", "red")
+    turns = sorted({at // HEAD_START_MS for at in shots_ms(rig, 250)})
+    assert turns[0] == 3 and turns[1] - turns[0] >= 4
 
 
 def test_a_node_that_waits_for_a_later_turn_notices_that_the_target_is_off() -> None:
@@ -300,7 +293,11 @@ def test_promoted_and_high_priority_resources_outweigh_many_others() -> None:
 
 @pytest.mark.parametrize(
     ("options", "delays"),
-    [({"priority-fencing-delay": "0"}, {}), ({}, {"pcmk_delay_base": "n9:5s"}), ({}, {"pcmk_delay_max": "3s"})],
+    [
+        ({"priority-fencing-delay": "0"}, {}),
+        ({}, {"pcmk_delay_base": "n1:15s"}),
+        ({}, {"delay": "1", "pcmk_delay_base": "n2:15s"}),
+    ],
 )
 def test_delays_configured_by_the_administrator_take_precedence(
     options: dict[str, str], delays: dict[str, str]

@@ -19,11 +19,11 @@ from __future__ import annotations
 
 from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
-from quorate.core.fencing import Fencer, race
+from quorate.core.fencing import Fencer
+from quorate.core.fencing.race_times import DETECTION_SKEW_TOKENS, schedule_race
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.refuted import is_refuted
 from quorate.model import dlm
-from quorate.model.fencing.configuration import read_devices
 from quorate.model.ids import MILLISECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
@@ -125,8 +125,10 @@ class DlmFenceRequests:
         lockspaces may have rebooted unnoticed, and the DLM cancels its request as soon as that node's daemon starts.
         """
         state, token_ms = self._cluster.state, self._fencer.token_ms
-        skew_ms = race.DETECTION_SKEW_TOKENS * token_ms
+        skew_ms = DETECTION_SKEW_TOKENS * token_ms
         if is_present(state.presence(target)):
             return skew_ms + (0 if dlm.has_lockspaces(state.cib, target) else DAEMON_START_WAIT_MS)
-        delay_ms = race.fencing_delay_ms(state, self._cluster.options, read_devices(state.cib), token_ms)
-        return skew_ms + SCHEDULER_WAIT_MS + race.UNHEALTHY_DELAYS * delay_ms
+        times = self._fencer.race_times(state)
+        schedule = schedule_race(times, [target], [self._cluster.node])
+        race_ms = 0 if times.configured_delay_ms == 0 else schedule.first_turn_ms + schedule.turn_ms
+        return skew_ms + SCHEDULER_WAIT_MS + schedule.lead_in_ms + race_ms

@@ -17,6 +17,7 @@ import msgspec
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.controller import Controller
 from quorate.core.executor import Executor
+from quorate.core.fencing.race_prediction import predict_race
 from quorate.core.fencing.watchdog_fencing import may_be_armed
 from quorate.core.manager import arbiter_status
 from quorate.core.manager.signs_of_life import SignsOfLife
@@ -248,7 +249,16 @@ class StatusReplyBuilder:
             promises=node_promises(cluster),
             # the longest time for which this node heard no majority, and so was heading for self-fencing
             renewal_gap_ms=cluster.feeder_report.longest_gap_ms if cluster.feeder_report is not None else 0,
+            fence_race=self._fence_race(),
         )
+
+    def _fence_race(self) -> protocol.FenceRacePrediction | None:
+        cluster, fencer = self._cluster, self._controller.fencer
+        nodes, options = cluster.situation.online, cluster.options
+        may_both_fence = cluster.electorate.allows_dual_quorum or options.effective_no_quorum_policy == "ignore"
+        if len(nodes) != 2 or not may_both_fence or not options.stonith_enabled:
+            return None
+        return predict_race(cluster.state, nodes, options, fencer.token_ms, fencer.load_tracker)
 
     def _rights(self) -> tuple[str, ...]:
         """Return the names of the permissions that this partition has."""

@@ -70,7 +70,7 @@ SENTENCES: Mapping[str, str] = {
     "mend-device": "设备修复后，在空闲时从另一个节点测试：`crm node standby {node}` 移走服务，"
     "`stonith_admin --reboot {node}` 关闭并重新启动 {node}，`crm node online {node}` 使它重新提供服务。请立即查询设备（不会关闭任何节点）",
     "fencing-untested": _UNTESTED,
-    "fencing-untested-race": _UNTESTED + "；而且两个节点可能互相隔离时，隔离所需的时间决定了其中一个必须领先多少",
+    "fencing-untested-race": _UNTESTED + "；而且两个节点可能互相隔离时，只有测试才能表明隔离延迟对该设备是否足够长",
     "try-fencing-later": "等所有节点重新在线后，在空闲时试一次：节点会被关闭并重新启动",
     "mend-device-later": "请立即修复设备，等所有节点重新在线后再测试隔离。查询设备（不会关闭任何节点）",
     "try-fencing": "在空闲时逐个节点试一次，并从另一个节点发出命令：它的服务会移走，节点会被关闭并重新启动",
@@ -78,8 +78,9 @@ SENTENCES: Mapping[str, str] = {
     "try-fencing-again": "在空闲时再试一次",
     "head-start-short": _LEAD + "最多需要 {needed_s} 秒：两者可能都被关闭",
     "head-start-unknown": _LEAD + "需要时间：两者可能都被关闭",
+    "fencing-delay-long": "如果一个节点挂起，对方最多等待 {lead_ms:seconds} 才隔离它。测试中设备最多用了 {took_ms:seconds}",
+    "shorten-delay": "如果设备总是这么快，请设置更短的隔离延迟",
     "lengthen-lead": "使先机长于设备所需的时间",
-    "lengthen-lead-not-delays": "去掉设备的延迟（它们会取代先机），并使先机长于设备所需的时间",
     "policy-overrides-arbiter": "no-quorum-policy={policy} 让仲裁器已拒绝的一侧继续运行，而且没有任何机制将其关闭",
     "stop-side": "让没有达到法定票数的一侧停止",
     "policy-ignore-unfenced": _IGNORED + "，而且没有隔离来终止其他部分：服务会同时运行两份",
@@ -264,6 +265,7 @@ SENTENCES: Mapping[str, str] = {
     "add-hypervisor-device": "虚拟机请通过虚拟化平台隔离（fence_virsh、fence_vmware_rest、fence_pve 或云平台的代理）。"
     "物理机请配备硬件看门狗",
     # Only earlier releases produce what follows (`RETIRED_CODES`).
+    "lengthen-lead-not-delays": "去掉设备的延迟（它们会取代先机），并使先机长于设备所需的时间",
     "watchdog-wait-short": (
         "失联的节点在 {wait_ms:seconds} 后被视为已关闭（stonith-watchdog-timeout）。管理进程挂起的节点要到"
         " {end_ms:seconds} 之后才会关闭（manager_stall_ms {stall_ms}，看门狗 {watchdog_ms}"

@@ -134,6 +134,7 @@ SENTENCES: Mapping[str, str] = {
     "own-fencing": "节点不能隔离自身，而且没有其他在线节点可以执行",
     "booted-since": "{node} 此后已重新启动",
     "member-again": "{node} 又成为成员，没有对它执行操作",
+    "replanned": "配置已更改，因此重新规划隔离",
     "postponed": "对 {node} 的接管已推迟",
     "right-lost": "此分区失去了隔离的权利",
     "time-used": "允许的时间已用完",

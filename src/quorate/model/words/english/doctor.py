@@ -137,7 +137,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "fencing-untested-race": (
         "Fencing of {nodes:listed} has never been tested: a wrong password or host name would show only when it is "
-        "too late; and the time it takes determines the fencing delay that prevents a fence race"
+        "too late; and only a test shows whether the fencing delay is long enough for the device"
     ),
     "try-fencing-later": "Test it when all nodes are online again, at a quiet time: the node is power-cycled",
     "mend-device-later": (
@@ -157,11 +157,12 @@ SENTENCES: Mapping[str, str] = {
         "Both nodes may fence each other when they lose contact. The fencing delay is {lead_ms:seconds}, and "
         "powering off takes time: both can end up off"
     ),
-    "lengthen-lead": "Make the fencing delay longer than the device needs",
-    "lengthen-lead-not-delays": (
-        "Remove the devices' own delays, which override the cluster's fencing delay. Then make the fencing delay "
-        "longer than a device needs"
+    "fencing-delay-long": (
+        "If a node hangs, its peer waits up to {lead_ms:seconds} before it fences. In tests, the devices needed at most "
+        "{took_ms:seconds}"
     ),
+    "shorten-delay": "If they are always that fast, set a shorter fencing delay",
+    "lengthen-lead": "Make the fencing delay longer than the device needs",
     "policy-overrides-arbiter": (  # This and the following entries are about quorum, arbiters and links.
         "no-quorum-policy={policy} lets a partition continue that the arbiter has refused, and nothing fences it"
     ),
@@ -513,6 +514,10 @@ SENTENCES: Mapping[str, str] = {
     "add-hypervisor-device": "Fence a virtual machine through its hypervisor (fence_virsh, fence_vmware_rest, fence_pve or your cloud's "
     "agent). Give a physical machine a hardware watchdog",
     # Only earlier releases produce what follows (`RETIRED_CODES`).
+    "lengthen-lead-not-delays": (
+        "Remove the devices' own delays, which override the cluster's fencing delay. Then make the fencing delay "
+        "longer than a device needs"
+    ),
     "watchdog-wait-short": (
         "A lost node counts as off after {wait_ms:seconds} (stonith-watchdog-timeout). A node whose manager hangs "
         "is off {end_ms:seconds} later only (manager_stall_ms {stall_ms}, watchdog {watchdog_ms} ms)"

@@ -153,6 +153,7 @@ SENTENCES: Mapping[str, str] = {
     "own-fencing": "a node does not fence itself, and no other node is here that can do it",
     "booted-since": "{node} has booted since",
     "member-again": "{node} is a member again and was not touched",
+    "replanned": "the configuration has changed, so the fencing is planned again",
     "postponed": "the takeover from {node} is postponed",
     "right-lost": "this partition lost the right to fence",
     "time-used": "the time allowed is used up",

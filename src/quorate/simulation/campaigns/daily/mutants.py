@@ -33,7 +33,8 @@ from quorate.core.controller.firing import ActionDispatcher
 from quorate.core.controller.transition import Transition
 from quorate.core.executor import activity, results
 from quorate.core.fencing import execution, last_owners, plan, race
-from quorate.core.fencing.turns import FenceRaceTurns
+from quorate.core.fencing.execution import FenceExecution
+from quorate.core.fencing.turns import Turns
 from quorate.core.manager.clients.dlm_requests import DlmFenceRequests
 from quorate.core.manager.engine_restarts import EngineRestarts
 from quorate.core.manager.updating import RollingUpdateCoordinator
@@ -490,7 +491,7 @@ def stops_before_fencing() -> list[Any]:
 @mutant("two nodes that lose contact fence each other without a fencing delay", "cut")
 def no_head_start() -> list[Any]:
     """Remove the fencing delay that decides a fence race between two nodes."""
-    return [mock.patch.object(race, "fencing_delay_ms", lambda *facts, **named: 0)]
+    return [mock.patch.object(race, "race_partitions", lambda *facts: None)]
 
 
 @mutant("the active node waits for its next fencing turn after one refused attempt", "refused-fencing", "plain")
@@ -499,11 +500,9 @@ def no_retry_in_turn() -> list[Any]:
 
     In a two-node fence race, a turn is the period in which one of the nodes may fence.
     """
-    original = FenceRaceTurns.wait_ns
     return [
-        mock.patch.object(
-            FenceRaceTurns, "wait_ns", lambda self, now: original(msgspec.structs.replace(self, turn_length_ns=0), now)
-        )
+        mock.patch.object(FenceExecution, "_may_retry_in_turn", lambda *facts: False),
+        mock.patch.object(Turns, "backoff_ns", lambda self, *facts: self.begins_at(1) - self.began_at),
     ]
 
 

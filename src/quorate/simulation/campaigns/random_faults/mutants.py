@@ -133,7 +133,7 @@ def liar_trusted() -> list[Any]:
 def no_head_start() -> list[Any]:
     from quorate.core.fencing import race
 
-    return [mock.patch.object(race, "race_position", lambda *facts: None)]
+    return [mock.patch.object(race, "race_partitions", lambda *facts: None)]
 
 
 @mutant("what runs on a node that has left the cluster is forgotten, and started elsewhere", kinds="upgrade")

@@ -24,7 +24,8 @@ from unittest import mock
 import msgspec
 
 from quorate.core.arbitration.machine import Arbitration
-from quorate.core.fencing.turns import FenceRaceTurns
+from quorate.core.fencing.execution import FenceExecution
+from quorate.core.fencing.turns import Turns
 from quorate.core.manager import feeder_terms, own_promise, watchdog_waits
 from quorate.core.manager.own_promise import OwnPromise
 from quorate.core.manager.promise_records import PromiseRecords
@@ -255,9 +256,7 @@ def expiry_not_on_disk() -> list[Any]:
 
 @mutant("the serving node does not use its fencing delay for another attempt", kinds="calm-cut", recipes="fencing")
 def fencing_not_retried() -> list[Any]:
-    original = FenceRaceTurns.wait_ns
     return [
-        mock.patch.object(
-            FenceRaceTurns, "wait_ns", lambda self, now: original(msgspec.structs.replace(self, turn_length_ns=0), now)
-        )
+        mock.patch.object(FenceExecution, "_may_retry_in_turn", lambda *facts: False),
+        mock.patch.object(Turns, "backoff_ns", lambda self, *facts: self.begins_at(1) - self.began_at),
     ]

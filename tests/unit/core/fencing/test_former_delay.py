@@ -1,6 +1,4 @@
-"""Tests for the length of the fencing delay. It follows the measured duration of a device, or else the worst case for
-such devices.
-"""
+"""Tests for the fencing delay of 0.2.0, which a node keeps until its peer is upgraded."""
 
 from __future__ import annotations
 
@@ -8,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from quorate.core.fencing.race import (
+from quorate.core.fencing.former.delay import (
     DEFAULT_POWER_OFF_MS,
     DETECTION_SKEW_TOKENS,
     are_all_agents_measured,

@@ -1,4 +1,4 @@
-"""A pair with a measured device counts its turns from the last heartbeats. These tests use the real engine."""
+"""A pair keeps the turns of 0.2.0 while one node runs that release. These tests use the real engine."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from quorate.core.fencing import anchors
+from quorate.core.fencing.former import anchors
 from quorate.model import entries
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.ids import MILLISECOND
@@ -19,6 +19,11 @@ from quorate.simulation.engines.heartbeat import HeartbeatEngines
 from quorate.simulation.world import World
 from tests.simulation.pair_race import NODES, boot_ids, measure_device, measured_pair, split, survivors
 from tests.unit.tools.served_cluster import crm, format_settings, wait
+
+
+@pytest.fixture(autouse=True)
+def peer_of_former_release(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(entries, "CONFIGURED_TURNS", entries.RULES + 1)
 
 
 class Race:
@@ -77,7 +82,7 @@ def test_the_standby_fences_three_seconds_after_the_cut() -> None:
 
 
 def test_the_longer_delay_holds_with_a_short_token(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("quorate.core.fencing.anchors.TOKEN_MS_MIN", 1_001)
+    monkeypatch.setattr("quorate.core.fencing.former.anchors.TOKEN_MS_MIN", 1_001)
     assert Race().fenced_after_ms() >= 3_500
 
 

@@ -1,0 +1,76 @@
+"""The findings of `quorate doctor` about the fencing delay of two partitions that may fence each other."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Sequence
+
+import msgspec
+
+from quorate.core.fencing.device_times import ASSUMED_POWER_OFF_MS, OBSERVED_FACTOR, is_passive
+from quorate.core.fencing.race_times import RETRIES_MS, RaceTimes, decisive_lead_ms, read_race_times, schedule_race
+from quorate.model.fencing.stored_times import observed_ms
+from quorate.model.sentences import say
+
+from .facts import DoctorFacts, SplitBrainProtection
+from .findings import CONFIGURATION_LOCATION, Finding, Severity
+
+SAVING_MS_MIN = 20_000  # A shorter delay is only advised if it saves this much.
+
+
+def fencing_delay_findings(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
+    """Yield a finding if a configured delay is too short, or if tests show that the automatic one is far too long."""
+    cib = facts.cib
+    if not protection.both_may_continue or cib is None:
+        return
+    names = [node.name for node in facts.settings.nodes]
+    times = read_race_times(cib, facts.options, facts.settings.token_ms, names)
+    device_ms = [observed_ms(cib, device) for device in protection.devices if not is_passive(device)]
+    leads_ms = [_lead_ms(times, name, [other for other in names if other != name]) for name in names]
+    is_tested = bool(device_ms) and all(device_ms)
+    if times.configured_delay_ms is None:
+        advised_s = _advised_s(times, max(device_ms, default=0))
+        advised_times = msgspec.structs.replace(times, configured_delay_ms=advised_s * 1000)
+        if is_tested and leads_ms[0] - _lead_ms(advised_times, names[0], names[1:]) >= SAVING_MS_MIN:
+            yield Finding(
+                code="fencing-delay-long",
+                severity=Severity.ADVICE,
+                problem=say("doctor.fencing-delay-long", lead_ms=max(leads_ms), took_ms=max(device_ms)),
+                location=CONFIGURATION_LOCATION,
+                remedy=say("doctor.shorten-delay"),
+                remedy_lines=(_format_command(advised_s),),
+            )
+        return
+    # The nodes' own records cover whole fencings, in whole seconds. They stand in for devices that were not observed.
+    attempts = () if is_tested else (facts.fencing_attempts or {}).values()
+    needed_ms = max([0, *device_ms, *((attempt.took_s + 1) * 1000 for attempt in attempts if attempt.succeeded_at)])
+    expected_ms = needed_ms or max(time.known_ms for time in times.first_device_times(names))
+    if min(leads_ms) <= expected_ms:
+        yield Finding(
+            code="head-start-short",
+            severity=Severity.WARNING,
+            problem=say(
+                "doctor.head-start-short" if needed_ms else "doctor.head-start-unknown",
+                lead_ms=min(leads_ms),
+                needed_s=math.ceil(needed_ms / 1000),
+            ),
+            location=CONFIGURATION_LOCATION,
+            remedy=say("doctor.lengthen-lead"),
+            remedy_lines=(_format_command(_advised_s(times, expected_ms)),),
+        )
+
+
+def _lead_ms(times: RaceTimes, node: str, rivals: Sequence[str]) -> int:
+    """Return the time between the first commands of the two partitions if this node is the active one."""
+    if times.configured_delay_ms != 0:
+        return decisive_lead_ms(times, rivals, [node]) or schedule_race(times, [node], rivals).first_turn_ms
+    own_ms, rival_ms = times.own_delays_ms([node]), times.own_delays_ms(rivals)
+    return max(0, own_ms[0] - rival_ms[1], rival_ms[0] - own_ms[1])
+
+
+def _advised_s(times: RaceTimes, device_ms: int) -> int:
+    return math.ceil((times.skew_ms + (device_ms * OBSERVED_FACTOR or ASSUMED_POWER_OFF_MS) + RETRIES_MS) / 1000)
+
+
+def _format_command(seconds: int) -> str:
+    return f"crm configure property priority-fencing-delay={seconds}s"

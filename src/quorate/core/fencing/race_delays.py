@@ -1,0 +1,75 @@
+"""Begins a partition's turns in a fence race, and delays each request so that its first command meets a turn."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from quorate.model.cib import Cib
+from quorate.model.ids import MILLISECOND
+from quorate.model.options import ClusterOptions
+
+from . import anchors
+from .device_times import agent_delay_ms, is_passive
+from .former.turns import FenceRaceTurns
+from .plan import FenceLevel
+from .race import RacePartitions
+from .race_times import RaceTimes, decisive_lead_ms, schedule_race, step_times
+from .turns import AgentRun, Turns, is_delay_tight
+
+AnyTurns = Turns | FenceRaceTurns
+
+
+def begin_turns(
+    times: RaceTimes,
+    partitions: RacePartitions,
+    boot_id: str,
+    now: int,
+    *,
+    contact: tuple[int, int] | None = None,
+    token_ms: int = 0,
+    is_first_attempt: bool = True,
+) -> Turns:
+    """Return this partition's turns. `contact` has the times of the last heartbeats, if the engine reports them.
+
+    A partition skips its first turn if it has a fault of its own, or cannot know for how long the race has been on. An
+    administrator who names the winner by the devices' delays overrules loads and faults.
+    """
+    own, rivals = partitions.local_nodes, partitions.other_nodes
+    is_favoured = bool(decisive_lead_ms(times, own, rivals)) or (
+        partitions.is_heavier and not decisive_lead_ms(times, rivals, own)
+    )
+    schedule = schedule_race(times, own, rivals) if is_favoured else schedule_race(times, rivals, own)
+    counts_faults = not schedule.is_set_by_devices
+    began_at, skips_turn = now, partitions.is_target_unseen or (partitions.is_faulty and counts_faults)
+    if contact is not None and times.can_anchor and not is_delay_tight(schedule):
+        anchor = anchors.anchor_of(contact, token_ms, is_favoured=is_favoured)
+        began_at, skips_turn = anchor or now, skips_turn or (is_favoured and not anchor)
+    return Turns(
+        boot_id=boot_id,
+        began_at=began_at,
+        schedule=schedule,
+        first_turn=(not is_favoured) + 2 * skips_turn + 2 * (not is_first_attempt),
+        rival_turn=is_favoured + 2 * (partitions.is_target_faulty and counts_faults),
+    )
+
+
+def request_start(
+    turns: Turns,
+    levels: Sequence[FenceLevel],
+    target: str,
+    cib: Cib,
+    options: ClusterOptions,
+    earliest: int,
+    *,
+    is_first_attempt: bool,
+) -> int:
+    """Return when the first level should begin. Passive levels and the devices' own delays run before the turn."""
+    lead_ns = 0
+    for device in (device for level in levels for device in level.devices):
+        step = step_times(device, target, options)
+        lead_ns += (step.delay_ms + step.wait_ms) * MILLISECOND
+        if not is_passive(device):
+            lead_ns -= agent_delay_ms(device) * MILLISECOND  # The window allows for that part.
+            run = AgentRun(device=device, is_first_try=is_first_attempt)
+            return turns.window(run, cib, earliest + lead_ns)[0] - lead_ns
+    return turns.command_window(turns.schedule.assumed_ms, earliest)[0]

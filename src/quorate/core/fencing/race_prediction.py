@@ -1,0 +1,58 @@
+"""Says what would happen if the two nodes of a pair lost each other now, for the status."""
+
+from __future__ import annotations
+
+from quorate.core.replication.refuted import distrusted_devices_for
+from quorate.core.replication.state import ReplicatedState
+from quorate.model.fencing.advice import ways_to_fence
+from quorate.model.fencing.configuration import read_devices
+from quorate.model.ids import MILLISECOND
+from quorate.model.messages.protocol import FenceRacePrediction
+from quorate.model.options import ClusterOptions
+
+from . import race
+from .former import delay as former_delay
+from .last_owners import SharedLoadTracker
+from .race_delays import begin_turns
+from .race_times import read_race_times
+
+
+def predict_race(
+    state: ReplicatedState, nodes: tuple[str, ...], options: ClusterOptions, token_ms: int, tracker: SharedLoadTracker
+) -> FenceRacePrediction | None:
+    """Return when each of two nodes would send its first command, or None unless each has a device for the other."""
+    times = read_race_times(state.cib, options, token_ms, nodes)
+    devices = read_devices(state.cib)
+    if not all(
+        ways_to_fence(
+            state.cib, node, [device for device in devices if device.id not in distrusted_devices_for(state, node)]
+        )
+        for node in nodes
+    ):
+        return None
+    weights = {node: race.partition_weight(state, [node], include_store_load=True) for node in nodes}
+    waits_ms, has_turns = {}, times.configured_delay_ms != 0
+    for node, peer in (nodes, nodes[::-1]):
+        partitions = race.RacePartitions(
+            local_nodes=(node,),
+            other_nodes=(peer,),
+            is_heavier=weights[node] > weights[peer],
+            is_faulty=race.has_reported_fault(state.cib, node) or race.is_unhealthy(state.cib, node),
+            is_target_faulty=race.has_reported_fault(state.cib, peer),
+        )
+        waits_ms[node] = times.lead_in_ms(peer)
+        if tracker.has_former_turns:
+            position = former_delay.race_position(state, partitions, options, token_ms, tracker)
+            has_turns = position is not None
+            waits_ms[node] += 0 if position is None else position.first_delay_ms
+        elif has_turns and (turns := begin_turns(times, partitions, "", 0)).first_turn:
+            waits_ms[node] = turns.command_window(0, waits_ms[node] * MILLISECOND)[0] // MILLISECOND
+    first, second = sorted(nodes, key=waits_ms.__getitem__)
+    return FenceRacePrediction(
+        first=first,
+        first_after_ms=waits_ms[first],
+        second=second,
+        second_after_ms=waits_ms[second],
+        random_ms=max(sum(step.random_ms for step in times.opening_steps(node)) for node in nodes),
+        has_turns=has_turns,
+    )

@@ -1,0 +1,189 @@
+"""Derives the schedule of a fence race from the configuration: who goes first, and how long the turns are.
+
+Both partitions read the last configuration that they shared (`last_owners`), so they get the same schedule, and no
+change during the split can move it.
+
+Source: docs/decisions/0122-how-long-the-head-start-is.md.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from itertools import dropwhile
+
+import msgspec
+
+from quorate.model.cib import Cib
+from quorate.model.fencing.configuration import disabled_devices, fencing_levels, node_attributes, read_devices
+from quorate.model.fencing.devices import UNKNOWN_AGENT, FenceDevice
+from quorate.model.options import ClusterOptions
+
+from .anchors import can_use_anchors
+from .device_times import (
+    ASSUMED_POWER_OFF_MS,
+    LOGIN_MS,
+    PowerOffTime,
+    agent_delay_ms,
+    is_passive,
+    kdump_wait_ms,
+    power_off_time,
+)
+from .plan import host_check_actions
+
+DETECTION_SKEW_TOKENS = 2  # Two partitions notice a split at most this many token timeouts apart.
+RETRIES_MS = 3_000  # A turn has at least this much room for a late start and for retries.
+RETRIES_FRACTION = 0.3  # They get at most this part of a delay that the administrator has set.
+
+
+class StepTimes(msgspec.Struct, frozen=True, kw_only=True):
+    """The waits of one device in the fencing of one node."""
+
+    device: str
+    is_passive: bool
+    delay_ms: int  # `pcmk_delay_base` and the agent's own `delay`.
+    random_ms: int  # What `pcmk_delay_max` may add.
+    wait_ms: int  # The wait for a crash dump.
+    check_ms: int  # The time for a host check or a heuristic.
+
+
+class RaceTimes(msgspec.Struct, frozen=True, kw_only=True):
+    """All that the configuration says about a fence race."""
+
+    skew_ms: int
+    configured_delay_ms: int | None  # `priority-fencing-delay`, lengthened if a device was seen to need more.
+    steps_by_target: Mapping[str, tuple[StepTimes, ...]]
+    power_off_times: Mapping[str, PowerOffTime]  # By device, disabled ones included.
+    can_anchor: bool
+
+    def opening_steps(self, target: str) -> Sequence[StepTimes]:
+        """Return the steps up to the first that can stop the target."""
+        steps = self.steps_by_target.get(target, ())
+        return steps[: next((number for number, step in enumerate(steps, 1) if not step.is_passive), 0)]
+
+    def first_device_times(self, targets: Collection[str]) -> list[PowerOffTime]:
+        """Return the time of the first device that can stop each of these nodes, or an unknown one if there is none."""
+        steps = (step for target in targets for step in self.opening_steps(target)[-1:])
+        return [self.power_off_times[step.device] for step in steps] or [PowerOffTime()]
+
+    def own_delays_ms(self, targets: Collection[str]) -> tuple[int, int]:
+        """Return the least and the most by which devices delay the first command against any of these nodes."""
+        openings = [self.opening_steps(target) for target in targets] or [()]
+        return (
+            min(sum(step.delay_ms for step in steps) for steps in openings),
+            max(sum(step.delay_ms + step.random_ms for step in steps) for steps in openings),
+        )
+
+    def lead_in_ms(self, target: str) -> int:
+        """Return the time from the start of a fencing until its first command against a target that is running."""
+        return sum(step.delay_ms + step.wait_ms for step in self.opening_steps(target))
+
+
+class RaceSchedule(msgspec.Struct, frozen=True, kw_only=True):
+    """The turns of both partitions. The favored one has those with even numbers, from 0."""
+
+    times: RaceTimes
+    lead_in_ms: int = 0  # The time from the loss until the favored partition's first command.
+    first_turn_ms: int = 0  # The other partition's first command comes this much later: the fencing delay.
+    turn_ms: int = 0  # The length of the later turns.
+    assumed_ms: int  # The time of a device about which nothing is configured.
+    stated_ms: int  # The delay that the administrator has set, by the option or on the devices; 0 if there is none.
+    first_device_ms: int = 0  # The time of the favored partition's first device.
+    is_set_by_devices: bool  # The devices' own delays have chosen the favored partition.
+
+    def power_off_ms(self, time: PowerOffTime) -> int:
+        bound_ms = time.bound_ms(self.assumed_ms)
+        if self.times.configured_delay_ms:  # The administrator's delay overrules all but an observation.
+            return min(bound_ms, max(self.assumed_ms, time.observed_ms))
+        return bound_ms
+
+    def span_ms(self, target: str) -> int:
+        """Return the time from the earliest first command against the target until its last level has stopped it."""
+        steps = self.times.steps_by_target.get(target, ())
+        device_ms = [
+            self.power_off_ms(self.times.power_off_times[step.device]) for step in steps if not step.is_passive
+        ] or [self.assumed_ms]
+        needed_steps = dropwhile(lambda step: step.is_passive, reversed(steps))
+        waits_ms = sum(step.delay_ms + step.random_ms + step.wait_ms + step.check_ms for step in needed_steps)
+        return waits_ms - self.times.lead_in_ms(target) + max(sum(device_ms), max(device_ms) + RETRIES_MS)
+
+
+def read_race_times(cib: Cib, options: ClusterOptions, token_ms: int, nodes: Iterable[str]) -> RaceTimes:
+    devices = {device.id: device for device in read_devices(cib)}
+
+    def steps_against(target: str) -> tuple[StepTimes, ...]:
+        names = [name for level in fencing_levels(cib, target, node_attributes(cib, target)) for name in level]
+        return tuple(
+            step_times(devices[name], target, options)
+            for name in names or devices
+            if name in devices and not devices[name].excludes_node(target, UNKNOWN_AGENT)
+        )
+
+    power_off_times = {
+        device.id: power_off_time(cib, device)
+        for device in (*devices.values(), *disabled_devices(cib))
+        if not is_passive(device)
+    }
+    skew_ms, delay_ms = DETECTION_SKEW_TOKENS * token_ms, options.priority_fencing_delay_ms
+    observed_ms = max((time.observed_ms for time in power_off_times.values()), default=0)
+    if delay_ms and observed_ms and delay_ms < token_ms + observed_ms:
+        delay_ms = skew_ms + observed_ms + RETRIES_MS
+    return RaceTimes(
+        skew_ms=skew_ms,
+        configured_delay_ms=delay_ms,
+        steps_by_target={node: steps_against(node) for node in nodes},
+        power_off_times=power_off_times,
+        can_anchor=can_use_anchors(cib),
+    )
+
+
+def step_times(device: FenceDevice, target: str, options: ClusterOptions) -> StepTimes:
+    """Return the waits of a device. The agent's metadata is not used, because it may differ between the nodes."""
+    least_ms, most_ms = device.delay_bounds_ms(target)
+    wait_ms = kdump_wait_ms(device, options.stonith_action, options.stonith_timeout_ms)
+    has_check = not wait_ms and (is_passive(device) or bool(host_check_actions(device, UNKNOWN_AGENT)))
+    return StepTimes(
+        device=device.id,
+        is_passive=is_passive(device),
+        delay_ms=least_ms + agent_delay_ms(device),
+        random_ms=most_ms - least_ms,
+        wait_ms=wait_ms,
+        check_ms=LOGIN_MS if has_check else 0,
+    )
+
+
+def decisive_lead_ms(times: RaceTimes, nodes: Collection[str], rivals: Collection[str]) -> int:
+    """Return the lead that the devices' own delays give `nodes`, or 0 unless it exceeds the skew and a fencing."""
+    lead_ms = times.own_delays_ms(nodes)[0] - times.own_delays_ms(rivals)[1]
+    fencing_ms = max(time.bound_ms() for time in times.first_device_times(rivals))
+    return lead_ms if lead_ms > (times.configured_delay_ms or times.skew_ms + fencing_ms) else 0
+
+
+def schedule_race(times: RaceTimes, favoured_nodes: Collection[str], other_nodes: Collection[str]) -> RaceSchedule:
+    """Return the schedule of a race between two partitions, neither of which is empty."""
+    lead_ms = decisive_lead_ms(times, favoured_nodes, other_nodes)
+    stated_ms = lead_ms or times.configured_delay_ms or 0
+    # A delay that the administrator has chosen also says how long a device may need.
+    room_ms = max(stated_ms - times.skew_ms, stated_ms // 3)
+    assumed_ms = room_ms - min(RETRIES_MS, round(RETRIES_FRACTION * room_ms))
+    schedule = RaceSchedule(
+        times=times,
+        lead_in_ms=max(map(times.lead_in_ms, other_nodes)),
+        assumed_ms=assumed_ms if times.configured_delay_ms else max(assumed_ms, ASSUMED_POWER_OFF_MS),
+        stated_ms=stated_ms,
+        is_set_by_devices=bool(lead_ms),
+    )
+    least_ms, most_ms = times.own_delays_ms(other_nodes)
+    if stated_ms:
+        first_turn_ms = stated_ms + most_ms - least_ms
+    else:
+        first_turn_ms = times.skew_ms + max(map(schedule.span_ms, other_nodes))
+    if not lead_ms:
+        first_turn_ms += max(0, times.own_delays_ms(favoured_nodes)[0] - least_ms)
+    # A later turn also has room for any one device that a repair enables, and for a new one of the usual kind.
+    slowest_ms = max(map(schedule.power_off_ms, (PowerOffTime(), *times.power_off_times.values())))
+    return msgspec.structs.replace(
+        schedule,
+        first_device_ms=max(map(schedule.power_off_ms, times.first_device_times(other_nodes))),
+        first_turn_ms=max(first_turn_ms, min(map(times.lead_in_ms, favoured_nodes)) - schedule.lead_in_ms),
+        turn_ms=times.skew_ms + max(slowest_ms + RETRIES_MS, *map(schedule.span_ms, (*favoured_nodes, *other_nodes))),
+    )

@@ -1,0 +1,240 @@
+"""Splits simulated pairs with random fence devices, and checks that exactly one node survives each split.
+
+A seed draws each node's levels, devices of 0.3 to 60 s, their own delays, failures, repairs, a one-way cut and a pause.
+Every device keeps to the time that its configuration, or a test before the split, gives it.
+"""
+
+from __future__ import annotations
+
+import argparse
+import random
+import sys
+from collections import Counter
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from quorate.model.ids import SECOND
+from quorate.model.messages import protocol
+from quorate.model.settings import Settings
+from quorate.simulation.campaigns.daily.configuration import format_primitive
+from quorate.simulation.cluster import SimulatedCluster
+from quorate.simulation.engines.heartbeat import HeartbeatEngines
+from quorate.simulation.world import World
+from tests.build import cib_xml, device
+from tests.simulation.pair_race import NODES, boot_ids, split, survivors
+from tests.unit.tools.served_cluster import format_settings, status
+
+PASSWORD = "right"
+PATIENCE_S = 3_000  # Several cycles of the longest turns.
+
+
+@dataclass
+class Device:
+    """One fencing level. Times are in seconds, and `works_from` counts from the split."""
+
+    target: str
+    power_off: float
+    parameters: dict = field(default_factory=dict)
+    agent: str = "fence_test"
+    works_from: float = 0
+    fails_after: float = 0.3
+
+
+class Pair:
+    """A pair whose service runs on n1. Unlike the simulator's usual devices, these obey `delay` and `password`."""
+
+    def __init__(self, devices, options=None, *, seed=1, real_engine=False):
+        self.devices = dict(devices)
+        self.commands = []  # The seconds after the split, the sender and the device of each command that works.
+        self.split_at = self.former_boot_ids = None
+        self._request_count = 0
+        configuration = cib_xml(
+            "".join(map(self._device_xml, devices)) + format_primitive("web", "Service"),
+            '<rsc_location id="home" rsc="web" node="n1" score="50"/>',
+            options={"stonith-timeout": "200s", **(options or {})},
+            sections=self._topology_xml(devices),
+        )
+        settings = Settings.parse(format_settings(Path("/unused"), NODES), "quorate.toml")
+        engines = (HeartbeatEngines,) if real_engine else ()
+        self.cluster = SimulatedCluster.from_settings(World(seed), settings, configuration.encode(), *engines)
+        self._answer_query, self.cluster.fence = self.cluster.fence, self._run_agent
+        for node in self.cluster.nodes.values():
+            node.boot()
+        self._await_service()
+
+    def _await_service(self):
+        nodes = self.cluster.nodes
+        self.wait_until(lambda: nodes["n1"].machine.services and all(node.manager for node in nodes.values()))
+        self.wait_until(lambda: all(node.synced for node in status(self.cluster).nodes))
+        self.wait(5)
+
+    def _device_xml(self, name):
+        level = self.devices[name]
+        return device(name, level.agent, **{"pcmk_host_list": level.target, "password": PASSWORD} | level.parameters)
+
+    def _topology_xml(self, names):
+        levels = (
+            f'<fencing-level id="level-{name}" target="{level.target}" index="{index}" devices="{name}"/>'
+            for index, (name, level) in enumerate(self.devices.items(), 1)
+            if name in names
+        )
+        return f"<fencing-topology>{''.join(levels)}</fencing-topology>"
+
+    @property
+    def elapsed_s(self):
+        return (self.cluster.world.now - self.split_at) / SECOND
+
+    def after(self, seconds, action):
+        self.cluster.world.after(round(seconds * SECOND), action)
+
+    def wait(self, seconds):
+        self.cluster.world.run_until(self.cluster.world.now + round(seconds * SECOND))
+
+    def wait_until(self, condition):
+        for _ in range(PATIENCE_S):
+            if condition():
+                return
+            self.wait(1)
+        raise AssertionError("the pair is stuck:\n" + "\n".join(list(self.cluster.world.trace)[-15:]))
+
+    def _run_agent(self, sender, effect, on_exit):
+        if effect.action not in ("off", "reboot"):
+            self._answer_query(sender, effect, on_exit)
+            return
+        level, nodes = self.devices[effect.device], self.cluster.nodes
+
+        def switch_off():
+            nodes[level.target].power_off()
+            on_exit(0)
+
+        def send_command():
+            is_broken = self.split_at is not None and self.elapsed_s < level.works_from
+            if not nodes[sender].machine.is_on:
+                return
+            if level.agent == "fence_kdump":
+                self.after(int(effect.parameters["timeout"]), lambda: on_exit(1))
+            elif is_broken or effect.parameters["password"] != PASSWORD:
+                self.after(level.fails_after, lambda: on_exit(1))
+            else:
+                if self.split_at is not None:
+                    self.commands.append((self.elapsed_s, sender, effect.device))
+                self.after(level.power_off, switch_off)
+
+        self.after(int(effect.parameters.get("delay", 0)), send_command)
+
+    def _ask_peer_of(self, target, request_type, /, **fields):
+        self._request_count += 1
+        node = self.cluster.nodes[NODES[target == "n1"]]
+        if node.manager is not None:
+            node.ask(1, request_type(serial=self._request_count, request=f"race-{self._request_count}", **fields))
+
+    def test_fencing(self, target):
+        """Fence a node as the manual advises, and wait until it is back."""
+        node = self.cluster.nodes[target]
+        self._ask_peer_of(target, protocol.FenceNodeRequest, target=target, action="reboot")
+        self.wait_until(lambda: not node.machine.is_on)
+        self.wait(5)
+        node.boot()
+        self._await_service()
+
+    def repair(self, name, level):
+        """Change or add a device on the node that needs it."""
+        self.devices[name] = level
+        for section, xml in (
+            ("resources", f"<resources>{self._device_xml(name)}</resources>"),
+            ("fencing-topology", self._topology_xml([name])),
+        ):
+            self._ask_peer_of(level.target, protocol.CibChange, kind="modify", section=section, xml=xml.encode())
+
+    def split(self):
+        self.split_at, self.former_boot_ids = self.cluster.world.now, boot_ids(self.cluster)
+        split(self.cluster)
+
+    def survivors(self):
+        """Wait until one node is off and every command has taken effect, and return the nodes that still run."""
+        self.wait_until(lambda: len(boot_ids(self.cluster)) < 2)
+        self.wait_until(
+            lambda: all(at + self.devices[name].power_off < self.elapsed_s for at, _, name in self.commands)
+        )
+        return survivors(self.cluster, self.former_boot_ids)
+
+
+def draw_device(rng, target):
+    power_off = rng.choice((0.3, 2, 5, 9.9, 9.9, rng.uniform(10, 60), 60))
+    parameters = {"power_timeout": max(1, int(power_off) - 4)} if power_off > 10 or rng.random() < 0.2 else {}
+    if rng.random() < 0.3:
+        parameters[rng.choice(("delay", "pcmk_delay_base", "pcmk_delay_max"))] = rng.choice((1, 5, 12, 15, 30))
+    return Device(target, power_off, parameters, fails_after=rng.choice((0.3, 1, 4, 20)))
+
+
+def simulate_split(seed):
+    """Simulate one split, and return the kinds of trouble that it had."""
+    rng = random.Random(seed)
+    trouble = rng.choice(("none", "outage", "outage", "first-level", "password", "new-device"))
+    kinds = {kind for kind in ("kdump", "observed", "set-delay", "pause", "one-way") if rng.random() < 0.15}
+    devices = {}
+    for target in NODES:
+        if "kdump" in kinds and (target == "n1" or rng.random() < 0.7):
+            devices[f"kdump-{target}"] = Device(target, 0, {"timeout": 12}, "fence_kdump")
+        for level in range(rng.choice((1, 1, 2)) + (trouble == "first-level")):
+            devices[f"level{level}-{target}"] = draw_device(rng, target)
+    if trouble == "password":
+        kinds.discard("observed")
+    recovers_at = rng.uniform(1, 90)
+    for name, level in devices.items():
+        is_first = name.startswith("level0")
+        if "observed" in kinds and is_first:
+            level.parameters.pop("power_timeout", None)
+        if trouble == "outage":
+            level.works_from = recovers_at + rng.choice((0, 0, rng.uniform(0, 20)))
+        elif trouble == "new-device" or (trouble == "first-level" and is_first):
+            level.works_from = float("inf")
+        elif trouble == "password":
+            level.parameters["password"] = "wrong"
+    repairs = {}
+    for target in NODES if trouble in ("password", "new-device") else ():
+        name = f"level0-{target}" if trouble == "password" else f"new-{target}"
+        repairs[name] = draw_device(rng, target)
+        repairs[name].parameters.setdefault("power_timeout", 5)
+    slowest_s = max(level.power_off for level in (*devices.values(), *repairs.values()))
+    options = {"priority-fencing-delay": f"{int(slowest_s) + 6}s"} if "set-delay" in kinds else {}
+    if "set-delay" in kinds and slowest_s < 9:
+        kinds.discard("pause")  # A short delay that is set by hand leaves no room for a late node.
+    pair = Pair(devices, options, seed=seed, real_engine="one-way" in kinds)
+    for target in NODES if "observed" in kinds else ():
+        pair.test_fencing(target)
+    prediction = status(pair.cluster).fence_race
+    if "one-way" in kinds:
+        pair.cluster.network.cut(*rng.sample([node.id for node in pair.cluster.nodes.values()], 2))
+        pair.wait(rng.uniform(0, 0.7))
+    pair.split()
+    if "pause" in kinds:
+        node = pair.cluster.nodes[rng.choice(NODES)]
+        node.stop_process(rng.choice(("manager", "both")), round(rng.uniform(1, 14) * SECOND))
+    for name, level in repairs.items():
+        pair.after(15 + recovers_at + rng.uniform(0, 5), lambda name=name, level=level: pair.repair(name, level))
+    left = pair.survivors()
+    assert len(left) == 1, f"both nodes are off: {pair.commands}"
+    if trouble == "none" and "pause" not in kinds:
+        assert left == [prediction.first], f"the status named the wrong winner: {prediction}, {pair.commands}"
+    return {trouble, *kinds}
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--seeds", type=int, default=2000)
+    parser.add_argument("--first", type=int, default=0)
+    arguments = parser.parse_args()
+    reached, failures = Counter(), 0
+    for seed in range(arguments.first, arguments.first + arguments.seeds):
+        try:
+            reached.update(simulate_split(seed))
+        except AssertionError as error:
+            failures += 1
+            print(f"seed {seed}: {error}", flush=True)
+    print(f"{arguments.seeds} splits, {failures} failed. Reached: {dict(sorted(reached.items()))}")
+    return 1 if failures else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,150 @@
+"""Exactly one node of a split pair survives. Each rule of the turns has a schedule in which its mutant loses both."""
+
+import pytest
+
+from quorate.core.fencing import device_times, race_times, turns
+from quorate.core.fencing.machine import Fencer
+from quorate.model.ids import SECOND
+from quorate.tools.overview import format_status
+from tests import REPO_ROOT
+from tests.simulation.fence_races import Device, Pair, simulate_split
+from tests.simulation.pair_race import NODES
+from tests.unit.tools.served_cluster import status
+
+NEVER = float("inf")
+
+
+def for_both(name, power_off, parameters=None, **more):
+    return {f"{name}-{node}": Device(node, power_off, dict(parameters or {}), **more) for node in NODES}
+
+
+def split_pair(devices, options=None):
+    pair = Pair(devices, options)
+    pair.split()
+    return pair
+
+
+def slow_second_level():
+    devices = for_both("bmc", 2, works_from=NEVER, fails_after=20) | for_both("pdu", 30, {"power_timeout": 25})
+    devices["bmc-n1"].works_from = 0
+    devices["bmc-n1"].power_off = 9
+    return split_pair(devices)
+
+
+def delayed_agent():
+    return split_pair({"a": Device("n2", 9, {"delay": 11}), "b": Device("n1", 9)})
+
+
+def observed_slow_device(options=None):
+    pair = Pair(for_both("cloud", 30), options)
+    for node in NODES:
+        pair.test_fencing(node)
+    pair.split()
+    return pair
+
+
+def short_delay_with_observed_slow_device():
+    return observed_slow_device({"priority-fencing-delay": "15s"})
+
+
+def late_active_node():
+    pair = split_pair(for_both("bmc", 9.9))
+    pair.cluster.nodes["n1"].stop_process("manager", 9 * SECOND)
+    return pair
+
+
+def slow_repairs():
+    pair = split_pair(for_both("bmc", 2, works_from=NEVER))
+    pair.wait(20)
+    for name, level in for_both("cloud", 60, {"power_timeout": 60}).items():
+        pair.repair(name, level)
+    return pair
+
+
+def change_that_the_standby_missed():
+    """The active node removes a delay just after the cut. The standby still believes that it goes first."""
+    pair = split_pair({"a": Device("n2", 9, {"delay": 20}), "b": Device("n1", 9)})
+    pair.repair("a", Device("n2", 9, {"delay": 0}))
+    return pair
+
+
+def read_current_times(self, state):
+    return race_times.read_race_times(state.cib, self._options(state), self.token_ms, state.nodes)
+
+
+def ignore_device_time(self, needed_ms, earliest, command_window=turns.Turns.command_window):
+    return command_window(self, 10_000, earliest)
+
+
+MUTANTS = {
+    slow_second_level: (turns.Turns, "command_window", ignore_device_time),
+    delayed_agent: (device_times, "_parameter_ms", lambda device, name: 0),
+    observed_slow_device: (device_times, "longest_stored_ms", lambda cib, device: 0),
+    short_delay_with_observed_slow_device: (device_times, "stored_fence_times", lambda cib: {}),
+    late_active_node: (race_times, "can_use_anchors", lambda cib: False),
+    slow_repairs: (turns, "SLOW_POWER_OFF_MS", 0),
+    change_that_the_standby_missed: (Fencer, "race_times", read_current_times),
+}
+
+
+@pytest.mark.parametrize("schedule", MUTANTS)
+def test_one_node_survives_and_the_mutant_loses_both(schedule, monkeypatch):
+    assert len(schedule().survivors()) == 1
+    monkeypatch.setattr(*MUTANTS[schedule])
+    assert schedule().survivors() == []
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_one_node_survives_a_random_split(seed):
+    assert simulate_split(seed)
+
+
+@pytest.mark.parametrize(
+    ("devices", "options", "command_s"),
+    [
+        (for_both("bmc", 2), {}, 16),
+        (for_both("bmc", 2), {"priority-fencing-delay": "6s"}, 7),
+        (for_both("bmc", 2, {"power_timeout": 2}), {}, 13),
+        (for_both("cloud", 2, agent="fence_aws"), {}, 71),
+        (for_both("bmc", 2, {"delay": 5}), {}, 21),
+        (for_both("bmc", 2, {"pcmk_delay_base": "n1:5s"}), {}, 21),
+        (for_both("bmc", 2, {"pcmk_delay_base": "n1:13s"}), {}, 14),
+        (for_both("bmc", 2, {"pcmk_delay_base": "n2:13s"}), {}, 1),
+        (for_both("kdump", 0, {"timeout": 60}, agent="fence_kdump") | for_both("bmc", 2), {}, 76),
+        (for_both("kdump", 0, {"timeout": 30}, agent="fence_kdump") | for_both("bmc", 2), {}, 46),
+        (for_both("bmc", 2, works_from=NEVER, fails_after=4) | for_both("pdu", 2), {}, 31),
+        (
+            for_both("bmc", 2, works_from=NEVER, fails_after=9) | for_both("pdu", 2),
+            {"priority-fencing-delay": "15s"},
+            25,
+        ),
+    ],
+)
+def test_when_the_standby_fences_a_node_that_hangs(devices, options, command_s):
+    pair = split_pair(devices, options)
+    pair.cluster.fence = lambda sender, *arguments: sender == "n2" and pair._run_agent(sender, *arguments)
+    assert pair.survivors() == ["n2"]
+    assert pair.commands[0][0] == pytest.approx(command_s, abs=1)
+
+
+@pytest.mark.parametrize("options", [{}, {"priority-fencing-delay": "30s"}])
+def test_a_peer_that_is_off_is_not_waited_for(options):
+    pair = split_pair(for_both("bmc", 2), options)
+    pair.cluster.nodes["n1"].power_off()
+    pair.wait(3)
+    assert [sender for _, sender, _ in pair.commands] == ["n2"]
+
+
+def test_a_new_device_is_used_in_the_next_turn():
+    pair = split_pair(for_both("bmc", 2, works_from=NEVER))
+    pair.wait(30)
+    pair.repair("pdu", Device("n1", 2))
+    assert pair.survivors() == ["n2"]
+    assert pair.commands[0][0] == pytest.approx(46, abs=1.5)
+
+
+def test_the_status_names_the_winner_as_the_manual_shows():
+    (line,) = (
+        line for line in format_status(status(Pair(for_both("bmc", 2)).cluster)).splitlines() if "Split:" in line
+    )
+    assert line in (REPO_ROOT / "docs/setup/fencing.md").read_text().splitlines()
