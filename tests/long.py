@@ -79,41 +79,68 @@ QUICK = {
     "simulation/test_group.py": r"invariants_hold\[.*-[23]\]",
 }
 
-# Costly further cases of a subject that CI tests in the same file: more rounds, seeds, set-ups or manual pages.
+# Costly further cases of a subject that CI tests: more rounds, seeds, set-ups or manual pages.
 EXTENDED = {
     "cluster/test_booth.py": r"\[fence\]|site_that_lost_power",
+    "cluster/test_console_upgraded.py": "tokens_survive",
     "cluster/test_drill.py": r"interrupted_drill.*\[9\]",
     "cluster/test_engine_changed.py": "before_it_learns_of_the_commit",
     "cluster/test_fencing_interrupted.py": r"leaves_a_debt.*\[n2\]",
-    "cluster/test_galera.py": "all_lose_their_power",
+    "cluster/test_files_differ.py": "before_anything_was_agreed",
+    "cluster/test_four_nodes.py": "years_behind",
+    "cluster/test_galera.py": "all_lose_their_power|rejoins_after_a_power_cut",
     "cluster/test_import.py": r"keeps_running_while.*\[heartbeat\]",
     "cluster/test_keepalived_import.py": "undo_gives_the_address_back",
     "cluster/test_lab_command.py": "named_labs_are_independent",
-    "cluster/test_lock_documented.py": "before_the_lock_service_grants|appear_late",
-    "cluster/test_lock_service.py": r"lets_one_side_shoot.*\[[23]\]",
+    "cluster/test_lock_documented.py": "before_the_lock_service_grants|appear_late|power_cut_of_all_three",
+    "cluster/test_lock_service.py": r"lets_one_side_shoot.*\[[23]\]|arbiter_replaces_two_node|agents_lock_decides",
     "cluster/test_membership.py": r"from_one_node_to_five.*\[corosync\]",
-    "cluster/test_operations.py": r"\[(?:Patch the nodes|Run a drill|Split a cluster in two|Merge two clusters)\]",
-    "cluster/test_pages_documented.py": r"\[operate/prove\]",
-    "cluster/test_pcs.py": "changed_and_has_levels",
+    "cluster/test_operations.py": (
+        r"\[(?:Patch the nodes|Run a drill|Split a cluster in two|Merge two clusters)\]"
+        r"|\[(?:Recover when|Rename|Change an address|Change timeouts|Move a quorum|Check the standby|A wrong clock)"
+    ),
+    "cluster/test_pages_documented.py": r"\[operate/prove\]|\[troubleshoot/doctor\]",
+    "cluster/test_pcs.py": "changed_and_has_levels|fenced_and_confirmed",
     "cluster/test_people.py": "s9_the_takeover",
+    "cluster/test_power_devices.py": r"again_and_again\[[23]\]",
     "cluster/test_promises.py": "lost_in_maintenance",
+    "cluster/test_proof_is_true.py": "command_reads_the_running",
     "cluster/test_protection_documented.py": r"arbiter_is_added.*\[(?:quorum-disk|witness)",
+    "cluster/test_quorum_disk.py": r"plain_lock_is_with|evicts_the_other\[[23]\]",
+    "cluster/test_reference.py": "with_reboot_who",
     "cluster/test_reload.py": r"without_stickiness|take_turns\[heartbeat\]|every_process_is_new\[corosync\]",
-    "cluster/test_settings_files.py": "two_of_four_nodes",
+    "cluster/test_settings.py": "file_that_differs_counts",
+    "cluster/test_settings_files.py": "two_of_four_nodes|removed_nodes_have_no_vote",
     "cluster/test_started_alone.py": "port_is_changed",
-    "cluster/test_store.py": "backup_is_restored",
+    "cluster/test_store.py": "backup_is_restored|claim_moves_when",
     "cluster/test_two_nodes.py": r"all_networks_are_cut.*\[[23]\]",
-    "cluster/test_upgrade.py": r"\[corosync-(?:cluster|resource)\]|(?:started_last|operator_confirms)\[corosync\]",
+    "cluster/test_upgrade.py": (
+        r"\[corosync-(?:cluster|resource)\]|(?:started_last|operator_confirms)\[corosync\]"
+        r"|\[heartbeat-(?:cluster|resource)\]|deleted_meanwhile"
+    ),
     "console/test_browser.py": r"is_accessible\[(?:390-dark|1100-dark)",
+    "simulation/test_absent_nodes.py": "a_lock_ends|refresh_just_before",
+    "simulation/test_addresses.py": "repair_costs_nothing",
+    "simulation/test_calm_heartbeats.py": "survives_loss_and_silences",
     "simulation/test_defences.py": r"as_the_page_says\[(?!fencing)",
+    "simulation/test_former_turns.py": "late_active_node|both_are_paused|one_direction|several_agent_runs",
+    "simulation/test_group.py": "thirty_two_nodes|heartbeats_cost_a_node",
     "simulation/test_incident_truth.py": r"agrees_with_the_truth\[(?![0-4]\])",
-    "simulation/test_predictions.py": r"that_are_interrupted\[\d\d",
+    "simulation/test_ordinary_troubles.py": "pass_without_a_mutant",
+    "simulation/test_predictions.py": r"that_are_interrupted\[\d\d|that_are_interrupted\[[4-9]",
     "simulation/test_prove.py": r"found_with_its_remedy\[(?!two nodes|a fenc|a host list|no monitor|a ticket|a device)",
     "simulation/test_prove_command.py": "json_has_every_fault|makes_worse",
-    "simulation/test_prove_published.py": r"\[external/sbd\]|own_machine\[True\]",
+    "simulation/test_prove_published.py": (
+        r"\[external/sbd\]|own_machine\[True\]"
+        "|two_reasons|two_databases|bound_to_a_fence|cannot_work_is_named"
+    ),
     "simulation/test_recording_masked.py": "node_report_includes",
     "simulation/test_self_fencing.py": r"no_violation\[(?!long-cut|pause\]|arbiter-moves)",
     "simulation/test_self_fencing_schedules.py": r"waits_again\[.*-upgraded\]|costs_one_fencing\[(?:2|50|500)\]",
+    "simulation/test_shared_links.py": "hold_on_multicast",
+    "simulation/test_store.py": r"change_is_lost\[[h-z]",
+    "simulation/test_what_if.py": "longer_stop_timeout",
+    "unit/tools/migration/test_rpm_swap.py": "killed_swap",
 }
 
 
