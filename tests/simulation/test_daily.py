@@ -183,6 +183,7 @@ def test_a_stray_instance_is_ended_even_if_the_fencing_costs_quorum() -> None:
         stray.machine.services["shop"] = copy.copy(owner.machine.services["shop"])
         day.wait(10_000, 10_000)
         assert day.crm("configure property stonith-action=off") == 0
+        assert day.crm("configure delete order") == 0  # Otherwise `shop` would wait for a restart.
         spare.power_off()
         day.wait(100_000, 100_000)
         assert day.cluster.owners("shop") == ["n1", "n3"]

@@ -12,8 +12,11 @@ from quorate.core.manager.clients import fencing_repairs
 from quorate.core.manager.fork_adoption import ForkAdoption
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
+from quorate.model.settings import Settings
+from quorate.simulation.campaigns.daily.configuration import format_cib
 from quorate.simulation.cluster import SimulatedCluster
-from tests.unit.tools.served_cluster import ask, crm, start_cluster, status, wait
+from quorate.simulation.world import World
+from tests.unit.tools.served_cluster import ask, crm, format_settings, start_cluster, status, wait
 
 from .regressions import assert_catches
 
@@ -142,3 +145,21 @@ def test_of_two_repairs_that_fence_nobody_one_is_in_use_and_the_other_is_kept() 
     both = fork.decode() + crm(cluster, "configure show power")
     assert "guess-of-n1" in both and "guess-of-n2" in both
     assert cluster.owners("web") == ["n2"]
+
+
+def test_a_change_waits_for_a_long_failover_delay_that_is_about_to_end() -> None:
+    settings = (
+        format_settings(Path("/unused"), ("n1", "n2"))
+        + '[[arbiters]]\nname = "wait"\nkind = "delay"\noptions = { takeover_ms = 60000 }\n'
+    )
+    cluster = SimulatedCluster.from_settings(
+        World(1), Settings.parse(settings, "quorate.toml"), format_cib(("n1", "n2"), [], {}, 100)
+    )
+    for node in cluster.nodes.values():
+        node.boot()
+    wait(cluster, 20)
+    cluster.nodes["n2"].power_off()
+    wait(cluster, 55)
+    asked_at = cluster.world.now
+    crm(cluster, "configure property batch-limit=7")
+    assert cluster.world.now - asked_at > 5 * SECOND

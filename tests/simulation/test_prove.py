@@ -372,6 +372,12 @@ def test_disabled_fencing_lets_a_service_run_twice() -> None:
     assert find_remedies(inputs, proof)["c4"].lines == ("crm configure property stonith-enabled=true",)
 
 
+def test_a_clone_with_one_instance_can_run_twice_too() -> None:
+    single = clone("single", WEB, clone_max="1")
+    proof = played(given(cib(devices(3), single, count=3, stonith_enabled="false"), settings(3)), "db1 hangs")
+    assert [verdict.outcome for verdict in proof.verdicts] == [FaultOutcome.UNSAFE]
+
+
 def test_a_sound_cluster_survives_or_takes_over() -> None:
     texts = (
         "db1 loses power",

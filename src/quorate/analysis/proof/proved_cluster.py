@@ -141,7 +141,7 @@ class SimulatedUserCluster(SimulatedCluster):
         self.failure_expiry_ns = min(
             FAILURE_EXPIRY_NS_MAX, longest_failure_timeout_ms(cib) * MILLISECOND
         )  # until failures expire
-        self.outage_tracker = OutageTracker(self, self.services)  # measures the outages of the services
+        self.outage_tracker = OutageTracker(self, self.services, cib)  # measures the outages of the services
         guests_by_service = guest_names_by_service(cib)
         for name in (*remote_nodes(cib), *guests_by_service.values()):
             self.add_remote(name)

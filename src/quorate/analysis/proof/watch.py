@@ -13,6 +13,9 @@ from collections.abc import Iterator, Mapping
 import msgspec
 
 from quorate.core import effects as fx
+from quorate.core.scheduler import unpack
+from quorate.core.scheduler.working_set.exclusive import has_instance_limit
+from quorate.model.cib import Cib
 from quorate.model.ids import MILLISECOND
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.observers import Observer
@@ -33,13 +36,26 @@ class TimelineSpan(msgspec.Struct, frozen=True, kw_only=True):
     end_ms: int | None = msgspec.field(default=None, name="until")  # None: still going on
 
 
+def _instance_limits(cib: Cib, now: int) -> dict[str, int]:
+    """Return `clone-max` for each primitive of an exclusive clone."""
+    if next(cib.configuration.iter("clone", "master"), None) is None:
+        return {}
+    ws = unpack(cib.copy().root, now)
+    return {
+        primitive_id(rsc.id): parent.clone.clone_max
+        for rsc in ws.all_resources
+        if (parent := rsc.enclosing_clone) is not None and parent.clone is not None and has_instance_limit(ws, rsc)
+    }
+
+
 class OutageTracker(Observer):
     """An observer that measures the outages of services and detects services that run twice. Call `start_measuring` to start
     measuring.
     """
 
-    def __init__(self, cluster: SimulatedCluster, services: Mapping[str, ConfiguredService]) -> None:
+    def __init__(self, cluster: SimulatedCluster, services: Mapping[str, ConfiguredService], cib: Cib) -> None:
         self._cluster = cluster
+        self._instance_limits = _instance_limits(cib, next(iter(cluster.nodes.values())).wall_time)
         self._services = services
         # the nodes on which each service serves
         self._serving_nodes: dict[str, set[str]] = {name: set() for name in services}
@@ -197,9 +213,9 @@ class OutageTracker(Observer):
             return
         if self._cluster.all_nodes[node].machine.services[resource].is_fully_started:  # it arrived by live migration
             self._set_serving(name, node, True)
-        mode = self._services[name].serving_mode
-        if mode is ServingMode.SINGLE_INSTANCE or (mode is ServingMode.ANY_INSTANCE and ":" in resource):
-            self.check_single_owner(name, self._cluster.owners(resource))
+        owners = self._cluster.owners(resource)
+        if self._owning_operation(resource) == "start" or len(owners) > self._instance_limits.get(name, len(owners)):
+            self.check_single_owner(name, owners)
 
     def _owning_operation(self, resource: str) -> str:
         """Return the operation by which a node becomes an owner, or "" if any number of nodes may run an instance."""

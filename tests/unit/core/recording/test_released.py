@@ -35,6 +35,15 @@ CHANGED = {
     # A retry that would reach into the other node's turn is left out (`core/fencing/turns`).
     ("pause after a failed fencing", 43): ["report warning fencing-step-failed", "submit fenced"],
     ("pause after a failed fencing", 48): [],
+    # A change that waits for an operator, or for a fencing that has failed, is refused at once (`fencing_repairs`).
+    ("takeover delay", 70): ["Answer", "Answer"],
+    **{("takeover delay", number): ["Answer"] for number in (75, 102, 105, 119)},
+    **{("pause after a failed fencing", number): ["Answer"] for number in (0, 23, 33, 71, 74, 88)},
+    **{("pause after a failed fencing", number): [] for number in (27, 96, 107)},
+    ("pause after a failed fencing", 91): [
+        decision for decision in RELEASED["pause after a failed fencing"][91] if decision != "submit change"
+    ],
+    ("pause after a failed fencing", 106): ["submit ack"],
 }
 
 

@@ -11,11 +11,10 @@ Source: docs/decisions/0720-a-survivor-repairs-its-fencing.md.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
 from lxml import etree
 
 from quorate.core.access.changes import ChangeRefusal
+from quorate.core.arbitration.machine import Arbitration
 from quorate.core.fencing import Fencer
 from quorate.core.fencing.watchdog_fencing import DISK_AGENT, WATCHDOG_AGENT
 from quorate.core.quorum.conditions import Presence, blocks_failover
@@ -105,7 +104,7 @@ def format_refusal(cluster: ClusterKnowledge, node: str) -> Sentence:
 def find_lasting_loss(
     cluster: ClusterKnowledge,
     fencer: Fencer,
-    lost_at: Mapping[tuple[str, str], int],
+    arbitration: Arbitration,
     *,
     asked_at: int,
     deadline: int,
@@ -113,16 +112,19 @@ def find_lasting_loss(
 ) -> str:
     """Return an unfenced node that will hardly be back or off by the deadline of a held change, or "".
 
-    `lost_at` has the time of each loss by node and boot ID. A wait of unknown length counts as short unless it had
-    already lasted longer, when the change arrived, than the change may be held.
+    A wait of unknown length counts as short unless it had already lasted longer, when the change arrived, than the
+    change may be held. A configured delay that ends in time does not count towards that.
     """
     state, situation = cluster.state, cluster.situation
     expiries, recent_since = dict(situation.self_fence_deadlines), asked_at - (deadline - asked_at)
+    delay_ends = {lost_node.name: arbitration.postponed_until(lost_node) for lost_node in arbitration.facts.lost_nodes}
     for node in unfenced_nodes(cluster):
         if node in expiries and expiries[node] <= deadline:
             continue
-        since = lost_at.get((node, state.boot_ids.get(node, "")), now)
+        since = arbitration.lost_at.get((node, state.boot_ids.get(node, "")), now)
         lost_at_wall = cluster.wall_time - (now - since) // SECOND - 1  # Both wall-clock times are rounded down.
+        if since < delay_ends.get(node, 0) <= deadline:
+            since = delay_ends[node]
         for fence in state.fences.values():
             request, result = fence.request, fence.result
             if request.target != node or request.action == "on" or request.at < lost_at_wall:

@@ -463,7 +463,7 @@ class ClientRequestHandler(ManagerPart):
             node = fencing_repairs.find_lasting_loss(
                 self._cluster,
                 self._fencer,
-                self._arbitration.lost_at,
+                self._arbitration,
                 asked_at=request.deadline - REQUEST_TIMEOUT_NS,
                 deadline=request.deadline,
                 now=now,
