@@ -44,6 +44,7 @@ from quorate.checks.trusted_paths import command_paths
 from quorate.core.prediction import LiveState
 from quorate.core.scheduler import unpack
 from quorate.model.cib import Cib, CibError
+from quorate.model.cib.resolved import resolved
 from quorate.model.escaping import escape_one_line
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings, SettingsError
@@ -443,12 +444,10 @@ def _execute_drill(
 
 def _virtual_ips(cib: Cib, service: DrilledService) -> list[str]:
     """Return the virtual (floating) IP addresses of the service."""
-    addresses = []
-    for primitive in cib.root.iter("primitive"):
-        agent = primitive.get("type") or ""
-        is_address = agent == "address" or agent.startswith(("IPaddr", "SharedAddress"))
-        if is_address and primitive.get("id") in service.primitive_ids:
-            pairs = {pair.get("name"): pair.get("value") for pair in primitive.iterfind("instance_attributes/nvpair")}
-            if pairs.get("ip"):
-                addresses.append(str(pairs["ip"]))
-    return addresses
+    return [
+        ip
+        for primitive in resolved(cib).primitives()
+        if primitive.id in service.primitive_ids
+        and (primitive.agent_type == "address" or primitive.agent_type.startswith(("IPaddr", "SharedAddress")))
+        and (ip := primitive.parameters().get("ip"))
+    ]

@@ -24,6 +24,7 @@ from quorate.core.doctor import DoctorFacts, Severity, examine_cluster
 from quorate.host import clock
 from quorate.model.cib import Cib
 from quorate.model.cib.remotes import remote_and_guest_names
+from quorate.model.cib.resolved import resolved
 from quorate.model.migration import BehaviourDifference, MigrationError
 from quorate.model.migration.configuration import build_first_cib, configuration_differences, with_watchdog_fencing
 from quorate.model.migration.corosync import ImportedSettings, convert_corosync_conf
@@ -352,11 +353,7 @@ def format_summary(plan: ImportPlan) -> Iterator[str]:
     """Yield the lines that say what was read, what will differ, and what must be fixed."""
     settings = plan.conversion.settings
     names = " ".join(node.name for node in settings.nodes)
-    service_count = sum(
-        1
-        for primitive in plan.source.cib.configuration.iterfind("resources//primitive")
-        if primitive.get("class") != "stonith"
-    )
+    service_count = sum(not primitive.is_fence_device for primitive in resolved(plan.source.cib).primitives())
     yield f"Cluster {settings.cluster}: nodes {names}; links: {len(settings.links)}; services: {service_count}. This is {settings.node}."
     yield f"Read: {plan.conf_path}, {plan.source.name}."
     if plan.differences:

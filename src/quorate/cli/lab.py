@@ -21,6 +21,7 @@ from quorate.lab.machine import LaboratoryError
 from quorate.lab.plan import LabPlan
 from quorate.lab.stacks import StackError
 from quorate.lab.stacks.configuration import VIRTUAL_IP, initial_configuration_xml, nvpairs
+from quorate.model.cib.resolved import ResolvedResource, Resolver
 from quorate.tools.progress import pause_progress, set_step
 
 from .json_output import json_option, print_json
@@ -76,24 +77,22 @@ def adapt_for_lab(tree: etree._Element, nodes: Sequence[str], real_agents: bool)
                 f"The configuration has a node {member.get('uname')}, but --nodes does not: name them all"
             )
         member.set("id", str(list(nodes).index(member.get("uname", "")) + 1))
-    for primitive in configuration.iter("primitive"):
-        if primitive.get("class") == "stonith":
-            _use_lab_fence_agent(primitive, nodes)
+    # The values are read from the original, because a change to one primitive may remove a set that another refers to.
+    definitions = Resolver(configuration_of(tree)).primitives()
+    for primitive, definition in zip(list(configuration.iter("primitive")), definitions, strict=True):
+        if definition.is_fence_device:
+            _use_lab_fence_agent(primitive, definition, nodes)
         elif not real_agents:
-            _use_dummy_agent(primitive)
+            _use_dummy_agent(primitive, definition.lineage[-1].is_promotable)
     return etree.tostring(configuration, encoding="unicode")
 
 
-def _use_lab_fence_agent(primitive: etree._Element, nodes: Sequence[str]) -> None:
+def _use_lab_fence_agent(primitive: etree._Element, definition: ResolvedResource, nodes: Sequence[str]) -> None:
     """Make a fence device use the lab's agent. Parameters that the cluster reads are kept, and those of the original
     agent are dropped.
     """
-    primitive.set("type", FENCE_AGENT)
-    parameters = {
-        pair.get("name", ""): pair.get("value", "")
-        for pair in primitive.findall("instance_attributes/nvpair")
-        if pair.get("name") in _KEPT_FENCE_PARAMETERS
-    }
+    primitive.attrib.update({"class": "stonith", "type": FENCE_AGENT})
+    parameters = {name: value for name, value in definition.parameters().items() if name in _KEPT_FENCE_PARAMETERS}
     # The host map names plugs of the real device, so it is replaced by a host list. In the lab, a plug is named after
     # its node.
     if "pcmk_host_map" in parameters:
@@ -109,13 +108,7 @@ def _use_lab_fence_agent(primitive: etree._Element, nodes: Sequence[str]) -> Non
     _replace_parameters(primitive, parameters)
 
 
-def _use_dummy_agent(primitive: etree._Element) -> None:
-    ancestor_tags = [ancestor.tag for ancestor in primitive.iterancestors()]
-    promotable = "master" in ancestor_tags or any(
-        pair.get("name") == "promotable" and pair.get("value", "").lower() in ("true", "yes", "on", "1", "y")
-        for clone in primitive.iterancestors("clone")
-        for pair in clone.findall("meta_attributes/nvpair")
-    )
+def _use_dummy_agent(primitive: etree._Element, promotable: bool) -> None:
     primitive.set("class", "ocf")
     primitive.set("provider", "heartbeat")
     primitive.set("type", "Stateful" if promotable else "Dummy")

@@ -10,7 +10,9 @@ Source: dlm_controld(8), dlm.conf(5).
 from __future__ import annotations
 
 from quorate.model.cib import Cib
+from quorate.model.cib.document import element_xpath
 from quorate.model.cib.private import get_any_attribute
+from quorate.model.cib.resolved import resolved
 
 FENCE_PROGRAM = "dlm_stonith"  # The program that dlm_controld looks for on its PATH and runs to have a node fenced.
 DAEMON_AGENT = "controld"  # The OCF agent that runs dlm_controld, with the provider `quorate` or `pacemaker`.
@@ -19,6 +21,7 @@ LOCKSPACES_ATTRIBUTE = "#dlm-lockspaces"  # A private attribute of each node tha
 FENCING_FINDING = "dlm-fencing"  # The doctor's code for whatever keeps the DLM from the cluster's fencing.
 LINKS_FINDING = "dlm-links"
 TCP_PORT = 21064
+_possible_daemons = element_xpath(f"resources/descendant::primitive[@type='{DAEMON_AGENT}' or @template]")
 
 
 def has_lockspaces(cib: Cib, node: str) -> bool:
@@ -28,14 +31,8 @@ def has_lockspaces(cib: Cib, node: str) -> bool:
 
 def daemon_resources(cib: Cib) -> tuple[str, ...]:
     """Return the ids of the primitives that run dlm_controld."""
-    definitions = list(cib.configuration.iter("primitive", "template"))
-    ids = {
-        element.get("id")
-        for element in definitions
-        if (element.get("class"), element.get("type")) == ("ocf", DAEMON_AGENT)
-    }
     return tuple(
-        element.get("id", "")
-        for element in definitions
-        if element.tag == "primitive" and (element.get("id") in ids or element.get("template") in ids)
+        primitive.id
+        for primitive in map(resolved(cib).resource, _possible_daemons(cib.configuration))
+        if (primitive.agent_class, primitive.agent_type) == ("ocf", DAEMON_AGENT)
     )

@@ -8,8 +8,7 @@ everything on top of it. It is built from these resources:
 - An NFS volume is a file system and its export, in one group.
 
 The set's location constraints give its home (preferred) node and the network interfaces (ports) that it needs. This
-module only reads the configuration as written. It does not evaluate rules, and only looks at the attributes that they
-test.
+module does not evaluate their rules, and only looks at the attributes that they test.
 """
 
 from __future__ import annotations
@@ -19,7 +18,8 @@ from collections.abc import Iterator, Mapping
 import msgspec
 from lxml import etree
 
-from .cib.nvpairs import literal_parameters
+from .cib.document import element_xpath
+from .cib.resolved import ResolvedResource, Resolver
 from .values import score_or_zero
 
 Element = etree._Element
@@ -119,23 +119,20 @@ class StorageLayout(msgspec.Struct, frozen=True, kw_only=True):
         )
 
 
+# This query leaves out the ordinary services, of which there may be thousands.
+_AGENT_TEST = " or ".join(f"@type='{agent_type}'" for agent_type in _PROVIDERS)
+_possible_parts = element_xpath(f"configuration/resources/descendant::primitive[@template or {_AGENT_TEST}]")
+
+
 def storage_of(root: Element) -> StorageLayout:
     """Return the storage sets that the `cib` element `root` describes. The result is empty if there are none."""
-    primitives = list(root.iterfind("configuration/resources//primitive"))
-    if not any(
-        primitive.get("type") in (RAID_AGENT, *_PORT_ATTRIBUTE_PREFIXES) or primitive.get("template")
-        for primitive in primitives
-    ):
+    resolver = Resolver(root)
+    primitives = [resolver.resource(element) for element in _possible_parts(root)]
+    if not primitives:
         return StorageLayout()
-    templates = {template.get("id"): template for template in root.iterfind("configuration/resources/template")}
-    primitives_with_templates = [(primitive, templates.get(primitive.get("template"))) for primitive in primitives]
-    raids = [
-        (primitive.get("id", ""), literal_parameters(primitive, template))
-        for primitive, template in primitives_with_templates
-        if is_agent(primitive, template, RAID_AGENT)
-    ]
-    volumes = list(_find_volumes(primitives_with_templates))
-    ports = _ports(primitives_with_templates)
+    raids = [(primitive.id, primitive.parameters()) for primitive in primitives if _has_agent(primitive, RAID_AGENT)]
+    volumes = list(_find_volumes(primitives))
+    ports = _ports(primitives)
     locations = [
         location
         for location in root.iterfind("configuration/constraints/rsc_location")
@@ -151,7 +148,7 @@ def storage_of(root: Element) -> StorageLayout:
                 home_node=_home_node([location for location in locations if _applies_to(location, resource)]),
                 ports=_required_ports([location for location in locations if _applies_to(location, resource)], ports),
                 volumes=tuple(volume for owner, volume in volumes if owner == parameters["set"]),
-                shares=tuple(_shares(root, parameters["set"])),
+                shares=tuple(_shares(resolver, parameters["set"])),
             )
             for resource, parameters in raids
             if parameters.get("set")
@@ -165,27 +162,22 @@ def storage_of(root: Element) -> StorageLayout:
     )
 
 
-def is_agent(primitive: Element, template: Element | None, agent_type: str) -> bool:
-    source = primitive if template is None else template
-    return (source.get("class"), source.get("provider"), source.get("type")) == (
-        "ocf",
-        _PROVIDERS[agent_type],
-        agent_type,
-    )
+def _has_agent(primitive: ResolvedResource, agent_type: str) -> bool:
+    return primitive.agent == f"ocf:{_PROVIDERS[agent_type]}:{agent_type}"
 
 
-def _find_volumes(primitives_with_templates: list[tuple[Element, Element | None]]) -> Iterator[tuple[str, IscsiVolume]]:
+def _find_volumes(primitives: list[ResolvedResource]) -> Iterator[tuple[str, IscsiVolume]]:
     """Yield each volume together with the name of its set."""
-    for primitive, template in primitives_with_templates:
-        if is_agent(primitive, template, VOLUME_FRONT_AGENT):
-            parameters = literal_parameters(primitive, template)
-            clone = next((ancestor.get("id", "") for ancestor in primitive.iterancestors(*_CLONE_TAGS)), "")
+    for primitive in primitives:
+        if _has_agent(primitive, VOLUME_FRONT_AGENT):
+            parameters = primitive.parameters()
+            clone = next((ancestor.get("id", "") for ancestor in primitive.xml.iterancestors(*_CLONE_TAGS)), "")
             name = parameters.get("volume", "")
             yield (
                 parameters.get("set", ""),
                 IscsiVolume(
                     name=name,
-                    export_resource=primitive.get("id", ""),
+                    export_resource=primitive.id,
                     clone=clone,
                     serial=parameters.get("serial", ""),
                     user=parameters.get("user", ""),
@@ -195,13 +187,13 @@ def _find_volumes(primitives_with_templates: list[tuple[Element, Element | None]
             )
 
 
-def _shares(root: Element, set_name: str) -> Iterator[NfsShare]:
+def _shares(resolver: Resolver, set_name: str) -> Iterator[NfsShare]:
     """Yield the file systems on the set's volume group whose directories are exported over NFS."""
     prefixes = (f"/dev/mapper/v{set_name}-", f"/dev/v{set_name}/")
-    for group in root.iterfind("configuration/resources//group"):
+    for group in resolver.root.iterfind("configuration/resources//group"):
         members = [
-            (primitive.get("id") or "", primitive.get("type"), literal_parameters(primitive))
-            for primitive in group.iterchildren("primitive")
+            (primitive.id, primitive.agent_type, primitive.parameters())
+            for primitive in map(resolver.resource, group.iterchildren("primitive"))
         ]
         exports = {
             parameters.get("directory", ""): (id, parameters.get("clientspec", ""))
@@ -227,22 +219,22 @@ def _shares(root: Element, set_name: str) -> Iterator[NfsShare]:
                 )
 
 
-def _ports(primitives_with_templates: list[tuple[Element, Element | None]]) -> dict[str, MonitoredPort]:
+def _ports(primitives: list[ResolvedResource]) -> dict[str, MonitoredPort]:
     """Return the monitored ports, by node attribute."""
     ports: dict[str, MonitoredPort] = {}
-    for primitive, template in primitives_with_templates:
+    for primitive in primitives:
         if prefix := next(
             (
                 default_prefix
                 for kind, default_prefix in _PORT_ATTRIBUTE_PREFIXES.items()
-                if is_agent(primitive, template, kind)
+                if _has_agent(primitive, kind)
             ),
             "",
         ):
-            parameters = literal_parameters(primitive, template)
+            parameters = primitive.parameters()
             interface = parameters.get("interface", "")
             attribute = parameters.get("name") or f"{prefix}-{interface}"
-            ports[attribute] = MonitoredPort(interface=interface, attribute=attribute, monitor=primitive.get("id", ""))
+            ports[attribute] = MonitoredPort(interface=interface, attribute=attribute, monitor=primitive.id)
     return ports
 
 

@@ -26,6 +26,7 @@ from quorate.model.addresses.remedies import agent_change_command
 from quorate.model.arbiters import Arbiter
 from quorate.model.cib import Cib, effective_option_name, options_at
 from quorate.model.cib.document import Element
+from quorate.model.cib.resolved import META, resolved
 from quorate.model.drbd import is_fence_ban
 from quorate.model.fencing.advice import unfenceable_nodes
 from quorate.model.fencing.agents import agent_limitation
@@ -39,7 +40,7 @@ from quorate.simulation.addresses.lan import network_of
 from quorate.tools.explain.causes import ExplainedCause
 from quorate.tools.explain.trials import is_shell_safe
 
-from .configured import machine_of, machines_by_device, meta_attribute, template_of
+from .configured import machine_of, machines_by_device, meta_attribute
 from .election import leader_attributes
 from .inputs import ProofInputs
 from .networks import hosts_of
@@ -156,7 +157,7 @@ def _address_agent_candidates(verdict: FaultVerdict, cib: Cib) -> Iterator[Remed
     lines = dict.fromkeys(
         agent_change_command(primitive)
         for primitive in primitives
-        if primitive is not None and template_of(cib, primitive).get("provider") != "quorate"
+        if primitive is not None and resolved(cib).resource(primitive).provider != "quorate"
     )
     if lines:
         yield RemedyCandidate(lines=tuple(lines), is_quoted=True)
@@ -325,7 +326,7 @@ def _requirement_candidates(verdict: FaultVerdict, cib: Cib) -> Iterator[RemedyC
     for name in verdict.affected_services:
         element = cib.find_id(name)
         while element is not None and element.tag in ("primitive", "group", "clone", "master"):
-            if meta_attribute(cib, element, "requires") not in (None, "fencing", "unfencing"):
+            if resolved(cib).resource(element).own_values(META).get("requires") not in (None, "fencing", "unfencing"):
                 yield crm_candidate(f"resource meta {element.get('id')} delete requires")
             element = element.getparent()
     defaults = cib.section("rsc_defaults")

@@ -12,20 +12,21 @@ from collections.abc import Iterable, Iterator, Sequence
 import msgspec
 
 from quorate.core.doctor.fencing import is_single_target
-from quorate.core.doctor.operation_timeouts import default_timeout_ms, timeout_of
-from quorate.core.quorum.stop_timeouts import operations_of
 from quorate.model.addresses.parameters import parse_stock_parameters
 from quorate.model.addresses.reports import ADDRESS_AGENT, STOCK_ADDRESS_AGENTS
 from quorate.model.cib import Cib, bundles
 from quorate.model.cib.document import Element
-from quorate.model.cib.nvpairs import ordered_sets, pair_value
 from quorate.model.cib.overlap import overlap_declarations
 from quorate.model.cib.recovery import is_monitored_on_event
-from quorate.model.cib.remotes import CONNECTION_AGENT, GUEST
+from quorate.model.cib.remotes import GUEST
+from quorate.model.cib.resolved import (
+    parse_timeout_ms,
+    resolved,
+)
 from quorate.model.fencing.devices import FenceDevice
 from quorate.model.patterns import lazy_pattern
 from quorate.model.time import parse_interval_ms
-from quorate.model.values import is_true, parse_digits
+from quorate.model.values import parse_digits
 
 _CLONE_TAGS = ("clone", "master")
 # A node can notice a failure at once through an event: the exit of a process, or the removal of an address or a mount.
@@ -92,17 +93,14 @@ def read_services(cib: Cib) -> tuple[ConfiguredService, ...]:
 def _iter_services(cib: Cib, resources: Element) -> Iterator[ConfiguredService]:
     overlaps = overlap_declarations(cib.root)
     for primitive in resources.iter("primitive"):
-        agent_definition = template_of(cib, primitive)
-        if (primitive.get("class") or agent_definition.get("class")) == "stonith":
-            continue
-        # The connection to a remote node is not a service.
-        if (primitive.get("provider"), primitive.get("type")) == CONNECTION_AGENT[1:]:
+        resource = resolved(cib).resource(primitive)
+        if resource.is_fence_device or resource.is_remote_connection:
             continue
         ancestry = [primitive, *(ancestor for ancestor in primitive.iterancestors("group", "bundle", *_CLONE_TAGS))]
         clone = next((element for element in ancestry if element.tag in _CLONE_TAGS), None)
         mode = ServingMode.SINGLE_INSTANCE
         if clone is not None:
-            is_promotable = clone.tag == "master" or is_true(meta_attribute(cib, clone, "promotable"), False)
+            is_promotable = resource.lineage[-1].is_promotable
             mode = ServingMode.PROMOTED if is_promotable else ServingMode.ANY_INSTANCE
         promoted_max = _promoted_max(cib, clone)
         if ancestry[-1].tag == "bundle":
@@ -114,7 +112,7 @@ def _iter_services(cib: Cib, resources: Element) -> Iterator[ConfiguredService]:
                 if len(bundles.nodes_of(ancestry[-1])) > 1
                 else ServingMode.SINGLE_INSTANCE
             )
-        agent = primitive.get("type") or agent_definition.get("type") or ""
+        agent = resource.agent_type
         yield ConfiguredService(
             id=primitive.get("id", ""),
             top_level_id=ancestry[-1].get("id", ""),
@@ -132,8 +130,7 @@ def _iter_services(cib: Cib, resources: Element) -> Iterator[ConfiguredService]:
 
 
 def _virtual_ip(cib: Cib, primitive: Element) -> str:
-    source = template_of(cib, primitive)
-    agent = f"{source.get('class')}:{source.get('provider', 'heartbeat')}:{source.get('type')}"
+    agent = resolved(cib).resource(primitive).agent
     if agent != ADDRESS_AGENT and agent not in STOCK_ADDRESS_AGENTS:
         return ""
     parameters = parse_stock_parameters({"ip": parameter(cib, primitive, "ip") or ""})
@@ -141,45 +138,24 @@ def _virtual_ip(cib: Cib, primitive: Element) -> str:
 
 
 def _promoted_max(cib: Cib, clone: Element | None) -> int:
-    texts = (
-        [meta_attribute(cib, clone, name) or "" for name in ("promoted-max", "master-max")] if clone is not None else []
-    )
-    return next((parse_digits(text) for text in texts if text.isdecimal()), 1)
-
-
-def template_of(cib: Cib, primitive: Element) -> Element:
-    """Return the element that defines the primitive's agent: its template, or else the primitive itself."""
-    template = cib.find_id(primitive.get("template") or "")
-    return primitive if template is None else template
+    text = (meta_attribute(cib, clone, "promoted-max") or "") if clone is not None else ""
+    return parse_digits(text) if text.isdecimal() else 1
 
 
 def meta_attribute(cib: Cib, element: Element, name: str) -> str | None:
-    """Return a meta attribute of a resource or of its template."""
-    return _nvpair_value(cib, element, "meta_attributes", name)
+    return resolved(cib).resource(element).meta.get(name)
 
 
 def parameter(cib: Cib, element: Element, name: str) -> str | None:
-    return _nvpair_value(cib, element, "instance_attributes", name)
-
-
-def _nvpair_value(cib: Cib, element: Element, set_tag: str, name: str) -> str | None:
-    value = pair_value(ordered_sets(element, set_tag), name)
-    return value if value is not None else pair_value(ordered_sets(template_of(cib, element), set_tag), name)
+    return resolved(cib).resource(element).parameters().get(name)
 
 
 def shortest_monitor_interval_ms(cib: Cib, primitive: Element, *, is_promoted: bool = False) -> int:
     """Return the shortest monitor interval of an instance, or 0 if it has no monitor. A promoted instance has its own
     monitors.
     """
-    intervals = [
-        parse_interval_ms(operation.get("interval"), 0) or 0
-        for operation in operations_of(cib, primitive)
-        if operation.get("name") == "monitor"
-        and is_true(operation.get("enabled"), True)
-        and operation.get("role") != "Stopped"
-        and (operation.get("role") in ("Promoted", "Master")) is is_promoted
-    ]
-    return min((interval for interval in intervals if interval > 0), default=0)
+    role = "Promoted" if is_promoted else ""
+    return min((op.interval_ms for op in resolved(cib).resource(primitive).monitors if op.role == role), default=0)
 
 
 def _required_hosts(cib: Cib, primitive: Element, agent: str) -> tuple[str, ...]:
@@ -194,25 +170,26 @@ def _required_hosts(cib: Cib, primitive: Element, agent: str) -> tuple[str, ...]
 
 def operation_timeout_ms(cib: Cib, resource: str, operation: str) -> int:
     """Return the timeout of an action: its own, or else the default."""
-    primitive = cib.find_id(resource)
-    operations = operations_of(cib, primitive) if primitive is not None else ()
-    return timeout_of(next((op for op in operations if op.get("name") == operation), None), default_timeout_ms(cib))
+    return parse_timeout_ms(_operation_meta(cib, resource, operation).get("timeout"))
 
 
 def on_fail_policy(cib: Cib, resource: str, operation: str) -> str:
     """Return the `on-fail` of an operation, or "" if it is not set."""
-    primitive = cib.find_id(resource)
-    operations = operations_of(cib, primitive) if primitive is not None else ()
-    return next((op.get("on-fail", "") for op in operations if op.get("name") == operation), "")
+    return _operation_meta(cib, resource, operation).get("on-fail", "")
+
+
+def _operation_meta(cib: Cib, resource: str, operation: str) -> dict[str, str]:
+    """Return the options of the resource's first operation with this name, whatever its interval is."""
+    resolver = resolved(cib)
+    definition = resolver.find(resource) or resolver.unconfigured_resource()
+    interval_ms = next((op.interval_ms for op in definition.operations if op.name == operation), 0)
+    return definition.operation_meta(operation, interval_ms)
 
 
 def longest_failure_timeout_ms(cib: Cib) -> int:
     """Return the longest `failure-timeout` of all resources."""
-    pairs = cib.configuration.iter("nvpair")
-    return max(
-        (parse_interval_ms(pair.get("value"), 0) or 0 for pair in pairs if pair.get("name") == "failure-timeout"),
-        default=0,
-    )
+    texts = (text for primitive in resolved(cib).primitives() for text in primitive.possible_meta("failure-timeout"))
+    return max((parse_interval_ms(text, 0) or 0 for text in texts), default=0)
 
 
 def _ping_resource(cib: Cib, primitive: Element, agent: str) -> PingResource | None:

@@ -20,6 +20,7 @@ from quorate.core.doctor.unmeasured import find_unmeasured, format_unmeasured
 from quorate.core.prediction import LiveState
 from quorate.model.cib import Cib, CibError, options_at, status, validate
 from quorate.model.cib.document import Element
+from quorate.model.cib.resolved import resolved
 from quorate.model.fencing.agents import agent_limitation, suggest_agent
 from quorate.model.fencing.configuration import is_device_starting, nodes_running_device, read_devices
 from quorate.model.fencing.devices import FenceDevice
@@ -28,6 +29,7 @@ from quorate.model.reports import Severity
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import AgreedSettingsError, agreed_settings
 from quorate.model.state.usage import NodeUsage
+from quorate.simulation.node import WALL_EPOCH
 from quorate.tools.client import Connection
 from quorate.tools.commands.agents import find_agent_path
 from quorate.tools.doctor.drbd_findings import inspect_drbd
@@ -37,7 +39,7 @@ from quorate.tools.invocation import invocation_from_process
 from quorate.tools.node_files import is_manager_running, read_settings
 
 from . import shifted_status
-from .configured import read_services, template_of
+from .configured import read_services
 from .drbd_inputs import clones_without_handler, drbd_clone_ids, mark_without_handler
 from .election import with_leader_keys
 from .times import MeasuredDurations, read_recorded_durations
@@ -117,7 +119,7 @@ def _agent_definition(cib: Cib, device: str) -> Element:
     """Return the element that names the device's agent: the device itself or its template."""
     primitive = cib.find_id(device)
     assert primitive is not None
-    return primitive if primitive.get("type") else template_of(cib, primitive)
+    return resolved(cib).resource(primitive).agent_xml
 
 
 def _has_failed(cib: Cib, device: FenceDevice) -> bool:
@@ -259,7 +261,7 @@ def inputs_for_node(settings: Settings, cib: Cib, source: str, *, is_local_clust
 
 
 def _build_inputs(settings: Settings, cib: Cib, source: str, *, is_local_cluster: bool) -> ProofInputs:
-    simulated_cib, not_simulated = _prepare_cib(settings, cib, source)
+    simulated_cib, not_simulated = _prepare_cib(settings, cib.at(WALL_EPOCH), source)
     simulated_cib, broken_devices = mark_broken_devices(simulated_cib, _is_installed, is_local_cluster=is_local_cluster)
     is_in_maintenance = options_at(simulated_cib, 0).maintenance_mode
     if is_in_maintenance:

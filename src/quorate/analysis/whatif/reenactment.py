@@ -13,13 +13,13 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 import msgspec
-from lxml import etree
 
 from quorate.core import effects as fx
 from quorate.core.replication.stored import apply_stored_change
 from quorate.core.scheduler import unpack
 from quorate.model import entries
 from quorate.model.cib import Cib
+from quorate.model.cib.resolved import ResolvedResource, Resolver
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.model.settings.agreed import SETTINGS_SET_ID
@@ -236,22 +236,17 @@ def _simulated_cib(cib: Cib) -> bytes:
         parent = element.getparent()
         assert parent is not None
         parent.remove(element)
-    for primitive in copy.configuration.iterfind("resources//primitive[@class='ocf']"):
-        primitive.attrib.update({"provider": "simulated", "type": _simulated_agent(primitive)})
+    for primitive in list(Resolver(copy.root).primitives()):
+        if primitive.agent_class == "ocf":
+            primitive.agent_xml.attrib.update({"provider": "simulated", "type": _simulated_agent(primitive)})
     return copy.serialize()
 
 
-def _simulated_agent(primitive: etree._Element) -> str:
+def _simulated_agent(primitive: ResolvedResource) -> str:
     """Return the agent of `simulation/services` that has the same capabilities."""
-    ancestry = (primitive, *primitive.iterancestors("group", "clone", "master"))
-    meta = {
-        pair.get("name"): pair.get("value") or ""
-        for element in ancestry
-        for pair in element.iterfind("meta_attributes/nvpair")
-    }
-    if ancestry[-1].tag == "master" or is_true(meta.get("promotable")):
+    if primitive.lineage[-1].is_promotable:
         return "Database"
-    return "Guest" if is_true(meta.get("allow-migrate")) else "Service"
+    return "Guest" if is_true(primitive.meta.get("allow-migrate")) else "Service"
 
 
 def _form_cluster(cluster: SimulatedCluster, script: IncidentScript) -> None:
@@ -259,10 +254,7 @@ def _form_cluster(cluster: SimulatedCluster, script: IncidentScript) -> None:
     for node in cluster.nodes.values():
         # an unplugged node has no mains power, so it does not boot
         node.is_unplugged = node.name not in script.online_nodes
-    agents = {
-        primitive.get("id"): _simulated_agent(primitive)
-        for primitive in script.cib.configuration.iterfind("resources//primitive")
-    }
+    agents = {primitive.id: _simulated_agent(primitive) for primitive in Resolver(script.cib.root).primitives()}
     for running_instance in script.running_instances:
         if running_instance.node in script.online_nodes:
             instance = RunningService(

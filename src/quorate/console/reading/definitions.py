@@ -12,6 +12,7 @@ from lxml import etree
 
 from quorate.core.replication.stored import is_internal_set
 from quorate.model.cib import Cib
+from quorate.model.cib.resolved import resolve_resource
 from quorate.model.options import CLUSTER_OPTIONS_BY_NAME
 from quorate.model.values import score_or_zero
 from quorate.tools.masks import masked_copy
@@ -85,16 +86,9 @@ def _format_object(element: Element) -> str:
     return render(obj, RenderOptions(checks_round_trip=False)).expandtabs(4)
 
 
-def _template_of(element: Element) -> Element | None:
-    name, section = element.get("template"), next(element.iterancestors("resources"), None)
-    if name is None or section is None:
-        return None
-    return next((template for template in section.iterchildren("template") if template.get("id") == name), None)
-
-
 def _definition(obj: ConfigObject) -> Definition:
     element, parent = masked_copy(obj.element), obj.element.getparent()
-    template = _template_of(obj.element)
+    template = resolve_resource(obj.element).template
     return Definition(
         id=obj.id,
         kind=obj.keyword,

@@ -28,12 +28,12 @@ from quorate.model.addresses.reports import (
     probe_report,
 )
 from quorate.model.cib import Cib
-from quorate.model.cib.document import Element, element_xpath
+from quorate.model.cib.document import element_xpath
 from quorate.model.cib.holdings import may_be_running, newest_record, numeric_attribute
-from quorate.model.cib.meta import find_meta
+from quorate.model.cib.meta import find_possible_meta
 from quorate.model.cib.overlap import cached_overlap_declarations, overlap_sections
+from quorate.model.cib.resolved import resolved
 from quorate.model.cib.status import COMPLETE, find_history, get_attribute, transient_attributes
-from quorate.model.rules import IdIndex, NvpairSets, RuleInput
 
 from .interface import AddressPlan, ClusterNodes, ConfiguredAddress
 
@@ -125,7 +125,7 @@ class AddressPlanner:
             for resource, _, is_stock in found
             if not is_stock
             or resource in harmless_ids
-            or find_meta(cib, resource, "multiple-active") == "stop_unexpected"
+            or "stop_unexpected" in find_possible_meta(cib, resource, "multiple-active")
         )
         unmanaged = filter_unmanaged(cib.root, wall_time, self._node, self._tracked) if self._tracked else ()
         self._has_date_rules = bool(found) and cib.configuration.find(".//date_expression") is not None
@@ -142,33 +142,12 @@ class AddressPlanner:
 
     def _configured_addresses(self, cib: Cib, wall_time: int) -> Iterator[tuple[str, AddressParameters, bool]]:
         """Yield (resource, parameters, whether IPaddr2 manages it) for each valid address that is not cloned."""
-        ids = IdIndex(cib.configuration)
-        for primitive in (*_top_level_candidates(cib.configuration), *_grouped_candidates(cib.configuration)):
-            template = ids.find(name, "template") if (name := primitive.get("template")) else None
-            source = primitive if template is None else template
-            agent = f"{source.get('class')}:{source.get('provider', 'heartbeat')}:{source.get('type')}"
-            if agent not in _AGENTS:
-                continue
-            values: dict[str, str] = {}
-            for owner in (primitive, template, *primitive.iterancestors("group")):
-                if owner is not None:
-                    self._merge_parameters(values, owner, ids, cib, wall_time)
-            parameters = _valid_parameters(agent, values)
+        candidates = (*_top_level_candidates(cib.configuration), *_grouped_candidates(cib.configuration))
+        for primitive in map(resolved(cib, wall_time).resource, candidates):
+            agent = primitive.agent
+            parameters = _valid_parameters(agent, primitive.parameters(self._node)) if agent in _AGENTS else None
             if parameters is not None:
-                yield primitive.get("id", ""), parameters, agent != ADDRESS_AGENT
-
-    def _merge_parameters(self, values: dict[str, str], owner: Element, ids: IdIndex, cib: Cib, wall_time: int) -> None:
-        """Add an element's parameters for this node. Rules often give each node its own NIC."""
-        sets = NvpairSets(owner.iterchildren("instance_attributes"), ids.resolve)
-        if not sets.has_rules:
-            sets.apply(values, None)
-            return
-        attributes = {"#uname": self._node, "#kind": "cluster", **transient_attributes(cib, self._node)}
-        for node in cib.configuration.iterfind("nodes/node"):
-            if node.get("uname") == self._node:
-                attributes["#id"] = node.get("id", "")
-                NvpairSets(node.iterchildren("instance_attributes"), ids.resolve).apply(attributes, None)
-        sets.apply(values, RuleInput(now=wall_time, node_attributes=attributes))
+                yield primitive.id, parameters, agent != ADDRESS_AGENT
 
     def _with_status(
         self, address: ConfiguredAddress, cib: Cib, attributes: Mapping[str, Mapping[str, str]]

@@ -234,6 +234,8 @@ class DoctorDiagnosis(msgspec.Struct, frozen=True, kw_only=True):
 
 def examine_cluster(facts: DoctorFacts) -> DoctorDiagnosis:
     """Run all rules, and return their findings: outages first, then by severity."""
+    if facts.cib is not None:
+        facts = msgspec.structs.replace(facts, cib=facts.cib.at(facts.now))
     facts = storage.without_irrelevant_problems(facts)
     protection, points = split_brain_protection(facts), outages.verdict_points(facts)
     all_findings = [

@@ -7,11 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.core.quorum.stop_timeouts import operations_of
 from quorate.model import dlm
 from quorate.model.cib import Cib, unsupported
 from quorate.model.cib.document import Element
-from quorate.model.cib.nvpairs import ordered_sets, pair_value
+from quorate.model.cib.resolved import resolved
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
 
@@ -87,8 +86,8 @@ def _check_daemon(cib: Cib, primitive: Element, protection: SplitBrainProtection
             remedy=say("dlm.remove-setting"),
             remedy_lines=(f"crm configure edit {name}",),
         )
-    monitors = (operation for operation in operations_of(cib, primitive) if operation.get("name") == "monitor")
-    if not any(_on_fail(cib, monitor) == "fence" for monitor in monitors):
+    daemon = resolved(cib).resource(primitive)
+    if not any(daemon.operation_meta("monitor", op.interval_ms).get("on-fail") == "fence" for op in daemon.monitors):
         yield Finding(
             code="dlm-on-fail",
             severity=Severity.WARNING,
@@ -97,10 +96,3 @@ def _check_daemon(cib: Cib, primitive: Element, protection: SplitBrainProtection
             remedy=say("dlm.add-on-fail"),
             remedy_lines=(f"crm configure edit {name}",),
         )
-
-
-def _on_fail(cib: Cib, operation: Element) -> str | None:
-    """Return an operation's `on-fail`: its own, that of its meta attributes, or the default."""
-    holders = (element for element in (operation, cib.section("op_defaults")) if element is not None)
-    sets = [attribute_set for element in holders for attribute_set in ordered_sets(element, "meta_attributes")]
-    return operation.get("on-fail") or pair_value(sets, "on-fail")

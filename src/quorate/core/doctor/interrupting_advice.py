@@ -18,6 +18,7 @@ from quorate.core.prediction.text import format_primaries
 from quorate.core.scheduler import unpack
 from quorate.model.cib import Cib, status
 from quorate.model.cib.document import detach
+from quorate.model.cib.resolved import Resolver
 from quorate.model.fencing.configuration import service_state
 from quorate.model.sentences import LocalizedText, say
 
@@ -116,7 +117,7 @@ def _clear_failures(cib: Cib, resource: str) -> None:
 
 def _add_stickiness(cib: Cib) -> bool:
     """Add the default stickiness that the doctor recommends. Return False if the operator has chosen one."""
-    if cib.configuration.find("rsc_defaults//nvpair[@name='resource-stickiness']") is not None:
+    if "resource-stickiness" in Resolver(cib.root).defaults("rsc_defaults").names():
         return False
     defaults = cib.configuration.find("rsc_defaults")
     if defaults is None:

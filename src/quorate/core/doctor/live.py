@@ -19,6 +19,7 @@ from msgspec.structs import replace
 from quorate.model.cib import Cib
 from quorate.model.cib.bundles import all_guest_nodes
 from quorate.model.cib.remotes import remote_names
+from quorate.model.cib.resolved import resolved
 from quorate.model.cib.status import get_attribute
 from quorate.model.messages import protocol
 from quorate.model.sentences import LocalizedText, say, unpack_remedy, with_remedy
@@ -454,10 +455,10 @@ def unhealthy_node_findings(facts: DoctorFacts) -> Iterator[Finding]:
 
 def red_health_attributes(cib: Cib, node: str) -> tuple[str, ...]:
     """Return the names of the node's health attributes that are red."""
-    node_elements = (*cib.root.iterfind("configuration/nodes/node"), *cib.status.iterchildren("node_state"))
-    pairs = (pair for element in node_elements if element.get("uname") == node for pair in element.iter("nvpair"))
-    names = (pair.get("name", "") for pair in pairs if (pair.get("value") or "").lower() == "red")
-    return tuple(dict.fromkeys(name for name in names if name.startswith(HEALTH_PREFIX)))
+    attributes = resolved(cib).node_attributes(node)
+    return tuple(
+        name for name, value in attributes.items() if name.startswith(HEALTH_PREFIX) and value.lower() == "red"
+    )
 
 
 # Time zones matter because date rules use the local time of the node that runs the scheduler.

@@ -15,10 +15,9 @@ from collections.abc import Iterator
 
 import msgspec
 
-from quorate.core.quorum.stop_timeouts import STOP_MS_DEFAULT, operations_of
 from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
-from quorate.model.cib.nvpairs import ordered_sets, pair_value
+from quorate.model.cib.resolved import ResolvedOperation, resolved
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.durations import ActionStats, DurationsByAction, action_key
 from quorate.model.time import parse_interval_ms
@@ -188,37 +187,18 @@ def _actions(cib: Cib, primitive: Element) -> Iterator[tuple[str, str, str, int]
     """Yield (id of the defining element, operation, interval as written, timeout in ms) for each action of the
     primitive.
     """
-    default_ms = default_timeout_ms(cib)
-    operations = [operation for operation in operations_of(cib, primitive) if operation.get("name")]
+    resource = resolved(cib).resource(primitive)
     for name in NON_RECURRING_OPERATIONS:
-        definition = next((operation for operation in operations if operation.get("name") == name), None)
-        yield _owner_id(definition, primitive), name, "", timeout_of(definition, default_ms)
-    seen_intervals: set[int] = set()  # the primitive's own operation comes first and overrides its template's
-    for operation in operations:
-        interval = operation.get("interval") or ""
-        interval_ms = (parse_interval_ms(interval, 0) or 0) if operation.get("name") == "monitor" else 0
-        if interval_ms > 0 and interval_ms not in seen_intervals:
-            seen_intervals.add(interval_ms)
-            yield _owner_id(operation, primitive), "monitor", interval, timeout_of(operation, default_ms)
+        yield _owner_id(resource.find_operation(name), primitive), name, "", resource.timeout_ms(name)
+    for op in resource.monitors:
+        if op is resource.find_operation("monitor", op.interval_ms):
+            timeout_ms = resource.timeout_ms("monitor", op.interval_ms)
+            yield _owner_id(op, primitive), "monitor", op.xml.get("interval", ""), timeout_ms
 
 
-def _owner_id(operation: Element | None, primitive: Element) -> str:
+def _owner_id(operation: ResolvedOperation | None, primitive: Element) -> str:
     """Return the id of the primitive or template that defines the operation. An undefined operation would be added to
     the primitive.
     """
-    element = primitive if operation is None else next(operation.iterancestors("primitive", "template"), primitive)
+    element = primitive if operation is None else next(operation.xml.iterancestors("primitive", "template"), primitive)
     return element.get("id", "")
-
-
-def default_timeout_ms(cib: Cib) -> int:
-    """Return the timeout of actions that do not define their own."""
-    defaults = cib.section("op_defaults")
-    sets = ordered_sets(defaults, "meta_attributes") if defaults is not None else []
-    return parse_interval_ms(pair_value(sets, "timeout"), STOP_MS_DEFAULT) or STOP_MS_DEFAULT
-
-
-def timeout_of(operation: Element | None, default_ms: int) -> int:
-    if operation is None:
-        return default_ms
-    timeout_text = operation.get("timeout") or pair_value(ordered_sets(operation, "meta_attributes"), "timeout")
-    return parse_interval_ms(timeout_text, default_ms) or default_ms

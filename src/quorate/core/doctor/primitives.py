@@ -4,30 +4,19 @@ from __future__ import annotations
 
 from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
-from quorate.model.cib.nvpairs import ordered_sets
+from quorate.model.cib.resolved import resolved
 from quorate.model.values import is_true
-
-
-def _template(cib: Cib, primitive: Element) -> Element | None:
-    name = primitive.get("template")
-    return cib.find_id(name) if name else None
 
 
 def agent_spec_of(cib: Cib, primitive: Element) -> tuple[str, str, str]:
     """Return the primitive's class, provider and type."""
-    template = _template(cib, primitive)
-    source = primitive if template is None else template
-    return source.get("class") or "", source.get("provider") or "", source.get("type") or ""
+    resource = resolved(cib).resource(primitive)
+    return resource.agent_class, resource.provider or "", resource.agent_type
 
 
 def parameters_of(cib: Cib, primitive: Element) -> dict[str, str]:
-    """Return the primitive's parameters, including those of its template."""
-    parameters: dict[str, str] = {}
-    for element in (primitive, _template(cib, primitive)):
-        for attribute_set in ordered_sets(element, "instance_attributes") if element is not None else ():
-            for pair in attribute_set.iterchildren("nvpair"):
-                parameters.setdefault(pair.get("name", ""), pair.get("value", ""))
-    return parameters
+    """Return the primitive's parameters, including those that it inherits."""
+    return resolved(cib).resource(primitive).parameters()
 
 
 def top_level_id_of(cib: Cib, name: str) -> str:

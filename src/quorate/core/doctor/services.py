@@ -11,15 +11,15 @@ from collections.abc import Iterable, Iterator
 import msgspec
 
 from quorate.core.doctor.primitives import agent_spec_of, all_primitives, parameters_of, start_successors
-from quorate.core.quorum.stop_timeouts import operations_of, stop_timeout_ms
+from quorate.core.quorum.stop_timeouts import stop_timeout_ms
 from quorate.model.arbiters.lease import LeasePlan, timing_problems
 from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
-from quorate.model.cib.nvpairs import ordered_sets, pair_value
+from quorate.model.cib.meta import find_meta
 from quorate.model.cib.overlap import overlap_declarations
+from quorate.model.cib.resolved import ResolvedOperation, resolved
 from quorate.model.options import invalid_value_messages
 from quorate.model.sentences import say
-from quorate.model.time import parse_interval_ms
 from quorate.model.values import is_true, parse_digits
 
 from .facts import DoctorFacts
@@ -85,7 +85,7 @@ def unmonitored_ids(cib: Cib, primitives: Iterable[Element]) -> list[str]:
         primitive.get("id", "")
         for primitive in primitives
         if agent_spec_of(cib, primitive)[0] != "stonith"
-        and _has_unique_instance(primitive)
+        and _has_unique_instance(cib, primitive)
         and not _is_monitored(cib, primitive)
     ]
 
@@ -117,15 +117,15 @@ def _check_monitors(cib: Cib, primitives: list[Element]) -> Iterator[Finding]:
 
 def _add_monitor_commands(cib: Cib, primitive: Element) -> Iterator[str]:
     """Yield the commands that add the missing monitors, each with a distinct interval."""
-    used_intervals = {parse_interval_ms(monitor.get("interval"), 0) or 0 for monitor in _monitors(cib, primitive)}
+    used_intervals = {monitor.interval_ms for monitor in _monitors(cib, primitive)}
     free_intervals = (seconds for seconds in range(20, 60) if seconds * 1000 not in used_intervals)
-    if not used_intervals or not _is_promotable(primitive):
+    if not used_intervals or not _is_promotable(cib, primitive):
         yield f"crm configure monitor {primitive.get('id')} {next(free_intervals)}s:30s"
-    if _is_promotable(primitive):
+    if _is_promotable(cib, primitive):
         yield f"crm configure monitor {primitive.get('id')}:Promoted {next(free_intervals)}s:30s"
 
 
-def _has_unique_instance(primitive: Element) -> bool:
+def _has_unique_instance(cib: Cib, primitive: Element) -> bool:
     """Return whether no identical instance can stand in for this primitive.
 
     That is so if it is not cloned, or if its clone is globally unique or promotable.
@@ -133,36 +133,22 @@ def _has_unique_instance(primitive: Element) -> bool:
     for clone in primitive.iterancestors(*_CLONE_AND_BUNDLE_TAGS):
         if clone.tag == "bundle":
             return False
-        return _is_promotable(primitive) or is_true(
-            pair_value(ordered_sets(clone, "meta_attributes"), "globally-unique"), False
-        )
+        return _is_promotable(cib, primitive) or resolved(cib).resource(clone).is_globally_unique
     return True
 
 
-def _is_promotable(primitive: Element) -> bool:
-    clone = next(primitive.iterancestors("clone", "master"), None)
-    if clone is None:
-        return False
-    return clone.tag == "master" or is_true(pair_value(ordered_sets(clone, "meta_attributes"), "promotable"), False)
+def _is_promotable(cib: Cib, primitive: Element) -> bool:
+    return resolved(cib).resource(primitive).lineage[-1].is_promotable
 
 
-def _monitors(cib: Cib, primitive: Element) -> list[Element]:
-    return [
-        operation
-        for operation in operations_of(cib, primitive)
-        if operation.get("name") == "monitor"
-        and (parse_interval_ms(operation.get("interval"), 0) or 0) > 0
-        and is_true(operation.get("enabled"), True)
-        and operation.get("role") != "Stopped"
-    ]
+def _monitors(cib: Cib, primitive: Element) -> list[ResolvedOperation]:
+    return [monitor for monitor in resolved(cib).resource(primitive).monitors if monitor.role != "Stopped"]
 
 
 def _is_monitored(cib: Cib, primitive: Element) -> bool:
     """Return whether the primitive has a recurring monitor. A promotable one needs a monitor for the promoted role."""
-    is_promotable = _is_promotable(primitive)
-    return any(
-        not is_promotable or monitor.get("role") in ("Promoted", "Master") for monitor in _monitors(cib, primitive)
-    )
+    is_promotable = _is_promotable(cib, primitive)
+    return any(not is_promotable or monitor.role == "Promoted" for monitor in _monitors(cib, primitive))
 
 
 def _check_lock(cib: Cib, lock: Element) -> Iterator[Finding]:
@@ -182,9 +168,9 @@ def _check_lock(cib: Cib, lock: Element) -> Iterator[Finding]:
             remedy_lines=(f"crm configure modgroup GROUP add {name} before FIRST",),
         )
         return
-    sets = ordered_sets(lock, "instance_attributes")
+    parameters = parameters_of(cib, lock)
     configured_values = {
-        field: pair_value(sets, "notice_ms" if field == "reaction_ms" else field) or ""  # named notice_ms in the agent
+        field: parameters.get("notice_ms" if field == "reaction_ms" else field) or ""  # named notice_ms in the agent
         for field in DEFAULT_LEASE_PLAN.__struct_fields__
     }
     plan = msgspec.structs.replace(
@@ -202,7 +188,7 @@ def _check_lock(cib: Cib, lock: Element) -> Iterator[Finding]:
             remedy=as_sentence(remedy),
             remedy_lines=(f"crm_resource --resource {name} --set-parameter lease_ms --parameter-value MILLISECONDS",),
         )
-    if (pair_value(sets, "on_loss") or "nothing") != "nothing":
+    if (parameters.get("on_loss") or "nothing") != "nothing":
         return  # the node self-fences when it loses the lock, so a slow stop does no harm
     needed_ms = _longest_stop_ms(cib, successors, name)
     if needed_ms > plan.stop_ms:
@@ -283,9 +269,7 @@ def _check_interleave(cib: Cib) -> Iterator[Finding]:
     and stops.
     """
     names = [
-        name
-        for name in dict.fromkeys(_clones_after_clones(cib))
-        if not is_true(_meta_value(cib, cib.find_id(name), "interleave"))
+        name for name in dict.fromkeys(_clones_after_clones(cib)) if not is_true(find_meta(cib, name, "interleave"))
     ]
     if names:
         yield Finding(
@@ -341,10 +325,10 @@ def _check_stickiness(cib: Cib) -> Iterator[Finding]:
     names = [
         primitive.get("id", "")
         for primitive in all_primitives(cib)
-        if primitive.get("class") != "stonith"
+        if not resolved(cib).resource(primitive).is_fence_device
         and primitive.get("id") not in harmless_ids
         and next(primitive.iterancestors(*_CLONE_TAGS, "bundle"), None) is None  # clone instances are sticky by default
-        and _meta_value(cib, primitive, "resource-stickiness") is None
+        and find_meta(cib, primitive.get("id", ""), "resource-stickiness") is None
     ]
     if names:
         yield Finding(
@@ -355,16 +339,3 @@ def _check_stickiness(cib: Cib) -> Iterator[Finding]:
             remedy=say("doctor.let-stay"),
             remedy_lines=(STICKINESS_COMMAND,),
         )
-
-
-def _meta_value(cib: Cib, resource: Element | None, name: str) -> str | None:
-    """Return the value of a meta attribute from the resource, its template, its parents or the defaults, in that order."""
-    if resource is None:
-        return None
-    template = cib.find_id(resource.get("template") or "")
-    defaults = cib.section("rsc_defaults")
-    for element in (resource, template, *resource.iterancestors("group", *_CLONE_TAGS), defaults):
-        value = pair_value(ordered_sets(element, "meta_attributes"), name) if element is not None else None
-        if value is not None:
-            return value
-    return None

@@ -16,7 +16,8 @@ import msgspec
 
 from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
-from quorate.model.cib.nvpairs import literal_parameters, ordered_sets, pair_value
+from quorate.model.cib.meta import find_meta
+from quorate.model.cib.resolved import resolve_resource, resolved
 from quorate.model.sentences import say
 from quorate.model.storage_health import degraded_reason
 from quorate.model.storage_sets import (
@@ -155,19 +156,12 @@ def _check_claims(facts: DoctorFacts, cib: Cib, storage: StorageLayout) -> Itera
 
 
 def _stickiness(cib: Cib, resource: str) -> int:
-    values = [
-        _meta_value(element, "resource-stickiness") for element in (cib.find_id(resource), cib.section("rsc_defaults"))
-    ]
-    return score_or_zero(next((value for value in values if value is not None), "0"))
-
-
-def _meta_value(element: Element | None, name: str) -> str | None:
-    return pair_value(ordered_sets(element, "meta_attributes"), name) if element is not None else None
+    return score_or_zero(find_meta(cib, resource, "resource-stickiness") or "0")
 
 
 def _parameters(cib: Cib, resource: str) -> dict[str, str]:
-    element = cib.find_id(resource)
-    return literal_parameters(element, cib.find_id(element.get("template") or "")) if element is not None else {}
+    definition = resolved(cib).find(resource)
+    return {} if definition is None else definition.parameters()
 
 
 def _home_score(cib: Cib, resource: str, node: str) -> int:
@@ -203,9 +197,7 @@ def _check_orders(cib: Cib, storage: StorageLayout) -> Iterator[Finding]:
 
 
 def _check_export(cib: Cib, volume: IscsiVolume) -> Iterator[Finding]:
-    if not any(
-        is_true(_meta_value(cib.find_id(name), "notify"), False) for name in (volume.export_resource, volume.clone)
-    ):
+    if not any(is_true(find_meta(cib, name, "notify"), False) for name in (volume.export_resource, volume.clone)):
         yield Finding(
             code="storage-no-notify",
             severity=Severity.UNSAFE,
@@ -237,7 +229,7 @@ def _check_port(cib: Cib, port: MonitoredPort) -> Iterator[Finding]:
     agent waits deliberately and is not checked.
     """
     element = cib.find_id(port.monitor)
-    if element is None or element.get("type") != ETHMONITOR_AGENT:
+    if element is None or resolved(cib).resource(element).agent_type != ETHMONITOR_AGENT:
         return
     parameters = _parameters(cib, port.monitor)
     repeat_count, repeat_interval = parameters.get("repeat_count", ""), parameters.get("repeat_interval", "")
@@ -278,7 +270,9 @@ def nfs_export_findings(facts: DoctorFacts) -> Iterator[Finding]:
             continue
         id, name = group.get("id", ""), f"clients-{group.get('id', '')}"
         directories = " ".join(
-            directory for mount in mounts if (directory := literal_parameters(mount).get("directory", ""))
+            directory
+            for mount in mounts
+            if (directory := resolved(facts.cib).resource(mount).parameters().get("directory", ""))
         )
         yield Finding(
             code=NFS_CLIENTS_CODE,
@@ -295,4 +289,8 @@ def nfs_export_findings(facts: DoctorFacts) -> Iterator[Finding]:
 
 
 def _members_of_type(group: Element, agent_type: str) -> list[Element]:
-    return [primitive for primitive in group.iterchildren("primitive") if primitive.get("type") == agent_type]
+    return [
+        primitive
+        for primitive in group.iterchildren("primitive")
+        if resolve_resource(primitive).agent_type == agent_type
+    ]

@@ -75,7 +75,7 @@ def summarize_health(cib: Cib, now: int, reply: StatusReply) -> tuple[VerdictPoi
         return (make_point("error", "not-joined", node=reply.node),)
     if not reply.nodes or cib.root.find("status/node_state") is None:  # hidden by ACLs
         return (make_point("warning", "nodes-hidden"),)
-    cluster = ClusterStates(cib, now, reply)
+    cluster = ClusterStates(cib.at(now), now, reply)
     points = [*_outage_points(cluster), *(replace(point, rank=VerdictRank.RISK) for point in _risk_points(cluster))]
     return (*points, *(replace(point, rank=VerdictRank.OTHER) for point in _other_points(cluster, points)))
 

@@ -15,17 +15,12 @@ from quorate.core.effects import ManagerOutput
 from quorate.core.executor import Executor
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.scheduler.constraints.defence import ACCEPTED
-from quorate.model.cib import Cib
+from quorate.model.cib.overlap import overlap_sections
 from quorate.model.cib.start_requirements import has_harmless_services
 from quorate.model.engine import group
-from quorate.model.fencing.configuration import read_devices
+from quorate.model.fencing.configuration import has_enabled_device
 
 from .cluster import ClusterKnowledge
-
-
-def _has_devices(cib: Cib) -> bool:
-    """Return whether any fence device is enabled."""
-    return bool(read_devices(cib))
 
 
 class SplitRiskReporter(ManagerPart):
@@ -77,6 +72,7 @@ class SplitRiskReporter(ManagerPart):
             return
         self._configuration_key, options = key, cluster.options
         self._can_fence = options.stonith_enabled and bool(
-            options.watchdog_wait_ms or cluster.state.cib.derived(_has_devices, "resources", "rsc_defaults")
+            options.watchdog_wait_ms
+            or cluster.state.cib.derived(has_enabled_device, *overlap_sections(cluster.state.cib))
         )
         self._has_harmless_services = has_harmless_services(cluster.state.cib)

@@ -9,98 +9,99 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from quorate.model.cib import Cib
-from quorate.model.cib.document import Element
+from quorate.model.cib.document import CONFIGURATION_SECTIONS, element_xpath
 from quorate.model.cib.holdings import possibly_active_resources
-from quorate.model.cib.nvpairs import ordered_sets, pair_value
-from quorate.model.time import parse_interval_ms
+from quorate.model.cib.resolved import (
+    DEFAULT_TIMEOUT_MS,
+    parse_timeout_ms,
+    resolved,
+)
 from quorate.model.values import is_true
 
-STOP_MS_DEFAULT = 20_000  # Pacemaker's default for an operation without a timeout
-
-
-def operations_of(cib: Cib, primitive: Element) -> Iterator[Element]:
-    """Yield the `op` elements of a primitive, then those of its template."""
-    template = cib.find_id(name) if (name := primitive.get("template")) else None
-    for element in (primitive, template):
-        for operations in element.iterchildren("operations") if element is not None else ():
-            reference = operations.get("id-ref")
-            source = cib.find_id(reference) if reference else operations
-            yield from source.iterchildren("op") if source is not None else ()
+_STOPPING_ACTIONS = ("stop", "demote")
+_STOPPING_OPS = "resources/descendant::op[@name='stop' or @name='demote']"
+_written_timeouts = element_xpath(
+    f"{_STOPPING_OPS} | ({_STOPPING_OPS} | op_defaults)/meta_attributes/nvpair[@name='timeout']"
+)
+# Without any of these, each timeout is in effect as it is written, and thousands of resources need not be resolved.
+_indirections = element_xpath(
+    "resources/template | resources/descendant::operations[@id-ref or op/meta_attributes or op/@id-ref]"
+    " | op_defaults/meta_attributes[position() > 1 or @id-ref or rule or nvpair/@id-ref]"
+)
 
 
 def stop_timeout_ms(cib: Cib, resource: str) -> int:
-    """Return how long the stop of a primitive, or of one of its instances, may take."""
-    primitive = cib.find_id(resource.partition(":")[0])
-    defaults = cib.section("op_defaults")
-    sets = ordered_sets(defaults, "meta_attributes") if defaults is not None else []
-    default_ms = parse_interval_ms(pair_value(sets, "timeout"), STOP_MS_DEFAULT) or STOP_MS_DEFAULT
-    for operation in operations_of(cib, primitive) if primitive is not None else ():
-        if operation.get("name") == "stop" and (texts := _timeouts(operation)):
-            return max(parse_interval_ms(text, default_ms) or default_ms for text in texts)
-    return default_ms
+    """Return how long the stop of a primitive, or of one of its instances, may take, whatever the date is."""
+    resolver = resolved(cib)
+    return (resolver.find(resource) or resolver.unconfigured_resource()).longest_timeout_ms("stop")
 
 
-def _timeouts(operation: Element) -> list[str]:
-    """Return an operation's timeouts: its own, and those in its meta attributes, regardless of any rules."""
-    pairs = operation.iterfind("meta_attributes/nvpair")
-    values = [operation.get("timeout"), *(pair.get("value") for pair in pairs if pair.get("name") == "timeout")]
-    return [text for text in values if text]
-
-
-def _service_ids(cib: Cib) -> Iterator[str]:
-    """Yield the ids of the primitives that are not fence devices."""
-    resources = cib.section("resources")
-    for primitive in resources.iter("primitive") if resources is not None else ():
-        if primitive.get("class") != "stonith":
-            yield primitive.get("id", "")
+def _service_stop_times_ms(cib: Cib) -> Iterator[int]:
+    primitives = resolved(cib).primitives()
+    return (primitive.longest_timeout_ms("stop") for primitive in primitives if not primitive.is_fence_device)
 
 
 def longest_stop_ms(cib: Cib) -> int:
     """Return the longest time that one stop may take. The default counts only for a stop that has no other timeout."""
-    return max((stop_timeout_ms(cib, resource) for resource in _service_ids(cib)), default=0)
+    return max(_service_stop_times_ms(cib), default=0)
 
 
 def longest_configured_stop_ms(cib: Cib) -> int:
     """Return the longest timeout that is configured for a stop or a demotion, and at least the default.
 
-    Older quorate versions allow a node this much time for all of its stops together.
+    Older quorate versions allow a node this much time for all of its stops together. They also count timeouts that are
+    overridden, so the result must not be shorter than those.
     """
-    longest_ms = 0
-    resources = cib.section("resources")
-    for operation in resources.iter("op") if resources is not None else ():
-        if operation.get("name") in ("stop", "demote"):
-            longest_ms = max(
-                [longest_ms, *(parse_interval_ms(text, STOP_MS_DEFAULT) or 0 for text in _timeouts(operation))]
-            )
-    defaults = cib.section("op_defaults")
-    for pair in defaults.iter("nvpair") if defaults is not None else ():
-        if pair.get("name") == "timeout":
-            longest_ms = max(longest_ms, parse_interval_ms(pair.get("value"), STOP_MS_DEFAULT) or 0)
-    return max(longest_ms, STOP_MS_DEFAULT)
+    return max(_longest_written_ms(cib), _longest_effective_ms(cib))
+
+
+def _longest_written_ms(cib: Cib) -> int:
+    return cib.derived(_read_longest_written_ms, "resources", "op_defaults")
+
+
+def _read_longest_written_ms(cib: Cib) -> int:
+    texts = {element.get("timeout") or element.get("value") for element in _written_timeouts(cib.configuration)}
+    return max([DEFAULT_TIMEOUT_MS, *map(parse_timeout_ms, texts)])
+
+
+def _has_indirections(cib: Cib) -> bool:
+    return bool(_indirections(cib.configuration))
+
+
+def _longest_effective_ms(cib: Cib) -> int:
+    if cib.derived(_has_indirections, "resources", "op_defaults"):
+        return cib.derived(_read_longest_effective_ms, *CONFIGURATION_SECTIONS)
+    return max(_longest_written_ms(cib), resolved(cib).unconfigured_resource().longest_timeout_ms("stop"))
+
+
+def _read_longest_effective_ms(cib: Cib) -> int:
+    resolver = resolved(cib)
+    primitives = (resolver.unconfigured_resource(), *resolver.primitives())
+    times_ms = (primitive.longest_timeout_ms(action) for primitive in primitives for action in _STOPPING_ACTIONS)
+    return max(DEFAULT_TIMEOUT_MS, *times_ms)
 
 
 def clean_stop_ms(cib: Cib) -> int:
-    """Return how long a node gets to stop its services: the sum of their stop timeouts, and at most
-    `longest_configured_stop_ms`.
+    """Return how long a node gets to stop its services: the sum of their stop timeouts, and at most the longest timeout
+    of a stop or a demotion, or the default.
     """
-    limit_ms, total_ms = longest_configured_stop_ms(cib), 0
-    resources = cib.section("resources")
-    if resources is None:
-        return 0
-    if _stops_in_several_steps(resources):
+    limit_ms, total_ms = _longest_effective_ms(cib), 0
+    if _stops_in_several_steps(cib):
         return limit_ms
-    for resource in _service_ids(cib):
-        total_ms += stop_timeout_ms(cib, resource)
+    for time_ms in _service_stop_times_ms(cib):
+        total_ms += time_ms
         if total_ms >= limit_ms:
             return limit_ms
     return total_ms
 
 
-def _stops_in_several_steps(resources: Element) -> bool:
+def _stops_in_several_steps(cib: Cib) -> bool:
     """Return whether stopping a resource may also involve a demotion, a notification or the stop of a container."""
-    pairs = (pair for clone in resources.iter("clone") for pair in clone.iterfind("meta_attributes/nvpair"))
-    has_steps = any(pair.get("name") in ("promotable", "notify") and is_true(pair.get("value")) for pair in pairs)
-    return has_steps or next(resources.iter("master", "bundle"), None) is not None
+    return any(
+        parent.xml.tag != "clone"
+        or any(map(is_true, parent.possible_meta("promotable") + parent.possible_meta("notify")))
+        for parent in map(resolved(cib).resource, cib.configuration.iter("clone", "master", "bundle"))
+    )
 
 
 def sequential_stop_ms(cib: Cib, node: str) -> int:

@@ -27,8 +27,8 @@ from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.holdings import connection_host, numeric_attribute
-from quorate.model.cib.nvpairs import literal_parameters
-from quorate.model.cib.remotes import is_connection, is_connection_element
+from quorate.model.cib.remotes import is_connection, remote_nodes
+from quorate.model.cib.resolved import resolved
 from quorate.model.cib.status import get_attribute, is_failed_result
 from quorate.model.ids import SECOND
 from quorate.model.messages import remote
@@ -147,17 +147,12 @@ def offline_remotes(cib: Cib) -> Iterator[OfflineRemote]:
     """Yield the remote nodes that no node is connected or connecting to, and that the scheduler will not connect on its
     own.
     """
-    resources = cib.section("resources")
-    templates = (
-        {element.get("id"): element for element in resources.iterchildren("template")} if resources is not None else {}
-    )
-    for primitive in resources.iter("primitive") if resources is not None else ():
-        template = templates.get(primitive.get("template"))
-        name = primitive.get("id", "")
-        if not is_connection_element(primitive if template is None else template) or connection_host(cib, name):
+    for name in remote_nodes(cib):
+        connection = resolved(cib).find(name)
+        if connection is None or connection_host(cib, name):
             continue
         has_left, has_start_failed = bool(get_attribute(cib, name, "shutdown")), _has_start_failed(cib, name)
-        parameters = literal_parameters(primitive, template)
+        parameters = connection.parameters()
         if (has_left or has_start_failed) and (port := parse_port(parameters.get("port") or str(remote.PORT))):
             address = parameters.get("server") or parameters.get("addr") or name
             yield OfflineRemote(

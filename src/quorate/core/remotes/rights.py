@@ -34,8 +34,8 @@ from quorate.model.cib.document import Element, attributes_of
 from quorate.model.cib.edit import xpath_literal
 from quorate.model.cib.handovers import active_on
 from quorate.model.cib.holdings import numeric_attribute
-from quorate.model.cib.nvpairs import ordered_sets, pair_value
-from quorate.model.cib.remotes import GUEST, is_connection, is_connection_element
+from quorate.model.cib.remotes import GUEST, is_connection
+from quorate.model.cib.resolved import META, resolved
 from quorate.model.messages import protocol
 from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.sentences import Sentence, say
@@ -118,37 +118,30 @@ _MEMBERS_ONLY_RULES = tuple(
 _READ_RULES = (acl.AclRule(kind=acl.Access.READ, xpath="/cib"), *_MEMBERS_ONLY_RULES)
 
 
+def _device_rules(cib: Cib) -> tuple[acl.AclRule, ...]:
+    """Return the rules that hide the parameters of devices with a template, and of groups and clones of devices."""
+    holds_only_devices: dict[Element, bool] = {}
+    for primitive in resolved(cib).primitives():
+        for owner in primitive.lineage:
+            holds_only_devices[owner.xml] = holds_only_devices.get(owner.xml, True) and primitive.is_fence_device
+    return tuple(
+        acl.AclRule(kind=acl.Access.DENY, xpath=f"//{owner.tag!s}[@id='{owner.get('id')}']/instance_attributes")
+        for owner, is_hidden in holds_only_devices.items()
+        if is_hidden and "class" not in owner.attrib
+    )
+
+
 def is_trusted(cib: Cib, node: str) -> bool:
-    """Return whether a remote or guest node is configured as trusted, by its connection resource, that resource's
-    template or the CIB's rsc_defaults.
-    """
+    """Return whether the meta attributes of the resource that provides a remote or guest node make it trusted."""
     resource = _connection_resource(cib, node)
-    if resource is None:
-        return False
-    template = cib.find_id(resource.get("template", ""))
-    for element in (resource, template, cib.section("rsc_defaults")):
-        value = (
-            pair_value(ordered_sets(element, "meta_attributes"), TRUSTED_META_ATTRIBUTE)
-            if element is not None
-            else None
-        )
-        if value is not None:
-            return boolean(value) is True
-    return False
+    return resource is not None and boolean(resolved(cib).resource(resource).meta.get(TRUSTED_META_ATTRIBUTE)) is True
 
 
 def _connection_resource(cib: Cib, node: str) -> Element | None:
     """Return the connection primitive of a remote node, or the primitive or bundle that provides a guest node."""
-    resources = cib.section("resources")
-    for primitive in resources.iter("primitive") if resources is not None else ():
-        definitions = [
-            element for element in (primitive, cib.find_id(primitive.get("template", ""))) if element is not None
-        ]
-        pairs = (pair for definition in definitions for pair in definition.iterfind("meta_attributes/nvpair"))
-        if primitive.get("id") == node and any(map(is_connection_element, definitions)):
-            return primitive
-        if any(pair.get("name") == GUEST and pair.get("value") == node for pair in pairs):
-            return primitive
+    for primitive in resolved(cib).primitives():
+        if (primitive.id == node and primitive.is_remote_connection) or primitive.own_values(META).get(GUEST) == node:
+            return primitive.xml
     return next(
         (bundle for bundle in bundles.with_primitive(cib.configuration) if node in bundles.nodes_of(bundle)), None
     )
@@ -473,6 +466,7 @@ def visible_cib(cib: Cib) -> Iterator[Cib]:
     """Yield the CIB as a remote node may see it. No copy is made: the hidden parts are removed from `cib` itself, and
     restored when the context exits.
     """
-    with without_unreadable(cib.root, acl.Permissions(cib, _READ_RULES)) as root:
+    rules = _READ_RULES + cib.derived(_device_rules, "resources")
+    with without_unreadable(cib.root, acl.Permissions(cib, rules)) as root:
         assert root is not None
         yield Cib(root)

@@ -23,9 +23,9 @@ import msgspec
 
 from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
+from quorate.model.cib.resolved import Resolver, resolved
 from quorate.model.decoding import decoded
 from quorate.model.patterns import lazy_pattern
-from quorate.model.rules import RuleInput, evaluate_rule
 from quorate.model.time import parse_interval_ms
 from quorate.model.values import is_true
 
@@ -35,7 +35,6 @@ TIMEOUT_MS_DEFAULT = 30_000
 TIMESTAMP_DEFAULT = "%H:%M:%S.%06N"
 ESCALATE_MS_DEFAULT = 5 * 60_000
 MAX_AGE_MS_DEFAULT = 60 * 60_000
-INFINITY = 1_000_000
 
 # For each kind of event, the class by which a <select> names it: first Pacemaker's four kinds, then quorate's.
 PACEMAKER_KINDS = {"node": "nodes", "fencing": "fencing", "resource": "resources", "attribute": "attributes"}
@@ -106,22 +105,22 @@ def read_alerts(cib: Cib, wall_seconds: int) -> tuple[Alert, ...]:
     section = cib.configuration.find("alerts")
     if section is None:
         return ()
-    alerts = (_parse_alert(cib, element, wall_seconds) for element in section.iterchildren("alert"))
+    alerts = (_parse_alert(resolved(cib, wall_seconds), element) for element in section.iterchildren("alert"))
     return tuple(alert for alert in alerts if alert is not None)
 
 
-def _parse_alert(cib: Cib, element: Element, wall_seconds: int) -> Alert | None:
-    meta = _attribute_values(cib, element, "meta_attributes", wall_seconds)
+def _parse_alert(resolver: Resolver, element: Element) -> Alert | None:
+    meta = resolver.values(element, "meta_attributes")
     path = element.get("path") or ""
     if not is_true(meta.get("enabled"), True) or not path:
         return None
-    parameters = _attribute_values(cib, element, "instance_attributes", wall_seconds)
+    parameters = resolver.values(element, "instance_attributes")
     alert_id = element.get("id") or ""
     all_recipients = list(element.iterchildren("recipient"))
     recipients = tuple(
         recipient
         for child in all_recipients
-        if (recipient := _parse_recipient(cib, child, meta, parameters, wall_seconds)) is not None
+        if (recipient := _parse_recipient(resolver, child, meta, parameters)) is not None
     )
     if not all_recipients:
         recipients = (_make_recipient(alert_id, None, meta, parameters),)
@@ -145,16 +144,16 @@ def _parse_alert(cib: Cib, element: Element, wall_seconds: int) -> Alert | None:
 
 
 def _parse_recipient(
-    cib: Cib, element: Element, meta: dict[str, str], parameters: dict[str, str], wall_seconds: int
+    resolver: Resolver, element: Element, meta: dict[str, str], parameters: dict[str, str]
 ) -> Recipient | None:
-    merged_meta = meta | _attribute_values(cib, element, "meta_attributes", wall_seconds)
+    merged_meta = meta | resolver.values(element, "meta_attributes")
     if not is_true(merged_meta.get("enabled"), True):
         return None
     return _make_recipient(
         element.get("id") or "",
         element.get("value") or "",
         merged_meta,
-        parameters | _attribute_values(cib, element, "instance_attributes", wall_seconds),
+        parameters | resolver.values(element, "instance_attributes"),
     )
 
 
@@ -174,49 +173,6 @@ def _make_recipient(
         escalate_ms=duration("quorate-escalate-after", ESCALATE_MS_DEFAULT),
         max_age_ms=duration("quorate-max-age", MAX_AGE_MS_DEFAULT),
     )
-
-
-def _attribute_values(cib: Cib, parent: Element, tag: str, wall_seconds: int) -> dict[str, str]:
-    """Return the name-value pairs of all sets whose rules hold. The set with the highest score wins, and among equals
-    the first.
-    """
-    sets = [candidate for candidate in _children(cib, parent, tag) if _rules_hold(cib, candidate, wall_seconds)]
-    values: dict[str, str] = {}
-    for attribute_set in sorted(sets, key=lambda attribute_set: -_score(attribute_set.get("score"))):
-        for pair in attribute_set.iterchildren("nvpair"):
-            source = _resolve_id_ref(cib, pair)
-            if source is not None:
-                values.setdefault(pair.get("name") or source.get("name") or "", source.get("value") or "")
-    return values
-
-
-def _rules_hold(cib: Cib, element: Element, wall_seconds: int) -> bool:
-    return all(evaluate_rule(rule, RuleInput(now=wall_seconds)) for rule in _children(cib, element, "rule"))
-
-
-def _children(cib: Cib, parent: Element, tag: str) -> list[Element]:
-    return [resolved for child in parent.iterchildren(tag) if (resolved := _resolve_id_ref(cib, child)) is not None]
-
-
-def _resolve_id_ref(cib: Cib, element: Element) -> Element | None:
-    """Return the element that an id-ref points to, or the element itself if it has no id-ref. Return None for a broken
-    reference.
-    """
-    reference = element.get("id-ref")
-    if reference is None:
-        return element
-    target = cib.find_id(reference)
-    return target if target is not None and target.tag == element.tag else None
-
-
-def _score(text: str | None) -> int:
-    normalized_text = (text or "0").upper().removeprefix("+")
-    if normalized_text.endswith("INFINITY"):
-        return -INFINITY if normalized_text.startswith("-") else INFINITY
-    try:
-        return int(normalized_text)
-    except ValueError:
-        return 0
 
 
 class TakeoverQuestion(msgspec.Struct, frozen=True, kw_only=True):

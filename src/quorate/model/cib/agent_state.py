@@ -24,6 +24,7 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.values import is_true
 
 from .document import Element
+from .resolved import Resolver
 
 DRBD_BAN_ID_PREFIX = "drbd-fence-by-handler"  # The default of the fence handlers' option --id-prefix.
 
@@ -179,19 +180,13 @@ def _configured_values(configuration: Element) -> Iterator[tuple[Place, str, str
     """Yield (place, primitive, name) for the utilization and the parameters that agents write. The primitive is "" for
     the utilization of nodes.
     """
-    templates = {template.get("id"): template for template in configuration.iter("template")}
-    for primitive in configuration.iter("primitive"):
-        definition = templates.get(primitive.get("template"), primitive)
-        agent, primitive_id = definition.get("type") or "", primitive.get("id") or ""
+    for primitive in Resolver(configuration).primitives():
+        agent, primitive_id = primitive.agent_type, primitive.id
         if agent in _UPDATED_PARAMETERS:
             yield Place.ATTRIBUTE, primitive_id, _UPDATED_PARAMETERS[agent]
         if agent in _UTILIZATION_WRITERS:
             prefix, default, names = _UTILIZATION_WRITERS[agent]
-            parameters = {
-                pair.get("name"): pair.get("value")
-                for element in (definition, primitive)
-                for pair in element.iterfind("instance_attributes/nvpair")
-            }
+            parameters = primitive.parameters()
             owner = "" if agent == _NODE_UTILIZATION_AGENT else primitive_id
             for name in names:
                 if is_true(parameters.get(prefix + name), default):

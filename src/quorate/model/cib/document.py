@@ -179,10 +179,14 @@ class Cib:
         "history_cache",
         "options_cache",
         "derived_cache",
+        "rule_time",
     )
 
-    def __init__(self, root: Element) -> None:
+    def __init__(self, root: Element, rule_time: int | None = None) -> None:
         self._root = root
+        # The wall-clock second at which `resolved` evaluates date rules, unless its caller names one. Only a snapshot
+        # that a tool examines has one. The replicated CIB never does, because all nodes must read it alike.
+        self.rule_time = rule_time
         self._ids: Index | None = None
         self._references: Index | None = None
         self._configuration_changes = next(_document_numbers) << 32
@@ -254,7 +258,11 @@ class Cib:
         return text
 
     def copy(self) -> Cib:
-        return Cib(copy.deepcopy(self._root))
+        return Cib(copy.deepcopy(self._root), self.rule_time)
+
+    def at(self, now: int) -> Cib:
+        """Return a view for reading, in which date rules are evaluated at this wall-clock second. It shares the XML."""
+        return Cib(self._root, now)
 
     @property
     def root(self) -> Element:

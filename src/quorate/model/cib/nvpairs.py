@@ -2,7 +2,7 @@
 
 New IDs are those that crm_attribute and crm_resource generate: the set's ID, a dash, and the name. Reading returns the
 literal values and skips sets that have a rule; writing never skips them. `options` reads the cluster options with their
-rules and types.
+rules and types, and `resolved` reads what applies to a resource.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ def resource_location(cib: Cib, resource: str, set_tag: str) -> PairLocation:
     )
 
 
-def ordered_sets(parent: Element, set_tag: str, first_set_id: str | None = None) -> list[Element]:
+def _ordered_sets(parent: Element, set_tag: str, first_set_id: str | None = None) -> list[Element]:
     """Return the sets without rules in order of precedence: the one with the ID `first_set_id`, then by descending
     score, then in document order.
     """
@@ -88,18 +88,6 @@ def internal_property_value(cib: Cib, set_id: str, name: str) -> str:
         if pair_set.get("id") == set_id:
             return pair_value([pair_set], name) or ""
     return ""
-
-
-def literal_parameters(primitive: Element, template: Element | None = None) -> dict[str, str]:
-    """Return a resource's literal parameters, ignoring sets with rules. The resource's own value overrides its
-    template's.
-    """
-    parameters: dict[str, str] = {}
-    for source in (primitive, template):
-        sets = ordered_sets(source, "instance_attributes") if source is not None else []
-        names = {pair.get("name") or "" for pair_set in sets for pair in pair_set.iterchildren("nvpair")}
-        parameters = {name: pair_value(sets, name) or "" for name in sorted(names)} | parameters
-    return parameters
 
 
 def find_pairs(
@@ -132,7 +120,7 @@ def _first_value_by_name(cib: Cib, location: PairLocation) -> dict[str, str | No
     by_name: dict[str, str | None] = {}
     parent = _parent_of_sets(cib, location)
     if parent is not None:
-        for pair_set in ordered_sets(parent, location.set_tag, BOOTSTRAP_SET_ID):
+        for pair_set in _ordered_sets(parent, location.set_tag, BOOTSTRAP_SET_ID):
             for pair in pair_set.iterchildren("nvpair"):
                 by_name.setdefault(pair.get("name", ""), pair.get("value"))
     return by_name

@@ -12,16 +12,15 @@ Source: docs/decisions/0630-harmless-overlap.md.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 import msgspec
 
 from quorate.model.agents.kinds import holds_data
-from quorate.model.rules import IdIndex, NvpairSets
+from quorate.model.rules import NvpairSets
 from quorate.model.sentences import Sentence, say
 from quorate.model.values import is_true
 
 from .document import CONFIGURATION_SECTIONS, Cib, Element, element_xpath
+from .resolved import META, ResolvedResource, Resolver
 
 OVERLAP_META = "overlap"
 HARMLESS = "harmless"
@@ -34,7 +33,6 @@ SURVIVOR_META = "overlap_survivor"
 # An attribute of a lost node's node_state in the scheduler's input. Even harmless services wait for that node.
 POSTPONED_ATTRIBUTE = "failover-postponed"
 
-_PARENT_TAGS = ("group", "clone", "master", "bundle")
 _META_SECTIONS = ("resources", "rsc_defaults")
 _overlap_pairs = element_xpath(f"descendant::nvpair[@name='{OVERLAP_META}']")
 _meta_references = element_xpath("(resources | rsc_defaults)/descendant::*[@id-ref]")
@@ -82,27 +80,23 @@ def overlap_declarations(root: Element) -> OverlapDeclarations:
     configuration = root.find("configuration")
     if configuration is None or not _overlap_pairs(configuration):
         return OverlapDeclarations()
-    ids = IdIndex(configuration)
-    refusals = [
-        OverlapRefusal("rsc_defaults", say("overlap.in-defaults"))
-        for defaults in configuration.iterchildren("rsc_defaults")
-        if any(name == OVERLAP_META and value.lower() == HARMLESS for name, value, _ in _meta_pairs([defaults], ids))
-    ]
-    default_pairs = list(_meta_pairs(configuration.findall("rsc_defaults"), ids))
+    resolver = Resolver(root)
+    default_pairs = _meta_pairs([resolver.defaults("rsc_defaults")])
+    refusals = []
+    if any(name == OVERLAP_META and value.lower() == HARMLESS for name, value, _ in default_pairs):
+        refusals.append(OverlapRefusal("rsc_defaults", say("overlap.in-defaults")))
     harmless_ids, restricted_ids = set(), set()
-    for primitive in configuration.iterfind("resources//primitive"):
-        template = ids.find(primitive.get("template", ""), "template")
-        sources = [primitive, *([] if template is None else [template]), *primitive.iterancestors(*_PARENT_TAGS)]
-        pairs = list(_meta_pairs(sources, ids))
+    for primitive in resolver.primitives():
+        pairs = _meta_pairs([owner.own_sets(META) for owner in primitive.lineage])
         if not _is_declared_harmless(pairs):
             continue
-        refusal = _refusal_message(primitive, primitive if template is None else template, pairs)
+        refusal = _refusal_message(primitive, pairs)
         if refusal is None:
-            harmless_ids.add(primitive.get("id", ""))
+            harmless_ids.add(primitive.id)
             if _is_restricted(pairs + default_pairs):
-                restricted_ids.add(primitive.get("id", ""))
+                restricted_ids.add(primitive.id)
         else:
-            refusals.append(OverlapRefusal(primitive.get("id", ""), refusal))
+            refusals.append(OverlapRefusal(primitive.id, refusal))
     return OverlapDeclarations(frozenset(harmless_ids), tuple(refusals), frozenset(restricted_ids))
 
 
@@ -111,22 +105,12 @@ def has_only_harmless_services(root: Element) -> bool:
     harmless_ids = overlap_declarations(root).harmless_ids
     if not harmless_ids or root.find("configuration/resources/bundle") is not None:
         return False
-    device_templates = {
-        template.get("id") for template in root.iterfind("configuration/resources/template[@class='stonith']")
-    }
-    return all(
-        primitive.get("id") in harmless_ids
-        or primitive.get("class") == "stonith"
-        or primitive.get("template") in device_templates
-        for primitive in root.iterfind("configuration/resources//primitive")
-    )
+    return all(primitive.id in harmless_ids or primitive.is_fence_device for primitive in Resolver(root).primitives())
 
 
-def _meta_pairs(sources: list[Element], ids: IdIndex) -> Iterator[tuple[str, str, bool]]:
-    """Yield (name, value, whether its set has a rule) for the meta attributes of `sources`, in order of precedence."""
-    for source in sources:
-        for *_, rules, pairs in NvpairSets(source.iterchildren("meta_attributes"), ids.resolve).sets:
-            yield from ((name, value, bool(rules)) for name, value in pairs)
+def _meta_pairs(sources: list[NvpairSets]) -> list[tuple[str, str, bool]]:
+    """Return (name, value, whether its set has a rule) for the meta attributes in `sources`, in order of precedence."""
+    return [(name, value, bool(rules)) for sets in sources for *_, rules, pairs in sets.sets for name, value in pairs]
 
 
 def _is_declared_harmless(pairs: list[tuple[str, str, bool]]) -> bool:
@@ -145,14 +129,14 @@ def _is_restricted(pairs: list[tuple[str, str, bool]]) -> bool:
     return False
 
 
-def _refusal_message(primitive: Element, agent_source: Element, pairs: list[tuple[str, str, bool]]) -> Sentence | None:
-    resource, agent_type = primitive.get("id", ""), agent_source.get("type", "")
-    parent_tags = {parent.tag for parent in primitive.iterancestors(*_PARENT_TAGS)}
+def _refusal_message(primitive: ResolvedResource, pairs: list[tuple[str, str, bool]]) -> Sentence | None:
+    resource, agent_type = primitive.id, primitive.agent_type
+    parent_tags = {owner.xml.tag for owner in primitive.lineage}
     if "master" in parent_tags or any(name == "promotable" and is_true(value) for name, value, _ in pairs):
         return say("overlap.promotable", resource=resource)
     if "bundle" in parent_tags or any(name == "remote-node" for name, _, _ in pairs):
         return say("overlap.guest", resource=resource)
-    if agent_source.get("class") == "stonith":
+    if primitive.is_fence_device:
         return say("overlap.fence-device", resource=resource)
     if holds_data(agent_type):
         return say("overlap.holds-data", resource=resource, agent=agent_type)

@@ -11,6 +11,7 @@ from quorate.model.entries import BUNDLES, REMOTE_NODES
 
 from .bundles import all_guest_nodes, has_guest_nodes
 from .document import Cib, Element, element_xpath
+from .resolved import Resolver
 from .status import ensure_node_state, find_node_state
 
 CONNECTION_AGENT = ("ocf", "pacemaker", "remote")
@@ -38,10 +39,7 @@ def is_connection(action: _HasAgent) -> bool:
 
 
 def is_connection_element(element: Element) -> bool:
-    """Return whether an element names the agent of a remote connection.
-
-    `element` is a `primitive` without a template, a `template` or an `lrm_resource`.
-    """
+    """Return whether an `lrm_resource` is the history of a remote connection."""
     return (element.get("class"), element.get("provider"), element.get("type")) == CONNECTION_AGENT
 
 
@@ -65,12 +63,8 @@ def min_rules_version_for_remotes(cib: Cib) -> int:
 
 def remote_nodes_in(resources: Element) -> list[str]:
     """Return the remote nodes in a resources section. Unlike guest nodes, a fence device can power these off."""
-    templates = {template.get("id") for template in resources.iter("template") if is_connection_element(template)}
-    return [
-        primitive.get("id", "")
-        for primitive in _possible_connections(resources)
-        if is_connection_element(primitive) or primitive.get("template") in templates
-    ]
+    candidates = map(Resolver(resources).resource, _possible_connections(resources))
+    return [primitive.id for primitive in candidates if primitive.is_remote_connection]
 
 
 def remote_nodes(cib: Cib) -> tuple[str, ...]:

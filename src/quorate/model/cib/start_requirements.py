@@ -15,6 +15,7 @@ Source: Pacemaker Explained, the resource meta attribute `requires`.
 from __future__ import annotations
 
 from .document import Cib
+from .meta import find_possible_meta
 from .overlap import cached_overlap_declarations
 
 START_REQUIRES_META = "start_requires"  # A meta attribute of a start, promote or migrate_from action.
@@ -33,17 +34,5 @@ def has_harmless_services(cib: Cib) -> bool:
 
 
 def requires_nothing(cib: Cib, resource: str) -> bool:
-    """Return whether `requires=nothing` is set on the resource, or else on a parent, or else in the defaults."""
-    element = cib.find_id(resource.partition(":")[0])
-    if element is None:
-        return False
-    for owner in (
-        element,
-        *element.iterancestors("group", "clone", "master", "bundle"),
-        *cib.configuration.iterfind("rsc_defaults"),
-    ):
-        if values := {
-            pair.get("value", "").lower() for pair in owner.iterfind("meta_attributes/nvpair[@name='requires']")
-        }:
-            return REQUIRES_NOTHING in values
-    return False
+    """Return whether `requires=nothing` applies to the resource, or does so at some time."""
+    return REQUIRES_NOTHING in map(str.lower, find_possible_meta(cib, resource, "requires"))

@@ -13,6 +13,7 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.values import is_true
 
 from .document import Cib, CibError, Element, parse_fragment
+from .resolved import ResolvedResource, Resolver
 
 # Agents that cannot work without the DLM. `dlm_users` finds other resources, which only usually need it.
 DLM_DAEMON_AGENTS = ("controld", "o2cb", "clvm")
@@ -77,19 +78,18 @@ def dlm_users(top: Element) -> Iterator[tuple[str, Sentence]]:
 
     This is not certain, because they can be set up without the DLM in ways that the CIB does not show.
     """
-    for resource in top.iter("primitive", "template"):
-        if resource.get("class") == "ocf" and (setting := _dlm_setting(resource)):
-            yield resource.get("id", ""), say("configuration.needs-dlm", what=setting)
+    for resource in map(Resolver(top).resource, top.iter("primitive")):
+        if resource.agent_class == "ocf" and (setting := _dlm_setting(resource)):
+            yield resource.id, say("configuration.needs-dlm", what=setting)
 
 
 def dlm_resources(top: Element) -> list[tuple[str, Sentence]]:
     return [*dlm_daemons(top), *dlm_users(top)]
 
 
-def _dlm_setting(resource: Element) -> str:
+def _dlm_setting(resource: ResolvedResource) -> str:
     """Return the setting that shows that a resource needs the DLM, or "" if there is none."""
-    agent = resource.get("type", "")
-    parameters = {pair.get("name"): pair.get("value", "") for pair in resource.iterfind("instance_attributes/nvpair")}
+    agent, parameters = resource.agent_type, resource.parameters()
     if (
         agent == "Filesystem"
         and parameters.get("fstype") in ("gfs2", "ocfs2")

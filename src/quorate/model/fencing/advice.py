@@ -62,7 +62,7 @@ def fencing_findings(cib: Cib, now: int) -> list[Sentence]:
 
 def option_findings(cib: Cib, now: int) -> list[Sentence]:
     """Return the findings of `fencing_findings`, except those about nodes that cannot be fenced."""
-    devices = read_devices(cib)
+    devices = read_devices(cib, now=now)
     if not options_at(cib, now).stonith_enabled:
         return []
     nodes = _member_names(cib)
@@ -81,7 +81,7 @@ def unfenceable_nodes(cib: Cib, now: int, *, has_watchdogs: bool) -> list[Unfenc
 
     With `has_watchdogs`, a lost node's own watchdog is relied on.
     """
-    devices = read_devices(cib)
+    devices = read_devices(cib, now=now)
     if not devices or not options_at(cib, now).stonith_enabled:
         return []
     members = _member_names(cib)
@@ -219,11 +219,7 @@ def _unknown_host_findings(cib: Cib, device: FenceDevice, nodes: Sequence[str]) 
         for pair in (section.iter("nvpair") if section is not None else ())
         if pair.get("name") == "remote-node"
     }
-    remotes = {
-        element.get("id", "")
-        for element in (section.iter("primitive") if section is not None else ())
-        if element.get("type") == "remote"
-    }
+    remotes = set(remote_nodes_in(cib.configuration))
     if not nodes:
         return
     known_nodes = ByNodeName(dict.fromkeys((*nodes, *guests, *remotes)))

@@ -8,16 +8,18 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from quorate.model.cib import Cib, node_names, status
+import msgspec
+
+from quorate.model.cib import Cib, node_names, parsed_options_at, status
 from quorate.model.cib.document import element_xpath
-from quorate.model.cib.meta import find_possible_meta
-from quorate.model.cib.nvpairs import ordered_sets
-from quorate.model.node_names import canonical_name
+from quorate.model.cib.resolved import META, ResolvedResource, Resolver, resolved
 from quorate.model.patterns import lazy_pattern
 from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.values import parse_integer
+from quorate.model.zones import zone_of
 
 from .devices import UNKNOWN_AGENT, FenceDevice, parameters_for_agent
+from .locations import find_banned_nodes
 
 if TYPE_CHECKING:
     from quorate.model.cib.document import Element
@@ -25,115 +27,129 @@ if TYPE_CHECKING:
 LEVEL_INDEX_MAX = 9
 _SEPARATORS = lazy_pattern(r"[\s,;]+")
 # This query leaves out the ordinary services, of which there may be thousands.
-_possible_devices = element_xpath("descendant::primitive[@class='stonith' or @template]")
+_possible_devices = element_xpath("resources/descendant::primitive[@class='stonith' or @template]")
 
 
-def read_devices(cib: Cib) -> tuple[FenceDevice, ...]:
-    """Return all enabled devices, by descending priority and then by ID."""
-    return _find_devices(cib, is_enabled=True)
+class _DeviceReading(msgspec.Struct, frozen=True, kw_only=True):
+    """The devices of a configuration, and what their rules were evaluated with."""
+
+    enabled: tuple[FenceDevice, ...]
+    disabled: tuple[FenceDevice, ...]
+    rule_inputs: object  # None if no rule concerns the devices
 
 
-def disabled_devices(cib: Cib) -> tuple[FenceDevice, ...]:
-    """Return all disabled devices, in the order of `read_devices`."""
-    return _find_devices(cib, is_enabled=False)
+def read_devices(cib: Cib, node: str | None = None, now: int | None = None) -> tuple[FenceDevice, ...]:
+    """Return all enabled devices, by descending priority and then by ID. The result is shared, so do not modify it.
+
+    The parameters are those with which `node` executes the device. Without a node, they are those on which all nodes
+    agree that may use it, and `hosts` has the targets of any of them. A device is returned even if `node` is among its
+    `banned_nodes`. `now` is the wall-clock second for date rules, as in `resolved`.
+    """
+    return _cached_reading(cib, node, now).enabled
 
 
-def _find_devices(cib: Cib, *, is_enabled: bool) -> tuple[FenceDevice, ...]:
-    resources = cib.section("resources")
-    devices: list[FenceDevice] = []
-    for primitive in _possible_devices(resources) if resources is not None else ():
-        device = _parse_device(cib, primitive, is_enabled=is_enabled)
-        if device is not None:
-            devices.append(device)
-    return tuple(sorted(devices, key=lambda device: (-device.priority, device.id)))
+def disabled_devices(cib: Cib, node: str | None = None, now: int | None = None) -> tuple[FenceDevice, ...]:
+    """Return all disabled devices, as `read_devices` returns the enabled ones."""
+    return _cached_reading(cib, node, now).disabled
 
 
 def disabled_devices_for(cib: Cib, node: str) -> tuple[str, ...]:
     """Return the ids of the disabled devices that the host lists and the fencing topology allow to fence the node."""
-    resources = cib.section("resources")
     topology_ids = {name for level in fencing_levels(cib, node, node_attributes(cib, node)) for name in level}
     return tuple(
         device.id
-        for primitive in (resources.iter("primitive") if resources is not None else ())
-        if (device := _parse_device(cib, primitive, is_enabled=False)) is not None
-        and not device.excludes_node(node, UNKNOWN_AGENT)
-        and (not topology_ids or device.id in topology_ids)
+        for device in disabled_devices(cib)
+        if not device.excludes_node(node, UNKNOWN_AGENT) and (not topology_ids or device.id in topology_ids)
     )
 
 
 def configured_agents(cib: Cib) -> frozenset[str]:
     """Return the agents of all devices, including disabled ones."""
-    resources = cib.section("resources")
-    names = set()
-    for primitive in _possible_devices(resources) if resources is not None else ():
-        source = _template_or_self(cib, primitive)
-        if (primitive.get("class") or source.get("class")) == "stonith":
-            names.add(primitive.get("type") or source.get("type") or "")
-    return frozenset(names)
+    return frozenset(device.agent_type for device in _device_resources(cib, resolved(cib)))
 
 
 def is_fence_device(cib: Cib, element: Element) -> bool:
     """Return whether the element is a primitive of the class stonith, enabled or not."""
-    return (
-        element.tag == "primitive"
-        and (element.get("class") or _template_or_self(cib, element).get("class")) == "stonith"
+    return element.tag == "primitive" and resolved(cib).resource(element).is_fence_device
+
+
+def has_enabled_device(cib: Cib) -> bool:
+    """Return whether `read_devices` would return any device. This costs much less."""
+    return not all(map(_is_disabled, _device_resources(cib, resolved(cib))))
+
+
+def _is_disabled(device: ResolvedResource) -> bool:
+    return device.meta.get("target-role", "").lower() == "stopped"
+
+
+def _device_resources(cib: Cib, resolver: Resolver) -> list[ResolvedResource]:
+    candidates = map(resolver.resource, _possible_devices(cib.configuration))
+    return [resource for resource in candidates if resource.is_fence_device]
+
+
+def _cached_reading(cib: Cib, node: str | None, now: int | None) -> _DeviceReading:
+    """Return the devices. They are read again when the configuration changes, or anything that their rules can test."""
+    key = (_DeviceReading, node)
+    changes, reading = cib.derived_cache.get(key, (None, None))
+    if (
+        changes != cib.configuration_changes
+        or not isinstance(reading, _DeviceReading)
+        or (reading.rule_inputs is not None and reading.rule_inputs != _rule_inputs(resolved(cib, now), node))
+    ):
+        reading = _read_all_devices(cib, resolved(cib, now), node)
+        cib.derived_cache[key] = (cib.configuration_changes, reading)
+    return reading
+
+
+def _candidate_nodes(resolver: Resolver, node: str | None) -> list[str]:
+    nodes = resolver.cluster_nodes()
+    return nodes if node is None or node in nodes else [*nodes, node]
+
+
+def _rule_inputs(resolver: Resolver, node: str | None) -> object:
+    attributes = [resolver.rule_attributes(name) for name in _candidate_nodes(resolver, node)]
+    return resolver.now, zone_of(resolver.now or 0), attributes
+
+
+def _read_all_devices(cib: Cib, resolver: Resolver, node: str | None) -> _DeviceReading:
+    resources = _device_resources(cib, resolver)
+    stopped_ids = {resource.id for resource in resources if _is_disabled(resource)}
+    devices = sorted(
+        (_parse_device(cib, resolver, resource, node) for resource in resources),
+        key=lambda device: (-device.priority, device.id),
+    )
+    has_rules = resolver.has_read_rules or (devices and parsed_options_at(cib, resolver.now or 0).has_rules)
+    return _DeviceReading(
+        enabled=tuple(device for device in devices if device.id not in stopped_ids),
+        disabled=tuple(device for device in devices if device.id in stopped_ids),
+        rule_inputs=_rule_inputs(resolver, node) if has_rules else None,
     )
 
 
-def _template_or_self(cib: Cib, primitive: Element) -> Element:
-    """Return the element that defines a primitive's agent: its template if it has one, else the primitive itself."""
-    template = primitive.get("template")
-    element = cib.find_id(template) if template else None
-    return primitive if element is None else element
-
-
-def _parse_device(cib: Cib, primitive: Element, *, is_enabled: bool = True) -> FenceDevice | None:
-    """Return the device, or None if the primitive is no fence device or is not in the state that `is_enabled` asks for."""
-    source = _template_or_self(cib, primitive)
-    template = None if source is primitive else source
-    if not is_fence_device(cib, primitive):
-        return None
-    meta = _nvpair_values(primitive, template, "meta_attributes")
-    if (_target_role(cib, primitive, meta) != "Stopped") != is_enabled:
-        return None
-    pairs = _nvpair_values(primitive, template, "instance_attributes")
-    device_id = primitive.get("id", "")
-    provides_values = (*find_possible_meta(cib, device_id, "provides"), pairs.get("provides", ""))
+def _parse_device(cib: Cib, resolver: Resolver, resource: ResolvedResource, node: str | None) -> FenceDevice:
+    nodes = _candidate_nodes(resolver, node)
+    banned_nodes = find_banned_nodes(cib, resolver, resource, nodes)
+    if node is None and resource.has_parameter_rules:
+        executors = [name for name in nodes if name not in banned_nodes] or nodes
+        pairs = resource.common_parameters(executors)
+        host_maps = [_parse_hosts(resource.parameters(name)) for name in executors] or [_parse_hosts(pairs)]
+        # A node without a host list asks the device, so it may be able to fence any target.
+        hosts = dict(entry for host_map in host_maps for entry in host_map.items()) if all(host_maps) else {}
+    else:
+        pairs = resource.parameters(node)
+        hosts = _parse_hosts(pairs)
+    priority = resource.own_values(META).get("priority") or pairs.get("priority") or resource.meta.get("priority", "")
+    provides_values = (*resource.possible_meta("provides"), pairs.get("provides", ""))
     return FenceDevice(
-        id=device_id,
-        agent=primitive.get("type") or source.get("type") or "",
-        priority=parse_integer(meta.get("priority") or pairs.get("priority", "")) or 0,
+        id=resource.id,
+        agent=resource.agent_type,
+        priority=parse_integer(priority) or 0,
         options={name: value for name, value in pairs.items() if name.startswith("pcmk_")},
         parameters=parameters_for_agent(pairs),
-        hosts=_parse_hosts(pairs),
-        banned_nodes=_banned_nodes(cib, device_id),
+        hosts=hosts,
+        banned_nodes=banned_nodes,
         provides_unfencing="unfencing" in map(str.lower, provides_values),
     )
-
-
-def _nvpair_values(primitive: Element, template: Element | None, tag: str) -> dict[str, str]:
-    values: dict[str, str] = {}
-    for source in (primitive, template):
-        for pair_set in ordered_sets(source, tag) if source is not None else ():
-            for pair in pair_set.iterchildren("nvpair"):
-                if pair.get("name") and pair.get("value") is not None:
-                    values.setdefault(pair.get("name", ""), pair.get("value", ""))
-    return values
-
-
-def _target_role(cib: Cib, primitive: Element, meta: Mapping[str, str]) -> str:
-    """Return the target-role of the primitive, or else of its group or clone, or else the default."""
-    if "target-role" in meta:
-        return meta["target-role"].capitalize()
-    parent = primitive.getparent()
-    while parent is not None and parent.tag in ("group", "clone", "master"):
-        role = _nvpair_values(parent, None, "meta_attributes").get("target-role")
-        if role is not None:
-            return role.capitalize()
-        parent = parent.getparent()
-    defaults = cib.section("rsc_defaults")
-    role = _nvpair_values(defaults, None, "meta_attributes").get("target-role") if defaults is not None else None
-    return (role or "Started").capitalize()
 
 
 def _parse_hosts(pairs: Mapping[str, str]) -> dict[str, str]:
@@ -141,23 +157,6 @@ def _parse_hosts(pairs: Mapping[str, str]) -> dict[str, str]:
     from_list = {node: node for node in node_names.parse_host_list(pairs.get("pcmk_host_list", ""))}
     from_map = node_names.parse_host_map(pairs.get("pcmk_host_map", ""))
     return from_map | {node: name for node, name in from_list.items() if node not in from_map}
-
-
-def _banned_nodes(cib: Cib, device: str) -> frozenset[str]:
-    """Return the nodes on which a location constraint without rules bans the device.
-
-    The names are spelt as in the `nodes` section, whatever case the constraint uses.
-    """
-    constraints = cib.section("constraints")
-    names = set()
-    for location in constraints.iterchildren("rsc_location") if constraints is not None else ():
-        if location.get("rsc") == device and location.get("node") and location.get("score", "").upper() == "-INFINITY":
-            names.add(location.get("node", ""))
-    if not names:
-        return frozenset()
-    nodes = cib.section("nodes")
-    configured_names = [node.get("uname", "") for node in nodes.iterchildren("node")] if nodes is not None else []
-    return frozenset(canonical_name(name, configured_names) for name in names)
 
 
 def fencing_levels(cib: Cib, target: str, attributes: Mapping[str, str]) -> tuple[tuple[str, ...], ...]:
@@ -203,12 +202,7 @@ def _level_match_rank(level: Element, target: str, attributes: Mapping[str, str]
 
 def node_attributes(cib: Cib, node: str) -> dict[str, str]:
     """Return the configured and transient attributes of a node. Transient ones take precedence."""
-    configured_attributes: dict[str, str] = {}
-    nodes = cib.section("nodes")
-    for element in nodes.iterchildren("node") if nodes is not None else ():
-        if element.get("uname") == node:
-            configured_attributes |= _nvpair_values(element, None, "instance_attributes")
-    return configured_attributes | status.transient_attributes(cib, node)
+    return resolved(cib).node_attributes(node)
 
 
 def nodes_running_device(cib: Cib, device: str) -> tuple[str, ...]:

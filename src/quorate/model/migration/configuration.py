@@ -19,7 +19,9 @@ from quorate.model.cib.acl import unsupported_xpaths
 from quorate.model.cib.document import Element
 from quorate.model.cib.holdings import HOLDING_ATTRIBUTE, UNKNOWN_BOOT, possibly_active_resources
 from quorate.model.cib.nvpairs import cluster_options_location, set_pair
+from quorate.model.cib.old_defaults import NEW_LOCATION_BY_OLD_DEFAULT, old_default_move_operations
 from quorate.model.cib.remotes import remote_and_guest_names
+from quorate.model.cib.resolved import resolve_resource
 from quorate.model.cib.status import ensure_node_state, find_node_state, set_attribute, transient_attributes
 from quorate.model.cib.unsupported import dlm_resources, unsupported_resources
 from quorate.model.fencing.advice import ineffective_devices
@@ -35,7 +37,6 @@ from quorate.model.time import ambiguous_month_warning
 
 from . import BehaviourDifference
 from .members import ImportedNode
-from .old_defaults import NEW_LOCATION_BY_OLD_DEFAULT, old_default_move_operations
 
 _GENERATED_OPTIONS = ("dc-version", "cluster-infrastructure", "have-watchdog")  # The cluster sets these options itself.
 PAUSE_OPTIONS = {"maintenance-mode": "true", "startup-fencing": "false"}  # In force until all nodes have joined.
@@ -212,10 +213,10 @@ def is_clustermon_with_agent(primitive: Element) -> bool:
     """Return whether this is a ClusterMon that makes crm_mon call a program for each event. In quorate, an alert does
     that.
     """
-    if primitive.get("type") != "ClusterMon":
+    resource = resolve_resource(primitive)
+    if resource.agent_type != "ClusterMon":
         return False
-    options = primitive.find("instance_attributes/nvpair[@name='extra_options']")
-    return options is not None and _EXTERNAL_AGENT_OPTION.search(options.get("value") or "") is not None
+    return _EXTERNAL_AGENT_OPTION.search(resource.parameters().get("extra_options", "")) is not None
 
 
 def active_nodes_by_resource(cib: Cib) -> dict[str, set[str]]:

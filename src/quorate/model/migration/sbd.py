@@ -19,9 +19,10 @@ import msgspec
 
 from quorate.model.cib import Cib, apply
 from quorate.model.cib.document import Element, detach
-from quorate.model.cib.nvpairs import literal_parameters, resource_location, set_pair
+from quorate.model.cib.nvpairs import resource_location, set_pair
 from quorate.model.cib.options import options_at
 from quorate.model.cib.remotes import remote_nodes
+from quorate.model.cib.resolved import resolved
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
@@ -139,8 +140,8 @@ def convert_sbd_configuration(pacemaker_cib: Cib, settings: Settings, arbiters: 
             pair.set("value", f"{2 * settings.watchdog.timeout_ms // 1000}s")
     timeout = f"{(2 * settings.watchdog.timeout_ms + settings.token_ms) // 1000 + _FENCING_MARGIN_SECONDS}s"
     for device in _sbd_devices(cib) if arbiters else ():
-        old_parameters = literal_parameters(device, _template_of(cib, device))
-        kept_parameters = {name: value for name, value in old_parameters.items() if name in _KEPT_PARAMETERS}
+        old_parameters = resolved(cib).resource(device).parameters()
+        kept_parameters = {name: value for name, value in sorted(old_parameters.items()) if name in _KEPT_PARAMETERS}
         _clear_device(cib, device)
         for arbiter in arbiters:
             device_id = device.get("id", "") if arbiter == arbiters[0] else _add_device(cib, device, arbiter)
@@ -152,17 +153,8 @@ def convert_sbd_configuration(pacemaker_cib: Cib, settings: Settings, arbiters: 
 
 
 def _sbd_devices(cib: Cib) -> list[Element]:
-    return [
-        primitive
-        for primitive in cib.configuration.iterfind("resources//primitive")
-        for source in (primitive, _template_of(cib, primitive))
-        if source is not None and source.get("class") == "stonith" and source.get("type") in _SBD_AGENTS
-    ]
-
-
-def _template_of(cib: Cib, primitive: Element) -> Element | None:
-    template_id = primitive.get("template")
-    return cib.find_id(template_id) if template_id else None
+    primitives = resolved(cib).primitives()
+    return [device.xml for device in primitives if device.is_fence_device and device.agent_type in _SBD_AGENTS]
 
 
 def _clear_device(cib: Cib, device: Element) -> None:
@@ -218,6 +210,6 @@ def _disk_differences(pacemaker_cib: Cib, disks: Sequence[str]) -> Iterator[Beha
     for device in _sbd_devices(pacemaker_cib):
         device_id = device.get("id", "")
         yield BehaviourDifference(place=device_id, consequence=say("migration.sbd-device"))
-        parameters = literal_parameters(device, _template_of(pacemaker_cib, device))
+        parameters = sorted(resolved(pacemaker_cib).resource(device).parameters())
         if dropped := tuple(name for name in parameters if name not in _KEPT_PARAMETERS):
             yield BehaviourDifference(place=device_id, consequence=say("migration.sbd-dropped", names=dropped))

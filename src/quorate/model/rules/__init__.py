@@ -47,6 +47,7 @@ class RuleInput(msgspec.Struct):
     parameters: Mapping[str, str] = msgspec.field(default_factory=dict)
     meta_attributes: Mapping[str, str] = msgspec.field(default_factory=dict)
     pattern_match: Match | None = None  # the match of a resource pattern, for %0..%9 in attribute names
+    assumed_date_result: bool | None = None  # if set, the result of every date condition, whatever `now` is
     next_change: int | None = None  # set by evaluation: when the result may next change
     problems: list[LocalizedText] = msgspec.field(default_factory=list)
 
@@ -69,6 +70,15 @@ def evaluate_rule(rule: etree._Element, context: RuleInput) -> bool:
     if not results:
         return not is_or_rule
     return any(results) if is_or_rule else all(results)
+
+
+def rule_score(rule: etree._Element, context: RuleInput) -> int | None:
+    """Return the score that a satisfied location rule gives the node, or None if it is invalid."""
+    attribute = rule.get("score-attribute")
+    if attribute is None:
+        return parse_score(rule.get("score"), 0)
+    name = attribute if context.pattern_match is None else context.pattern_match.expand(attribute)
+    return parse_score((context.node_attributes or _EMPTY).get(name), 0)
 
 
 def evaluate_condition(condition: etree._Element, context: RuleInput) -> bool:
@@ -211,6 +221,8 @@ def _duration_of(element: etree._Element) -> Duration:
 
 
 def _evaluate_date(condition: etree._Element, context: RuleInput) -> bool:
+    if context.assumed_date_result is not None:
+        return context.assumed_date_result
     try:
         return _is_date_satisfied(condition, context)
     except ValueError as error:
@@ -387,6 +399,28 @@ class NvpairSets:
                 continue
             for name, value in pairs:
                 values.setdefault(name, value)
+
+    def collect_possible(self, name: str, values: list[str], context: RuleInput | None) -> bool:
+        """Append each value that the sets may give `name` at some time. Return whether they give it one at all times."""
+        for _, _, _, rules, pairs in self.sets:
+            value = next((value for key, value in pairs if key == name), None)
+            if value is not None and _are_met_assuming(True, rules, context):
+                values.append(value)
+                if _are_met_assuming(False, rules, context):
+                    return True
+        return False
+
+    def names(self) -> list[str]:
+        """Return the names in all sets, whatever their rules say."""
+        return [name for *_, pairs in self.sets for name, _ in pairs]
+
+
+def _are_met_assuming(date_result: bool, rules: list[etree._Element], context: RuleInput | None) -> bool:
+    """Evaluate rules as if every date condition had this result. Rules have no negation, so the two are the extremes."""
+    if context is None:
+        return not rules
+    assumption = msgspec.structs.replace(context, assumed_date_result=date_result)
+    return all(evaluate_rule(rule, assumption) for rule in rules)
 
 
 def _read_nvpair(element: etree._Element, resolve: IdRefResolver) -> list[tuple[str, str]]:

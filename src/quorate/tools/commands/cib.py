@@ -6,8 +6,8 @@ from lxml import etree
 
 from quorate.model.cib import Cib, CibError, parse_fragment
 from quorate.model.cib.document import document_digest
+from quorate.model.cib.old_defaults import old_default_move_operations
 from quorate.model.cib.operations import query_paths
-from quorate.model.migration.old_defaults import old_default_move_operations
 
 from ..backends import Backend
 from ..backends.searching import run_with_timeout

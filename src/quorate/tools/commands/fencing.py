@@ -14,7 +14,7 @@ import msgspec
 
 from quorate.model.agents import format_fence_agent_input
 from quorate.model.cib import Cib
-from quorate.model.cib.nvpairs import ordered_sets
+from quorate.model.cib.resolved import resolved
 from quorate.model.fencing.devices import parameters_for_agent
 from quorate.model.messages import protocol
 from quorate.model.store import won
@@ -151,29 +151,22 @@ def run_fence_agent(agent: str, action: str, parameters: Mapping[str, str], time
     return FenceAgentResult(rc=process.returncode, output=process.stdout, errors=process.stderr)
 
 
-def device_configuration(cib: Cib, device: str) -> tuple[str, dict[str, str]] | None:
-    """Return the agent and all configured parameters of a fence device, or None if the CIB has no such device."""
-    primitive = cib.find_id(device)
-    if primitive is None or primitive.tag != "primitive":
+def device_configuration(cib: Cib, device: str, node: str | None = None) -> tuple[str, dict[str, str]] | None:
+    """Return the agent of a fence device and all its parameters on a node, or None if the CIB has no such device."""
+    resource = resolved(cib).find(device)
+    if resource is None or resource.xml.tag != "primitive" or not resource.is_fence_device:
         return None
-    template = cib.find_id(primitive.get("template") or "") if primitive.get("template") else None
-    source = primitive if template is None else template
-    if (primitive.get("class") or source.get("class")) != "stonith":
-        return None
-    parameters: dict[str, str] = {}
-    for owner in (primitive, template):
-        for attribute_set in ordered_sets(owner, "instance_attributes") if owner is not None else ():
-            for pair in attribute_set.iterchildren("nvpair"):
-                parameters.setdefault(pair.get("name") or "", pair.get("value") or "")
-    return (primitive.get("type") or source.get("type") or "", parameters)
+    return resource.agent_type, resource.parameters(node)
 
 
-def monitor_device(backend: Backend, device: str, timeout_s: float = AGENT_TIMEOUT_SECONDS) -> FenceAgentResult | None:
+def monitor_device(
+    backend: Backend, device: str, now: int, timeout_s: float = AGENT_TIMEOUT_SECONDS
+) -> FenceAgentResult | None:
     """Run a device's monitor action on this machine. Return None if a parameter, such as a secret, is not available
     here.
     """
     require_device(backend, device)
-    configuration = device_configuration(backend.cib(), device)
+    configuration = device_configuration(backend.cib().at(now), device, backend.local_node())
     if configuration is None or any(value.startswith(SECRET_PLACEHOLDER) for value in configuration[1].values()):
         return None
     agent, parameters = configuration

@@ -12,6 +12,7 @@ import msgspec
 
 from quorate.model.cib import parse_fragment
 from quorate.model.cib.bundles import nodes_of
+from quorate.model.cib.resolved import Resolver, guest_node_name
 from quorate.model.values import parse_digits
 from quorate.model.words import in_words
 
@@ -62,14 +63,14 @@ def remote_node_kinds(backend: Backend, *, include_bundles: bool = True) -> dict
     names: dict[str, str] = {}
     if data is None:
         return names
-    for element in parse_fragment(data).iter("primitive", "bundle"):
+    resolver = Resolver(parse_fragment(data))
+    for element in resolver.root.iter("primitive", "bundle"):
         if element.tag == "bundle":
             names |= dict.fromkeys(nodes_of(element) if include_bundles else (), "guest")
-        elif element.get("type") == "remote" and element.get("provider") == "pacemaker":
+        elif resolver.resource(element).is_remote_connection:
             names[element.get("id", "")] = "remote"
-        else:
-            for pair in element.iterfind("meta_attributes/nvpair[@name='remote-node']"):
-                names[pair.get("value", "")] = "guest"
+        elif guest := guest_node_name(element):
+            names[guest] = "guest"
     return names
 
 

@@ -22,6 +22,7 @@ from quorate.core.scheduler.facts.activity import departed_node_running, format_
 from quorate.core.scheduler.working_set.parts import primitives_below
 from quorate.model.cib import parse_fragment
 from quorate.model.cib.nvpairs import pairs_in
+from quorate.model.cib.resolved import resolve_resource
 from quorate.model.escaping import escape_one_line
 
 from ..backends import Backend
@@ -258,20 +259,7 @@ def _has_own_meta(element: etree._Element, name: str) -> bool:
     """Return whether the element sets this meta attribute itself: directly, in a set that it refers to, or in its
     template.
     """
-    root = element.getroottree().getroot()
-    for attribute_set in element.iterchildren(META):
-        reference = attribute_set.get("id-ref")
-        resolved_set = (
-            attribute_set
-            if reference is None
-            else next((candidate for candidate in root.iter(META) if candidate.get("id") == reference), attribute_set)
-        )
-        if any(pair.get("name") == name for pair in resolved_set.iterchildren("nvpair")):
-            return True
-    template = element.get("template")
-    return template is not None and any(
-        _has_own_meta(candidate, name) for candidate in root.iter("template") if candidate.get("id") == template
-    )
+    return name in resolve_resource(element).own_sets(META).names()
 
 
 def _colocated_resources(backend: Backend, name: str) -> list[str]:

@@ -215,8 +215,7 @@ def parameter_value(ws: WorkingSet, rsc: Resource, name: str, kind: str) -> tupl
     if kind == META:
         return rsc.meta.get(name), is_on_several_nodes
     if kind == UTILIZATION:
-        value = next((p.get("value") for p in rsc.xml.iterfind("utilization/nvpair") if p.get("name") == name), None)
-        return value, is_on_several_nodes
+        return rsc.definition.own_values(UTILIZATION).get(name), is_on_several_nodes
     from quorate.core.scheduler.facts.resource_options import parameters
 
     return parameters(ws, rsc, node).get(name), is_on_several_nodes

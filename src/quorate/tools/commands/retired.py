@@ -14,6 +14,7 @@ from collections.abc import Iterator
 import msgspec
 from lxml import etree
 
+from quorate.model.cib.resolved import resolve_resource
 from quorate.model.options import CLUSTER_OPTIONS_BY_NAME
 from quorate.model.patterns import lazy_pattern
 from quorate.model.values import boolean, is_true, parse_digits
@@ -128,7 +129,4 @@ def _check_target_roles(configuration: etree._Element) -> Iterator[ObsoleteSetti
 
 def is_promotable(element: etree._Element) -> bool:
     """Return whether the element is a promotable clone. A bundle is assumed to be promotable."""
-    if element.tag in ("master", "bundle"):
-        return True
-    pair = element.find("meta_attributes/nvpair[@name='promotable']")
-    return element.tag == "clone" and pair is not None and is_true(pair.get("value"))
+    return element.tag == "bundle" or resolve_resource(element).is_promotable

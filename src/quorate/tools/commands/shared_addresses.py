@@ -16,7 +16,7 @@ import msgspec
 
 from quorate.model.addresses.reports import ADDRESS_AGENT, STOCK_ADDRESS_AGENTS
 from quorate.model.cib.document import Element
-from quorate.model.cib.nvpairs import literal_parameters, ordered_sets, pair_value
+from quorate.model.cib.resolved import Resolver, resolve_resource
 from quorate.model.values import is_true, score_or_zero
 
 SHARED_AGENT = "ocf:quorate:SharedAddress"
@@ -59,14 +59,15 @@ class ClonedAddress(msgspec.Struct, frozen=True, kw_only=True):
 
 def cloned_addresses(configuration: Element) -> Iterator[ClonedAddress]:
     """Yield each virtual IP that a clone would put on several nodes with an agent that cannot do so."""
+    resolver = Resolver(configuration)
     for clone in configuration.iterfind("resources/clone"):
         for primitive in clone.iter("primitive"):
-            template = _template_of(configuration, primitive)
-            agent = agent_of(primitive if template is None else template)
+            resource = resolver.resource(primitive)
+            agent = resource.agent
             if agent != ADDRESS_AGENT and agent not in STOCK_ADDRESS_AGENTS:
                 continue
             # With unique_clone_address, each instance of IPaddr2 has an address of its own.
-            has_own_addresses = is_true(literal_parameters(primitive, template).get("unique_clone_address"))
+            has_own_addresses = is_true(resource.parameters().get("unique_clone_address"))
             if not has_own_addresses and clone_meta(clone, "clone-max") not in ("0", "1"):
                 yield ClonedAddress(clone=clone, primitive=primitive, agent=agent, is_unique=_is_unique(clone))
 
@@ -80,7 +81,7 @@ def agent_of(element: Element) -> str:
 
 
 def clone_meta(clone: Element, name: str) -> str | None:
-    return pair_value(ordered_sets(clone, "meta_attributes"), name)
+    return resolve_resource(clone).meta.get(name)
 
 
 def format_problem(address: ClonedAddress) -> str:
@@ -96,7 +97,7 @@ def format_problem(address: ClonedAddress) -> str:
 def sharing_obstacle(address: ClonedAddress) -> str:
     """Return why `convert_to_shared` cannot convert the address, or "" if it can."""
     primitive = address.primitive
-    parameters = literal_parameters(primitive)
+    parameters = resolve_resource(primitive).parameters()
     if not address.is_unique:
         return "needs a clone with globally-unique=true"
     if is_true(clone_meta(address.clone, "promotable")):
@@ -134,7 +135,7 @@ def has_plain_parameters(primitive: Element) -> bool:
 
 def convert_to_shared(primitive: Element) -> list[str]:
     """Make the primitive a SharedAddress, and return the parameters that were dropped. There must be no obstacle."""
-    parameters = literal_parameters(primitive)
+    parameters = resolve_resource(primitive).parameters()
     kept = {name: (name, parameters[name]) for name in ("ip", "mac") if parameters.get(name)}
     if nic := parameters.get("nic"):
         kept["nic"] = ("nic", nic.partition(":")[0])  # IPaddr2 takes a label after the colon.
@@ -147,7 +148,7 @@ def convert_to_shared(primitive: Element) -> list[str]:
 
 def convert_to_single(primitive: Element, agent: str) -> list[str]:
     """Give a SharedAddress an agent that serves it on one node, and return the parameters that were dropped."""
-    parameters = literal_parameters(primitive)
+    parameters = resolve_resource(primitive).parameters()
     kept = {name: (name, value) for name, value in parameters.items() if name in ("ip", "nic", "cidr_netmask")}
     return _replace_agent(primitive, agent, kept)
 
@@ -174,10 +175,4 @@ def _replace_agent(primitive: Element, agent: str, kept: dict[str, tuple[str, st
 
 
 def _is_unique(clone: Element) -> bool:
-    return is_true(clone_meta(clone, "globally-unique"), score_or_zero(clone_meta(clone, "clone-node-max") or "1") > 1)
-
-
-def _template_of(configuration: Element, primitive: Element) -> Element | None:
-    name = primitive.get("template")
-    templates = configuration.iterfind("resources/template") if name else ()
-    return next((template for template in templates if template.get("id") == name), None)
+    return resolve_resource(clone).is_globally_unique

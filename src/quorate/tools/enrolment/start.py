@@ -16,7 +16,7 @@ from quorate.core.scheduler import unpack
 from quorate.core.scheduler.working_set import Resource, Role, WorkingSet
 from quorate.model.addresses.reports import ADDRESS_AGENT, AddressTrouble, address_trouble
 from quorate.model.cib import Cib
-from quorate.model.cib.nvpairs import literal_parameters
+from quorate.model.cib.resolved import resolve_resource
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
 
@@ -116,7 +116,7 @@ def address_states(cib: Cib, now: int) -> list[AddressState]:
             is_started = rsc.role is Role.STARTED and not rsc.failed and not rsc.start_pending
             states.append(
                 AddressState(
-                    ip=literal_parameters(primitive).get("ip", rsc.id),
+                    ip=resolve_resource(primitive).parameters().get("ip", rsc.id),
                     nodes=tuple(node.name for node in rsc.running_on if node.online and is_started),
                     problems=tuple(_problems(ws, rsc)),
                     resource=rsc.id,

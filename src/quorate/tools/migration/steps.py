@@ -28,6 +28,7 @@ from quorate.base import directories
 from quorate.core.doctor import DoctorFacts, Severity, examine_cluster, unarmed_nodes
 from quorate.model.cib import Cib, options_at
 from quorate.model.cib.options import literal_option_values
+from quorate.model.cib.resolved import resolved
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.files import authkey
 from quorate.model.migration.configuration import active_nodes_by_resource, with_watchdog_fencing
@@ -366,7 +367,7 @@ def _missing_services(settings: Settings, current_nodes: dict[str, set[str]], un
     if pacemaker_cib is None:
         return []
     # A fence device is only a registration in the old stack, so it ends with the switch.
-    devices = {device.get("id") for device in pacemaker_cib.configuration.iterfind(".//primitive[@class='stonith']")}
+    devices = {primitive.id for primitive in resolved(pacemaker_cib).primitives() if primitive.is_fence_device}
     messages = []
     for resource, nodes in sorted(active_nodes_by_resource(pacemaker_cib).items()):
         missing_nodes = sorted(nodes - current_nodes.get(resource, set()) - set(unswitched))

@@ -267,21 +267,13 @@ def expected_ping_value(status: ClusterStatus, node: Node, name: str) -> int | N
             continue
         if not any(n is node for n in rsc.running_on):
             continue
-        parameters = parameters_of(rsc)
+        parameters = rsc.definition.parameters_for(node.attributes)
         if parameters.get("name", "pingd") != name:
             continue
         host_count = len(parameters.get("host_list", "").split())
         multiplier = parameters.get("multiplier", "1")
         return host_count * parse_digits(multiplier) if multiplier.isdecimal() else host_count
     return None
-
-
-def parameters_of(rsc: Resource) -> dict[str, str]:
-    """Return the instance attributes as written, without evaluating rules."""
-    parameters: dict[str, str] = {}
-    for pair in rsc.xml.iterfind("instance_attributes/nvpair"):
-        parameters.setdefault(pair.get("name", ""), pair.get("value", ""))
-    return parameters
 
 
 def resource_histories_by_node(

@@ -174,7 +174,7 @@ def show_xml(output: CommandOutput, ws: WorkingSet, backend: Backend, name: str,
         element = rsc.config_xml
     element_copy = parse_fragment(etree.tostring(element, with_tail=False))
     if not raw and element_copy.get("template") is not None:
-        _order_template_attributes(element_copy, ws)
+        _order_template_attributes(element_copy, rsc.definition.template)
     if not (raw and rsc.config_xml is not None) and rsc.enclosing_clone is not None:
         for part in element_copy.iter("primitive", "group"):
             part.set("clone", "0" if rsc.instance_number < 0 else str(rsc.instance_number))
@@ -202,16 +202,12 @@ def show_xml(output: CommandOutput, ws: WorkingSet, backend: Backend, name: str,
     return 0
 
 
-def _order_template_attributes(element: etree._Element, ws: WorkingSet) -> None:
+def _order_template_attributes(element: etree._Element, template: etree._Element | None) -> None:
     """Reorder the XML attributes of a resource that uses a template, and drop its `template` attribute.
 
     The attributes that the template has come first, followed by the resource's own.
     """
     own_attributes = dict(element.attrib.items())
-    template = next(
-        (t for t in ws.cib.iterfind("configuration/resources/template") if t.get("id") == own_attributes["template"]),
-        None,
-    )
     names = [*(template.attrib if template is not None else ()), *own_attributes]
     element.attrib.clear()
     for name in dict.fromkeys(names):

@@ -191,7 +191,7 @@ def _run(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
                 output, backend, _node_name_for_id(backend, value) if "as-node-id" in parsed else value
             )
         if operation == "query":
-            return _query(parsed, backend, value)
+            return _query(parsed, backend, value, output.call.now())
         if operation == "list-targets":
             fencing.require_device(backend, value)
             names = [
@@ -294,11 +294,13 @@ def _parameters(call: Invocation, parsed: ParsedArgs) -> dict[str, str]:
     return values
 
 
-def _query(parsed: ParsedArgs, backend: Backend, device: str) -> int:
+def _query(parsed: ParsedArgs, backend: Backend, device: str, now: int) -> int:
     """Check a device by running its monitor action on this node. If that is not possible, only check that it is
     registered.
     """
-    result = fencing.monitor_device(backend, device, duration_option_ms(parsed, "timeout", DEFAULT_TIMEOUT_MS) / 1000)
+    result = fencing.monitor_device(
+        backend, device, now, duration_option_ms(parsed, "timeout", DEFAULT_TIMEOUT_MS) / 1000
+    )
     if result is not None and result.rc != 0:
         raise CommandFailed(
             Exit.TIMEOUT if result.rc is None else Exit.ERROR, f"{device} is not healthy: {result.failure_reason}"

@@ -6,17 +6,20 @@ from collections.abc import Iterator
 
 from quorate.model.addresses.parameters import AddressParameterError, parse_address_parameters
 from quorate.model.addresses.reports import ADDRESS_AGENT
-from quorate.model.cib.nvpairs import literal_parameters
+from quorate.model.cib.resolved import resolve_resource
 from quorate.model.words import in_words
 
-from ..commands.shared_addresses import SHARED_AGENT, agent_of, has_plain_parameters
+from ..commands.shared_addresses import SHARED_AGENT, agent_of
 from .language.kinds import Element
 
 
 def parameter_problems(primitive: Element) -> Iterator[str]:
-    """Yield why an `ocf:quorate:address` would be "not configured". Templates, rules and references are not followed."""
-    parameters = literal_parameters(primitive)
-    if agent_of(primitive) == ADDRESS_AGENT and has_plain_parameters(primitive) and "ip" in parameters:
+    """Yield why an `ocf:quorate:address` would be "not configured"."""
+    resource = resolve_resource(primitive)
+    if resource.agent != ADDRESS_AGENT or resource.has_parameter_rules:  # With rules, each node has its own values.
+        return
+    parameters = resource.parameters()
+    if "ip" in parameters:
         try:
             parse_address_parameters(parameters)
         except AddressParameterError as error:

@@ -7,11 +7,12 @@ The module also defines `ConfigFinding`, the result type of all configuration ch
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 
 import msgspec
 
 from quorate.model.agents import AgentMetadata
+from quorate.model.cib.resolved import META, ResolvedResource, Resolver
 from quorate.model.options import FENCING_OPTIONS_BY_NAME
 from quorate.model.time import format_interval, parse_interval_ms
 from quorate.model.values import is_true
@@ -62,25 +63,15 @@ _OPERATION_NAMES = frozenset({"monitor", "start", "stop", "promote", "demote", "
 
 
 def check_against_agent(
-    obj: ConfigObject, objects_by_id: dict[str, ConfigObject], registry: AgentRegistry, default_op_timeout: str | None
+    obj: ConfigObject, objects_by_id: dict[str, ConfigObject], registry: AgentRegistry, resolver: Resolver
 ) -> Iterator[ConfigFinding]:
-    """Check a primitive or template against its agent's metadata.
-
-    `default_op_timeout` is the default operation timeout, if one is configured.
-    """
-    element = obj.element
-    template: Element | None = None
-    if element.get("template") is not None:
-        template_object = objects_by_id.get(element.get("template") or "")
-        if template_object is None or template_object.element.tag != "template":
-            known_templates = [
-                candidate.id for candidate in objects_by_id.values() if candidate.element.tag == "template"
-            ]
-            hint = did_you_mean(element.get("template") or "", known_templates)
-            yield error_finding(f"{obj.id}: there is no template {element.get('template')}{hint}")
-            return
-        template = template_object.element
-    agent = template if template is not None else element
+    """Check a primitive or template against its agent's metadata."""
+    resource = resolver.resource(obj.element)
+    if resource.template is None and (template_id := obj.element.get("template")) is not None:
+        known_templates = [other.id for other in objects_by_id.values() if other.keyword == "rsc_template"]
+        yield error_finding(f"{obj.id}: there is no template {template_id}{did_you_mean(template_id, known_templates)}")
+        return
+    agent = resource.agent_xml
     spec = agent_spec_of(agent)
     metadata = registry.metadata(spec)
     if registry.never_runs_agents:
@@ -92,22 +83,22 @@ def check_against_agent(
             text = f"{obj.id}: {spec} is a Heartbeat-style plugin and is not run here: it will not fence any node"
             yield ConfigFinding(is_error=False, text=f"{text}; use one of `crm ra list stonith`", is_note=True)
         return
-    yield from _check_parameters(obj, element, template, metadata, is_fence=agent.get("class") == "stonith")
-    yield from _check_operations(obj, element, template, metadata, default_op_timeout, objects_by_id)
+    yield from _check_parameters(obj, resource, metadata)
+    yield from _check_operations(obj, resource, metadata)
 
 
 def _check_parameters(
-    obj: ConfigObject, element: Element, template: Element | None, metadata: AgentMetadata, *, is_fence: bool
+    obj: ConfigObject, resource: ResolvedResource, metadata: AgentMetadata
 ) -> Iterator[ConfigFinding]:
-    parameters = _configured_parameters(element)
-    inherited_parameters = _configured_parameters(template) if template is not None else {}
+    parameters, is_fence = _written_parameters(obj.element), resource.is_fence_device
+    configured_names = {*parameters, *(name for sets in resource.parameter_sets for name in sets.names())}
     names = {parameter.name for parameter in metadata.parameters}
     allowed_names = (
         names
         | _ALWAYS_ALLOWED_PARAMETERS
         | (set(FENCING_OPTIONS_BY_NAME) | {"stonith-timeout", "priority"} if is_fence else set())
     )
-    if obj.keyword == "primitive" and not _has_parameter_id_ref(element):
+    if obj.keyword == "primitive":
         for parameter in metadata.parameters:
             if not parameter.required or (
                 is_fence and (parameter.name in _CLUSTER_SUPPLIED_PARAMETERS or parameter.default is not None)
@@ -116,7 +107,7 @@ def _check_parameters(
             aliases = {
                 p.name for p in metadata.parameters if parameter.obsoletes == p.name or p.obsoletes == parameter.name
             }
-            if not ({parameter.name} | aliases) & (parameters.keys() | inherited_parameters.keys()):
+            if not ({parameter.name} | aliases) & configured_names:
                 yield error_finding(f"{obj.id}: the required parameter {parameter.name!r} is missing")
     for name in parameters:
         if name not in allowed_names:
@@ -129,24 +120,21 @@ def _check_parameters(
 
 
 def check_unique_parameters(
-    changed_objects: Iterable[ConfigObject], objects_by_id: dict[str, ConfigObject], registry: AgentRegistry
+    changed_objects: Iterable[ConfigObject], resolver: Resolver, registry: AgentRegistry
 ) -> Iterator[ConfigFinding]:
     """Warn if a changed primitive shares the values of unique parameters, such as an IP address, with another.
 
     Both resources would run and take the address or device from each other.
     """
-    changed_ids = {
-        obj.id for obj in changed_objects if obj.keyword == "primitive" and obj.element.get("class") == "ocf"
-    }
+    changed = [resolver.resource(obj.element) for obj in changed_objects if obj.keyword == "primitive"]
+    changed_ids = {primitive.id for primitive in changed}
     unique_groups_by_agent = {
         spec: _unique_groups(registry.metadata(spec))
-        for spec in {agent_spec_of(objects_by_id[id].element) for id in changed_ids if id in objects_by_id}
+        for spec in {primitive.agent for primitive in changed if primitive.agent_class == "ocf"}
     }
     first_owners: dict[tuple[str, str], str] = {}
-    for primitive in objects_by_id.values() if unique_groups_by_agent else ():
-        if primitive.keyword != "primitive":
-            continue
-        spec, parameters = agent_spec_of(primitive.element), _configured_parameters(primitive.element)
+    for primitive in resolver.primitives() if unique_groups_by_agent else ():
+        spec, parameters = primitive.agent, primitive.parameters()
         for names in unique_groups_by_agent.get(spec, ()):
             if not all(parameters.get(name) for name in names):
                 continue
@@ -172,7 +160,7 @@ def _unique_groups(metadata: AgentMetadata | None) -> list[list[str]]:
     return list(groups.values())
 
 
-def _configured_parameters(element: Element) -> dict[str, str | None]:
+def _written_parameters(element: Element) -> dict[str, str | None]:
     return {
         pair.get("name") or "": pair.get("value")
         for pair in element.iterfind("instance_attributes/nvpair")
@@ -180,51 +168,36 @@ def _configured_parameters(element: Element) -> dict[str, str | None]:
     }
 
 
-def _has_parameter_id_ref(element: Element) -> bool:
-    return any(
-        child.get("id-ref") is not None
-        for child in (*element.iterfind("instance_attributes"), *element.iterfind("instance_attributes/nvpair"))
-    )
-
-
-def default_timeout(configuration: Element) -> str | None:
-    pair = configuration.find("op_defaults/meta_attributes/nvpair[@name='timeout']")
-    return pair.get("value") if pair is not None else None
-
-
 def _check_operations(
-    obj: ConfigObject,
-    element: Element,
-    template: Element | None,
-    metadata: AgentMetadata,
-    default_op_timeout: str | None,
-    objects_by_id: dict[str, ConfigObject],
+    obj: ConfigObject, resource: ResolvedResource, metadata: AgentMetadata
 ) -> Iterator[ConfigFinding]:
-    own_operations = list(element.iterfind("operations/op"))
-    inherited_operations = list(template.iterfind("operations/op")) if template is not None else []
     seen_monitors: set[tuple[str, str, str]] = set()
-    for op in own_operations:
-        yield from _check_operation(obj, op, metadata, seen_monitors)
-    if default_op_timeout is None:
-        return
+    for op in resource.operations:
+        if obj.element in op.xml.iterancestors():  # An inherited operation is checked where it is written.
+            timeout = op.xml.get("timeout") or _own_timeout(resource, op.name, op.interval_ms)
+            yield from _check_operation(obj, op.xml, timeout, metadata, seen_monitors)
     for name in _ACTIONS_WITH_CHECKED_DEFAULT_TIMEOUT:
         advised_action = metadata.action(name)
-        if advised_action is None or advised_action.timeout_ms is None:
+        if advised_action is None or advised_action.timeout_ms is None or _own_timeout(resource, name, 0) is not None:
             continue
-        if any(
-            op.get("name") == name and _operation_timeout(op) is not None
-            for op in (*own_operations, *inherited_operations)
-        ):
-            continue
-        if (_milliseconds(default_op_timeout) or 0) < advised_action.timeout_ms:
+        default_timeout = resource.operation_meta(name).get("timeout")
+        if default_timeout is not None and (_milliseconds(default_timeout) or 0) < advised_action.timeout_ms:
             yield warning_finding(
-                f"{obj.id}: default timeout {default_op_timeout} for {name} is smaller than the advised "
+                f"{obj.id}: default timeout {default_timeout} for {name} is smaller than the advised "
                 f"{format_interval(advised_action.timeout_ms)}"
             )
 
 
+def _own_timeout(resource: ResolvedResource, name: str, interval_ms: int) -> str | None:
+    return resource.operation_meta(name, interval_ms, with_defaults=False).get("timeout")
+
+
 def _check_operation(
-    obj: ConfigObject, op: Element, metadata: AgentMetadata, seen_monitors: set[tuple[str, str, str]]
+    obj: ConfigObject,
+    op: Element,
+    timeout: str | None,
+    metadata: AgentMetadata,
+    seen_monitors: set[tuple[str, str, str]],
 ) -> Iterator[ConfigFinding]:
     name, interval = op.get("name") or "", op.get("interval") or "0"
     for attribute in ("interval", "timeout", "start-delay"):
@@ -262,20 +235,12 @@ def _check_operation(
         if key in seen_monitors:
             yield warning_finding(f"{obj.id}: interval in monitor must be unique, advised is {advised_interval}")
         seen_monitors.add(key)
-    timeout = _operation_timeout(op)
     if timeout is not None and advised_action is not None and advised_action.timeout_ms is not None:
         if (_milliseconds(timeout) or 0) < advised_action.timeout_ms:
             yield warning_finding(
                 f"{obj.id}: specified timeout {timeout} for {name} is smaller than the advised "
                 f"{format_interval(advised_action.timeout_ms)}"
             )
-
-
-def _operation_timeout(op: Element) -> str | None:
-    if op.get("timeout") is not None:
-        return op.get("timeout")
-    pair = op.find("meta_attributes/nvpair[@name='timeout']")
-    return pair.get("value") if pair is not None else None
 
 
 def _milliseconds(text: str) -> int | None:
@@ -287,30 +252,20 @@ def _milliseconds(text: str) -> int | None:
 # Checks for capabilities that the configuration needs and the agent lacks: promotion and live migration.
 
 
-def missing_capability_messages(
-    obj: ConfigObject, promotable: bool, objects_by_id: Mapping[str, ConfigObject], registry: AgentRegistry
-) -> Iterator[str]:
-    """Yield a message for each action that the configuration needs from an agent in `obj` and that the agent lacks.
-
-    `promotable` says whether `obj` is a promotable clone.
-    """
-    for primitive in obj.element.iter("primitive"):
-        template_object = objects_by_id.get(primitive.get("template") or "")
-        spec = agent_spec_of(primitive if template_object is None else template_object.element)
+def missing_capability_messages(obj: ConfigObject, resolver: Resolver, registry: AgentRegistry) -> Iterator[str]:
+    """Yield a message for each action that the configuration needs from an agent in `obj` and that the agent lacks."""
+    promotable = resolver.resource(obj.element).is_promotable
+    for primitive in map(resolver.resource, obj.element.iter("primitive")):
+        spec = primitive.agent
         metadata = registry.metadata(spec)
         if metadata is None or not spec.startswith("ocf:"):
             continue
         if promotable and not metadata.has_action("promote"):
             yield (
-                f"{obj.id}: {spec} has no action promote, so {primitive.get('id')} will be stopped everywhere; make it a clone "
+                f"{obj.id}: {spec} has no action promote, so {primitive.id} will be stopped everywhere; make it a clone "
                 "without promotable=true"
             )
-        if _allows_migration(primitive) and not (
+        if is_true(primitive.own_values(META).get("allow-migrate")) and not (
             metadata.has_action("migrate_to") and metadata.has_action("migrate_from")
         ):
-            yield f"{primitive.get('id')}: allow-migrate has no effect, {spec} cannot be moved while it runs: it is stopped and started"
-
-
-def _allows_migration(primitive: Element) -> bool:
-    pair = primitive.find("meta_attributes/nvpair[@name='allow-migrate']")
-    return pair is not None and is_true(pair.get("value"))
+            yield f"{primitive.id}: allow-migrate has no effect, {spec} cannot be moved while it runs: it is stopped and started"

@@ -16,11 +16,12 @@ import msgspec
 
 from quorate.model.agents.programs import is_unsafe_variable
 from quorate.model.cib import Cib, bundles, unsupported, validate
+from quorate.model.cib.old_defaults import NEW_LOCATION_BY_OLD_DEFAULT
 from quorate.model.cib.remotes import remote_and_guest_names
+from quorate.model.cib.resolved import Resolver, resolve_resource
 from quorate.model.dlm import DAEMON_AGENT as DLM_AGENT
 from quorate.model.fencing.advice import fencing_findings
 from quorate.model.migration.configuration import ambiguous_dates, is_clustermon_with_agent
-from quorate.model.migration.old_defaults import NEW_LOCATION_BY_OLD_DEFAULT
 from quorate.model.options import (
     CLUSTER_OPTIONS_BY_NAME,
     RESOURCE_OPTIONS_BY_NAME,
@@ -43,7 +44,6 @@ from .agent_checks import (
     ConfigFinding,
     check_against_agent,
     check_unique_parameters,
-    default_timeout,
     error_finding,
     missing_capability_messages,
     unknown_name_warning,
@@ -99,10 +99,10 @@ def check_configuration(
     )
     for constraint in constraints(configuration):
         findings += _with_source_id(_check_constraint(constraint, objects_by_id, nodes), constraint.get("id") or "")
-    findings += check_unique_parameters(changed_objects, objects_by_id, registry)
-    default_op_timeout = default_timeout(configuration)
+    resolver = Resolver(configuration, int(now))
+    findings += check_unique_parameters(changed_objects, resolver, registry)
     for obj in changed_objects:
-        findings += _with_source_id(_check_object(obj, objects_by_id, nodes, registry, default_op_timeout), obj.id)
+        findings += _with_source_id(_check_object(obj, objects_by_id, nodes, registry, resolver), obj.id)
         findings += (
             ConfigFinding(is_error=False, text=f"{obj.id}: {in_words(message)}", source_id=obj.id)
             for message in truncation_warnings(obj.element)
@@ -345,7 +345,7 @@ def _check_topology(
             device_object = objects_by_id.get(device)
             if device_object is None:
                 yield warning_finding(f"{obj.id}: resource {device} does not exist")
-            elif device_object.element.get("class") != "stonith" and device_object.element.get("template") is None:
+            elif not resolve_resource(device_object.element).is_fence_device:
                 yield warning_finding(f"{obj.id}: {device} not a stonith resource")
 
 
@@ -354,7 +354,7 @@ def _check_object(
     objects_by_id: dict[str, ConfigObject],
     nodes: set[str],
     registry: AgentRegistry,
-    default_op_timeout: str | None,
+    resolver: Resolver,
 ) -> Iterator[ConfigFinding]:
     if obj.keyword in ("primitive", "rsc_template", "alert"):
         # the nvpairs whose value is the mask that `show` prints for a secret
@@ -363,7 +363,7 @@ def _check_object(
                 f"{obj.id}: {pair.get('name')} is {HIDDEN_VALUE}, which is how `show` masks a secret; give the real value"
             )
     if obj.keyword in ("primitive", "rsc_template"):
-        yield from check_against_agent(obj, objects_by_id, registry, default_op_timeout)
+        yield from check_against_agent(obj, objects_by_id, registry, resolver)
         for id, message in unsupported.dlm_users(obj.element):
             if not any(other.element.get("type") == DLM_AGENT for other in objects_by_id.values()):
                 yield warning_finding(f"{id}: {in_words(message)}")
@@ -377,9 +377,7 @@ def _check_object(
     if obj.keyword in ("primitive", "rsc_template", "group", "clone", "ms", "bundle"):
         yield from _check_meta_attributes(obj)
         yield from _check_misplaced_meta(obj)
-        for text in missing_capability_messages(
-            obj, is_promotable(obj.element) and obj.element.tag != "bundle", objects_by_id, registry
-        ):
+        for text in missing_capability_messages(obj, resolver, registry):
             yield ConfigFinding(is_error=False, text=text, is_note=True)
     elif obj.kind.section == "constraints":
         yield from _check_changed_constraint(obj, objects_by_id, nodes)

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 
+from quorate.model.cib.resolved import resolve_resource
 from quorate.model.options import CLUSTER_OPTIONS_BY_NAME, OPERATION_OPTIONS, RESOURCE_OPTIONS_BY_NAME
 
 from ..commands import agents
@@ -229,7 +230,11 @@ def complete_object_line(keyword: str, session: Session, args: list[str]) -> Ite
         case "op_defaults":
             return [f"{option.name}=" for option in OPERATION_OPTIONS]
         case "fencing_topology":
-            devices = [obj.id for obj in _staged_objects(session) if obj.element.get("class") == "stonith"]
+            devices = [
+                obj.id
+                for obj in _staged_objects(session)
+                if obj.keyword == "primitive" and resolve_resource(obj.element).is_fence_device
+            ]
             return [*(f"{name}:" for name in nodes(session, args)), *devices]
         case "node":
             return nodes(session, args) if len(args) <= 1 else ("attributes", "utilization")

@@ -12,8 +12,9 @@ from typing import TYPE_CHECKING
 from quorate.model.addresses.parameters import AddressParameterError, parse_address_parameters
 from quorate.model.addresses.reports import ADDRESS_AGENT, STOCK_ADDRESS_AGENTS
 from quorate.model.cib import Cib, apply
-from quorate.model.cib.nvpairs import literal_parameters, resource_location, set_pair
+from quorate.model.cib.nvpairs import resource_location, set_pair
 from quorate.model.cib.overlap import HARMLESS, OVERLAP_META
+from quorate.model.cib.resolved import resolve_resource
 from quorate.model.secrets import names_a_secret
 from quorate.model.words.english import format_short_list
 
@@ -98,12 +99,12 @@ def _can_use_own_agent(primitive: Element, registry: AgentRegistry) -> bool:
     if agent_of(primitive) not in STOCK_ADDRESS_AGENTS or not has_plain_parameters(primitive):
         return False
     try:
-        parse_address_parameters(literal_parameters(primitive))
+        parse_address_parameters(resolve_resource(primitive).parameters())
     except AddressParameterError:
         return False
     metadata = registry.metadata(ADDRESS_AGENT)
     return (
         metadata is not None
         and next(primitive.iterancestors("clone"), None) is None
-        and all(metadata.parameter(name) is not None for name in literal_parameters(primitive))
+        and all(metadata.parameter(name) is not None for name in resolve_resource(primitive).parameters())
     )

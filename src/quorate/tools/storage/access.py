@@ -15,7 +15,7 @@ from collections.abc import Callable, Sequence
 
 import click
 
-from quorate.model.cib.nvpairs import literal_parameters
+from quorate.model.cib.resolved import resolve_resource
 from quorate.model.files.saved_text import NotText, secret_in
 from quorate.model.messages import peer_requests
 from quorate.model.patterns import lazy_pattern
@@ -193,7 +193,7 @@ def copy_password(call: Invocation, staged: StagedCib, source_export: str, targe
     has no password.
     """
     source = staged.cib.find_id(source_export)
-    if source is None or literal_parameters(source).get("password") != MARK:
+    if source is None or resolve_resource(source).parameters().get("password") != MARK:
         return
     # This request goes to no node. It only serves to learn the local node's name.
     node = ask_peers(call.environ, peer_requests.ListSecretsRequest(), ()).node

@@ -15,7 +15,7 @@ from collections.abc import Mapping, Sequence
 import click
 from lxml import etree
 
-from quorate.model.cib.nvpairs import literal_parameters
+from quorate.model.cib.resolved import Resolver
 from quorate.model.storage_sets import StorageLayout, iscsi_name, storage_of
 from quorate.model.values import parse_digits
 
@@ -260,11 +260,8 @@ def _stage_set(session: Session, request: CreateSetRequest, storage: StorageLayo
 
 def next_free_fsid(configuration: etree._Element) -> int:
     """Return the next free `fsid` for an NFS export. It is never 0, which denotes the root of all exports."""
-    fsids = [
-        literal_parameters(primitive).get("fsid", "")
-        for primitive in configuration.iter("primitive")
-        if primitive.get("type") == "exportfs"
-    ]
+    primitives = Resolver(configuration).primitives()
+    fsids = [primitive.parameters().get("fsid", "") for primitive in primitives if primitive.agent_type == "exportfs"]
     return max((parse_digits(fsid) for fsid in fsids if fsid.isdecimal()), default=0) + 1
 
 

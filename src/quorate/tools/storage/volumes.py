@@ -12,7 +12,7 @@ import secrets
 from collections.abc import Callable, Collection, Mapping, Sequence
 
 from quorate.model.cib.document import Element
-from quorate.model.cib.nvpairs import literal_parameters
+from quorate.model.cib.resolved import resolve_resource
 from quorate.model.patterns import lazy_pattern
 from quorate.model.storage_sets import NfsShare
 from quorate.tools.monitor.storage_sets import StorageSetState
@@ -96,7 +96,7 @@ def iscsi_export_definition(
     """Return the crm shell commands that export a new volume by iSCSI. `sibling_export` is the export resource of
     another volume of the set.
     """
-    parameters: Mapping[str, str] = literal_parameters(sibling_export)
+    parameters: Mapping[str, str] = resolve_resource(sibling_export).parameters()
     extra_parameters = [
         f"{name}={parameters[name]}" for name in _INHERITED_PARAMETERS if parameters.get(name)
     ] + layout.strict_names_parameter(volume.name, *nodes)
@@ -202,4 +202,4 @@ def _resource_parameters(staged: StagedCib, resource: str) -> dict[str, str]:
     element: Element | None = staged.cib.find_id(resource)
     if element is None:
         raise refusal_error(f"{resource} is not in the configuration any more", Exit.NOSUCH)
-    return literal_parameters(element)
+    return resolve_resource(element).parameters()

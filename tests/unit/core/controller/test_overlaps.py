@@ -49,8 +49,8 @@ def test_the_starts_of_a_failover_read_the_configuration_once(monkeypatch: pytes
         boot_ids=(),
         incarnation=1,
     )
-    cib, walks, index_class = cib_with(resources=RESOURCES), [], overlap.IdIndex
-    monkeypatch.setattr(overlap, "IdIndex", lambda element: walks.append(element) or index_class(element))
+    cib, walks, resolver_class = cib_with(resources=RESOURCES), [], overlap.Resolver
+    monkeypatch.setattr(overlap, "Resolver", lambda element: walks.append(element) or resolver_class(element))
     web, db = (failover_record(start_result(name), situation, cib, WALL) for name in ("web", "db"))
     assert web is not None and (web.name, web.value, db) == ("#failed-over-web", str(WALL), None)
     assert len(walks) == 1

@@ -8,13 +8,14 @@ from collections.abc import Callable
 import pytest
 from lxml import etree
 
+from quorate.core.quorum.stop_timeouts import longest_configured_stop_ms
 from quorate.model.cib import Cib, Operation, apply
 from quorate.model.cib.document import CONFIGURATION_SECTIONS, parse_fragment
 from quorate.model.cib.edit import Edit
 from quorate.model.cib.fencing_needs import fencing_needs
-from quorate.model.cib.overlap import cached_overlap_declarations
+from quorate.model.cib.overlap import cached_overlap_declarations, overlap_sections
 from quorate.model.cib.remotes import remote_names, remote_nodes
-from quorate.model.fencing.configuration import configured_agents, read_devices
+from quorate.model.fencing.configuration import configured_agents, has_enabled_device, read_devices
 
 AGENTS = (
     'class="ocf" provider="pacemaker" type="remote"',
@@ -55,10 +56,6 @@ def random_operation(rng: random.Random) -> Operation:
     return Operation(kind=kind, section=section, xml=xml.encode(), allow_create=True)
 
 
-def has_devices(cib: Cib) -> bool:
-    return bool(read_devices(cib))
-
-
 def section_reader(name: str) -> Callable[[Cib], tuple[bytes, ...]]:
     return lambda cib: tuple(etree.tostring(section) for section in cib.configuration.iterchildren(name))
 
@@ -70,11 +67,13 @@ def cached_values(cib: Cib) -> list[object]:
     return [
         *(cib.derived(read, name) for name, read in SECTION_READERS.items()),
         remote_names(cib),
+        read_devices(cib),
+        longest_configured_stop_ms(cib),
         cached_overlap_declarations(cib),
         fencing_needs(cib),
         cib.derived(remote_nodes, "resources"),
         cib.derived(configured_agents, "resources"),
-        cib.derived(has_devices, "resources", "rsc_defaults"),
+        cib.derived(has_enabled_device, *overlap_sections(cib)),
     ]
 
 

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from quorate.model.cib import Cib
+from quorate.model.cib.old_defaults import old_default_sets, old_defaults
 from quorate.model.migration.configuration import build_first_cib, configuration_differences
 from quorate.model.migration.members import ImportedNode
-from quorate.model.migration.old_defaults import old_default_sets, old_defaults
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import capturing_invocation
 from tests import build

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.model.cib.nvpairs import literal_parameters
+from quorate.model.cib.resolved import resolve_resource
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import capturing_invocation
 from quorate.tools.shell import cloned_addresses
@@ -50,7 +50,7 @@ def test_the_parameters_are_mapped(desk: Desk) -> None:
     parameters = "nic=eth0:web cidr_netmask=255.255.255.0 mac=01:00:5e:00:00:01 clusterip_hash=sourceip arp_count=3"
     done = desk.shell.configure(VIP.replace(" op ", f" {parameters} op "), CLONE)
     assert done.code == 0 and "(dropped: arp_count)" in done.out
-    assert literal_parameters(done.find(".//primitive[@id='vip']")) == {
+    assert resolve_resource(done.find(".//primitive[@id='vip']")).parameters() == {
         "ip": "10.0.0.100",
         "nic": "eth0",
         "cidr_netmask": "24",

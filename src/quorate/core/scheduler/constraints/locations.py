@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from quorate.model.cib import update_marks
 from quorate.model.posix import PatternError, compile_pattern
-from quorate.model.rules import RuleInput, evaluate_rule
+from quorate.model.rules import evaluate_rule, rule_score
 from quorate.model.sentences import say
 from quorate.model.values import is_true, parse_score
 
@@ -149,19 +149,10 @@ def _add_rule_location(
 ) -> None:
     location = add_location(ws, constraint_id, rsc, discovery)
     location.role = _parse_location_role(ws, rule.get("role"), constraint_id)
-    attribute = rule.get("score-attribute")
-    fixed_score = parse_score(rule.get("score"), 0)
     for node in ws.nodes:
-        rule_input = RuleInput(
-            now=ws.now,
-            node_attributes=node.attributes,
-            pattern_match=match,
-            meta_attributes=rsc.meta,
-            parameters=parameters(ws, rsc, node),
-            resource_class=rsc.agent_class or None,
-            resource_provider=rsc.agent_provider,
-            resource_type=rsc.agent_type or None,
-        )
+        rule_input = rsc.definition.rule_input(node.attributes)
+        rule_input.pattern_match, rule_input.meta_attributes = match, rsc.meta
+        rule_input.parameters = parameters(ws, rsc, node)
         is_met = evaluate_rule(rule, rule_input)
         if rule_input.problems:  # An invalid condition is false, as in Pacemaker, so a ban with one bans no node.
             if node is ws.nodes[0]:
@@ -174,16 +165,8 @@ def _add_rule_location(
                     "error",
                 )
         ws.request_recheck(rule_input.next_change)
-        if not is_met:
-            continue
-        if attribute is not None:
-            name = attribute if match is None else match.expand(attribute)
-            score = parse_score(node.attributes.get(name), 0)
-        else:
-            score = fixed_score
-        if score is None:
-            continue
-        location.scores[node.index] = score
+        if is_met and (score := rule_score(rule, rule_input)) is not None:
+            location.scores[node.index] = score
 
 
 def add_location(

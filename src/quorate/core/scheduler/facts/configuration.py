@@ -7,7 +7,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from quorate.model.cib.overlap import overlap_declarations
-from quorate.model.migration.old_defaults import old_default_sets
+from quorate.model.cib.resolved import guest_node_name
 from quorate.model.options import check_resource_option
 from quorate.model.sentences import say
 from quorate.model.time import parse_interval_ms
@@ -17,7 +17,7 @@ from ..working_set import NodeKind, QuorumPolicy, Resource, ResourceVariant, Wor
 from . import options
 from .bundles import unpack_bundle
 from .nodes import add_node, unpack_nodes
-from .resources import KIND_OF_TAG, discard_resource, guest_node_name, unpack_resource
+from .resources import KIND_OF_TAG, discard_resource, unpack_resource
 
 if TYPE_CHECKING:
     from lxml import etree
@@ -33,10 +33,7 @@ def unpack_configuration(ws: WorkingSet) -> None:
     ws.has_quorum = is_true(ws.cib.get("have-quorum"), False)
     if ws.quorum_policy is QuorumPolicy.FENCE and not (ws.has_quorum or is_true(ws.cib.get("no-quorum-panic"), False)):
         ws.quorum_policy = QuorumPolicy.STOP
-    for tag, target in (("rsc_defaults", "resource_defaults"), ("op_defaults", "op_defaults")):
-        element = configuration.find(tag)
-        meta_sets = [child for child in element if child.tag == "meta_attributes"] if element is not None else []
-        setattr(ws, target, [*meta_sets, *old_default_sets(ws.cib, tag)])
+    ws.has_op_defaults = bool(options.resolver_of(ws).defaults("op_defaults").sets)
     unpack_nodes(ws, configuration.find("nodes"))
     resources = configuration.find("resources")
     ws.enable_unfencing = any(
@@ -66,16 +63,9 @@ def _warn_about_missing_fence_device(ws: WorkingSet) -> None:
         ws.warn("no-fencing-device", say("overlap.needs-device", resources=tuple(waiting_ids)), level="error")
 
 
-def _is_connection(primitive: etree._Element) -> bool:
-    return (
-        primitive.get("type") == "remote"
-        and primitive.get("provider") == "pacemaker"
-        and (primitive.get("class") == "ocf")
-    )
-
-
 def _create_remote_nodes(ws: WorkingSet, resources: etree._Element) -> None:
     """Create a node for each remote connection and guest that the resources define. Bundles create their own nodes."""
+    resolver = options.resolver_of(ws)
     for element in resources:
         primitives: list[etree._Element] = (
             [element]
@@ -83,7 +73,8 @@ def _create_remote_nodes(ws: WorkingSet, resources: etree._Element) -> None:
             else (list(element.iter("primitive")) if element.tag == "group" else [])
         )
         for primitive in primitives:
-            name = primitive.get("id") if _is_connection(primitive) else guest_node_name(primitive)
+            is_connection = resolver.resource(primitive).is_remote_connection
+            name = primitive.get("id") if is_connection else guest_node_name(primitive)
             if name and name not in ws.node_by_name:
                 add_node(ws, name, name, NodeKind.REMOTE)
                 ws.have_remote_nodes = True
@@ -100,10 +91,8 @@ def _unpack_tags(ws: WorkingSet, tags: etree._Element | None) -> None:
 
 
 def _unpack_resources(ws: WorkingSet, resources: etree._Element) -> None:
-    templates = {str(element.get("id")): element for element in resources if element.tag == "template"}
-    for name in templates:
-        ws.templates.setdefault(name, [])
-    ws.stage_cache["templates"] = templates
+    for template in resources.iterchildren("template"):
+        ws.templates.setdefault(str(template.get("id")), [])
     guest_connections: list[etree._Element] = []
     # `unpack_resource` appends the connections that `remote-node` meta attributes imply
     ws.stage_cache["implied"] = guest_connections

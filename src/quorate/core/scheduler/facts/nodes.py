@@ -9,13 +9,13 @@ import re
 from typing import TYPE_CHECKING
 
 from quorate.model.cib.bundles import OLD_MEMBERS_ATTRIBUTE
+from quorate.model.cib.resolved import builtin_node_attributes
 from quorate.model.cib.status_marks import PENDING_ORIGIN
-from quorate.model.rules import RuleInput
 from quorate.model.sentences import say
 from quorate.model.values import parse_digits, parse_score
 
 from ..working_set import BundleInfo, Node, NodeKind, Role, WorkingSet
-from .options import attribute_sets_of
+from .options import resolver_of
 
 if TYPE_CHECKING:
     from lxml import etree
@@ -36,18 +36,11 @@ def add_node(ws: WorkingSet, node_id: str, name: str, kind: NodeKind, score: int
     ws.node_by_name[name] = node
     ws.node_by_id.setdefault(node_id, node)
     node.unclean = ws.startup_fencing and ws.fencing_enabled if kind is NodeKind.CLUSTER else False
-    attributes = node.attributes
-    attributes["#uname"] = name
-    attributes["#id"] = node_id
-    attributes["#kind"] = "cluster" if kind is NodeKind.CLUSTER else "remote"
-    node.is_dc = kind is NodeKind.CLUSTER and node_id == ws.cib.get("dc-uuid")
+    is_remote = kind is not NodeKind.CLUSTER
+    node.attributes.update(builtin_node_attributes(ws.cib, name, node_id, is_remote, ws.options.cluster_name))
+    node.is_dc = node.attributes["#is_dc"] == "true"
     if node.is_dc:
         ws.dc = node
-    attributes["#is_dc"] = "true" if node.is_dc else "false"
-    cluster_name = ws.options.cluster_name
-    if cluster_name:
-        attributes["#cluster-name"] = cluster_name
-        attributes.setdefault("#site-name", cluster_name)
     return node
 
 
@@ -58,8 +51,9 @@ def _set_site_name(ws: WorkingSet, node: Node) -> None:
 
 
 def read_node_attributes(ws: WorkingSet, node: Node, element: etree._Element, overwrite: bool) -> None:
-    rule_input = RuleInput(now=ws.now, node_attributes=node.attributes)
-    attribute_sets_of(ws, element, "instance_attributes").merge(node.attributes, rule_input, ws, overwrite)
+    resolver = resolver_of(ws)
+    sets = resolver.sets(element, "instance_attributes")
+    resolver.merge(sets, node.attributes, resolver.rule_input(node.attributes), overwrite)
     _set_site_name(ws, node)
 
 
@@ -79,8 +73,8 @@ def unpack_nodes(ws: WorkingSet, nodes: etree._Element | None) -> None:
             continue
         node = add_node(ws, node_id, name, kind, parse_score(element.get("score"), 0) or 0)
         read_node_attributes(ws, node, element, False)
-        rule_input = RuleInput(now=ws.now, node_attributes=node.attributes)
-        attribute_sets_of(ws, element, "utilization").merge(node.utilization, rule_input, ws)
+        resolver = resolver_of(ws)
+        resolver.merge(resolver.sets(element, "utilization"), node.utilization, resolver.rule_input(node.attributes))
 
 
 # Some scheduling, such as that of guest connections, differs between quorate and Pacemaker. A CIB from Pacemaker is

@@ -8,11 +8,10 @@ import enum
 from typing import TYPE_CHECKING
 
 from quorate.model.cib.digests import parameters_digest
-from quorate.model.rules import RuleInput
+from quorate.model.cib.resolved import ResolvedOperation
 from quorate.model.secrets import MASKED
 from quorate.model.sentences import say
 from quorate.model.time import parse_interval_ms, parse_moment
-from quorate.model.values import is_true
 
 from ..working_set import (
     DEFAULT_TIMEOUT_MS,
@@ -26,7 +25,6 @@ from ..working_set import (
     WorkingSet,
 )
 from ..working_set.parts import current_node
-from .options import AttributeSets, attribute_sets_of
 from .resource_options import parameters, parse_role
 
 if TYPE_CHECKING:
@@ -47,19 +45,8 @@ _ON_FAIL = {
 }
 
 
-def read_operation(op: etree._Element) -> ConfiguredOperation:
-    interval_ms = max(0, parse_interval_ms(op.get("interval"), 0) or 0)
-    return ConfiguredOperation(op, op.get("name"), interval_ms, _is_enabled(op), parse_role(op.get("role")))
-
-
-def _is_enabled(op: etree._Element) -> bool:
-    text = op.get("enabled")
-    if text is None and len(op):
-        for pair in op.iter("nvpair"):
-            if pair.get("name") == "enabled":
-                text = pair.get("value")
-                break
-    return is_true(text, True)
+def read_operation(op: ResolvedOperation) -> ConfiguredOperation:
+    return ConfiguredOperation(op.xml, op.name or None, op.interval_ms, op.is_enabled, parse_role(op.xml.get("role")))
 
 
 def find_configured_operation(
@@ -70,18 +57,6 @@ def find_configured_operation(
         if op.name == task and op.interval_ms == interval_ms and (include_disabled or op.enabled):
             return op
     return None
-
-
-def _config_for(rsc: Resource, task: str, interval_ms: int) -> ConfiguredOperation | None:
-    config = find_configured_operation(rsc, task, interval_ms, True)
-    if config is None and interval_ms == 0 and task in ("migrate_to", "migrate_from"):
-        config = find_configured_operation(rsc, "migrate", 0)
-    return config
-
-
-def _shortest_monitor(rsc: Resource) -> ConfiguredOperation | None:
-    monitors = (op for op in rsc.configured_operations if op.name == "monitor" and op.enabled and op.interval_ms > 0)
-    return min(monitors, key=lambda op: op.interval_ms, default=None)
 
 
 def operation_settings(
@@ -111,7 +86,7 @@ def _has_default_settings(ws: WorkingSet, rsc: Resource, task: str, interval_ms:
     return (
         task in ("start", "stop", "promote")
         and interval_ms == 0
-        and not ws.op_defaults
+        and not ws.has_op_defaults
         and find_configured_operation(rsc, task, 0, True) is None
         and rsc.container is None
         and not rsc.is_fencing_device
@@ -120,41 +95,16 @@ def _has_default_settings(ws: WorkingSet, rsc: Resource, task: str, interval_ms:
 
 
 def _read_settings(ws: WorkingSet, rsc: Resource, node: Node | None, task: str, interval_ms: int) -> OperationSettings:
-    configured = _config_for(rsc, task, interval_ms)
-    config = configured.xml if configured is not None else None
+    configured = rsc.definition.find_operation(task, interval_ms)
     is_probe = task == "monitor" and interval_ms == 0
-    meta: dict[str, str] = {}
-    rule_input = RuleInput(
-        now=ws.now,
-        resource_class=rsc.agent_class or None,
-        resource_provider=rsc.agent_provider,
-        resource_type=rsc.agent_type or None,
-        operation=task,
-        operation_interval_ms=interval_ms,
-    )
-    if config is not None:
-        if len(config):
-            attribute_sets_of(ws, config, "meta_attributes").merge(meta, rule_input, ws)
-        for name, value in config.attrib.items():
-            if name != "id":
-                meta[str(name)] = str(value)
-    if is_probe and "timeout" not in meta:
-        monitor = _shortest_monitor(rsc)
-        if monitor is not None and monitor.xml.get("timeout") is not None:
-            meta["timeout"] = str(monitor.xml.get("timeout"))
-    if ws.op_defaults:
-        defaults = ws.stage_cache.get("op_defaults")
-        if defaults is None:
-            defaults = ws.stage_cache["op_defaults"] = AttributeSets(ws, ws.op_defaults)
-        defaults.merge(meta, rule_input, ws)
-    meta.pop("id", None)
+    meta = rsc.definition.operation_meta(task, interval_ms)
     if interval_ms > 0:
         meta["interval"] = str(interval_ms)
     else:
         meta.pop("interval", None)
     settings = OperationSettings(meta=meta)
-    if config is not None and len(config):
-        attribute_sets_of(ws, config, "instance_attributes").merge(settings.parameters, rule_input, ws)
+    if configured is not None:
+        settings.parameters = rsc.definition.operation_parameters(configured, task)
     timeout = parse_interval_ms(meta.get("timeout"), None)
     if rsc.is_fencing_device and (task in ("start",) or is_probe):
         device_timeout = parameters(ws, rsc, node).get("pcmk_monitor_timeout")
@@ -194,7 +144,7 @@ def _set_on_fail(
     interval_ms: int,
     meta: dict[str, str],
     settings: OperationSettings,
-    config: ConfiguredOperation | None,
+    config: ResolvedOperation | None,
 ) -> None:
     _check_on_fail(ws, rsc, task, meta, config)
     text = meta.get("on-fail")
@@ -243,7 +193,7 @@ def _check_on_fail(
     rsc: Resource,
     task: str,
     meta: dict[str, str],
-    config: ConfiguredOperation | None,
+    config: ResolvedOperation | None,
 ) -> None:
     """Remove an on-fail value that is invalid for the operation, so that the default applies, and fill in implied
     values.
@@ -257,9 +207,9 @@ def _check_on_fail(
     elif task == "demote" and text is None:
         # A demote inherits on-fail from the recurring monitor of the promoted role; from the last one if there are
         # several.
-        for op in rsc.configured_operations:
+        for op in rsc.definition.operations:
             policy = op.xml.get("on-fail")
-            if policy is not None and policy.lower() != "demote" and _is_promoted_monitor(op) and op.enabled:
+            if policy is not None and policy.lower() != "demote" and _is_promoted_monitor(op) and op.is_enabled:
                 meta["on-fail"] = policy
     elif (
         text is not None
@@ -270,8 +220,8 @@ def _check_on_fail(
         del meta["on-fail"]
 
 
-def _is_promoted_monitor(op: ConfiguredOperation) -> bool:
-    return op.name == "monitor" and op.interval_ms > 0 and op.role is Role.PROMOTED
+def _is_promoted_monitor(op: ResolvedOperation) -> bool:
+    return op.name == "monitor" and op.interval_ms > 0 and op.role == "Promoted"
 
 
 # History entries carry digests of the operation's parameters. They show whether the configuration has changed since it

@@ -1,4 +1,4 @@
-"""Copies the cluster options into the working set, computes node health, and evaluates attribute sets.
+"""Copies the cluster options into the working set, computes node health, and reports problems of attribute sets.
 
 `model.options.reading` decides how the cluster options are parsed.
 """
@@ -6,11 +6,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from functools import partial
 from typing import TYPE_CHECKING
 
+from quorate.model.cib.resolved import Resolver
 from quorate.model.options import read_options
-from quorate.model.rules import IdIndex, NvpairSets, RuleInput
+from quorate.model.rules import NvpairSets, RuleInput
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.values import INFINITY, clamp_score, parse_score
 
@@ -102,36 +102,41 @@ def update_node_health(ws: WorkingSet) -> None:
 
 def resolve_id_ref(ws: WorkingSet, element: etree._Element) -> etree._Element | None:
     """Return the element that an id-ref refers to, or the element itself if it has no id-ref."""
-    reference = element.get("id-ref")
-    if reference is None:
-        return element
-    index: IdIndex | None = ws.stage_cache.get("ids")
-    if index is None:
-        index = ws.stage_cache["ids"] = IdIndex(ws.cib)
-    target = index.find(reference, str(element.tag))
-    if target is None:
-        ws.warn("id-ref", say("warnings.id-ref", reference=reference, element=str(element.tag)), element.get("id"))
-    return target
+    return resolver_of(ws).follow(element)
 
 
-class AttributeSets(NvpairSets):
-    """Sets of nvpairs whose id-refs are resolved in a working set."""
+def resolver_of(ws: WorkingSet) -> Resolver:
+    """Return the reader of the working set's configuration."""
+    if "resolver" not in ws.stage_cache:
+        ws.stage_cache["resolver"] = _ReportingResolver(ws)
+    resolver: Resolver = ws.stage_cache["resolver"]
+    return resolver
 
-    __slots__ = ()
 
-    def __init__(self, ws: WorkingSet, blocks: Iterable[etree._Element], first_id: str | None = None) -> None:
-        super().__init__(blocks, partial(resolve_id_ref, ws), first_id)
+class _ReportingResolver(Resolver):
+    """Records broken references, invalid rules and the next change of a rule in the working set."""
+
+    def __init__(self, ws: WorkingSet) -> None:
+        super().__init__(ws.cib, ws.now)
+        self._ws = ws
+
+    def follow(self, element: etree._Element) -> etree._Element | None:
+        reference = element.get("id-ref")
+        if reference is None:
+            return element
+        target = super().follow(element)
+        if target is None:
+            message = say("warnings.id-ref", reference=reference, element=str(element.tag))
+            self._ws.warn("id-ref", message, element.get("id"))
+        return target
 
     def merge(
-        self, values: dict[str, str], rule_input: RuleInput | None, ws: WorkingSet, overwrite: bool = False
+        self, sets: NvpairSets, values: dict[str, str], context: RuleInput | None, overwrite: bool = False
     ) -> None:
-        """Put the sets' values into `values`, as `apply` does. Record the rules' problems and their next change time in
-        the working set.
-        """
-        self.apply(values, rule_input, overwrite)
-        if self.has_rules and rule_input is not None:
-            ws.request_recheck(rule_input.next_change)
-            _report_rule_problems(ws, rule_input.problems)
+        sets.apply(values, context, overwrite)
+        if sets.has_rules and context is not None:
+            self._ws.request_recheck(context.next_change)
+            _report_rule_problems(self._ws, context.problems)
 
 
 def _report_rule_problems(ws: WorkingSet, problems: Iterable[LocalizedText]) -> None:
@@ -141,8 +146,3 @@ def _report_rule_problems(ws: WorkingSet, problems: Iterable[LocalizedText]) -> 
         if problem not in reported_problems:
             reported_problems.add(problem)
             ws.warn("rule", say("warnings.rule", problem=problem), level="error")
-
-
-def attribute_sets_of(ws: WorkingSet, element: etree._Element, tag: str, first_id: str | None = None) -> AttributeSets:
-    """Return the attribute sets among the children of `element` that have this tag."""
-    return AttributeSets(ws, element.iterchildren(tag), first_id)

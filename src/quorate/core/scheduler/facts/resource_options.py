@@ -1,24 +1,14 @@
-"""Reads a resource's meta attributes by precedence (its own, its parent's, the defaults), and decodes them into its
-fields.
-
-It also evaluates the resource's instance attributes.
-"""
+"""Decodes a resource's meta attributes into its fields, and caches its parameters. `model.cib.resolved` reads both."""
 
 from __future__ import annotations
 
 from quorate.model.options import resource_option_value
-from quorate.model.rules import RuleInput
 from quorate.model.sentences import say
 from quorate.model.time import parse_interval_ms
 from quorate.model.values import INFINITY, is_true, parse_score
 
 from ..working_set import MultipleActive, Node, QuorumPolicy, Requires, Resource, ResourceVariant, Role, WorkingSet
-from .options import AttributeSets, attribute_sets_of
 
-NEW_META_NAME_BY_OLD = {
-    "master-max": "promoted-max",
-    "master-node-max": "promoted-node-max",
-}
 _REQUIRES = {requires.name.lower(): requires for requires in Requires}
 ROLE_BY_NAME = {
     "stopped": Role.STOPPED,
@@ -34,30 +24,6 @@ def parse_role(text: str | None) -> Role:
     if text is None:
         return Role.UNKNOWN
     return ROLE_BY_NAME.get(text.lower(), Role.UNKNOWN)
-
-
-def read_meta(ws: WorkingSet, rsc: Resource) -> None:
-    """Set `rsc.meta` from the resource's own meta attributes, then its parent's, then the defaults."""
-    meta: dict[str, str] = {}
-    rule_input = RuleInput(
-        now=ws.now,
-        resource_class=rsc.agent_class or None if rsc.kind is ResourceVariant.PRIMITIVE else None,
-        resource_provider=rsc.agent_provider,
-        resource_type=rsc.agent_type or None,
-    )
-    attribute_sets_of(ws, rsc.xml, "meta_attributes").merge(meta, rule_input, ws)
-    if rsc.parent is not None:
-        for name, value in rsc.parent.meta.items():
-            meta.setdefault(name, value)
-    if ws.resource_defaults:
-        defaults = ws.stage_cache.get("rsc_defaults")
-        if defaults is None:
-            defaults = ws.stage_cache["rsc_defaults"] = AttributeSets(ws, ws.resource_defaults)
-        defaults.merge(meta, rule_input, ws)
-    for old_name, new_name in NEW_META_NAME_BY_OLD.items():
-        if old_name in meta and new_name not in meta:
-            meta[new_name] = meta[old_name]
-    rsc.meta = meta
 
 
 def apply_meta(ws: WorkingSet, rsc: Resource) -> None:
@@ -77,12 +43,7 @@ def apply_meta(ws: WorkingSet, rsc: Resource) -> None:
     rsc.priority = meta_score("priority", 0)
     rsc.critical = resource_option_value("critical", meta.get("critical")) is True
     rsc.notify = is_true(meta.get("notify"))
-    rsc.is_remote_connection = (
-        rsc.kind is ResourceVariant.PRIMITIVE
-        and rsc.agent_class == "ocf"
-        and rsc.agent_provider == "pacemaker"
-        and rsc.agent_type == "remote"
-    )
+    rsc.is_remote_connection = rsc.definition.is_remote_connection
     if rsc.is_remote_connection and "container" not in meta:
         rsc.migratable = is_true(meta.get("allow-migrate", "true"))
     else:
@@ -133,12 +94,8 @@ def apply_meta(ws: WorkingSet, rsc: Resource) -> None:
     if requested_role is not None:
         rsc.next_role = requested_role
         rsc.next_role_reason = "target-role"
-    sets = attribute_sets_of(ws, rsc.xml, "utilization")
-    if sets.sets:
-        pairs: dict[str, str] = {}
-        sets.merge(pairs, RuleInput(now=ws.now), ws)
-        for name, text in pairs.items():
-            rsc.utilization[name] = int(parse_score(text, 0) or 0)
+    for name, text in rsc.definition.own_values("utilization").items():
+        rsc.utilization[name] = int(parse_score(text, 0) or 0)
 
 
 def target_role(rsc: Resource) -> Role | None:
@@ -197,22 +154,8 @@ def parameters(ws: WorkingSet, rsc: Resource, node: Node | None) -> dict[str, st
     cached = rsc.parameter_cache.get(key)
     if cached is not None:
         return cached
-    values: dict[str, str] = {}
-    depends_on_node = False
-    rule_input = RuleInput(
-        now=ws.now,
-        node_attributes=node.attributes if node is not None else None,
-        resource_class=rsc.agent_class or None,
-        resource_provider=rsc.agent_provider,
-        resource_type=rsc.agent_type or None,
-    )
-    ancestor: Resource | None = rsc
-    while ancestor is not None:
-        sets = attribute_sets_of(ws, ancestor.xml, "instance_attributes")
-        depends_on_node = depends_on_node or sets.has_rules
-        sets.merge(values, rule_input, ws)
-        ancestor = ancestor.parent
-    if not depends_on_node:
+    values = rsc.definition.parameters_for(node.attributes if node is not None else None)
+    if not rsc.definition.has_parameter_rules:
         rsc.parameters_vary = False
         key = -1
     rsc.parameter_cache[key] = values

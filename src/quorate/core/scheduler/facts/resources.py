@@ -7,14 +7,14 @@ from copy import deepcopy
 from lxml import etree
 
 from quorate.model.cib.bundles import INSTANCES_MAX
-from quorate.model.rules import RuleInput
+from quorate.model.cib.resolved import ResolvedResource, guest_node_name
 from quorate.model.sentences import say
 from quorate.model.values import is_true, parse_score
 
-from ..working_set import CloneInfo, Resource, ResourceVariant, Role, WorkingSet
+from ..working_set import CloneInfo, Resource, ResourceVariant, WorkingSet
 from .operations import read_operation
-from .options import attribute_sets_of, resolve_id_ref
-from .resource_options import apply_meta, parse_role, read_meta
+from .options import resolver_of
+from .resource_options import apply_meta
 
 KIND_OF_TAG = {
     "primitive": ResourceVariant.PRIMITIVE,
@@ -25,16 +25,6 @@ KIND_OF_TAG = {
 }
 
 
-def guest_node_name(primitive: etree._Element) -> str | None:
-    """Return the name of the guest node that a primitive provides (its `remote-node` meta attribute), or None."""
-    for attribute_set in primitive:
-        if attribute_set.tag == "meta_attributes":
-            for pair in attribute_set.iter("nvpair"):
-                if pair.get("name") == "remote-node":
-                    return pair.get("value")
-    return None
-
-
 def _guest_connection_xml(ws: WorkingSet, element: etree._Element) -> etree._Element | None:
     """Return the element for the implicit connection to the guest node that `element` provides, or None."""
     name = guest_node_name(element)
@@ -42,8 +32,7 @@ def _guest_connection_xml(ws: WorkingSet, element: etree._Element) -> etree._Ele
         return None
     if ws.resource_by_id.get(name) is not None:
         return None
-    meta: dict[str, str] = {}
-    attribute_sets_of(ws, element, "meta_attributes").merge(meta, RuleInput(now=ws.now), ws)
+    meta = resolver_of(ws).values(element, "meta_attributes")
     return remote_connection_xml(
         name,
         element.get("id") or "",
@@ -95,46 +84,25 @@ def remote_connection_xml(
     return primitive
 
 
-def _op_identity(op: etree._Element) -> tuple[str | None, Role]:
-    """Return an operation's name and role. A resource's own operation overrides a template's operation with the same
-    pair.
-    """
-    role = parse_role(op.get("role"))
-    return op.get("name"), Role.UNKNOWN if role in (Role.STARTED, Role.UNPROMOTED) else role
-
-
-def _expand_template(ws: WorkingSet, element: etree._Element) -> etree._Element | None:
-    name = element.get("template")
-    if name is None:
-        return element
-    template = ws.stage_cache["templates"].get(name)
+def _expand_template(ws: WorkingSet, definition: ResolvedResource, name: str) -> etree._Element | None:
+    """Return a primitive's XML together with what it takes from the template `name`, as the tools show it."""
+    template = definition.template
     if template is None:
-        ws.warn(
-            "no-template", say("warnings.no-template", resource=str(element.get("id")), template=name), level="error"
-        )
+        ws.warn("no-template", say("warnings.no-template", resource=definition.id, template=name), level="error")
         return None
-    merged_element = deepcopy(element)
+    merged_element = deepcopy(definition.xml)
     for key, value in template.attrib.items():
         if key not in ("id", "description"):
             merged_element.set(key, value)
-    own_ops = {_op_identity(op) for op in element.iterfind("operations/op")}
-    operations = merged_element.find("operations")
-    inherited_count = 0  # The template's sets are inserted before the resource's own; the later set wins.
-    for child in template:
-        if child.tag == "operations":
-            template_operations = deepcopy(child)
-            for op in list(template_operations):
-                if _op_identity(op) in own_ops:
-                    template_operations.remove(op)
-            if operations is None:
-                merged_element.append(template_operations)
-            else:
-                for op in list(template_operations):
-                    operations.append(op)
+    for position, child in enumerate(child for child in template if child.tag != "operations"):
+        merged_element.insert(position, deepcopy(child))
+    for inherited in template.iterchildren("operations"):
+        operations = merged_element.find("operations")
+        if operations is None:
+            merged_element.append(deepcopy(inherited))
         else:
-            merged_element.insert(inherited_count, deepcopy(child))
-            inherited_count += 1
-    ws.templates.setdefault(name, []).append(str(element.get("id")))
+            operations.extend(deepcopy(op.xml) for op in definition.operations if op.xml.getparent() is inherited)
+    ws.templates.setdefault(name, []).append(definition.id)
     return merged_element
 
 
@@ -153,27 +121,27 @@ def unpack_resource(
     if not base_id or kind is None:
         ws.warn("resource-incomplete", say("warnings.without-id", element=str(element.tag)), level="error")
         return None
-    expanded_element = _expand_template(ws, element) if kind is ResourceVariant.PRIMITIVE else element
+    definition = ResolvedResource(resolver_of(ws), element, None if parent is None else parent.definition)
+    template_id = element.get("template") if kind is ResourceVariant.PRIMITIVE else None
+    expanded_element = element if template_id is None else _expand_template(ws, definition, template_id)
     if expanded_element is None:
         return None
     identifier = base_id if number is None else f"{base_id}:{number}"
-    rsc = Resource(len(ws.all_resources), kind, identifier, identifier, expanded_element)
+    rsc = Resource(len(ws.all_resources), kind, identifier, identifier, expanded_element, definition)
     rsc.parent = parent
     rsc.instance_number = -1 if number is None else number
     rsc.removed = removed
     if kind is ResourceVariant.PRIMITIVE:
-        rsc.agent_class = expanded_element.get("class") or ""
-        rsc.agent_provider = expanded_element.get("provider")
-        rsc.agent_type = expanded_element.get("type") or ""
-        if rsc.agent_class == "ocf" and not rsc.agent_provider:
-            rsc.agent_provider = "heartbeat"
-    read_meta(ws, rsc)
+        rsc.agent_class = definition.agent_class
+        rsc.agent_provider = definition.provider
+        rsc.agent_type = definition.agent_type
+    rsc.meta = definition.meta  # It is not copied, so that the instances of a clone inherit what is added to it.
     # The name of this removed resource now belongs to another resource.
     is_name_reused = removed and parent is None and identifier in ws.resource_by_id
     if identifier in ws.resource_by_id and not is_name_reused:
         ws.warn("resource-twice", say("warnings.resource-twice", resource=identifier), level="error")
         return None
-    rsc.configured_operations = [read_operation(op) for op in _operations(ws, expanded_element)]
+    rsc.configured_operations = [read_operation(op) for op in definition.operations]
     if kind is ResourceVariant.CLONE and element.tag == "master":
         rsc.meta["promotable"] = "true"
     rsc.promotable = kind is ResourceVariant.CLONE and is_true(rsc.meta.get("promotable"))
@@ -213,21 +181,6 @@ def discard_resource(ws: WorkingSet, rsc: Resource) -> None:
         ws.resources.remove(rsc)
     if rsc in ws.all_resources:
         ws.all_resources.remove(rsc)
-
-
-def _operations(ws: WorkingSet, element: etree._Element) -> list[etree._Element]:
-    ops: list[etree._Element] = []
-    for child in element:
-        if child.tag == "operations":
-            operations = resolve_id_ref(ws, child)
-            if operations is None:
-                continue
-            for op in operations:
-                if op.tag == "op":
-                    target = resolve_id_ref(ws, op)
-                    if target is not None:
-                        ops.append(target)
-    return ops
 
 
 def _unpack_group(ws: WorkingSet, rsc: Resource, element: etree._Element, number: int | None, removed: bool) -> None:
@@ -275,7 +228,7 @@ def _unpack_clone(ws: WorkingSet, rsc: Resource, element: etree._Element) -> boo
     clone_info.clone_min = meta_number("clone-min", 0)
     clone_info.ordered = is_true(meta.get("ordered"))
     clone_info.interleave = is_true(meta.get("interleave"))
-    rsc.unique = is_true(meta.get("globally-unique"), clone_info.clone_node_max > 1)
+    rsc.unique = rsc.definition.is_globally_unique
     if rsc.unique and any(
         primitive.get("class") not in (None, "ocf", "stonith") for primitive in child_xml.iter("primitive")
     ):

@@ -20,6 +20,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import msgspec
 
 from quorate.model.cib.overlap import OverlapDeclarations
+from quorate.model.cib.resolved import DEFAULT_TIMEOUT_MS as DEFAULT_TIMEOUT_MS
+from quorate.model.cib.resolved import ResolvedResource
 from quorate.model.node_names import ByNodeName
 from quorate.model.options import DEFAULT_CLUSTER_OPTIONS, ClusterOptions
 from quorate.model.sentences import LocalizedText
@@ -41,7 +43,6 @@ from .terms import Role as Role
 if TYPE_CHECKING:
     from lxml import etree
 
-DEFAULT_TIMEOUT_MS = 20_000
 _REMOTE = NodeKind.REMOTE  # A constant is faster to read than a member of an enumeration.
 
 
@@ -237,6 +238,7 @@ class Resource(msgspec.Struct, eq=False):
     id: str  # Unique in the working set: clone instances have the suffix ":N".
     history_id: str  # The ID in the status section and for agents. Anonymous instances have no suffix.
     xml: etree._Element  # The configured element, with its template applied.
+    definition: ResolvedResource
 
     parent: Resource | None = None
     children: list[Resource] = msgspec.field(default_factory=list)
@@ -480,8 +482,7 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
     placement_strategy: str = "default"
 
     recheck_at: int | None = None  # The wall-clock second at which the scheduler must run again.
-    resource_defaults: list[etree._Element] = msgspec.field(default_factory=list)
-    op_defaults: list[etree._Element] = msgspec.field(default_factory=list)
+    has_op_defaults: bool = False
 
     # constraints
     locations: list[Location] = msgspec.field(default_factory=list)

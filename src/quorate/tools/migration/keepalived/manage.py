@@ -17,7 +17,7 @@ from quorate.core.scheduler import schedule
 from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.cib import Cib, options_at
 from quorate.model.cib.document import Element
-from quorate.model.cib.nvpairs import literal_parameters
+from quorate.model.cib.resolved import resolve_resource
 from quorate.model.cib.status import get_attribute
 from quorate.model.migration.configuration import active_nodes_by_resource
 from quorate.model.migration.keepalived.resources import IMPORTED_META, IMPORTED_VALUE, NOTIFY_AGENT
@@ -54,7 +54,7 @@ def imported_groups(cib: Cib) -> list[ImportedGroup]:
         ImportedGroup(
             id=group.get("id", ""),
             ips={
-                member.get("id", ""): literal_parameters(member).get("ip", "")
+                member.get("id", ""): resolve_resource(member).parameters().get("ip", "")
                 for member in _members(group, ADDRESS_AGENT)
             },
             notify_ids=tuple(member.get("id", "") for member in _members(group, NOTIFY_AGENT)),
@@ -153,7 +153,10 @@ def failed_checks(cib: Cib) -> Iterator[str]:
     for clone in _imported(cib, "clone"):
         for primitive in clone.iterchildren("primitive"):
             for node in cib.configuration.iterfind("nodes/node"):
-                if get_attribute(cib, node.get("uname", ""), literal_parameters(primitive).get("name", "")) == "0":
+                if (
+                    get_attribute(cib, node.get("uname", ""), resolve_resource(primitive).parameters().get("name", ""))
+                    == "0"
+                ):
                     yield f"{primitive.get('id')} fails on {node.get('uname')}"
 
 

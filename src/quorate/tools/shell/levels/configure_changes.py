@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from lxml import etree
 
+from quorate.model.cib.resolved import resolve_resource
 from quorate.model.time import format_interval
 
 from ...failure import CommandFailed, Exit
@@ -171,10 +172,10 @@ def _apply_advised_timeouts(session: Session, primitive: ConfigObject) -> None:
 
     Fence devices are left unchanged, because the cluster has its own timeouts for them.
     """
-    if primitive.element.get("class") == "stonith":
+    resource = resolve_resource(primitive.element)
+    if resource.is_fence_device:
         return
-    template = find_object(session.staged.configuration, primitive.element.get("template") or "")
-    spec = agent_spec_of(template.element if template is not None else primitive.element)
+    spec = resource.agent
     metadata = session.staged.agent_registry.metadata(spec)
     if metadata is None:
         raise LanguageError(f"{primitive.id}: {spec} provides no metadata")
@@ -185,12 +186,11 @@ def _apply_advised_timeouts(session: Session, primitive: ConfigObject) -> None:
             op.set("timeout", format_interval(advised_action.timeout_ms))
     for name in ("start", "stop", "promote", "demote"):
         advised_action = metadata.action(name)
-        has_operation = operations is not None and any(op.get("name") == name for op in operations)
+        has_operation = resource.find_operation(name) is not None
         if advised_action is None or advised_action.timeout_ms is None or has_operation:
             continue
         operation = etree.Element("op", name=name, timeout=format_interval(advised_action.timeout_ms), interval="0")
         add_operation(session.staged.configuration, primitive.element, operation)
-        operations = primitive.element.find("operations")
 
 
 def _assist(session: Session, args: list[str]) -> int:

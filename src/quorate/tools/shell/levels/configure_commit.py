@@ -10,6 +10,7 @@ import difflib
 import os
 
 from quorate.model.cib.document import SCHEMA_DEFAULT
+from quorate.model.cib.resolved import resolve_resource
 from quorate.model.options import CLUSTER_OPTIONS_BY_NAME, option_value
 from quorate.model.options.cluster import pacemaker_default
 from quorate.model.values import is_true
@@ -18,7 +19,6 @@ from ...commands.cib import upgrade_schema
 from ...failure import CommandFailed, Exit
 from .. import completions
 from ..agent_checks import ConfigFinding
-from ..agents import agent_spec_of
 from ..configuration import DEFAULT_HIDDEN_PATTERNS
 from ..language.kinds import objects, sort_for_listing
 from ..language.lexer import LanguageError
@@ -237,28 +237,20 @@ def _validate_all(session: Session, args: list[str]) -> int:
             f"validate-all: there is no primitive {args[0]}"
             + did_you_mean(args[0], [obj.id for obj in session.staged.objects() if obj.keyword == "primitive"])
         )
-    element = resource.element
-    if element.get("template") is not None:
-        template = find_object(session.staged.configuration, element.get("template") or "")
-        element = template.element if template is not None else element
-    metadata = session.staged.agent_registry.metadata(agent_spec_of(element))
+    definition = resolve_resource(resource.element, session.call.now())
+    metadata = session.staged.agent_registry.metadata(definition.agent)
     if metadata is None or not metadata.has_action("validate-all"):
-        session.note(f"{agent_spec_of(element)} cannot check its parameters")
+        session.note(f"{definition.agent} cannot check its parameters")
         return 0
-    parameters = {
-        pair.get("name") or "": pair.get("value") or ""
-        for owner in (element, resource.element)
-        for pair in owner.iterfind("instance_attributes/nvpair")
-    }
     from ...commands import agent_actions
 
     call = agent_actions.AgentCall(
         action="validate",
-        standard=element.get("class") or "",
-        provider=element.get("provider"),
-        agent=element.get("type") or "",
+        standard=definition.agent_class,
+        provider=definition.provider,
+        agent=definition.agent_type,
         resource=resource.id,
-        parameters=parameters,
+        parameters=definition.parameters(session.backend.local_node() if definition.has_parameter_rules else None),
     )
     result = agent_actions.run_agent(call, session.call.environ, timeout_s=20)
     session.call.out.write(result.output)

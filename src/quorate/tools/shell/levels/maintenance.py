@@ -7,10 +7,10 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from quorate.model.cib import options_at
+from quorate.model.cib.resolved import resolve_resource
 from quorate.model.values import is_true
 
 from .. import completions
-from ..language.kinds import Element
 from ..language.lexer import LanguageError
 from ..session import Session
 from . import Command, Level
@@ -47,22 +47,14 @@ def _make_mode_setter(value: str) -> Callable[[Session, list[str]], int]:
     return run
 
 
-def _meta_attribute(element: Element, name: str) -> str | None:
-    pair = element.find(f"meta_attributes/nvpair[@name='{name}']")
-    return pair.get("value") if pair is not None else None
-
-
 def is_in_maintenance(session: Session, name: str) -> bool:
-    """Return True if the cluster is in maintenance mode, or the resource or one of its parents is in maintenance or
-    unmanaged.
-    """
-    element = require_resource(session, name).element
-    if options_at(session.cib(), session.call.now()).maintenance_mode:
-        return True
-    return any(
-        is_true(_meta_attribute(candidate, "maintenance"))
-        or not is_true(_meta_attribute(candidate, "is-managed"), True)
-        for candidate in (element, *element.iterancestors("group", "clone", "master", "bundle"))
+    """Return whether the cluster is in maintenance mode, or the resource is in maintenance or unmanaged."""
+    now = session.call.now()
+    meta = resolve_resource(require_resource(session, name).element, now).meta
+    return (
+        options_at(session.cib(), now).maintenance_mode
+        or is_true(meta.get("maintenance"))
+        or not is_true(meta.get("is-managed"), True)
     )
 
 

@@ -14,6 +14,7 @@ from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.cib import apply
 from quorate.model.cib.nvpairs import resource_location, set_pair
 from quorate.model.cib.overlap import OVERLAP_META, overlap_declarations
+from quorate.model.cib.resolved import resolve_resource
 from quorate.model.fencing.configuration import is_fence_device
 from quorate.model.node_names import is_same_name
 from quorate.model.options import RESOURCE_OPTIONS_BY_NAME
@@ -27,7 +28,7 @@ from ...commands.shared_addresses import SHARED_AGENT, agent_of, cloned_addresse
 from ...failure import CommandFailed, Exit
 from .. import completions
 from ..address_parameters import change_problems, parameter_problems
-from ..language.kinds import CLONE_TAGS, RESOURCE_TAGS, ConfigObject, Element, assign_ids, ids_in_use
+from ..language.kinds import RESOURCE_TAGS, ConfigObject, Element, assign_ids, ids_in_use
 from ..language.lexer import LanguageError
 from ..obscured import refuse_masks
 from ..session import Session
@@ -199,7 +200,7 @@ def _make_role_setter(role: str) -> Callable[[Session, list[str]], int]:
         if len(args) != 1:
             raise session.usage_error("promote|demote CLONE")
         clone = require_resource(session, args[0])
-        if not is_promotable(clone.element):
+        if not resolve_resource(clone.element, session.call.now()).is_promotable:
             raise LanguageError(f"{args[0]} is not a promotable clone")
         session.has_pending_change = True
         return session.run(
@@ -214,13 +215,6 @@ def _make_role_setter(role: str) -> Callable[[Session, list[str]], int]:
         )
 
     return run
-
-
-def is_promotable(element: Element) -> bool:
-    if element.tag == "master":
-        return True
-    pairs = element.iterfind("meta_attributes/nvpair[@name='promotable']")
-    return element.tag in CLONE_TAGS and any(is_true(pair.get("value")) for pair in pairs)
 
 
 def _parse_move_args(session: Session, args: list[str]) -> tuple[str, str | None, str | None, bool]:
@@ -473,7 +467,7 @@ def _trace(session: Session, args: list[str]) -> int:
                     pair = etree.SubElement(attribute_set, "nvpair", name=name)
                 pair.set("value", value)
         assign_ids(primitive.element, ids_in_use(staged.configuration))
-        agent_type = primitive.element.get("type") or ""
+        agent_type = resolve_resource(primitive.element).agent_type
     staged.commit(forced=True)
     session.info(
         f"the trace of {':'.join([args[0], *operation_args[:1]])} is written to {directory or TRACE_DIRECTORY + '/' + agent_type}"

@@ -10,10 +10,10 @@ from collections.abc import Iterator
 
 from lxml import etree
 
-from quorate.model.cib import Cib
-from quorate.model.cib.nvpairs import cluster_options_location, defaults_location, set_pair, values_at
-from quorate.model.cib.operations import Operation
-from quorate.model.cib.schema import schema_version
+from .document import Cib
+from .nvpairs import cluster_options_location, defaults_location, set_pair, values_at
+from .operations import Operation
+from .schema import schema_version
 
 NEW_LOCATION_BY_OLD_DEFAULT = {
     "default-resource-stickiness": ("rsc_defaults", "resource-stickiness"),
