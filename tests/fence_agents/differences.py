@@ -19,6 +19,8 @@ def expected_calls(agent: Agent, spelling: str, request: str, peer_calls: list[C
             calls = changed_calls
             reasons.append(reason)
 
+    if request.startswith("failed"):
+        change("no node fences itself", [call for call in calls if call.executor != call.get("nodename")])
     if agent.name in HELPERS and request in ("reboot", "failed reboot", "failed off"):
         change("an agent that cannot stop a node is not used alone", [])
     if request == "reboot by a level" and not agent.has_on:

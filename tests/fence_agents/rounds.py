@@ -89,7 +89,7 @@ def _own_target(agent: Agent) -> str:
     return agent.name.replace("_", "-")
 
 
-def _format_device(agent: Agent, spelling: str) -> str:
+def _format_device(agent: Agent, spelling: str, defaults: str) -> str:
     targets = (*NODES, LEVEL_TARGET, _own_target(agent))
     hosts = {
         "list": {"pcmk_host_list": " ".join(targets)},
@@ -97,6 +97,8 @@ def _format_device(agent: Agent, spelling: str) -> str:
         "plug": {"pcmk_host_list": ",".join(targets), "plug": "7"},
     }[spelling]
     common = {"ip": agent.name, "password": "a=b", "pcmk_reboot_retries": "1", "pcmk_off_retries": "1"}
+    # Pacemaker notices a change of `provides` only together with a changed parameter.
+    common["username"] = "unfencer" if defaults else "fencer"
     return build.device(f"{agent.name}-{spelling}", agent.name, **common, **hosts)
 
 
@@ -107,7 +109,7 @@ def _format_configuration(agents: list[Agent], spelling: str, defaults: str) -> 
     return (
         '<configuration><crm_config><cluster_property_set id="options">'
         '<nvpair id="unthrottled" name="load-threshold" value="10000%"/></cluster_property_set></crm_config>'
-        f"<nodes>{nodes}</nodes><resources>{''.join(_format_device(agent, spelling) for agent in agents)}</resources>"
+        f"<nodes>{nodes}</nodes><resources>{''.join(_format_device(agent, spelling, defaults) for agent in agents)}</resources>"
         '<constraints><rsc_location id="home" rsc-pattern="fence" node="n1" score="100"/></constraints>'
         f"<fencing-topology>{level}</fencing-topology><rsc_defaults>{defaults}</rsc_defaults></configuration>"
     )
