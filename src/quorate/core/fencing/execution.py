@@ -481,6 +481,8 @@ class FenceExecution:
             self_fencing,
             action=request.action,
             distrusted=distrusted_devices,
+            executor=self.node,
+            wall_time=self._wall.reported_seconds,
         )
         return tuple(
             level

@@ -215,6 +215,7 @@ class Fencer(ManagerPart):
             self_fencing,
             action=action,
             distrusted=distrusted_devices_for(state, target),
+            wall_time=self._wall.reported_seconds,
         )
 
     def is_in_progress(self, target: str, action: str, state: ReplicatedState) -> bool:

@@ -65,9 +65,11 @@ def levels_for(
     *,
     action: str = "off",
     distrusted: Collection[str] = (),
+    executor: str | None = None,
+    wall_time: int | None = None,
 ) -> tuple[FenceLevel, ...]:
     """Return the fencing levels in the order in which they are tried. Without a topology, each suitable device is its
-    own level.
+    own level. The rules in the devices' configuration are evaluated for `executor` and `wall_time`.
 
     * A device with a static host list must list the target, also within a topology level. Devices that must first be
       asked whether they can fence the target come after those that are known to, and so do those without metadata.
@@ -78,7 +80,7 @@ def levels_for(
     * The watchdog is used if a level names it, or if there is no other way.
     * Waiting for the target's self-fencing promise to expire comes last.
     """
-    configured_devices = read_devices(cib)
+    configured_devices = read_devices(cib, executor, wall_time)
     devices = usable_devices_by_id({device.id: device for device in configured_devices}, self_fencing)
     promise_expiry_device, watchdog = self_fencing.promise_expiry_device(), self_fencing.watchdog_device()
     if any(device.agent == WATCHDOG_AGENT for device in configured_devices):

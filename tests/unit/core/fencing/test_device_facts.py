@@ -96,6 +96,19 @@ def test_a_reboot_by_an_agent_that_lists_none(agent: str, options: dict[str, str
     assert (run.action, run.timeout_ms) == expected
 
 
+@pytest.mark.parametrize(
+    "condition",
+    ['expression attribute="#uname" operation="eq" value="n1"', 'date_expression operation="gt" start="2020-01-01"'],
+)
+def test_rules_are_evaluated_for_the_executor_and_the_present(condition: str) -> None:
+    ruled = (
+        f'<instance_attributes id="s"><rule id="r" score="0"><{condition} id="e"/></rule>'
+        '<nvpair id="p" name="ip" value="near"/></instance_attributes>'
+    )
+    (run,) = fencing_n3(device("f", inside=ruled, pcmk_host_list="n3")).agents()
+    assert run.parameters["ip"] == "near"
+
+
 def test_unfencing_is_planned_only_when_the_metadata_has_arrived() -> None:
     rig = AgentsRig(listed("f", "slow"))
     want(rig, action="on")
