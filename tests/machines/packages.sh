@@ -6,6 +6,7 @@
 # packages.sh modules: ensure that it has modprobe, with which `make defects` looks for kernel modules.
 # packages.sh keepalived: ensure that it has keepalived, besides what the lab's nodes need.
 # packages.sh parity: ensure that it has the peers of `make parity`, besides what the lab's nodes need.
+# packages.sh emulators: ensure that it has the emulated fence devices of `make parity`, and their agents' helper programs.
 # packages.sh booth: unpack booth into build/booth, and ensure that it has what the lab's nodes need.
 # packages.sh all: ensure that it has every program without which a test of `make test-all` is skipped. CI calls this.
 # packages.sh [--optional] [ENGINE]: ensure that it has what the lab's nodes need: the stock resource agents, the demo's
@@ -109,6 +110,16 @@ elif [ "$engine" = ansible ]; then
     need ansible-playbook ansible-core ansible-core ansible-core ansible-core
 elif [ "$engine" = modules ]; then
     need modprobe kmod kmod kmod kmod
+elif [ "$engine" = emulators ]; then
+    need ipmi_sim openipmi - - -
+    need ipmitool ipmitool - - -
+    need snmpset snmp - - -
+    need /usr/lib/python3/dist-packages/requests python3-requests - - -
+    need ssh openssh-client - - -
+    need dropbear dropbear-bin - - -
+    need virsh libvirt-clients - - -
+    need libvirtd libvirt-daemon - - -
+    need /usr/lib/python3/dist-packages/libvirt.py python3-libvirt - - -
 elif [ "$engine" = machines ]; then
     need mmdebstrap mmdebstrap - - -
     need mkfs.ext4 e2fsprogs - - -

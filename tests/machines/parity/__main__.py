@@ -21,13 +21,14 @@ from tests.machines.nemesis.__main__ import positive
 from .accepted import ACCEPTED_FILE, parse_acceptances
 from .campaign import RUNS_MAX, Contestant, Result, compare, format_result
 from .draw import draw_scenario
+from .emulators import EMULATORS
 from .language import WRITTEN_FILES, parse_scenarios, read_scenarios
 from .outcome import Outcome
 from .player import RunRequest
 from .results import ResultStore
 from .scenario import Scenario, ScenarioError
 from .verdict import Verdict
-from .versions import install_release, stack_version
+from .versions import install_emulators, install_release, stack_version
 
 
 def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
@@ -93,6 +94,8 @@ def run_campaign(arguments: argparse.Namespace) -> list[Result]:
     acceptances = parse_acceptances(ACCEPTED_FILE.read_text(), [scenario.name for scenario in written_scenarios])
     if problem := missing_prerequisite():
         raise ScenarioError(problem)
+    if any(scenario.setup.kind in EMULATORS for scenario in scenarios):
+        install_emulators()
     store = ResultStore(arguments.directory.resolve() / "runs")
     candidate, peer = make_contestants(arguments, {scenario.setup.peer for scenario in scenarios}, store)
 

@@ -22,6 +22,7 @@ from tests.machines.nemesis.machines import SHARED_FILE, WATCHDOG, share_file
 from .cgroups import make_cgroup
 from .devices import SCSI_BOOT_SCRIPT, Devices
 from .disks import Disk
+from .emulators import LOG_FILE
 from .observer import Observer
 from .scenario import Scenario
 from .stacks import KEEPALIVED_CONF, START, STATUS, Stack
@@ -35,6 +36,14 @@ STATE_DISK_TROUBLES = ("frozen-disk", "read-only-disk", "full-disk", "paged-out"
 _FIRMWARE = f"""set -e
 set_links() {{ ip link set eth0 $1; ip link set eth1 $1; }}
 if [ -e /etc/has-booted ]; then set_links down; sleep {BOOT_S}; set_links up; else rm -rf /etc/quorate {KEEPALIVED_CONF}; fi"""
+CRASH_MARK = (
+    "/etc/has-crashed"  # With this file, the next boot is that of the crash kernel, and it names whom to notify.
+)
+DUMP_S = 60
+_CRASH_KERNEL = f"""if [ -e {CRASH_MARK} ]; then
+    peers=$(cat {CRASH_MARK}); rm {CRASH_MARK}
+    /usr/libexec/fence-agents/fence_kdump_send --interval=1 --count={DUMP_S} $peers
+fi"""
 
 
 class Cluster:
@@ -67,10 +76,14 @@ class Cluster:
         STATUS.wait_until(
             "the nodes have booted", lambda: [self.lab.run(node, ["ls", "/run/booted"]) for node in self.lab.plan.nodes]
         )
+        if self.devices.emulator:
+            self.devices.emulator.start(self.lab)
         self.lab.client_start(VIRTUAL_IP, every_ms=CLIENT_EVERY_MS)
         self.stack.install(self.lab, self.devices.resources, self.services.resources)
 
     def keep_logs(self, directory: Path) -> None:
+        if (self._directory / LOG_FILE).exists():
+            shutil.copy(self._directory / LOG_FILE, directory)
         for node in self.lab.plan.nodes:
             for root in (Path(self.lab.directory, node, "log"), self._directory / f"state-{node}/var/log"):
                 for file in root.rglob("*log"):
@@ -113,7 +126,7 @@ class Cluster:
 
     def _prepare_boot(self, node: str) -> str:
         """Put the node's programs on its disk if the scenario needs that, and return its boot script."""
-        lines = [_FIRMWARE]
+        lines = [_CRASH_KERNEL, _FIRMWARE]
         if disk := self.state_disks.get(node):
             for path in self.stack.state_directories:
                 lines.append(f"mkdir -p {path}; [ -d {disk.path}{path} ] || cp -a --parents {path} {disk.path}")

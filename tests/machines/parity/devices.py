@@ -2,7 +2,7 @@
 
 Only an agent's helper program (ipmitool, snmpset, sg_persist) is replaced. It passes its arguments to a function in
 this process, so a device finishes a command even if the caller dies, and no packet leaves the lab. Power devices act
-through the lab's own fence device.
+through the lab's own fence device. Some set-ups use one of the `emulators` instead, and replace nothing.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ import msgspec
 
 from quorate.lab.kernel import boottime_ns
 
+from .emulators import EMULATORS
 from .scenario import Setup
 from .workloads import INSIDE
 
@@ -59,6 +60,7 @@ class Devices:
         self.calls: list[tuple[int, str]] = []  # The time and the text of each call that changes something.
         self.access_changes: list[AccessChange] = []
         self.errors: list[Exception] = []  # The emulation has failed, so the run proves nothing.
+        self.emulator = EMULATORS[setup.kind](setup.nodes, directory) if setup.kind in EMULATORS else None
         self.resources = self._add_devices()
 
     @contextlib.contextmanager
@@ -110,9 +112,21 @@ class Devices:
         def format_topology(levels: str) -> str:
             return f"fencing_topology {' '.join(f'{node}: {levels.format(node)}' for node in nodes)}\n"
 
-        bmcs = "".join(
-            format_device(f"bmc-{node}", "ipmilan", f"ip={node} {ipmi} pcmk_host_list={node}") for node in nodes
-        )
+        def format_bmcs(agent: str, parameters: Callable[[str], str]) -> str:
+            return "".join(
+                format_device(f"bmc-{node}", agent, f"{parameters(node)} pcmk_host_list={node}") for node in nodes
+            )
+
+        kdump_level = format_device("kdump", "kdump", f"{host_list} {kdump}") + format_topology("kdump bmc-{}")
+        if emulator := self.emulator:
+            if emulator.plug(nodes[0]):
+                plugs = ";".join(f"{node}:{emulator.plug(node)}" for node in nodes)
+                return format_device(
+                    "power", emulator.agent, f'{emulator.parameters(nodes[0])} pcmk_host_map="{plugs}"'
+                )
+            bmcs = format_bmcs(emulator.agent, emulator.parameters)
+            return bmcs + kdump_level if self._setup.kind == "kdump-ipmi" else bmcs
+        bmcs = format_bmcs("ipmilan", lambda node: f"ip={node} {ipmi}")
         return {
             "switch": format_device("power", "laboratory", host_list),
             "bmc": bmcs,
@@ -121,9 +135,7 @@ class Devices:
                 for node in nodes
             ),
             "bmc-pdu": bmcs + format_device("pdu", "apc_snmp", f"{snmp} {host_map}") + format_topology("bmc-{} pdu"),
-            "kdump-bmc": bmcs
-            + format_device("kdump", "kdump", f"{host_list} {kdump}")
-            + format_topology("kdump bmc-{}"),
+            "kdump-bmc": bmcs + kdump_level,
             "san": format_device("san", "ifmib", f"{snmp} {host_map} meta provides=unfencing"),
             "scsi": format_device("disk", "scsi", f"{scsi} {host_list} meta provides=unfencing"),
         }.get(self._setup.kind, "")

@@ -69,12 +69,22 @@ class Player:
             if not self._execute(step):
                 if not self._has_struck and not isinstance(self._cluster.stack, Quorate):
                     raise ScenarioError(f"`{format_step(step)}` fails on the peer before any trouble")
+                self._check_emulator(step)
                 failed_steps.append(format_step(step))
         self._wait(WATCH_S[scenario.setup.peer])
         self._wait(PATIENCE_S - WATCH_S[scenario.setup.peer], self._is_steady, interval_s=1)
         if errors := self._cluster.devices.errors:
             raise ScenarioError(f"an emulated device has failed: {errors[0]!r}")
+        self._check_emulator()
         return self._collect(began, failed_steps)
+
+    def _check_emulator(self, failed_step: Step | None = None) -> None:
+        """Raise ScenarioError if the emulator does not work. Both stacks would fail alike, and be judged equal."""
+        if emulator := self._cluster.devices.emulator:
+            emulator.check()
+            is_peer = not isinstance(self._cluster.stack, Quorate)
+            if is_peer and isinstance(failed_step, Await) and failed_step.condition == "fenced":
+                raise ScenarioError(f"the peer has not fenced {failed_step.node} with fence_{emulator.agent}")
 
     def _prepare(self, *steps: Step) -> None:
         for step in steps:
@@ -182,6 +192,7 @@ class Player:
             raise ScenarioError("no write of the database was recorded")
         orders = [event for event in self._lab.events() if event["event"] == "switch-order"]
         power_calls = [(order["t"], f"power {order['action']} {order['plug']}") for order in orders]
+        has_own_calls = cluster.scenario.setup.kind != "switch" and not cluster.devices.emulator
         return Evidence(
             began=began,
             ended=ended,
@@ -192,7 +203,7 @@ class Player:
             periods=cluster.observer.periods,
             access_changes=list(cluster.devices.access_changes),
             agent_calls=parse_agent_calls(cluster.calls_file.read_text()),
-            device_calls=power_calls if cluster.scenario.setup.kind == "switch" else list(cluster.devices.calls),
+            device_calls=list(cluster.devices.calls) if has_own_calls else power_calls,
             steps=self._steps,
             failed_steps=failed_steps,
         )

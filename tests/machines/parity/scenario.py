@@ -8,6 +8,8 @@ import msgspec
 
 Seconds = Annotated[int, msgspec.Meta(ge=0, le=3600)]
 Protection = Literal["switch", "bmc", "pdu", "bmc-pdu", "kdump-bmc", "san", "scsi", "watchdog", "recipe", "import"]
+# The devices of these set-ups speak their real protocols. They need more programs, and are never drawn.
+EmulatedProtection = Literal["ipmi", "kdump-ipmi", "redfish", "apc", "virsh"]
 CLUSTER_WORKLOADS = ("database", "web", "consoles")
 ADDRESS_WORKLOADS = ("address", "proxy")
 IMPORTED_WORKLOADS = ("two-networks", "gateway", "killing-check")  # These exist only as keepalived's files.
@@ -20,7 +22,7 @@ class ScenarioError(Exception):
 class Setup(msgspec.Struct, frozen=True, rename="kebab", forbid_unknown_fields=True):
     """The machines and their protection. With `recipe` and `import` there is none, and the peer is keepalived."""
 
-    kind: Protection
+    kind: Literal[Protection, EmulatedProtection]
     node_count: Annotated[int, msgspec.Meta(ge=2, le=9)] = msgspec.field(default=2, name="nodes")
     power_off: Seconds = 0  # A BMC needs this long to cut the power.
     power_on: Seconds = 0  # A BMC needs this long to restore it.

@@ -12,6 +12,7 @@ import signal
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from functools import partial
+from pathlib import Path
 
 import msgspec
 
@@ -21,7 +22,7 @@ from tests.machines.nemesis.judge import SECOND
 from tests.machines.nemesis.steps import Fault, Kind
 
 from .cgroups import make_cgroup, move_processes
-from .cluster import ADD_BRIDGE, Cluster
+from .cluster import ADD_BRIDGE, CRASH_MARK, Cluster
 from .observer import ADDRESS, MACHINE, Period
 from .scenario import Setup
 from .stacks import START_IN_BACKGROUND, run_script
@@ -198,6 +199,17 @@ def _crash_repeatedly(cluster: Cluster, node: str) -> Iterator[Poll]:
 
 
 @contextmanager
+def _crash_kernel(cluster: Cluster, node: str) -> Iterator[None]:
+    """Boot the crash kernel. If the node is powered off during the dump, it counts as lost."""
+    lab = cluster.lab
+    cluster.observer.excuse(node)
+    lab.power_off(node)
+    Path(f"{lab.directory}/{node}{CRASH_MARK}").write_text(" ".join(peer for peer in lab.plan.nodes if peer != node))
+    lab.power_on(node)
+    yield
+
+
+@contextmanager
 def _silence_bmc(cluster: Cluster, node: str) -> Iterator[None]:
     cluster.devices.dead_bmcs.add(node)
     yield
@@ -257,6 +269,9 @@ TROUBLES = {
     "power-cut": TroubleKind(partial(_inject, Kind.POWER_CUT, ""), halts_node=True),
     "pause": TroubleKind(partial(_inject, Kind.PAUSE, ""), ends_with_boot=True, halts_node=True),
     "hang": TroubleKind(_hang, ends_with_boot=True, halts_node=True),
+    "kernel-crash": TroubleKind(
+        _crash_kernel, lambda setup: setup.kind == "kdump-ipmi", is_instant=True, ends_with_boot=True
+    ),
     "no-processes": TroubleKind(_exhaust_processes, ends_with_boot=True),
     "paged-out": TroubleKind(_page_out, ends_with_boot=True),
     "frozen-disk": TroubleKind(lambda cluster, node: cluster.state_disks[node].freeze(), ends_with_boot=True),

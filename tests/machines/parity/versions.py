@@ -1,15 +1,17 @@
-"""Identifies the software that a stored run depends on, and installs an earlier commit of quorate."""
+"""Identifies the software that a stored run depends on, and installs the emulators or an earlier commit."""
 
 from __future__ import annotations
 
 import hashlib
 import shutil
 import subprocess
+import sys
 from collections.abc import Iterable
 from pathlib import Path
 
 from tests.machines import ROOT
 
+from .emulators import ENVIRONMENT, REQUIREMENTS
 from .scenario import ScenarioError
 
 _AGENT_PACKAGES = ("resource-agents", "fence-agents", "nginx")
@@ -50,7 +52,19 @@ def harness_version() -> str:
     machines = Path(ROOT, "tests/machines")
     files = [file for file in (machines / "parity").rglob("*.py") if file.stem not in _JUDGING_MODULES]
     files += [*(machines / "nemesis").rglob("*"), machines / "peer_stack.py", *Path(ROOT, "src/quorate/lab").rglob("*")]
+    files += [REQUIREMENTS, machines / "bmc.py", *(machines / "parity/inside").glob("*.sh")]
     return _digest_files(files)
+
+
+def install_emulators() -> None:
+    """Install the programs of the emulated devices, unless they are there. Raises ScenarioError."""
+    _run("sh", "tests/machines/packages.sh", "emulators")
+    ready_file = ENVIRONMENT / f".ready-{_digest_files([REQUIREMENTS])}"
+    if not ready_file.exists():
+        print(f"Installing the emulators into {ENVIRONMENT}", flush=True)
+        _run("sh", "tests/machines/environment.sh", sys.executable, str(ENVIRONMENT))
+        _run(str(ENVIRONMENT / "bin/pip"), "install", "--quiet", "--requirement", str(REQUIREMENTS))
+        ready_file.touch()
 
 
 def install_release(revision: str, directory: Path) -> Path:

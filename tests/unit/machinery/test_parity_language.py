@@ -7,9 +7,20 @@ import pytest
 
 from tests import REPO_ROOT
 from tests.machines.parity.draw import draw_scenario
+from tests.machines.parity.emulators import EMULATORS
 from tests.machines.parity.language import WRITTEN_FILES, parse_scenarios, read_scenarios
 from tests.machines.parity.outcome import Harm
-from tests.machines.parity.scenario import Command, Protection, Repair, ScenarioError, Setup, Trouble, Wait, Workload
+from tests.machines.parity.scenario import (
+    Command,
+    EmulatedProtection,
+    Protection,
+    Repair,
+    ScenarioError,
+    Setup,
+    Trouble,
+    Wait,
+    Workload,
+)
 from tests.machines.parity.troubles import TROUBLES
 
 PAGE = REPO_ROOT / "docs/dev/parity.md"
@@ -69,6 +80,13 @@ def test_seeds_combine_each_setup_with_each_trouble_that_fits_it():
     assert draw_scenario(7) == draw_scenario(7)
 
 
+@pytest.mark.parametrize("kind", get_args(EmulatedProtection))
+def test_each_emulator_meets_a_power_cut_a_hang_and_a_split(kind):
+    scenarios = [scenario for scenario in read_scenarios(WRITTEN_FILES) if scenario.setup.kind == kind]
+    troubles = {scenario.steps[0].name for scenario in scenarios if scenario.name.startswith("emulated-")}
+    assert kind in EMULATORS and troubles >= {"power-cut", "hang", "heartbeat-cut"}
+
+
 def test_the_example_of_the_page_is_a_written_scenario():
     (example,) = parse_scenarios(re.search(r"```ini\n(.*?)```", PAGE.read_text(), re.DOTALL)[1], "page")
     assert example in read_scenarios(WRITTEN_FILES)
@@ -76,5 +94,5 @@ def test_the_example_of_the_page_is_a_written_scenario():
 
 def test_the_page_names_every_word_of_the_language():
     options = {*Setup.__struct_encode_fields__, *Workload.__struct_encode_fields__} - {"kind"}
-    words = {*TROUBLES, *get_args(Protection), *options, *(harm.value for harm in Harm)}
+    words = {*TROUBLES, *get_args(Protection), *get_args(EmulatedProtection), *options, *(harm.value for harm in Harm)}
     assert words - set(re.findall(r"`([\w-]+)", PAGE.read_text())) == set()
