@@ -5,6 +5,7 @@ import tempfile
 
 import bcrypt  # type: ignore[import-not-found]
 from sushy_tools.emulator.main import app, fakedriver  # type: ignore[import-not-found]
+from werkzeug.serving import make_server  # type: ignore[import-not-found]
 
 from tests.machines.serial_switch import ask
 
@@ -34,7 +35,10 @@ def main(power_socket: str, address: str, user: str, password: str, *nodes: str)
                 "SUSHY_EMULATOR_FAKE_SYSTEMS": [{"uuid": node, "name": node} for node in nodes],
             }
         )
-        app.run(host=address, port=443, ssl_context="adhoc")
+        server = make_server(address, 443, app, threaded=True, ssl_context="adhoc")
+        # Otherwise a node that is powered off during its TLS handshake blocks the thread that accepts connections.
+        server.socket.do_handshake_on_connect = False
+        server.serve_forever()
 
 
 if __name__ == "__main__":
