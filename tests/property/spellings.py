@@ -21,9 +21,8 @@ NO_NODE = '<expression id="{}" attribute="#uname" operation="eq" value="nobody"/
 class Speller:
     """Builds a CIB. `choose` picks one of several spellings, of which the first is the plain one."""
 
-    def __init__(self, choose: Callable[[Sequence[str]], str], *, uses_dates: bool = True) -> None:
+    def __init__(self, choose: Callable[[Sequence[str]], str]) -> None:
         self._choose = choose
-        self._date_forms = ("date", "expired") if uses_dates else ()
         self._ids = (f"x{number}" for number in itertools.count())
         self._templates = ""
         self._library = ""  # the sets to which others refer
@@ -100,7 +99,7 @@ class Speller:
     def _spell(self, tag: str, name: str, value: str) -> str:
         """Build sets that together give `name` this value."""
         node_forms = ("every-node", "no-node") if tag == PARAMETERS else ()
-        form = self._choose(("plain", "set-ref", "pair-ref", "score", "later", *self._date_forms, *node_forms))
+        form = self._choose(("plain", "set-ref", "pair-ref", "score", "later", "date", "expired", *node_forms))
         id = next(self._ids)
         plain = f'<{tag} id="{id}"><nvpair id="{id}-p" name="{name}" value="{value}"/></{tag}>'
         if form.endswith("-ref"):

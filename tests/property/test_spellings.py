@@ -109,4 +109,4 @@ def test_every_spelling_means_the_same(rng: random.Random) -> None:
 @settings(max_examples=50, deadline=None)
 @given(rngs)
 def test_the_fence_agent_gets_the_same_call_in_every_spelling(rng: random.Random) -> None:
-    assert fence_call(Speller(rng.choice, uses_dates=False)) == fence_call(Speller(itemgetter(0)))
+    assert fence_call(Speller(rng.choice)) == fence_call(Speller(itemgetter(0)))
