@@ -23,6 +23,7 @@ from quorate.core.replication.apply import RC_INTERNAL_ERROR, cib_operation_for
 from quorate.core.replication.guard import apply_guarded, hide_internal_sets
 from quorate.model import entries
 from quorate.model.cib import Cib
+from quorate.model.cib.document import attributes_of
 from quorate.model.fencing.configuration import disabled_devices, read_devices
 from quorate.model.fencing.scope import changes_only_fencing
 from quorate.model.ids import MILLISECOND, SECOND
@@ -71,7 +72,7 @@ def judge_repair(cluster: ClusterKnowledge, change: entries.Change) -> bool | Ch
 def _header_and_status(cib: Cib) -> tuple[dict[str, str], bytes]:
     """Return what a client can change outside the configuration section."""
     with hide_internal_sets(cib):
-        header = {name: value for name, value in cib.root.items() if name not in _WRITE_ATTRIBUTES}
+        header = {name: value for name, value in attributes_of(cib.root) if name not in _WRITE_ATTRIBUTES}
         return header, etree.tostring(cib.status)
 
 
