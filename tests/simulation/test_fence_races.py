@@ -143,6 +143,11 @@ def test_a_new_device_is_used_in_the_next_turn():
     assert pair.commands[0][0] == pytest.approx(46, abs=1.5)
 
 
+@pytest.mark.parametrize(("options", "busy_s"), [({}, 3), ({"priority-fencing-delay": "30s"}, 8)])
+def test_the_active_node_outlasts_a_busy_device(options, busy_s):
+    assert split_pair(for_both("bmc", 2, works_from=busy_s), options).survivors() == ["n1"]
+
+
 def test_the_status_names_the_winner_as_the_manual_shows():
     (line,) = (
         line for line in format_status(status(Pair(for_both("bmc", 2)).cluster)).splitlines() if "Split:" in line

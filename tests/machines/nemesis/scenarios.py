@@ -275,7 +275,7 @@ def switch_refuses_once(episode: Episode) -> None:
 @scenario(lambda recipe: recipe.has_switch and recipe.defence.two_node)
 def switch_refuses_for_seconds(episode: Episode) -> None:
     """The heartbeats are cut and the fence device fails for some seconds, with a fencing delay that allows for that."""
-    episode.prepare(Setting.FENCING_DELAY, "15s")
+    episode.prepare(Setting.FENCING_DELAY, "20s")
     _refuse_fencing(episode, episode.rng.uniform(1, 4))
 
 

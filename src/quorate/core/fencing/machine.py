@@ -359,7 +359,10 @@ class Fencer(ManagerPart):
                 self._load_agent_metadata(now, state)
                 if self._execution.observed_times:
                     self._execution.observed_times = times_to_store(self._execution.observed_times, state.cib)
-            case entries.ActionResult(agent_class="stonith", operation="start", rc=0, status=0):
+            case (
+                entries.ActionResult(agent_class="stonith", operation="start", rc=0, status=0)
+                | entries.HistoryCleared(fences=False)
+            ):
                 self._end_backoff(now)
             case entries.FenceRequest():
                 self._submitted_requests.pop(entry.id, None)

@@ -9,7 +9,7 @@ from quorate.model.ids import MILLISECOND
 from quorate.model.options import ClusterOptions
 
 from . import anchors
-from .device_times import agent_delay_ms, is_passive
+from .device_times import PowerOffTime, agent_delay_ms, is_passive
 from .former.turns import FenceRaceTurns
 from .plan import FenceLevel
 from .race import RacePartitions
@@ -72,4 +72,4 @@ def request_start(
             lead_ns -= agent_delay_ms(device) * MILLISECOND  # The window allows for that part.
             run = AgentRun(device=device, is_first_try=is_first_attempt)
             return turns.window(run, cib, earliest + lead_ns)[0] - lead_ns
-    return turns.command_window(turns.schedule.assumed_ms, earliest)[0]
+    return turns.command_window(turns.schedule.power_off_ms(PowerOffTime()), earliest)[0]

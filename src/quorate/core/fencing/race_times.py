@@ -32,7 +32,7 @@ from .plan import host_check_actions
 
 DETECTION_SKEW_TOKENS = 2  # Two partitions notice a split at most this many token timeouts apart.
 RETRIES_MS = 3_000  # A turn has at least this much room for a late start and for retries.
-RETRIES_FRACTION = 0.3  # They get at most this part of a delay that the administrator has set.
+RETRIES_FRACTION = 0.3  # They get this part of a delay that the administrator has set, unless a device needs it.
 
 
 class StepTimes(msgspec.Struct, frozen=True, kw_only=True):
@@ -86,6 +86,7 @@ class RaceSchedule(msgspec.Struct, frozen=True, kw_only=True):
     first_turn_ms: int = 0  # The other partition's first command comes this much later: the fencing delay.
     turn_ms: int = 0  # The length of the later turns.
     assumed_ms: int  # The time of a device about which nothing is configured.
+    limit_ms: int  # The time that `stated_ms` leaves for a device.
     stated_ms: int  # The delay that the administrator has set, by the option or on the devices; 0 if there is none.
     first_device_ms: int = 0  # The time of the favored partition's first device.
     is_set_by_devices: bool  # The devices' own delays have chosen the favored partition.
@@ -93,7 +94,7 @@ class RaceSchedule(msgspec.Struct, frozen=True, kw_only=True):
     def power_off_ms(self, time: PowerOffTime) -> int:
         bound_ms = time.bound_ms(self.assumed_ms)
         if self.times.configured_delay_ms:  # The administrator's delay overrules all but an observation.
-            return min(bound_ms, max(self.assumed_ms, time.observed_ms))
+            return min(bound_ms, max(self.limit_ms, time.observed_ms))
         return bound_ms
 
     def span_ms(self, target: str) -> int:
@@ -101,7 +102,7 @@ class RaceSchedule(msgspec.Struct, frozen=True, kw_only=True):
         steps = self.times.steps_by_target.get(target, ())
         device_ms = [
             self.power_off_ms(self.times.power_off_times[step.device]) for step in steps if not step.is_passive
-        ] or [self.assumed_ms]
+        ] or [self.power_off_ms(PowerOffTime())]
         needed_steps = dropwhile(lambda step: step.is_passive, reversed(steps))
         waits_ms = sum(step.delay_ms + step.random_ms + step.wait_ms + step.check_ms for step in needed_steps)
         return waits_ms - self.times.lead_in_ms(target) + max(sum(device_ms), max(device_ms) + RETRIES_MS)
@@ -164,11 +165,12 @@ def schedule_race(times: RaceTimes, favoured_nodes: Collection[str], other_nodes
     stated_ms = lead_ms or times.configured_delay_ms or 0
     # A delay that the administrator has chosen also says how long a device may need.
     room_ms = max(stated_ms - times.skew_ms, stated_ms // 3)
-    assumed_ms = room_ms - min(RETRIES_MS, round(RETRIES_FRACTION * room_ms))
+    retries_ms = round(RETRIES_FRACTION * room_ms)
     schedule = RaceSchedule(
         times=times,
         lead_in_ms=max(map(times.lead_in_ms, other_nodes)),
-        assumed_ms=assumed_ms if times.configured_delay_ms else max(assumed_ms, ASSUMED_POWER_OFF_MS),
+        assumed_ms=max(room_ms - retries_ms, ASSUMED_POWER_OFF_MS),
+        limit_ms=room_ms - min(RETRIES_MS, retries_ms),
         stated_ms=stated_ms,
         is_set_by_devices=bool(lead_ms),
     )
