@@ -6,6 +6,7 @@ The devices are started on n1 and the requests are made on n2, so the executor s
 from __future__ import annotations
 
 import dataclasses
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -17,6 +18,7 @@ from .recorders import LOG, Agent, Call, read_call
 
 NODES = ("n1", "n2")
 SPELLINGS = ("list", "map", "plug")
+QUIET_S = 2  # A stack that makes no call for this long has finished.
 LEVEL_TARGET = "all"  # A machine outside the cluster, whose only level has all devices.
 # quorate uses fence_scsi and fence_mpath only if the watchdog daemon runs their scripts. This stands in for it.
 BOOT = (
@@ -60,9 +62,16 @@ def _play_round(
         lab.run("n1", ["crm_resource", "--wait"], timeout=120)
         stack.wait_until_running(lab, "n1", [f"{agent.name}-{spelling}" for agent in members])
 
+    def read_lines(node: str) -> list[str]:
+        return lab.read(node, LOG).split("\n")[:-1]
+
+    taken_counts = {node: len(read_lines(node)) for node in NODES}
+
     def take_calls() -> list[Call]:
-        logs = {node: lab.run(node, ["sh", "-c", f"cat {LOG}; : >{LOG}"]).stdout for node in NODES}
-        return [read_call(line, node) for node in NODES for line in logs[node].splitlines()]
+        calls = [read_call(line, node) for node in NODES for line in read_lines(node)[taken_counts[node] :]]
+        for call in calls:
+            taken_counts[call.executor] += 1
+        return calls
 
     def fence(option: str, *targets: str) -> list[Call]:
         for target in targets:
@@ -75,7 +84,13 @@ def _play_round(
     configure(agents)
     yield "failed reboot", fence("--reboot", "n2")
     yield "failed off", fence("--fence", "n2")
-    yield "reboot by a level", fence("--reboot", LEVEL_TARGET)
+    level_calls = fence("--reboot", LEVEL_TARGET)
+    while True:  # quorate answers when the target is off, and powers it on afterwards.
+        time.sleep(QUIET_S)
+        if not (late_calls := take_calls()):
+            break
+        level_calls += late_calls
+    yield "reboot by a level", level_calls
     yield "off by a level", fence("--fence", LEVEL_TARGET)
     if spelling == "list":  # This takes a command for each agent.
         yield "reboot", fence("--reboot", *map(_own_target, agents))

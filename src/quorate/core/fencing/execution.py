@@ -67,7 +67,7 @@ from .race import node_id, yields_to_earlier_request
 from .race_delays import AnyTurns
 from .race_times import DETECTION_SKEW_TOKENS
 from .turns import AgentRun, Turns
-from .unfencing import must_stay_fenced, unfencing_obstacle
+from .unfencing import is_followed_by_off, must_stay_fenced, unfencing_obstacle
 from .wall import WallTime
 from .watchdog_fencing import SelfFenceWaits, self_fence_waits
 
@@ -901,7 +901,9 @@ class FenceExecution:
     def _stop_if_needed(self, job: FenceJob, now: int, state: ReplicatedState) -> bool:
         """End or pause the job if it must not continue now. Return whether it did so."""
         if job.is_result_submitted:  # The fencing is done; only the power-on steps remain.
-            return False
+            if is_superseded := is_followed_by_off(job.request, state):
+                self._drop_job(job)
+            return is_superseded
         if self._situation is None or not self._situation.synced:
             job.is_paused = True
             return True

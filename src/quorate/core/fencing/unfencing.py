@@ -1,4 +1,4 @@
-"""Decides whether a node may run an unfencing now. Unfencing opens a storage fence, so it is never done on a guess.
+"""Decides whether a node may run `on` now. Unfencing opens a storage fence, so it is never done on a guess.
 
 `plan` chooses the devices and the executor. The executor checks that choice against its own metadata, because the
 requesting node may lack the agent, or run an earlier release.
@@ -12,6 +12,7 @@ from collections.abc import Mapping
 
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.state import ReplicatedState
+from quorate.model.entries import FenceRequest
 from quorate.model.fencing.devices import UNKNOWN_AGENT, AgentCapabilities, FenceDevice
 from quorate.model.sentences import LocalizedText, say
 
@@ -32,3 +33,9 @@ def must_stay_fenced(target: str, state: ReplicatedState) -> bool:
     """Return whether the cluster's unfencing of a node is outdated, because the node is lost or fenced again."""
     is_gone = state.presence(target) in (Presence.LOST, Presence.DOWN, Presence.PRESUMED_OFF)
     return is_gone or target in state.nodes_being_fenced
+
+
+def is_followed_by_off(reboot: FenceRequest, state: ReplicatedState) -> bool:
+    """Return whether the latest request for a reboot's target is an `off`, which the reboot's `on` must not undo."""
+    requests = (fence.request for fence in reversed(state.fences.values()) if fence.request.devices)
+    return next((request.action for request in requests if request.target == reboot.target), "") == "off"

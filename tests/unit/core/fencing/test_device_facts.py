@@ -231,6 +231,15 @@ def test_a_busy_device_gets_a_second_before_the_retry_of_any_step() -> None:
     assert rig.calls()[::2] == rig.calls()[1::2] == ["a off", "b off", "a on", "b on"]
 
 
+def test_the_power_on_of_a_reboot_does_not_undo_a_later_off() -> None:
+    rig = fencing_n3(listed("a") + listed("b"), "a,b")
+    for rc in (0, 0, 1):
+        rig.agent_exits(rc=rc)
+    rig.foreign(request_for("n2", action="off"))
+    rig.wait(5_000)
+    assert rig.calls() == ["a off", "b off", "a on"]
+
+
 def test_a_collision_with_the_monitor_costs_no_try() -> None:
     rig = fencing_n3(listed("f", pcmk_reboot_retries="1"))
     rig.agent_exits(rc=1, is_refused=True)
