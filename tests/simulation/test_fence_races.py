@@ -2,6 +2,7 @@
 
 import pytest
 
+from quorate.analysis.shell import run_crm
 from quorate.core.fencing import device_times, race_times, turns
 from quorate.core.fencing.machine import Fencer
 from quorate.model.ids import SECOND
@@ -146,6 +147,14 @@ def test_a_new_device_is_used_in_the_next_turn():
 @pytest.mark.parametrize(("options", "busy_s"), [({}, 3), ({"priority-fencing-delay": "30s"}, 8)])
 def test_the_active_node_outlasts_a_busy_device(options, busy_s):
     assert split_pair(for_both("bmc", 2, works_from=busy_s), options).survivors() == ["n1"]
+
+
+def test_a_cleanup_ends_the_pause_after_failures():
+    pair = split_pair({"bmc": Device("n2", 2, works_from=150)}, {"priority-fencing-delay": "0"})
+    pair.wait(150)
+    run_crm(pair.cluster, "n1", "resource cleanup bmc")
+    assert pair.survivors() == ["n1"]
+    assert pair.commands[0][0] < 152
 
 
 def test_the_status_names_the_winner_as_the_manual_shows():

@@ -482,7 +482,7 @@ class FenceExecution:
             action=request.action,
             distrusted=distrusted_devices,
             executor=self.node,
-            wall_time=self._wall.reported_seconds,
+            wall_time=self._wall.local_time,
         )
         return tuple(
             level

@@ -22,12 +22,15 @@ from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib, status
 from quorate.model.cib.document import CONFIGURATION_SECTIONS, element_xpath
+from quorate.model.cib.meta import find_meta
+from quorate.model.cib.overlap import overlap_sections
 from quorate.model.cib.private import get_any_attribute
 from quorate.model.cib.remotes import remote_names
 from quorate.model.fencing.configuration import service_state, started_resources
 from quorate.model.store import won
 from quorate.model.values import parse_score
 
+from .former.priorities import former_priority
 from .race_times import RaceTimes
 
 SNAPSHOTS_MAX = 256  # This is enough, because a member that lags this far behind is about to be declared lost.
@@ -64,17 +67,8 @@ def _sum(loads: Iterable[NodeLoad]) -> NodeLoad:
 
 
 def resource_priority(cib: Cib, instance: str) -> int:
-    """Return the `priority` meta attribute of a primitive or of its enclosing group, clone or bundle; 0 if there is
-    none.
-    """
-    element = cib.find_id(instance.partition(":")[0])
-    while element is not None and element.tag in ("primitive", "group", "clone", "master", "bundle"):
-        pair = element.find("meta_attributes/nvpair[@name='priority']")
-        priority = parse_score(pair.get("value")) if pair is not None else None
-        if priority is not None:
-            return max(0, priority)
-        element = element.getparent()
-    return 0
+    """Return the `priority` that is in effect for a primitive, or 0 if it is negative."""
+    return max(0, parse_score(find_meta(cib, instance.partition(":")[0], "priority")) or 0)
 
 
 class _LoadSnapshot(msgspec.Struct, frozen=True):
@@ -88,12 +82,13 @@ class _LoadSnapshot(msgspec.Struct, frozen=True):
 class _LoadCounter:
     """The load of one node. It is kept per resource, so that a change to one resource does not require a full recount."""
 
-    def __init__(self, cib: Cib, node: str) -> None:
+    def __init__(self, cib: Cib, node: str, has_former_turns: bool = False) -> None:
         self._node = node
+        self._has_former_turns = has_former_turns
         self._load_by_resource: dict[str, NodeLoad] = {}
         self.load: NodeLoad = (0, 0, 0)
         for resource, is_promoted in started_resources(cib, node):
-            self._count(resource, (resource_priority(cib, resource), int(is_promoted), 1))
+            self._count(resource, (self._priority(cib, resource), int(is_promoted), 1))
 
     def __contains__(self, resource: str) -> bool:
         return resource in self._load_by_resource
@@ -103,8 +98,11 @@ class _LoadCounter:
         resource_state = service_state(history) if history is not None else ""
         self._count(
             resource,
-            (resource_priority(cib, resource), int(resource_state == "promoted"), 1) if resource_state else (0, 0, 0),
+            (self._priority(cib, resource), int(resource_state == "promoted"), 1) if resource_state else (0, 0, 0),
         )
+
+    def _priority(self, cib: Cib, resource: str) -> int:
+        return (former_priority if self._has_former_turns else resource_priority)(cib, resource)
 
     def _count(self, resource: str, resource_load: NodeLoad) -> None:
         previous_load = self._load_by_resource.pop(resource, (0, 0, 0))
@@ -133,7 +131,7 @@ _LOAD_NEUTRAL_ENTRIES = (  # Entries that do not change what any node runs.
 )
 
 
-_priority_pairs = element_xpath("resources/descendant::nvpair[@name='priority']")
+_priority_pairs = element_xpath("(resources|rsc_defaults)/descendant::nvpair[@name='priority']")
 
 
 def _keeps_histories(entry: entries.Entry) -> bool:
@@ -158,7 +156,8 @@ def _priority_changes(cib: Cib) -> int:
 
     It is negative while there are no priorities, so that removing the last one changes it too.
     """
-    return cib.section_changes("resources") if cib.derived(_has_priorities, "resources") else -cib.section_changes()
+    sections = overlap_sections(cib)
+    return cib.section_changes(*sections) if cib.derived(_has_priorities, *sections) else -cib.section_changes()
 
 
 class SharedLoadTracker:
@@ -232,7 +231,8 @@ class SharedLoadTracker:
                 counter.recount(cib, resource)
         remotes = remote_names(cib)
         self._counters = {
-            name: self._counters.get(name) or _LoadCounter(cib, name) for name in (*state.nodes, *remotes)
+            name: self._counters.get(name) or _LoadCounter(cib, name, self.has_former_turns)
+            for name in (*state.nodes, *remotes)
         }
         loads = {}
         for name in state.nodes:

@@ -215,7 +215,7 @@ class Fencer(ManagerPart):
             self_fencing,
             action=action,
             distrusted=distrusted_devices_for(state, target),
-            wall_time=self._wall.reported_seconds,
+            wall_time=self._wall.local_time,
         )
 
     def is_in_progress(self, target: str, action: str, state: ReplicatedState) -> bool:

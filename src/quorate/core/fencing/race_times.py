@@ -8,8 +8,8 @@ Source: docs/decisions/0122-how-long-the-head-start-is.md.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
-from itertools import dropwhile
+from collections.abc import Collection, Mapping, Sequence
+from itertools import chain, dropwhile
 
 import msgspec
 
@@ -108,10 +108,15 @@ class RaceSchedule(msgspec.Struct, frozen=True, kw_only=True):
         return waits_ms - self.times.lead_in_ms(target) + max(sum(device_ms), max(device_ms) + RETRIES_MS)
 
 
-def read_race_times(cib: Cib, options: ClusterOptions, token_ms: int, nodes: Iterable[str]) -> RaceTimes:
-    devices = {device.id: device for device in read_devices(cib)}
+def read_race_times(cib: Cib, options: ClusterOptions, token_ms: int, nodes: Collection[str]) -> RaceTimes:
+    # In a pair, the parameters of a device are those with which the target's peer executes it.
+    peers = dict(zip(nodes, reversed(list(nodes)), strict=True)) if len(nodes) == 2 else {}
+    devices_by_target = {node: read_devices(cib, peers.get(node)) for node in nodes}
 
     def steps_against(target: str) -> tuple[StepTimes, ...]:
+        devices = {
+            device.id: device for device in devices_by_target[target] if peers.get(target) not in device.banned_nodes
+        }
         names = [name for level in fencing_levels(cib, target, node_attributes(cib, target)) for name in level]
         return tuple(
             step_times(devices[name], target, options)
@@ -119,11 +124,12 @@ def read_race_times(cib: Cib, options: ClusterOptions, token_ms: int, nodes: Ite
             if name in devices and not devices[name].excludes_node(target, UNKNOWN_AGENT)
         )
 
-    power_off_times = {
-        device.id: power_off_time(cib, device)
-        for device in (*devices.values(), *disabled_devices(cib))
-        if not is_passive(device)
-    }
+    power_off_times: dict[str, PowerOffTime] = {}
+    # Only in a pair do the readings differ, so two of them are enough.
+    for device in chain(disabled_devices(cib), *(devices_by_target[node] for node in sorted(nodes)[:2])):
+        if not is_passive(device):
+            time = power_off_time(cib, device)
+            power_off_times[device.id] = max(time, power_off_times.get(device.id, time), key=PowerOffTime.bound_ms)
     skew_ms, delay_ms = DETECTION_SKEW_TOKENS * token_ms, options.priority_fencing_delay_ms
     observed_ms = max((time.observed_ms for time in power_off_times.values()), default=0)
     if delay_ms and observed_ms and delay_ms < token_ms + observed_ms:

@@ -120,6 +120,10 @@ class NodeLoadRecorder(ManagerPart):
             and replica.is_synced
             and (cluster.electorate.allows_dual_quorum or cluster.options.effective_no_quorum_policy == "ignore")
         ):
+            if len(replica.hellos) > 1:  # `hellos` has one item for each current member
+                self._last_owners.has_older_version = bool(replica.members_older_than(entries.PROMISES))
+                self._last_owners.shares_fence_times = not replica.members_older_than(entries.STORED_FENCE_TIMES)
+                self._last_owners.has_former_turns = bool(replica.members_older_than(entries.CONFIGURED_TURNS))
             self._last_owners.record_loads(
                 # The two-node key-value store counts as load only if every member's release supports that (`WON_KEYS`).
                 replica.applied_index,
@@ -127,10 +131,6 @@ class NodeLoadRecorder(ManagerPart):
                 include_store_load=not replica.members_older_than(entries.WON_KEYS),
                 race_times=self._current_race_times(replica.epoch),
             )
-            if len(replica.hellos) > 1:  # `hellos` has one item for each current member
-                self._last_owners.has_older_version = bool(replica.members_older_than(entries.PROMISES))
-                self._last_owners.shares_fence_times = not replica.members_older_than(entries.STORED_FENCE_TIMES)
-                self._last_owners.has_former_turns = bool(replica.members_older_than(entries.CONFIGURED_TURNS))
 
     def _current_race_times(self, log_epoch: int) -> RaceTimes | None:
         """Return the times of a fence race. They are read again in each view and after each change of the configuration."""

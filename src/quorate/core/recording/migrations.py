@@ -42,6 +42,7 @@ REMOVED_ATTRIBUTES: dict[str, tuple[str, ...]] = {
 # Attributes that an earlier release did not have, by the tag of their class. The function gets the restored object and its manager.
 ADDED_ATTRIBUTES: dict[str, dict[str, Callable[[Any, Manager], object]]] = {
     "last-owners": {"has_former_turns": lambda tracker, manager: True},
+    "last-owners-count": {"_has_former_turns": lambda counter, manager: True},
 }
 
 # Renamed attributes and fields, by the tag of their class, as {former name: present name}. The former names are those

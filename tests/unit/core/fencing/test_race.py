@@ -16,7 +16,7 @@ from quorate.model.cib.private import set_private_attribute
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND, NodeId, ViewId
 from quorate.model.store import won
-from tests.build import device
+from tests.build import device, meta
 from tests.unit.core.controller.rig import ControllerRig, cib_with, operation, synapse
 
 from .fencer_helpers import want
@@ -414,3 +414,16 @@ def test_what_runs_in_a_guest_counts_for_the_node_that_has_the_guest(connected: 
         rig.situation()
     command_times = {node: first_shot_ms(rig) for node, rig in rigs.items()}
     assert command_times == {connected: 0, "n1" if connected == "n2" else "n2": HEAD_START_MS}
+
+
+@pytest.mark.parametrize(("has_former_turns", "priority"), [(False, 7), (True, 0)])
+def test_the_priority_of_a_template_counts_once_both_nodes_are_upgraded(has_former_turns: bool, priority: int) -> None:
+    template = f'<template id="t" class="ocf" provider="heartbeat" type="Dummy">{meta("t", priority=7)}</template>'
+    rig = ControllerRig(cib_with(resources=template + '<primitive id="db" template="t"/>'))
+    started(rig, "n1", "db")
+    tracker = SharedLoadTracker()
+    tracker.has_former_turns = has_former_turns
+    tracker.enter_view((1, 2))
+    tracker.record_loads(1, rig.state)
+    tracker.enter_view((1,))
+    assert tracker.shared_loads["n1"] == (priority, 0, 1)
