@@ -157,6 +157,13 @@ def test_a_cleanup_ends_the_pause_after_failures():
     assert pair.commands[0][0] < 152
 
 
+def test_kdump_is_not_retried_at_the_cost_of_the_turn():
+    devices = for_both("kdump", 0, {"timeout": 12}, agent="fence_kdump") | for_both("bmc", 2, {"pcmk_delay_max": 12})
+    pair = split_pair(devices)
+    assert pair.survivors() == ["n1"]
+    assert pair.commands[0][0] < 25.5
+
+
 def test_the_status_names_the_winner_as_the_manual_shows():
     (line,) = (
         line for line in format_status(status(Pair(for_both("bmc", 2)).cluster)).splitlines() if "Split:" in line

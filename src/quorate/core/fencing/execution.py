@@ -22,7 +22,7 @@ counted, because a hung monitor must not hold up a fencing; `host/agents/fence_s
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 
 import msgspec
 
@@ -64,7 +64,7 @@ from .plan import (
     truncate_reason,
 )
 from .race import node_id, yields_to_earlier_request
-from .race_delays import AnyTurns
+from .race_delays import AnyTurns, first_active_devices, has_room_for_retry
 from .race_times import DETECTION_SKEW_TOKENS
 from .turns import AgentRun, Turns
 from .unfencing import is_followed_by_off, must_stay_fenced, unfencing_obstacle
@@ -244,7 +244,7 @@ class FenceExecution:
         has_configured_delay = options_at(state.cib, self._wall.local_time).priority_fencing_delay_ms is not None
         if has_configured_delay and not isinstance(self._turns_of(job), Turns):
             return  # The former turns keep such a delay in full.
-        devices = _first_active_devices(job.levels[job.level_index :] or self._levels(job.request, state))
+        devices = first_active_devices(job.levels[job.level_index :] or self._levels(job.request, state))
         capabilities = {device.id: self._agent_capabilities.get(device.agent, UNKNOWN_AGENT) for device in devices}
         if any(not capabilities[device.id].supports("status") for device in devices):
             return
@@ -442,11 +442,14 @@ class FenceExecution:
         turns = self._turns_of(job)
         if turns is None:
             return True
-        fails_again_at = now + (now - job.step_began_at) // job.step_tries
-        next_runs = [AgentRun(device=device) for device in _first_active_devices(job.levels[job.level_index + 1 :])]
-        return turns.window(AgentRun(device=job.steps[job.step_index].device), state.cib, now)[0] == now and all(
-            turns.window(run, state.cib, fails_again_at) == (fails_again_at, turns.window(run, state.cib, now)[1])
-            for run in next_runs
+        return has_room_for_retry(
+            turns,
+            job.steps[job.step_index].device,
+            first_active_devices(job.levels[job.level_index + 1 :]),
+            job.request.target,
+            state.cib,
+            now=now,
+            try_ns=(now - job.step_began_at) // job.step_tries,
         )
 
     def _turns_of(self, job: FenceJob) -> AnyTurns | None:
@@ -667,7 +670,7 @@ class FenceExecution:
             return
         turns, start_by, is_check = self._turns_of(job), 0, job.checked_device is not None
         if turns is not None and not job.is_result_submitted:
-            is_first_try = job.step_tries <= 1 and not _first_active_devices(job.levels[: job.level_index])
+            is_first_try = job.step_tries <= 1 and not first_active_devices(job.levels[: job.level_index])
             if isinstance(turns, Turns):
                 is_first_try = is_first_try and job.request.attempt == 1
             else:
@@ -983,12 +986,6 @@ class FenceExecution:
 def _may_use(request: entries.FenceRequest, device: FenceDevice) -> bool:
     """Return whether the request covers the device. For an unfencing, the executor's own metadata decides."""
     return request.action == "on" or device.id in request.devices
-
-
-def _first_active_devices(levels: Sequence[FenceLevel]) -> list[FenceDevice]:
-    """Return the devices that are not passive, of the first level that has any."""
-    devices_by_level = ([device for device in level.devices if not is_passive(device)] for level in levels)
-    return next(filter(None, devices_by_level), [])
 
 
 def parse_hosts(output: str) -> frozenset[str]:

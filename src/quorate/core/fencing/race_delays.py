@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from quorate.model.cib import Cib
+from quorate.model.fencing.devices import FenceDevice
 from quorate.model.ids import MILLISECOND
 from quorate.model.options import ClusterOptions
 
@@ -73,3 +74,29 @@ def request_start(
             run = AgentRun(device=device, is_first_try=is_first_attempt)
             return turns.window(run, cib, earliest + lead_ns)[0] - lead_ns
     return turns.command_window(turns.schedule.power_off_ms(PowerOffTime()), earliest)[0]
+
+
+def has_room_for_retry(
+    turns: AnyTurns,
+    device: FenceDevice,
+    next_level: Sequence[FenceDevice],
+    target: str,
+    cib: Cib,
+    *,
+    now: int,
+    try_ns: int,
+) -> bool:
+    """Return whether a device may be retried now, and the next level would still meet the turn after another failure."""
+    if (next_level and is_passive(device)) or turns.window(AgentRun(device=device), cib, now)[0] > now:
+        return False
+    for run in (AgentRun(device=next_device) for next_device in next_level):
+        starts_at = now + try_ns + run.device.delay_bounds_ms(target)[1] * MILLISECOND
+        if turns.window(run, cib, starts_at) != (starts_at, turns.window(run, cib, now)[1]):
+            return False
+    return True
+
+
+def first_active_devices(levels: Sequence[FenceLevel]) -> list[FenceDevice]:
+    """Return the devices that are not passive, of the first level that has any."""
+    devices_by_level = ([device for device in level.devices if not is_passive(device)] for level in levels)
+    return next(filter(None, devices_by_level), [])
