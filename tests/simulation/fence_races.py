@@ -25,6 +25,8 @@ from tests.simulation.pair_race import NODES, boot_ids, split, survivors
 from tests.unit.tools.served_cluster import format_settings, status
 
 PASSWORD = "right"
+# After a longer pause the supervisor restarts the manager, which then does not know its turns (docs/start/limits.md).
+PAUSE_S_MAX = 8
 PATIENCE_S = 3_000  # Several cycles of the longest turns.
 
 
@@ -210,7 +212,7 @@ def simulate_split(seed):
     pair.split()
     if "pause" in kinds:
         node = pair.cluster.nodes[rng.choice(NODES)]
-        node.stop_process(rng.choice(("manager", "both")), round(rng.uniform(1, 14) * SECOND))
+        node.stop_process(rng.choice(("manager", "both")), round(rng.uniform(1, PAUSE_S_MAX) * SECOND))
     for name, level in repairs.items():
         pair.after(15 + recovers_at + rng.uniform(0, 5), lambda name=name, level=level: pair.repair(name, level))
     left = pair.survivors()

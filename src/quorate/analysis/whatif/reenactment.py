@@ -168,7 +168,7 @@ class _RecordedCluster(SimulatedCluster):
     fence_results: dict[str, list[tuple[bool, int]]]
 
     def fence(self, requester: str, effect: fx.RunFenceAgent, on_exit: Callable[[int], None]) -> None:
-        target = effect.parameters.get("nodename") or effect.parameters.get("port") or ""
+        target = effect.target
         remaining_results = self.fence_results.get(target, [])
         if effect.action in ("off", "reboot") and remaining_results:
             succeeds, duration_ns = remaining_results.pop(0) if len(remaining_results) > 1 else remaining_results[0]

@@ -25,13 +25,11 @@ from quorate.model.values import parse_digits
 
 from .agents import AgentLimitation, agent_limitation, can_stop_node, device_limitation, format_device_problem
 from .configuration import LEVEL_INDEX_MAX, fencing_levels, node_attributes, read_devices
-from .devices import CHECK_TIMEOUT_MS, DELAY_OPTIONS, FenceDevice, HostCheck
+from .devices import DELAY_OPTIONS, FenceDevice, HostCheck
 
 FENCE_ACTIONS = ("reboot", "off", "on", "list", "monitor", "status")
 # The timeout that applies to an action whose pcmk_ACTION_timeout is invalid, for the message.
 _FALLBACK_TIMEOUTS: dict[str, LocalizedText] = {
-    "list": f"{CHECK_TIMEOUT_MS // 1000}s",
-    "status": f"{CHECK_TIMEOUT_MS // 1000}s",
     "monitor": say("devices.monitor-timeout"),
 }
 _WATCHDOG = "watchdog"  # In a fencing level, this name means the target's own watchdog.
