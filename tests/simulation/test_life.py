@@ -54,8 +54,9 @@ def test_a_manager_that_is_killed_just_before_an_engine_change_fences_nobody() -
         cluster.nodes["n1"].kill_manager()
         cluster.world.run_until(80 * SECOND)
         assert [node.machine.boot_count for node in cluster.nodes.values()] == [1, 1], "a node was fenced"
+        assert not any("fencing-requested" in line for line in cluster.world.trace), "a fencing was requested"
 
-    assert_catches(regressions.forget_the_engine_change(), scenario, "a node was fenced")
+    assert_catches(regressions.forget_the_engine_change(), scenario, "a fencing was requested")
 
 
 def test_a_node_that_loses_power_during_an_engine_change_rejoins() -> None:
