@@ -1,7 +1,7 @@
 """Decide from the location constraints which nodes may not use a fence device.
 
-As in Pacemaker's fencer, a node may use a device if it is allowed to run it, and neither the device nor its group has a
-negative score there. Unlike there, only the constraints count: failures, node health and stickiness do not.
+Only a score of -INFINITY on the device, its group or its clone bans a node. Pacemaker also refuses a node with any other
+negative score or with none, even if no other node could fence.
 """
 
 from __future__ import annotations
@@ -10,13 +10,13 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from quorate.model.cib import Cib, options_at
+from quorate.model.cib import Cib
 from quorate.model.cib.document import Element, element_xpath
 from quorate.model.cib.resolved import ResolvedResource, Resolver
 from quorate.model.node_names import canonical_name
 from quorate.model.posix import Match, PatternError, compile_pattern
 from quorate.model.rules import evaluate_rule, rule_score
-from quorate.model.values import add_scores, is_true, parse_score
+from quorate.model.values import INFINITY, parse_score
 
 _pattern_locations = element_xpath("constraints/rsc_location[@rsc-pattern]")
 _OTHER_ROLES = ("promoted", "master", "stopped")  # A constraint for one of these does not concern a running device.
@@ -32,35 +32,13 @@ class _Location(msgspec.Struct, frozen=True):
 
 def find_banned_nodes(cib: Cib, resolver: Resolver, device: ResolvedResource, nodes: Sequence[str]) -> frozenset[str]:
     """Return the nodes that may not use the device. Rules are evaluated for `nodes`, whose spelling the result has."""
-    is_symmetric = options_at(cib, resolver.now or 0).symmetric_cluster
-    own_scores = dict.fromkeys(nodes if is_symmetric else (), 0)
-    parent_scores: dict[str, int] = {}
-    exclusive_nodes: set[str] | None = None
-    for resource in device.lineage:
-        is_counted = resource is device or _inherits_scores(device)
-        for location in _find_locations(cib, resource):
-            scores = list(_node_scores(resolver, resource, location, nodes))
-            if location.xml.get("resource-discovery") == "exclusive":
-                exclusive_nodes = {*(exclusive_nodes or ()), *(node for node, _ in scores)}
-            for node, score in scores:
-                own_scores[node] = add_scores(own_scores.get(node, 0), score if is_counted else 0)
-                if resource is not device:
-                    parent_scores[node] = add_scores(parent_scores.get(node, 0), score)
     return frozenset(
         node
-        for node in (*nodes, *own_scores)
-        if own_scores.get(node, -1) < 0
-        or parent_scores.get(node, 0) < 0
-        or (exclusive_nodes is not None and node not in exclusive_nodes)
+        for resource in device.lineage
+        for location in _find_locations(cib, resource)
+        for node, score in _node_scores(resolver, resource, location, nodes)
+        if score <= -INFINITY
     )
-
-
-def _inherits_scores(device: ResolvedResource) -> bool:
-    """Return whether the parents' scores are added to the device's. A colocated group adds them to its first member."""
-    group = device.parent
-    if group is None or group.xml.tag != "group":
-        return True
-    return group.xml.find("primitive") is device.xml or not is_true(group.meta.get("collocated"), True)
 
 
 def _find_locations(cib: Cib, resource: ResolvedResource) -> Iterator[_Location]:

@@ -38,11 +38,11 @@ def on_node(node: str, **values: str) -> str:
     ("resources", "constraints", "banned"),
     [
         (PLAIN, location('rsc="f"', "100"), ""),
-        (PLAIN, location('rsc="f"', "-1"), "n1"),
+        (PLAIN, location('rsc="f"', "-1"), ""),
         (PLAIN, location('rsc="f"', "-1") + location('rsc="f"', "5"), ""),
         (PLAIN, location('rsc="f"') + location('rsc="f"', "INFINITY"), "n1"),
         (PLAIN, location('rsc="f" role="Promoted"'), ""),
-        (PLAIN, location('rsc="f" resource-discovery="exclusive"', "0"), "n2"),
+        (PLAIN, location('rsc="f" resource-discovery="exclusive"', "0"), ""),
         (PLAIN, location('rsc="all"'), "n1"),
         (PLAIN, location('rsc-pattern="^f"'), "n1"),
         (PLAIN, location('rsc-pattern="!^f"'), ""),
@@ -53,28 +53,24 @@ def on_node(node: str, **values: str) -> str:
         (TEMPLATED, location('rsc="t"'), "n1"),
         (GROUP, location('rsc-pattern="^f"'), ""),
         (GROUP, location('rsc="g"', "5") + location('rsc="f"', "-1"), ""),
-        (SECOND, location('rsc="g"', "5") + location('rsc="f"', "-1"), "n1"),
+        (SECOND, location('rsc="g"', "5") + location('rsc="f"', "-1"), ""),
         (SECOND, location('rsc="g"'), "n1"),
         (clone("c", PLAIN), location('rsc="c"'), "n1"),
         (clone("c", SECOND), location('rsc="c"'), "n1"),
     ],
 )
-def test_a_node_with_a_negative_score_may_not_use_the_device(resources: str, constraints: str, banned: str) -> None:
+def test_only_a_banned_node_may_not_use_the_device(resources: str, constraints: str, banned: str) -> None:
     assert read_devices(cib(resources, constraints, sections=TAG))[0].banned_nodes == set(banned.split())
 
 
-@pytest.mark.parametrize(
-    ("constraints", "banned"), [("", "n1 n2"), (location('rsc="f"', "0"), "n2"), (location('rsc="g"', "1"), "n2")]
-)
-def test_an_opt_in_cluster_needs_a_constraint(constraints: str, banned: str) -> None:
-    document = cib(SECOND, constraints, options={"symmetric-cluster": "false"})
-    assert read_devices(document)[0].banned_nodes == set(banned.split())
+def test_an_opt_in_cluster_can_fence_without_a_constraint() -> None:
+    assert read_devices(cib(SECOND, options={"symmetric-cluster": "false"}))[0].banned_nodes == set()
 
 
 def test_a_ban_follows_a_transient_attribute() -> None:
     document = cib(PLAIN, ban_if(equals("#uname", "n1"), 'score-attribute="reach"'), status=node_state(1))
     assert read_devices(document)[0].banned_nodes == set()
-    status.set_attribute(document, "n1", "reach", "-5")
+    status.set_attribute(document, "n1", "reach", "-INFINITY")
     assert read_devices(document)[0].banned_nodes == {"n1"}
 
 
