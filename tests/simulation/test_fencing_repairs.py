@@ -163,3 +163,55 @@ def test_a_change_waits_for_a_long_failover_delay_that_is_about_to_end() -> None
     asked_at = cluster.world.now
     crm(cluster, "configure property batch-limit=7")
     assert cluster.world.now - asked_at > 5 * SECOND
+
+
+def test_a_repair_does_not_open_the_storage_fence_of_the_loser() -> None:
+    def scenario() -> None:
+        cluster = start_pair(
+            "configure primitive san stonith:fence_san params pcmk_host_list=n1,n2 meta provides=unfencing",
+            "configure fencing_topology san",
+        )
+        cluster.observers.clear()  # They take every fencing for a power-off.
+        keys, answer_query = {"n1", "n2"}, cluster.fence
+
+        def change_keys(sender, effect, on_exit):
+            if effect.action not in ("on", "off", "reboot"):
+                answer_query(sender, effect, on_exit)
+                return
+            assert effect.action != "on", "the fence was opened"
+            if sender in keys:
+                keys.discard(effect.target)
+            cluster.world.after(SECOND, lambda: on_exit(int(sender not in keys)))
+
+        cluster.fence = change_keys
+        split(cluster)
+        crm(cluster, "-F resource param san set power_timeout 5")
+        wait(cluster, 60)
+        assert keys == {"n2"} and cluster.owners("web") == ["n2"]
+
+    mutant = mock.patch("quorate.core.scheduler.actions.fencing._may_have_lost_race", lambda _: False)
+    assert_catches(mutant, scenario, "the fence was opened")
+
+
+def test_a_losing_fork_is_not_adopted_after_a_reboot() -> None:
+    def scenario() -> None:
+        cluster = start_pair(WRONG_PLUG)
+        split(cluster)
+        assert run_crm(cluster, "n2", "resource param power set login guess")[0] == 0
+        crm(cluster, RIGHT_PLUG)
+        wait(cluster, 120)
+        crm(cluster, "configure property batch-limit=77")
+        wait(cluster, 5)
+        for node in cluster.nodes.values():
+            node.power_off()
+        cluster.network.heal()
+        cluster.on_network_changed()
+        cluster.nodes["n2"].boot()
+        wait(cluster, 30)
+        assert run_crm(cluster, "n2", "-F node clearstate n1")[0] == 0
+        wait(cluster, 30)
+        cluster.nodes["n1"].boot()
+        wait(cluster, 40)
+        assert "batch-limit=77" in crm(cluster, "configure show"), "an acknowledged change is lost"
+
+    assert_catches(mock.patch.object(ForkAdoption, "_has_seen_no_fork", True), scenario, "acknowledged change is lost")

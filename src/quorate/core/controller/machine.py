@@ -504,7 +504,7 @@ class Controller(ManagerPart):
         """Set the attributes that Pacemaker records on an unfenced node: the time, and the digests of the device
         parameters.
         """
-        values = {"#node-unfenced": str(self._wall.seconds(self._now))}
+        values = {"#node-unfenced": str(self._wall.seconds(self._now)), "#digests-tracked": "1"}
         for attribute, meta in (("#digests-all", "digests_all"), ("#digests-secure", "digests_secure")):
             if (value := action.attributes.get(f"CRM_meta_{meta}")) is not None:
                 values[attribute] = value

@@ -62,7 +62,7 @@ def _assignments(cib: Cib) -> Iterator[tuple[str, FenceDevice]]:
 
 def _outlets(device: FenceDevice, node: str) -> list[tuple[str, ...]]:
     """Return a key for each BMC or plug that the device switches to fence the node, unless a part of it is secret."""
-    parameters = device.parameters
+    parameters = {name.replace("-", "_"): value for name, value in device.parameters.items()}
     address = parameters.get("ip") or parameters.get("ipaddr") or ""
     plugs = parameters.get("plug") or parameters.get("port") or "dynamic"
     if plugs.lower() == "dynamic":

@@ -9,7 +9,11 @@ Source: docs/decisions/0720-a-survivor-repairs-its-fencing.md.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
+from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
+from quorate.core.parts import ClusterEventContext
 
 from .upkeep import ConfigurationUpkeep
 
@@ -18,6 +22,13 @@ class ForkAdoption(ConfigurationUpkeep):
     """Raises the epoch of a forked configuration, which begins a new lineage."""
 
     name = "fork-adoption"
+    _has_seen_no_fork = False  # Until then the fork is one from the disk, which may have lost already.
+
+    def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
+        if not self._has_seen_no_fork and self._cluster.situation.synced and not self._cluster.state.fork_name:
+            self._has_seen_no_fork = True
+        return super().handle(event, moment)
 
     def _corrections(self) -> list[ManagerOutput]:
-        return [self._change("bump", "configuration", b"")] if self._cluster.state.fork_name else []
+        is_own_fork = self._has_seen_no_fork and self._cluster.state.fork_name
+        return [self._change("bump", "configuration", b"")] if is_own_fork else []

@@ -67,6 +67,7 @@ _KNOWN_META_ATTRIBUTES = frozenset(RESOURCE_OPTIONS_BY_NAME) | {
     "container",
     "resource-stickiness",
     "isolation",
+    "provides",
     "unfencing",
 }
 

@@ -49,7 +49,7 @@ def test_a_node_is_unfenced_before_resources_that_require_it_start(on: str, exec
         )
     assert [requested.resource for requested in rig.requests()] == ["web"]
     written = {e.name: e.value for e in rig.logged if isinstance(e, entries.AttributeUpdate)}
-    assert set(written) == {"#node-unfenced", "#digests-all"}
+    assert set(written) == {"#node-unfenced", "#digests-all", "#digests-tracked"}
     assert rig.state.presence("n2") is Presence.ONLINE, "it is no reason to take the node for off"
 
 

@@ -188,9 +188,12 @@ def _is_unfenced(node: Node) -> bool:
 
 
 def _has_outdated_unfencing(ws: WorkingSet, node: Node) -> bool:
-    """Return whether an unfencing device was added or changed since the node was unfenced, as by a further disk."""
+    """Return whether an unfencing device was added or changed since the node was unfenced, as by a further disk.
+
+    Releases up to 0.2.0 left outdated digests behind. They do not count, or the upgrade would restart the services.
+    """
     unfencing = ws.fence_actions.get(f"stonith-{node.name}-on")
-    if unfencing is None or not node.attributes.get("#digests-all"):
+    if unfencing is None or not (node.attributes.get("#digests-all") and node.attributes.get("#digests-tracked")):
         return False
     kinds = ("all", "secure")  # The second leaves out passwords and the cluster's own options.
     recorded = {entry for kind in kinds for entry in (node.attributes.get(f"#digests-{kind}") or "").split(",")}
@@ -206,8 +209,15 @@ def trigger_unfencing(ws: WorkingSet, rsc: Resource | None, node: Node, reason: 
         and node.online
         and not node.unclean
         and not node.shutdown
+        and not (_is_unfenced(node) and _may_have_lost_race(ws))
     ):
         fence_action(ws, node, "on", False, reason)
+
+
+def _may_have_lost_race(ws: WorkingSet) -> bool:
+    """Return whether the lost nodes may have fenced this partition from its storage. It must then not open that fence."""
+    nodes = [node for node in ws.nodes if not node.is_remote_or_guest]
+    return sum(node.unclean and not node.online for node in nodes) >= sum(node.online for node in nodes)
 
 
 def order_vs_unfence(ws: WorkingSet, rsc: Resource, node: Node, action: Action, flags: int) -> None:
