@@ -117,3 +117,15 @@ def test_a_further_disk_is_unfenced_on_every_node(monkeypatch, parameter, is_mut
     day.world.run_until(day.world.now + 15 * SECOND)
     targets = [one.target for one in fence_results(day)[earlier_count:]]
     assert len(targets) == len(set(targets)) == count
+
+
+@pytest.mark.parametrize("is_tracked", [True, False])
+def test_a_changed_device_unfences_each_node_with_a_resource_unless_an_earlier_release_wrote_their_digests(is_tracked):
+    day = start_with_san()
+    for node in () if is_tracked else day.cluster.nodes.values():
+        node.set_attribute("test", "#digests-tracked", None)
+    day.world.run_until(day.world.now + 5 * SECOND)
+    known_count = len(fence_results(day))
+    assert run_crm(day.cluster, "n1", "-F resource param san set devices /dev/sdc")[0] == 0
+    day.world.run_until(day.world.now + 30 * SECOND)
+    assert len({result.target for result in fence_results(day)[known_count:]}) == (2 if is_tracked else 1)

@@ -46,6 +46,7 @@ SAFE = {
     "two addresses": two(IPMI, {"ip": "bmc1"}, {"ip": "bmc2"}),
     "two ports": two(IPMI, {"ip": "host", "ipport": 6231}, {"ip": "host", "ipport": 6232}),
     "two blades": two(IPMI, {"ip": "bmc", "target": "0x82"}, {"ip": "bmc", "target": "0x84"}),
+    "two systems": two("fence_redfish", {"ip": "bmc", "systems-uri": "/1"}, {"ip": "bmc", "systems-uri": "/2"}),
     "secret addresses": two(IPMI, {"ip": "lrm://"}, {"ip": "lrm://"}),
     "two ways to one node": two(IPMI, {"ip": "bmc"}, {"ip": "bmc", "pcmk_host_list": "N1 n1.example"}),
     "one hypervisor": two("fence_virsh", {"ip": "host"}, {"ip": "host"}),
