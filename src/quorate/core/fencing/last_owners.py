@@ -30,7 +30,6 @@ from quorate.model.fencing.configuration import service_state, started_resources
 from quorate.model.store import won
 from quorate.model.values import parse_score
 
-from .former.priorities import former_priority
 from .race_times import RaceTimes
 
 SNAPSHOTS_MAX = 256  # This is enough, because a member that lags this far behind is about to be declared lost.
@@ -71,6 +70,18 @@ def resource_priority(cib: Cib, instance: str) -> int:
     return max(0, parse_score(find_meta(cib, instance.partition(":")[0], "priority")) or 0)
 
 
+def _former_priority(cib: Cib, instance: str) -> int:
+    """Return the priority as releases up to 0.2.0 read it: without templates, references and defaults."""
+    element = cib.find_id(instance.partition(":")[0])
+    while element is not None and element.tag in ("primitive", "group", "clone", "master", "bundle"):
+        pair = element.find("meta_attributes/nvpair[@name='priority']")
+        priority = parse_score(pair.get("value")) if pair is not None else None
+        if priority is not None:
+            return max(0, priority)
+        element = element.getparent()
+    return 0
+
+
 class _LoadSnapshot(msgspec.Struct, frozen=True):
     """The load of each node from log entry `index` on."""
 
@@ -102,7 +113,7 @@ class _LoadCounter:
         )
 
     def _priority(self, cib: Cib, resource: str) -> int:
-        return (former_priority if self._has_former_turns else resource_priority)(cib, resource)
+        return (_former_priority if self._has_former_turns else resource_priority)(cib, resource)
 
     def _count(self, resource: str, resource_load: NodeLoad) -> None:
         previous_load = self._load_by_resource.pop(resource, (0, 0, 0))
