@@ -84,6 +84,7 @@ help-all:
 	@echo "make demo-drbd   a DRBD pair as virtual machines: a cut replication link, a split brain and two power cuts"
 	@echo "make soak-drbd   FAULTS=50 random faults on a DRBD pair under quorate, and the same under Pacemaker (SEED=1)"
 	@echo "make soak-gfs2   FAULTS=20 random faults on GFS2 with two writers (SEED=1)"
+	@echo "make fencing-iscsi  fence_scsi and fence_mpath on an iSCSI target in virtual machines, beside Pacemaker (ONLY=\"quorate mpath split\" JOBS=2)"
 	@echo "make recipes-vms  run the commands of the recipes from their pages, on virtual machines (ONLY=\"drbd nfs gfs2 storage\")"
 	@echo "make soak-migration  virtual machines go from Pacemaker to quorate and back (ONLY=\"postgres nfs diskless disk three-disks\")"
 	@echo "make soak-storage  the same ROUNDS=20 times, also with NFS and lost disks, and an hour of changes among faults (CASES=aged: one case)"
@@ -171,13 +172,16 @@ demo-drbd: export KEEP := $(KEEP)
 demo-drbd: deb
 	@$(PYTHON) -m tests.machines.drbd
 
-.PHONY: recipes-vms soak-drbd soak-gfs2 soak-migration
-recipes-vms soak-drbd soak-gfs2 soak-migration: export KEEP := $(KEEP)
+.PHONY: fencing-iscsi recipes-vms soak-drbd soak-gfs2 soak-migration
+fencing-iscsi recipes-vms soak-drbd soak-gfs2 soak-migration: export KEEP := $(KEEP)
 soak-drbd: deb
 	@$(PYTHON) -m tests.machines.drbd.campaign --faults $(or $(FAULTS),50) --seed $(or $(SEED),1)
 
 recipes-vms: deb
 	@$(PYTHON) -m tests.machines.disk_recipes $(ONLY)
+
+fencing-iscsi: deb
+	@$(PYTHON) -m tests.machines.iscsi $(ONLY) $(if $(JOBS),--jobs $(JOBS))
 
 soak-gfs2: deb
 	@$(PYTHON) -m tests.machines.gfs2 --faults $(or $(FAULTS),20) --seed $(or $(SEED),1)

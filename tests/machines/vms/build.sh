@@ -26,7 +26,7 @@ if [ ! -e "$root/etc/debian_version" ]; then
   mmdebstrap --setup-hook='mkdir -p "$1/var/cache/apt/archives"; cp "'"$dir"'/debs/"*.deb "$1/var/cache/apt/archives/" 2>/dev/null || :' \
     --variant=minbase --include="$(IFS=,; echo "${packages[*]}")" --aptopt='Apt::Install-Recommends "false"' \
     --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/doc/*' \
-    --dpkgopt='path-exclude=/usr/share/locale/*' "$suite" "$root"
+    --dpkgopt='path-exclude=/usr/share/locale/*' --dpkgopt=force-unsafe-io "$suite" "$root"
 fi
 "$here/configure_image.sh" "$root" "$dir/key.pub"
 

@@ -158,7 +158,7 @@ E
 chroot "$root" systemctl -q enable systemd-networkd ssh laboratory laboratory-power iscsid.socket
 idle=()
 for unit in open-iscsi iscsid multipathd rtslib-fb-targetctl target nfs-server nfs-blkmap rpc-statd rpcbind drbd sbd mdmonitor lvm2-monitor \
-  nbd-server nvmefc-boot-connections nvmf-autoconnect corosync pacemaker logd postgresql dlm lvmlockd lvmlocks; do
+  nbd-server nvmefc-boot-connections nvmf-autoconnect corosync pacemaker logd postgresql dlm lvmlockd lvmlocks watchdog; do
   [ ! -e "$root/lib/systemd/system/$unit.service" ] || idle+=($unit.service)
 done
 for timer in "$root"/lib/systemd/system/*.timer; do idle+=("${timer##*/}"); done

@@ -50,10 +50,15 @@ class Machine(NamedTuple):
     networks: tuple[str, ...]
 
 
+def run_directory(lab_name: str) -> Path:
+    """Return the directory with a lab's disks. They are in memory, so that a flush costs nothing."""
+    return Path("/dev/shm") / f"storage-lab-{lab_name}"
+
+
 IMAGE_DIRECTORY = Path(os.environ.get("STORAGE_LAB", "/var/tmp/storage-lab"))
 GUEST_FILES = Path(__file__).resolve().parent / "guest"
 NAME = os.environ.get("STORAGE_LAB_NAME", "storage")
-RUN = Path("/dev/shm") / f"storage-lab-{NAME}"  # The machines' disks are in memory, so that a flush costs nothing.
+RUN = run_directory(NAME)
 NETWORKS = ("adm", "hb1", "hb2", "bus", "san1", "san2")
 CONTROLLERS = ("c1", "c2")
 # The machines start in this order, because the controllers log in to the shelf when they boot.

@@ -26,6 +26,8 @@ IMAGES = {
     "plain": (),
     "pacemaker": ("pacemaker", "pacemaker-cli-utils", "corosync", "crmsh", "postgresql", "fence-agents"),
     "gfs2": ("corosync", "dlm-controld", "gfs2-utils", "lvm2-lockd"),
+    "fencing": ("fence-agents", "watchdog"),
+    "fencing-pacemaker": ("fence-agents", "watchdog", "pacemaker", "pacemaker-cli-utils", "corosync", "crmsh"),
     "postgresql": ("postgresql",),
     "keepalived": ("keepalived", "nginx-light"),
 }
