@@ -70,7 +70,7 @@ WATCHDOG = {"stonith-watchdog-timeout": "10s", "have-watchdog": "true"}
             device("f", pcmk_host_list="n1 n2 n3", pcmk_list_timeout="soon"),
             "",
             {},
-            ["pcmk_list_timeout=soon is not a duration; 20s is used"],
+            ["pcmk_list_timeout=soon is not a duration; stonith-timeout is used"],
         ),
         (device("f", pcmk_host_list="n1 n2 n3", pcmk_off_retries="x"), "", {}, ["pcmk_off_retries=x is not a number"]),
         (device("f", pcmk_host_list="n1 n2 n3", pcmk_delay_base="n1:5;n2:y"), "", {}, ["n2:y is not a duration"]),
