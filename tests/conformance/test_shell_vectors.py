@@ -29,6 +29,12 @@ NAMED = {"primitive", "group", "clone", "master", "bundle", "template", "rsc_loc
          "rsc_ticket", "node", "tag", "acl_role", "acl_target", "role", "alert", "cluster_property_set", "resource_ref",
          "port-mapping", "storage-mapping"}  # fmt: skip
 ORDERED = {"group", "resource_set", "fencing-topology", "template"}
+# These commands give a second resource the same state file by a reference. crmsh says nothing; quorate must warn, as it
+# does when the value is written out.
+ADDED_WARNINGS = dict.fromkeys(
+    ("primitive-params-idref", "primitive-nvpair-ref"),
+    "WARNING: d9: d1 has state=/tmp/d1 too, and loses it when d9 stops\n",
+)
 
 
 def _vectors() -> Path | None:
@@ -94,7 +100,8 @@ def test_no_fewer_recorded_commands_match_than_the_floor(tmp_path: Path, capsys:
         reached["code"] += same_code
         reached["configuration"] += same
         reached["both"] += same_code and same
-        reached["output"] += output.replace(str(scratch), "<DIR>").rstrip() == vector["stdout"].rstrip()
+        expected_output = ADDED_WARNINGS.get(vector["name"], "") + vector["stdout"]
+        reached["output"] += output.replace(str(scratch), "<DIR>").rstrip() == expected_output.rstrip()
     with capsys.disabled():
         print(f"\nshell commands: {reached}")
     for name, count in floor.items():
