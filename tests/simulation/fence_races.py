@@ -1,7 +1,7 @@
 """Splits simulated pairs with random fence devices, and checks that exactly one node survives each split.
 
-A seed draws each node's levels, devices of 0.3 to 60 s, their own delays, failures, repairs, a one-way cut and a pause.
-Every device keeps to the time that its configuration, or a test before the split, gives it.
+A seed draws each node's levels, devices of 0.3 to 60 s, their own delays, failures, repairs, a one-way cut, a pause
+and crashes of daemons. Every device keeps to the time that its configuration, or an earlier test, gives it.
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ from tests.simulation.pair_race import NODES, boot_ids, split, survivors
 from tests.unit.tools.served_cluster import format_settings, status
 
 PASSWORD = "right"
-# After a longer pause the supervisor restarts the manager, which then does not know its turns (docs/start/limits.md).
-PAUSE_S_MAX = 8
+PAUSE_S_MAX = 14  # This is long enough for the supervisor to restart the manager.
+CRASH_SHARE = 0.25
 PATIENCE_S = 3_000  # Several cycles of the longest turns.
 
 
@@ -215,9 +215,14 @@ def simulate_split(seed):
         node.stop_process(rng.choice(("manager", "both")), round(rng.uniform(1, PAUSE_S_MAX) * SECOND))
     for name, level in repairs.items():
         pair.after(15 + recovers_at + rng.uniform(0, 5), lambda name=name, level=level: pair.repair(name, level))
+    if rng.random() < CRASH_SHARE:
+        kinds.add("crash")
+        for node in rng.sample(list(pair.cluster.nodes.values()), rng.choice((1, 1, 2))):
+            crash = rng.choice((node.kill_manager, node.kill_manager, node.kill_engine))
+            pair.after(rng.uniform(0, rng.choice((2, recovers_at))), crash)
     left = pair.survivors()
     assert len(left) == 1, f"both nodes are off: {pair.commands}"
-    if trouble == "none" and "pause" not in kinds:
+    if trouble == "none" and not kinds & {"pause", "crash"}:
         assert left == [prediction.first], f"the status named the wrong winner: {prediction}, {pair.commands}"
     return {trouble, *kinds}
 

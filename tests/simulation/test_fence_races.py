@@ -4,6 +4,7 @@ import pytest
 
 from quorate.analysis.shell import run_crm
 from quorate.core.fencing import device_times, race_times, turns
+from quorate.core.fencing.last_owners import SharedLoadTracker
 from quorate.core.fencing.machine import Fencer
 from quorate.model.ids import SECOND
 from quorate.tools.overview import format_status
@@ -69,6 +70,35 @@ def change_that_the_standby_missed():
     return pair
 
 
+def restart_before_the_loss_is_noticed():
+    pair = split_pair(for_both("bmc", 14, {"power_timeout": 9}))
+    pair.after(0.3, pair.cluster.nodes["n1"].kill_manager)
+    return fail_until_both_try(pair)
+
+
+def restart_of_manager_and_engine():
+    pair = Pair(for_both("bmc", 9.9), real_engine=True)
+    pair.split()
+    pair.after(11, pair.cluster.nodes["n1"].kill_engine)
+    pair.after(11, pair.cluster.nodes["n1"].kill_manager)
+    return fail_until_both_try(pair)
+
+
+def fail_until_both_try(pair):
+    """Let the devices work again at the worst time: with the first command of the restarted n1."""
+    for level in pair.devices.values():
+        level.works_from = NEVER
+
+    def run_agent(sender, effect, on_exit):
+        if sender == "n1" and effect.action == "reboot" and pair.elapsed_s > 14:
+            for level in pair.devices.values():
+                level.works_from = 0
+        pair._run_agent(sender, effect, on_exit)
+
+    pair.cluster.fence = run_agent
+    return pair
+
+
 def read_current_times(self, state):
     return race_times.read_race_times(state.cib, self._options(state), self.token_ms, state.nodes)
 
@@ -85,6 +115,8 @@ MUTANTS = {
     late_active_node: (race_times, "can_use_anchors", lambda cib: False),
     slow_repairs: (turns, "SLOW_POWER_OFF_MS", 0),
     change_that_the_standby_missed: (Fencer, "race_times", read_current_times),
+    restart_before_the_loss_is_noticed: (SharedLoadTracker, "facts", lambda self: None),
+    restart_of_manager_and_engine: (SharedLoadTracker, "on_turns_begun", lambda self, target, turns: None),
 }
 
 

@@ -8,6 +8,8 @@ both might wait or both might fence at once.
 Each partition therefore uses the newest state that every member of the view (the agreed membership) has acknowledged.
 The two partitions' states can then differ only by the log entries that were in flight at the moment of the split. The
 same holds for the configured times of the race, which are kept with the loads.
+
+A manager that restarts during a split cannot compute any of this again, so it inherits it (`RaceFacts`).
 """
 
 from __future__ import annotations
@@ -31,6 +33,7 @@ from quorate.model.store import won
 from quorate.model.values import parse_score
 
 from .race_times import RaceTimes
+from .turns import Turns
 
 SNAPSHOTS_MAX = 256  # This is enough, because a member that lags this far behind is about to be declared lost.
 
@@ -88,6 +91,20 @@ class _LoadSnapshot(msgspec.Struct, frozen=True):
     index: int
     loads: Mapping[str, NodeLoad]
     race_times: RaceTimes | None = None
+
+
+class RaceFacts(msgspec.Struct, frozen=True, kw_only=True):
+    """What the next manager of this boot needs to keep to the same turns. The fields are those of `SharedLoadTracker`."""
+
+    members: tuple[int, ...]
+    snapshot: _LoadSnapshot | None
+    lost_members: tuple[int, ...]
+    shared_loads: Mapping[str, NodeLoad] | None
+    shared_race_times: RaceTimes | None
+    begun_turns: Mapping[str, Turns]
+    has_older_version: bool
+    shares_fence_times: bool
+    has_former_turns: bool
 
 
 class _LoadCounter:
@@ -188,6 +205,8 @@ class SharedLoadTracker:
         # `entries.STORED_FENCE_TIMES`.
         self.shares_fence_times = False
         self.has_former_turns = False  # The last shared view had a member that lacks `entries.CONFIGURED_TURNS`.
+        self.begun_turns: dict[str, Turns] = {}  # By target: this partition's turns since the loss.
+        self.has_unsaved_facts = False  # The result of `facts` may have changed.
         self._members: frozenset[int] = frozenset()
         self._snapshots: deque[_LoadSnapshot] = deque(maxlen=SNAPSHOTS_MAX)
         self._cib_version: tuple[int, ...] = ()
@@ -195,6 +214,35 @@ class SharedLoadTracker:
         self._counted_at_change = 0  # The value of `_priority_changes` when the loads were counted.
         # The resources in the entries applied since the last `record_loads`; None if no entry was reported.
         self._changed_resources: set[str] | None = None
+
+    def facts(self) -> RaceFacts | None:
+        """Return what a restarted manager must know, or None if there can be no race."""
+        if not self._snapshots and self.shared_loads is None and not self.begun_turns:
+            return None
+        return RaceFacts(
+            members=tuple(sorted(self._members)),
+            snapshot=self._snapshots[0] if self._snapshots else None,
+            lost_members=tuple(sorted(self.lost_members)),
+            shared_loads=self.shared_loads,
+            shared_race_times=self.shared_race_times,
+            begun_turns=self.begun_turns,
+            has_older_version=self.has_older_version,
+            shares_fence_times=self.shares_fence_times,
+            has_former_turns=self.has_former_turns,
+        )
+
+    def restore(self, facts: RaceFacts) -> None:
+        """Continue from the previous manager's last view. Call this before the first view."""
+        self._members, self.lost_members = frozenset(facts.members), frozenset(facts.lost_members)
+        self._snapshots.extend([facts.snapshot] if facts.snapshot else [])
+        self.shared_loads, self.shared_race_times = facts.shared_loads, facts.shared_race_times
+        self.begun_turns = dict(facts.begun_turns)
+        self.has_older_version, self.has_former_turns = facts.has_older_version, facts.has_former_turns
+        self.shares_fence_times = facts.shares_fence_times
+
+    def on_turns_begun(self, target: str, turns: Turns) -> None:
+        self.begun_turns[target] = turns
+        self.has_unsaved_facts = True
 
     def on_entry_applied(self, entry: entries.Entry) -> None:
         """Note what an entry may have changed, for the next `record_loads`."""
@@ -229,6 +277,7 @@ class SharedLoadTracker:
         if include_store_load:
             loads = {name: _sum((node_load, store_load(state.cib, name))) for name, node_load in loads.items()}
         if not self._snapshots or (loads, race_times) != (self._snapshots[-1].loads, self._snapshots[-1].race_times):
+            self.has_unsaved_facts |= not self._snapshots
             self._snapshots.append(_LoadSnapshot(index, loads, race_times))
 
     def _loads(self, state: ReplicatedState) -> dict[str, NodeLoad]:
@@ -253,12 +302,15 @@ class SharedLoadTracker:
             )
         return loads
 
-    def leave_view(self, is_acknowledged_by_all: Callable[[int], bool]) -> None:
-        """When the view ends, keep only the newest loads that all members share. `is_acknowledged_by_all` takes the
-        index of a log entry.
-        """
+    def drop_outdated(self, is_acknowledged_by_all: Callable[[int], bool]) -> None:
+        """Forget the loads before the newest that all members share. The function takes the index of a log entry."""
         while len(self._snapshots) > 1 and is_acknowledged_by_all(self._snapshots[1].index):
             self._snapshots.popleft()
+            self.has_unsaved_facts = True
+
+    def leave_view(self, is_acknowledged_by_all: Callable[[int], bool]) -> None:
+        """When the view ends, keep only the newest loads that all members share."""
+        self.drop_outdated(is_acknowledged_by_all)
         while len(self._snapshots) > 1:
             self._snapshots.pop()
 
@@ -272,7 +324,11 @@ class SharedLoadTracker:
             self.shared_race_times = self._snapshots[0].race_times if self._snapshots else None
         elif set(members) - self._members:
             self.shared_loads, self.shared_race_times, self.lost_members = None, None, frozenset()
+            self.begun_turns.clear()
+        # With the same members, the old loads count until there are new ones: the split may have happened already.
+        if self._members != set(members):
+            self._snapshots.clear()
         self._members = frozenset(members)
         self.seen_members |= self._members
-        self._snapshots.clear()
+        self._cib_version = ()
         self._counters.clear()

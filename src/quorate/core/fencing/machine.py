@@ -814,14 +814,17 @@ class Fencer(ManagerPart):
         contact = self._last_contacts.get(race.node_id(state, target)) if self.load_tracker.shares_fence_times else None
         if isinstance(turns, FenceRaceTurns) or (turns is None and self.load_tracker.has_former_turns):
             return self._former_delay_ms(due_request, turns, partitions, contact, attempt, now, state)
-        earliest = now
-        if turns is None:
+        earliest, inherited_turns = now, self.load_tracker.begun_turns.get(target)
+        if turns is None and inherited_turns and partitions.is_target_unseen:
+            turns = msgspec.structs.replace(inherited_turns, boot_id=boot_id)
+        elif turns is None:
             times = self.race_times(state)
             if times.configured_delay_ms == 0:
                 return due_request.delay_ms
             turns = begin_turns(
                 times, partitions, boot_id, now, contact=contact, token_ms=self.token_ms, is_first_attempt=attempt == 1
             )
+            self.load_tracker.on_turns_begun(target, turns)
         elif partitions.is_target_unseen or (partitions.is_faulty and not turns.schedule.is_set_by_devices):
             earliest = max(now, self._failures[target, boot_id, False][1] + turns.skipped_ns())
         self._execution.turns_by_target[target] = turns

@@ -131,6 +131,7 @@ class NodeLoadRecorder(ManagerPart):
                 include_store_load=not replica.members_older_than(entries.WON_KEYS),
                 race_times=self._current_race_times(replica.epoch),
             )
+            self._last_owners.drop_outdated(replica.have_all_received)
 
     def _current_race_times(self, log_epoch: int) -> RaceTimes | None:
         """Return the times of a fence race. They are read again in each view and after each change of the configuration."""

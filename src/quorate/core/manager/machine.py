@@ -142,6 +142,7 @@ class Manager:
             records=self.promise_records,
             feeder_link=self.feeder_link,
             watchdog_waits=self.watchdog_waits,
+            load_tracker=self.fencer.load_tracker,
         )
         self.departure = NodeDeparture(
             cluster,

@@ -24,6 +24,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
 from quorate.core.executor import Executor
+from quorate.core.fencing.last_owners import RaceFacts, SharedLoadTracker
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.promises.table import QuorumTerm
 from quorate.core.quorum.conditions import Presence, is_present
@@ -95,6 +96,7 @@ class _Facts(msgspec.Struct, frozen=True, kw_only=True):
     # the last view; this field and the next are restored into `WatchdogWaits`
     view: group.View | None = None
     left_at: dict[int, int] = {}  # by node id: when the node left the view
+    race: RaceFacts | None = None
 
 
 def restore_configuration(state: ReplicatedState, stored: ev.StoredState, outputs: OutputCollector) -> None:
@@ -145,6 +147,7 @@ class RestartFacts(ManagerPart):
         records: PromiseRecords,
         feeder_link: FeederLink,
         watchdog_waits: WatchdogWaits,
+        load_tracker: SharedLoadTracker,
     ) -> None:
         self._cluster = cluster
         self._outputs = outputs
@@ -155,6 +158,7 @@ class RestartFacts(ManagerPart):
         self._records = records
         self._feeder_link = feeder_link
         self._watchdog_waits = watchdog_waits
+        self._load_tracker = load_tracker
         self._saved_facts = b""  # the encoded facts as they were last saved
         self._is_save_scheduled = False  # the timer for a delayed save is running
         self._last_activity_changes = 0
@@ -217,6 +221,8 @@ class RestartFacts(ManagerPart):
         self._feeder_link.services_found_at, self._feeder_link.had_quorum = facts.services_found_at, facts.had_quorum
         self._records.serving_since_term = facts.serving_since_term
         self._watchdog_waits.view, self._watchdog_waits.left_at = facts.view, dict(facts.left_at)
+        if facts.race is not None:
+            self._load_tracker.restore(facts.race)
 
     def _restore_absent(self, name: str, absent_node: _AbsentNode) -> None:
         state = self._cluster.state
@@ -256,7 +262,7 @@ class RestartFacts(ManagerPart):
     def _changed_facts(self) -> list[fx.Effect]:
         """Return the effect that saves the facts, or nothing if they are unchanged."""
         facts, previous = self._encode_facts(self._activities), self._saved_facts
-        self._saved_facts = facts
+        self._saved_facts, self._load_tracker.has_unsaved_facts = facts, False
         return [] if facts == previous else [fx.SaveRestartFacts(data=facts)]
 
     def save_at_exit(self, *, is_expected: bool, spared_services: Collection[str] | None = None) -> fx.SaveRestartFacts:
@@ -325,17 +331,21 @@ class RestartFacts(ManagerPart):
                 else exclusive_until - exclusive_until % LEASE_STEP_NS,
                 view=self._watchdog_waits.view,
                 left_at=self._watchdog_waits.left_at,
+                race=None if is_exiting else self._load_tracker.facts(),
             )
         )
 
     def _schedule_save(self, now: int) -> None:
-        """Schedule a save if the running services have changed. A restarted manager must know them even if it finds no
-        cluster to join.
+        """Schedule a save if the running services or the facts of a fence race have changed. A restarted manager must
+        know them even if it finds no cluster to join.
         """
-        if self._is_save_scheduled or self._executor.activity_change_count == self._last_activity_changes:
+        if self._is_save_scheduled:
             return
-        self._last_activity_changes = self._executor.activity_change_count
-        if self._executor.activating_requests() == self._activities:
-            return
+        if not self._load_tracker.has_unsaved_facts:
+            if self._executor.activity_change_count == self._last_activity_changes:
+                return
+            self._last_activity_changes = self._executor.activity_change_count
+            if self._executor.activating_requests() == self._activities:
+                return
         self._is_save_scheduled = True
         self._outputs.emit(fx.SetTimer(name=FACTS_TIMER, at=now + FACTS_DELAY_NS))

@@ -387,6 +387,7 @@ CLASSES: dict[str, type] = {
     "queue": alerts_queue.AlertQueue,
     "queued": alerts.AlertQueued,
     "quorum": settings_parts.Quorum,
+    "race-facts": last_owners.RaceFacts,
     "race-schedule": race_times.RaceSchedule,
     "race-step-times": race_times.StepTimes,
     "race-times": race_times.RaceTimes,
