@@ -9,6 +9,8 @@ PARALLEL ?= $(shell expr $$(nproc) \* 3)
 SEEDS ?= 2000
 ENGINE ?= heartbeat
 LOWEST = tests/contract/test_lock_interfaces.py tests/unit/host/agents/test_systemd.py $(patsubst %,tests/unit/%,model/cib console arbiter_servers model/settings tools/shell)
+# These slow files test quorate's own texts and costs, and no other package.
+LOWEST_LEFT_OUT = console/test_in_chinese console/test_sentences console/test_proving model/cib/test_cib_growth model/cib/test_derived_values tools/shell/test_growth
 CHANGED = $(wildcard $(shell git ls-files --modified --others --exclude-standard))
 
 .PHONY: help help-all format setup demo pictures deb rpm demo-rpm demo-machines demo-storage bundles-podman booth soak-storage soak-watchdog soak-store soak-claims simulate-store simulate-services simulate-self-fencing soak-update test test-long test-extended test-all test-of unit test-again check lint bench bench-alone bench-scale bench-peer bench-commands bench-scheduler bench-locks bench-size bench-size-live bench-growth docs lowest soak soak-access soak-links soak-pair soak-reload truth simulate groups planted pairs fuzz matrix lock clean packages conformance
@@ -263,6 +265,7 @@ test-again: .venv/.ready
 lowest: .venv/.ready
 	@sh tests/machines/lowest.sh $(PYTHON) .venv-lowest
 	@env -u PYTHONDONTWRITEBYTECODE .venv-lowest/bin/python -Pm pytest -p no:cacheprovider -n $(shell nproc) --dist loadfile $(WITH) $(LOWEST) \
+		$(patsubst %,--ignore tests/unit/%.py,$(LOWEST_LEFT_OUT)) \
 		--deselect tests/unit/console/test_description.py::test_the_stored_description_is_current
 
 lint: .venv/.ready
