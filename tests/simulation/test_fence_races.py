@@ -3,7 +3,8 @@
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.core.fencing import device_times, race_times, turns
+from quorate.core.controller import firing
+from quorate.core.fencing import device_times, race_times, shared_devices, turns
 from quorate.core.fencing.last_owners import SharedLoadTracker
 from quorate.core.fencing.machine import Fencer
 from quorate.model.ids import SECOND
@@ -179,6 +180,51 @@ def test_a_new_device_is_used_in_the_next_turn():
 @pytest.mark.parametrize(("options", "busy_s"), [({}, 3), ({"priority-fencing-delay": "30s"}, 8)])
 def test_the_active_node_outlasts_a_busy_device(options, busy_s):
     assert split_pair(for_both("bmc", 2, works_from=busy_s), options).survivors() == ["n1"]
+
+
+def split_with_one_session(login_s):
+    """Split a pair whose only PDU refuses a second session. The standby's query gets there first."""
+    pair = Pair(for_both("pdu", login_s + 1, {"ip": "pdu"}), real_engine=True)
+    busy_until = 0
+
+    def connect(sender, effect, on_exit):
+        nonlocal busy_until
+        timeout_s = effect.timeout_ms / 1000
+        if pair.elapsed_s < busy_until:
+            pair.after(0.3, lambda: on_exit(1))
+        elif effect.action != "status":
+            busy_until = pair.elapsed_s + login_s + 1
+            pair._run_agent(sender, effect, on_exit)
+        else:
+            busy_until = pair.elapsed_s + min(login_s, timeout_s)
+            rc = 0 if pair.cluster.nodes[pair.devices[effect.device].target].machine.is_on else 2
+            pair.after(min(login_s, timeout_s), lambda: on_exit(rc if login_s < timeout_s else 124))
+
+    pair.split()
+    pair.cluster.fence = lambda sender, *more: pair.after(0.2 * (sender == "n1"), lambda: connect(sender, *more))
+    return pair
+
+
+@pytest.mark.parametrize("login_s", [1, 4, 8])
+def test_the_standbys_query_leaves_a_shared_device_to_the_active_node(login_s):
+    pair = split_with_one_session(login_s)
+    assert pair.survivors() == ["n1"]
+    assert pair.commands[0][0] < 5
+
+
+@pytest.mark.parametrize("rule", [(shared_devices, "is_shared"), (firing, "_disturbs_fence_race")])
+def test_a_long_query_or_a_start_of_the_device_would_cost_the_active_node_its_turn(rule, monkeypatch):
+    monkeypatch.setattr(*rule, lambda *arguments: False)
+    pair = split_with_one_session(4)
+    pair.wait(14)
+    assert pair.commands == []
+
+
+def test_a_query_that_was_cut_short_is_repeated():
+    pair = split_with_one_session(4)
+    pair.cluster.nodes["n1"].power_off()
+    pair.wait(11)
+    assert [sender for _, sender, _ in pair.commands] == ["n2"]
 
 
 def test_a_cleanup_ends_the_pause_after_failures():

@@ -22,12 +22,13 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.fencing import Fencer
 from quorate.core.fencing.plan import may_self_fence
-from quorate.core.quorum.conditions import StopEvidence, stop_evidence
+from quorate.core.quorum.conditions import Presence, StopEvidence, stop_evidence
 from quorate.core.replication.notices import CloneInstanceKey, OwedNotice, is_post_notification_for
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
-from quorate.model.cib.holdings import connection_host
+from quorate.model.cib.holdings import connection_host, may_be_running
 from quorate.model.cib.remotes import remote_names
+from quorate.model.cib.status import find_history
 from quorate.model.entries import ActionRequest
 from quorate.model.graph import Action, ActionKind
 from quorate.model.values import parse_digits
@@ -242,6 +243,8 @@ class ActionDispatcher:
                     and transition.fencing_targets()
                 ):
                     return False  # the previous connection host is not fenced yet, so the executor would refuse
+                if _disturbs_fence_race(action, transition, situation, state):
+                    return False
                 return executor_of(action) in situation.online and self._is_resource_idle(transition, action)
             return True
 
@@ -392,3 +395,17 @@ def lapse_key(node: str) -> str:
 def fence_key(target: str, action: str) -> str:
     """Return the key under which a fencing action is tracked. `reboot` and `off` share a key; `on` has its own."""
     return f"fence:{target}:{'on' if action == 'on' else 'off'}"
+
+
+def _disturbs_fence_race(
+    action: Action, transition: Transition, situation: ev.ClusterSituation, state: ReplicatedState
+) -> bool:
+    """Return whether the action takes a fence device over from a lost node that may still fence this one.
+
+    The start logs in to the device, and could occupy its only session for a whole turn. A device fences without it.
+    """
+    if action.resource_class != "stonith" or action.operation != "start" or situation.has_exclusive_fencing:
+        return False
+    lost_nodes = (node for node, _ in transition.fencing_targets() if state.presence(node) is Presence.LOST)
+    histories = (find_history(state.cib, node, action.resource or "") for node in lost_nodes)
+    return any(history is not None and may_be_running(history) for history in histories)

@@ -12,7 +12,7 @@ from quorate.model.cib import Cib
 from quorate.model.cib.remotes import remote_nodes_in
 from quorate.model.fencing.agents import agent_limitation
 from quorate.model.fencing.configuration import fencing_levels, node_attributes, read_devices
-from quorate.model.fencing.devices import FenceDevice
+from quorate.model.fencing.devices import FenceDevice, device_address
 from quorate.model.secrets import MARK, MASKED
 from quorate.model.sentences import say
 
@@ -63,7 +63,7 @@ def _assignments(cib: Cib) -> Iterator[tuple[str, FenceDevice]]:
 def _outlets(device: FenceDevice, node: str) -> list[tuple[str, ...]]:
     """Return a key for each BMC or plug that the device switches to fence the node, unless a part of it is secret."""
     parameters = {name.replace("-", "_"): value for name, value in device.parameters.items()}
-    address = parameters.get("ip") or parameters.get("ipaddr") or ""
+    address = device_address(parameters)
     plugs = parameters.get("plug") or parameters.get("port") or "dynamic"
     if plugs.lower() == "dynamic":
         plugs = device.node_alias(node)

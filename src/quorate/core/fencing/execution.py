@@ -48,6 +48,7 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.words import in_words
 
+from . import shared_devices
 from .device_times import is_passive
 from .observations import PowerOffWatch
 from .plan import (
@@ -123,6 +124,7 @@ class FenceJob(msgspec.Struct):
     level_failure_reasons: list[LocalizedText] = msgspec.field(name="reasons", default_factory=list)
     # The keys of running `status` probes that check whether the target is already off.
     status_probes: set[str] = msgspec.field(name="looks", default_factory=set)
+    probes_again_at: int = 0  # When a probe that was cut short is repeated (`shared_devices`).
     # The next agent run begins a try: it is the first of a level, or repeats a failed action. It must begin in a turn.
     begins_try: bool = True
     power_off_watch: PowerOffWatch = msgspec.field(default_factory=PowerOffWatch)  # That of the current level.
@@ -248,18 +250,22 @@ class FenceExecution:
         capabilities = {device.id: self._agent_capabilities.get(device.agent, UNKNOWN_AGENT) for device in devices}
         if any(not capabilities[device.id].supports("status") for device in devices):
             return
+        turns, limit_ms = self._turns_of(job), (job.delay_ends_at - now) // MILLISECOND
+        if isinstance(turns, Turns) and shared_devices.is_shared(devices, state.cib, self.node, job.request.target):
+            limit_ms = min(limit_ms, shared_devices.query_limit_ms(turns, self.node, now))
+            job.probes_again_at = shared_devices.rival_closes_at(turns, self.node, now) + SECOND
         for number, device in enumerate(devices):
             key = f"fence:{job.request.id}:look{number}-{(job.delay_ends_at - now) // SECOND}"
             job.status_probes.add(key)
-            timeout_ms = min(
-                device.action_timeout_ms("status", CHECK_TIMEOUT_MS), (job.delay_ends_at - now) // MILLISECOND
-            )
+            timeout_ms = min(device.action_timeout_ms("status", CHECK_TIMEOUT_MS), limit_ms)
             self._effects.append(self._agent_effect(key, device, "status", max(1, timeout_ms), job, state))
 
     def _on_status_probe_exited(self, job: FenceJob, event: ev.AgentExited, now: int, state: ReplicatedState) -> None:
         job.status_probes.discard(event.key)
         if event.rc != STATUS_OFF or event.timed_out:
             job.status_probes.clear()  # The results of the other probes no longer matter.
+            if event.timed_out and job.level_index < 0 < job.probes_again_at < job.timer_fires_at:
+                self._wait(job, max(now, job.probes_again_at))
         elif not job.status_probes and not job.agent_key and not job.is_result_submitted and now < job.delay_ends_at:
             self._report("notice", "fencing-at-once", job)
             job.was_off = True

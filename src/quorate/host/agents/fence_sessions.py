@@ -20,7 +20,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.timers import Loop, Timer
-from quorate.model.fencing.devices import RETRY_PAUSE_MS, RETRY_TIME_FRACTION
+from quorate.model.fencing.devices import RETRY_PAUSE_MS, RETRY_TIME_FRACTION, device_address
 
 from .plans import OCF_ERROR
 
@@ -55,7 +55,7 @@ class _Run:
     @property
     def device(self) -> str:
         """The device's address, which several resources may share, or else its id."""
-        return self.effect.parameters.get("ip") or self.effect.parameters.get("ipaddr") or self.effect.device
+        return device_address(self.effect.parameters) or self.effect.device
 
     def cancel_timer(self) -> None:
         if self.timer is not None:

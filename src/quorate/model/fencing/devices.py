@@ -272,3 +272,8 @@ def parse_agent_capabilities(xml: bytes, agent: str) -> AgentCapabilities:
         takes_boot_id=metadata.parameter("boot_id") is not None,
         takes_node_id=metadata.parameter("nodeid") is not None,
     )
+
+
+def device_address(parameters: Mapping[str, str]) -> str:
+    """Return the address that an agent with these parameters connects to, or "" if they name none."""
+    return parameters.get("ip") or parameters.get("ipaddr") or ""
