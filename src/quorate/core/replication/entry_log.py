@@ -113,10 +113,20 @@ class EntryLog(Replica):
             )
             if isinstance(entry, (entries.FenceResult, entries.PeerLeaseExpired)):
                 self._maybe_become_writable()
-        if isinstance(entry, NEEDS_ACK) or isinstance(entry, entries.ArbiterGrant) and entry.is_withdrawal:
+        if isinstance(entry, NEEDS_ACK) or self._is_receipt_needed(entry):
             self._acks.request(is_urgent=not outcome.changes_configuration)
         self._acknowledge()
         self._commit_ready_entries()
+
+    def _is_receipt_needed(self, entry: entries.Entry) -> bool:
+        """Return whether the members acknowledge an entry although its commit does not wait for that.
+
+        The fence race of a pair counts only the results that both nodes have acknowledged (`fencing/last_owners`), and
+        no other entry follows the start of a resource that has no monitor.
+        """
+        if isinstance(entry, entries.ActionResult):
+            return len(self._synced) == 2 and entry.operation != "monitor"
+        return isinstance(entry, entries.ArbiterGrant) and entry.is_withdrawal
 
     def _note_settings_change(self, index: int) -> None:
         """Record a change of the cluster-wide settings, which may change the voters from this entry on.
