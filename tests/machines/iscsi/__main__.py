@@ -1,7 +1,8 @@
 """Fence with fence_scsi and fence_mpath on a real iSCSI target, under quorate and under Pacemaker.
 
-Each fault hits the node that runs the service. No write of the fenced node may reach the disk until that node has
-rebooted and the cluster has unfenced it. The machines are shut down at the end, unless $KEEP is set.
+The standby is fenced after `split`, and the active node after every other fault. No write of the fenced node may reach
+the disk until that node has rebooted and the cluster has unfenced it. The machines are shut down at the end, unless
+$KEEP is set.
 """
 
 from __future__ import annotations
@@ -24,10 +25,18 @@ from .disk import PROBE, SERVICE, DiskObserver
 from .pair import DEVICES, IMAGES, Pair
 
 REUNION_SECONDS = 12  # The fenced node hears its peer again for this long, which is more than two token timeouts.
+
+
+def cut_heartbeats(site: Site, node: str) -> None:
+    site.set_cables(node, HEARTBEAT_CABLES, are_joined=False)
+
+
+# Each fault hits the node that must be fenced. `lost-split` comes last, because it changes the configuration.
 FAULTS: dict[str, Callable[[Site, str], None]] = {
+    "split": cut_heartbeats,
     "power-cut": lambda site, node: site.machines.order("off", node),
     "hang": lambda site, node: site.machines.order("freeze", node),
-    "split": lambda site, node: site.set_cables(node, HEARTBEAT_CABLES, are_joined=False),
+    "lost-split": cut_heartbeats,
 }
 
 
@@ -46,7 +55,7 @@ def try_to_write(pair: Pair, fault: str, victim: str) -> None:
     """Let the fenced node write: while it is alone, when it hears its peer again, and after a reboot."""
     site = pair.site
     if fault == "hang":
-        site.set_cables(victim, HEARTBEAT_CABLES, are_joined=False)
+        cut_heartbeats(site, victim)
         site.machines.order("thaw", victim)
         site.wait_for_boot(victim)
     if fault != "power-cut":
@@ -61,25 +70,33 @@ def apply_fault(pair: Pair, disk: DiskObserver, fault: str) -> str:
     """Apply one fault, repair it, and return a description of the outcome. Raise `Trouble` if that is wrong."""
     for node in CONTROLLERS:
         wait_for_write(disk, PROBE, node)
-    owner, began = wait_for_write(disk, SERVICE, *CONTROLLERS), now()
+    owner = wait_for_write(disk, SERVICE, *CONTROLLERS)
     survivor = owner if fault == "split" else other_than(owner)  # The fencing delay favours the active node.
     victim = other_than(survivor)
-    FAULTS[fault](pair.site, owner)
+    if fault == "lost-split":
+        pair.favor(survivor)
+        wait_for_write(disk, SERVICE, owner)
+    began = now()
+    FAULTS[fault](pair.site, victim)
     wait_for_write(disk, SERVICE, survivor)
     pair.site.wait_until_fenced(victim, survivor)
     fenced_at = now() if survivor == owner else disk.write_times(survivor, began, SERVICE)[0]
     try_to_write(pair, fault, victim)
     if late_writes := disk.write_times(victim, fenced_at):
         raise Trouble(f"{fault}: a write of {victim} arrived {late_writes[0] - fenced_at:.1f} s after its fencing")
+    last_write = max(disk.write_times(victim, began), default=began)
     pair.start_stack(victim)
     wait_for_write(disk, PROBE, victim)
     pair.site.wait_until_online(survivor)
     if disk.write_times(victim, disk.write_times(survivor, began, SERVICE)[0], SERVICE):
         raise Trouble(f"{fault}: the service has written on {victim}, although it ran on {survivor}")
     wait_for_write(disk, SERVICE, survivor)
-    times = [began, *disk.write_times(survivor, began, SERVICE)]
+    times = sorted([began, *(at for node in CONTROLLERS for at in disk.write_times(node, began, SERVICE))])
     pause = max(later - earlier for earlier, later in itertools.pairwise(times))
-    return f"{fault} of {owner}: the writes of {victim} failed until it was unfenced; the service paused {pause:.1f} s"
+    return (
+        f"{fault}: {victim} wrote for {last_write - began:.1f} s more, then its writes failed until it was unfenced; "
+        f"the service {'stayed on' if survivor == owner else 'moved to'} {survivor} and paused {pause:.1f} s"
+    )
 
 
 def run_cases(pair: Pair, faults: Sequence[str]) -> bool:

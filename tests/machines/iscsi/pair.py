@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from concurrent.futures import ThreadPoolExecutor
 
-from tests.machines.storage.machines import CONTROLLERS, Trouble, shell_wait
+from tests.machines.storage.machines import CONTROLLERS, Trouble, other_than, shell_wait
 from tests.machines.vms.guest.block_writer import BLOCK_BYTES
 from tests.machines.vms.lab import run_directory
 from tests.machines.vms.site import Site, address_of
@@ -25,8 +25,9 @@ _ADD_SECOND_PATH = f"""modprobe -a dm-multipath dm-service-time
 iscsiadm -m node -p {_SECOND_PORTAL} --login
 systemctl start multipathd
 {shell_wait("set -- /sys/block/dm-0/slaves/*; [ $# = 2 ]", 60)} || exit"""
-# The script is a Python program, and these machines are too slow to run it every second.
-_WATCHDOG_CONF = "interval = 20\n"
+# The script is a Python program, and these machines are too slow to run it every second. The reset is put off, so that
+# only the reservation can stop the writes of a fenced node.
+_WATCHDOG_CONF = "interval = 50\nretry-timeout = 900\n"
 _RESERVATION_CONFLICT = "Invalid exchange"  # The kernel reports it as EBADE.
 
 
@@ -60,6 +61,15 @@ class Pair:
         )
         site.wait_until_online()
         site.say("the cluster is configured")
+
+    def favor(self, node: str) -> None:
+        """Let the node win the next fence race, by giving it a resource with a higher priority than the service."""
+        self.site.configure(
+            "primitive ballast ocf:heartbeat:Dummy meta priority=10\n"
+            f"location ballast-home ballast -inf: {other_than(node)}"
+        )
+        self.site.wait(node, "the ballast runs", "[ -e /run/resource-agents/Dummy-ballast.state ]")
+        self.site.wait_until_online(node)
 
     def reboot(self, node: str) -> None:
         self.site.machines.order("off", node)
