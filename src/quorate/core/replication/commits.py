@@ -88,6 +88,8 @@ class CommitTracker:
 ACK_DELAY_NS = 20 * MILLISECOND  # receipt is acknowledged after this time if the disk has not answered by then
 ACK_RETRY_NS = 50 * MILLISECOND  # the delay before a lost acknowledgement is sent again
 ACK_TIMER = "replication-ack"
+RECEIPT_DELAY_NS = 100 * MILLISECOND  # a pair acknowledges a burst of results this long after the last
+RECEIPT_TIMER = "replication-receipt"
 
 
 class AckScheduler:

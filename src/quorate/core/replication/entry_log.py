@@ -23,10 +23,11 @@ from quorate.core import events as ev
 from quorate.model import entries
 from quorate.model.entries import Ack, Position
 from quorate.model.settings.agreed import agreed_settings
+from quorate.model.store import won
 from quorate.model.words import in_words
 
 from . import apply as rules
-from .commits import NEEDS_ACK, UncommittedEntry
+from .commits import NEEDS_ACK, RECEIPT_DELAY_NS, RECEIPT_TIMER, UncommittedEntry
 from .membership import apply_with_membership
 from .replica import Phase, Replica
 
@@ -113,8 +114,10 @@ class EntryLog(Replica):
             )
             if isinstance(entry, (entries.FenceResult, entries.PeerLeaseExpired)):
                 self._maybe_become_writable()
-        if isinstance(entry, NEEDS_ACK) or self._is_receipt_needed(entry):
+        if isinstance(entry, NEEDS_ACK) or isinstance(entry, entries.ArbiterGrant) and entry.is_withdrawal:
             self._acks.request(is_urgent=not outcome.changes_configuration)
+        elif self._is_receipt_needed(entry):
+            self._outputs.append(fx.SetTimer(name=RECEIPT_TIMER, at=self._now + RECEIPT_DELAY_NS))
         self._acknowledge()
         self._commit_ready_entries()
 
@@ -122,11 +125,10 @@ class EntryLog(Replica):
         """Return whether the members acknowledge an entry although its commit does not wait for that.
 
         The fence race of a pair counts only the results that both nodes have acknowledged (`fencing/last_owners`), and
-        no other entry follows the start of a resource that has no monitor.
+        no other entry follows the start or probe of a resource that has no monitor, or an election in the store.
         """
-        if isinstance(entry, entries.ActionResult):
-            return len(self._synced) == 2 and entry.operation != "monitor"
-        return isinstance(entry, entries.ArbiterGrant) and entry.is_withdrawal
+        is_election = isinstance(entry, entries.AttributeUpdate) and entry.name == won.ATTRIBUTE
+        return (is_election or isinstance(entry, entries.ActionResult)) and len(self._synced) == 2
 
     def _note_settings_change(self, index: int) -> None:
         """Record a change of the cluster-wide settings, which may change the voters from this entry on.

@@ -44,7 +44,7 @@ from quorate.model.ids import SECOND
 from quorate.model.settings.agreed import agreed_settings
 
 from . import apply as rules
-from .commits import ACK_DELAY_NS, ACK_RETRY_NS, ACK_TIMER
+from .commits import ACK_DELAY_NS, ACK_RETRY_NS, ACK_TIMER, RECEIPT_TIMER
 from .entry_log import EntryLog
 from .establish import SyncPlan, establish_view_state, foreign_members, make_plan, outdated_members, self_fence_effects
 from .outbox import FLOW_TIMER
@@ -126,6 +126,9 @@ class ReplicationMachine(EntryLog):
             self._exit_if_disk_hangs(now)
         if name == FLOW_TIMER:
             self._send_queued()
+        if name == RECEIPT_TIMER:
+            self._acks.request(is_urgent=True)
+            self._acknowledge()
         if name == ACK_TIMER:
             # the disk is slow, so acknowledge receipt now instead of waiting for the journal write
             if self._disk_saver.disk.has_pending_journal_records:

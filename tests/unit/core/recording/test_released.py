@@ -44,27 +44,6 @@ CHANGED = {
         decision for decision in RELEASED["pause after a failed fencing"][91] if decision != "submit change"
     ],
     ("pause after a failed fencing", 106): ["submit ack"],
-    # A pair also acknowledges results. Only one acknowledgement is in flight at a time, so the next ones move.
-    **{
-        (wait, number): ["submit ack", *RELEASED[wait][number]]
-        for wait, numbers in {
-            "engine change": (68,),
-            "engine restart": (13, 17, 25, 27, 35),
-            "quorum regained": (71,),
-            "rejoin": (112, 115, 119),
-            "never seen": (50, 53, 65, 76),
-        }.items()
-        for number in numbers
-    },
-    **{
-        (wait, number): [decision for decision in RELEASED[wait][number] if decision != "submit ack"]
-        for wait, numbers in {
-            "engine restart": (16, 19, 26, 33),
-            "rejoin": (113, 117),
-            "never seen": (51, 63, 74),
-        }.items()
-        for number in numbers
-    },
 }
 
 
