@@ -169,8 +169,9 @@ def test_a_peer_that_is_off_is_not_waited_for(options):
     assert [sender for _, sender, _ in pair.commands] == ["n2"]
 
 
-def test_a_new_device_is_used_in_the_next_turn():
-    pair = split_pair(for_both("bmc", 2, works_from=NEVER))
+@pytest.mark.parametrize("fails_after", [0.3, 5, 20])
+def test_a_new_device_is_used_in_the_next_turn(fails_after):
+    pair = split_pair(for_both("bmc", 2, works_from=NEVER, fails_after=fails_after))
     pair.wait(30)
     pair.repair("pdu", Device("n1", 2))
     assert pair.survivors() == ["n2"]

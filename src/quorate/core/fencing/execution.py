@@ -65,7 +65,7 @@ from .plan import (
     truncate_reason,
 )
 from .race import node_id, yields_to_earlier_request
-from .race_delays import AnyTurns, first_active_devices, has_room_for_retry
+from .race_delays import AnyTurns, first_active_devices, has_room_for_retry, order_after_failure
 from .race_times import DETECTION_SKEW_TOKENS
 from .turns import AgentRun, Turns
 from .unfencing import is_followed_by_off, must_stay_fenced, unfencing_obstacle
@@ -423,6 +423,8 @@ class FenceExecution:
             return
         if job.level_index < 0:
             job.levels = self._levels(job.request, state)
+            if job.request.attempt > 1 and isinstance(turns := self._turns_of(job), Turns):
+                job.levels = order_after_failure(turns, job.levels, job.request.target, state.cib, now)
         job.level_index += 1
         if job.level_index >= len(job.levels):
             self._fail_job(

@@ -96,6 +96,25 @@ def has_room_for_retry(
     return True
 
 
+def order_after_failure(
+    turns: Turns, levels: Sequence[FenceLevel], target: str, cib: Cib, now: int
+) -> tuple[FenceLevel, ...]:
+    """Put the levels first that a repair has added, because a turn has no room for them after those that have failed.
+
+    A level that must wait for a later turn anyway keeps its place.
+    """
+    scheduled_ids = {step.device for step in turns.schedule.times.steps_by_target.get(target, ())}
+    _, closes_at = turns.command_window(0, now)
+
+    def goes_first(level: FenceLevel) -> bool:
+        devices = first_active_devices([level])
+        return any(device.id not in scheduled_ids and not device.self_fence_wait_ms for device in devices) and all(
+            turns.window(AgentRun(device=device), cib, now)[0] <= closes_at for device in devices
+        )
+
+    return tuple(sorted(levels, key=goes_first, reverse=True))
+
+
 def first_active_devices(levels: Sequence[FenceLevel]) -> list[FenceDevice]:
     """Return the devices that are not passive, of the first level that has any."""
     devices_by_level = ([device for device in level.devices if not is_passive(device)] for level in levels)
