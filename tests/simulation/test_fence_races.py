@@ -8,6 +8,7 @@ from quorate.core.fencing import device_times, race_times, shared_devices, turns
 from quorate.core.fencing.last_owners import SharedLoadTracker
 from quorate.core.fencing.machine import Fencer
 from quorate.model.ids import SECOND
+from quorate.model.messages import protocol
 from quorate.tools.overview import format_status
 from tests import REPO_ROOT
 from tests.simulation.fence_races import Device, Pair, simulate_split
@@ -226,6 +227,18 @@ def test_a_query_that_was_cut_short_is_repeated():
     pair.cluster.nodes["n1"].power_off()
     pair.wait(11)
     assert [sender for _, sender, _ in pair.commands] == ["n2"]
+
+
+def test_a_failed_test_costs_no_turn_in_a_later_split():
+    pair = Pair(for_both("bmc", 2, {"password": "wrong"}))
+    pair._ask_peer_of("n2", protocol.FenceNodeRequest, target="n2", action="reboot")
+    pair.wait(30)
+    for name, level in for_both("bmc", 2).items():
+        pair.repair(name, level)
+    pair.wait(60)
+    pair.split()
+    assert pair.survivors() == ["n1"]
+    assert pair.commands[0][0] < 2
 
 
 def test_a_cleanup_ends_the_pause_after_failures():

@@ -301,11 +301,12 @@ class Fencer(ManagerPart):
         if not situation.synced:
             return
         boot_ids = dict(situation.boot_ids)
-        # If a returned node is lost again, its fencing starts over without backoff.
+        # The fencing of a node that has just been lost starts over without backoff, and with the first turn of a race.
         returned_nodes = {*self._absent_nodes} & {*situation.online}
+        changed_nodes = returned_nodes | ({*situation.absent} - {*self._absent_nodes})
         self._absent_nodes = situation.absent
         for failure_key in [
-            key for key in self._failures if key[0] in returned_nodes or boot_ids.get(key[0], key[1]) != key[1]
+            key for key in self._failures if key[0] in changed_nodes or boot_ids.get(key[0], key[1]) != key[1]
         ]:
             del self._failures[failure_key]
         if returned_nodes:  # One of them may be able to run a device that the others cannot.
