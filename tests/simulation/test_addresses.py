@@ -325,7 +325,7 @@ CATCHING_SEEDS = {
     "no-probe": (3, "taken-from-holder"),
     "database-freed": (2, "two-owners"),
     "late-renewal": (1, "address-revived"),
-    "nobody-yields": (12, "two-holders"),
+    "nobody-yields": (13, "two-holders"),
     "both-restarted": (1, "survivor-stopped"),
     "no-reannouncement": (25, "not-served"),
     "carrier-ignored": (1, "long-outage"),

@@ -111,9 +111,10 @@ class Turns(msgspec.Struct, frozen=True, kw_only=True):
 
     def backoff_ns(self, failures: int, failed_at: int) -> int:
         """Return the backoff after a failed attempt. It is shorter than the usual one if that would waste a turn."""
-        if failed_at < self.began_at + EVERY_TURN_PERIOD_NS:
-            return min(SECOND, RETRY_NS << min(failures - 1, 10))
-        return backoff_ns(failures)
+        if failed_at >= self.began_at + EVERY_TURN_PERIOD_NS:
+            return backoff_ns(failures)
+        left_ns = self.command_window(self.schedule.first_device_ms, failed_at)[1] - failed_at
+        return min(SECOND, RETRY_NS << min(failures - 1, 10), max(RETRY_NS // 2, left_ns // 2))
 
 
 def is_delay_tight(schedule: RaceSchedule) -> bool:

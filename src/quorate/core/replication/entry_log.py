@@ -128,7 +128,11 @@ class EntryLog(Replica):
         no other entry follows the start or probe of a resource that has no monitor, or an election in the store.
         """
         is_election = isinstance(entry, entries.AttributeUpdate) and entry.name == won.ATTRIBUTE
-        return (is_election or isinstance(entry, entries.ActionResult)) and len(self._synced) == 2
+        return (
+            (is_election or isinstance(entry, entries.ActionResult))
+            and len(self._synced) == 2
+            and self.electorate.allows_dual_quorum
+        )
 
     def _note_settings_change(self, index: int) -> None:
         """Record a change of the cluster-wide settings, which may change the voters from this entry on.
