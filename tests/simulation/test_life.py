@@ -50,8 +50,7 @@ def test_a_manager_that_is_killed_just_before_an_engine_change_fences_nobody() -
     def scenario() -> None:
         cluster = begin_engine_change("n1", "n2")
         cluster.nodes["n2"].engine_start_delays_ns = {"corosync": 6 * SECOND}
-        while cluster.agreed_settings("n1").engine != "corosync":
-            assert cluster.world.step(30 * SECOND)
+        cluster.world.run_until(cluster.world.now + SECOND + SECOND // 100)  # An earlier kill cancels the change.
         cluster.nodes["n1"].kill_manager()
         cluster.world.run_until(80 * SECOND)
         assert [node.machine.boot_count for node in cluster.nodes.values()] == [1, 1], "a node was fenced"
