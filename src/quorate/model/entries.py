@@ -303,6 +303,11 @@ class ActionRequest(msgspec.Struct, frozen=True, kw_only=True, tag="action"):
     start_delay_ms: int = 0
     unfence: bool = False
 
+    @property
+    def migrates_to(self) -> str:
+        """The node to which this action sends its resource, or "" unless it begins a live migration."""
+        return self.meta.get("migrate_target", "") if self.operation == "migrate_to" else ""
+
 
 # The operations that leave a resource's monitors running. Any other operation cancels them.
 LEAVES_MONITORS = frozenset({"monitor", "notify", "meta-data", "validate-all"})

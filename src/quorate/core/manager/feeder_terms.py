@@ -29,7 +29,7 @@ from quorate.core.effects import ManagerOutput
 from quorate.core.executor import Executor
 from quorate.core.executor.activity import ACTIVATING_OPERATIONS
 from quorate.core.parts import ClusterEventContext, ManagerPart
-from quorate.core.promises.coverage import covered_services, needs_quorum
+from quorate.core.promises.coverage import covered_services, may_still_arrive, needs_quorum
 from quorate.core.promises.feeding import start_refusal
 from quorate.core.quorum.rights import Electorate
 from quorate.model import entries
@@ -88,6 +88,8 @@ class FeederLink(ManagerPart):
         # feeder has been sent its first terms.
         self.services_found_at: int | None = None
         self.had_quorum = False  # this node has had quorum at least once
+        # The services that another node is migrating to this one. No stop here can keep them from arriving.
+        self.arriving_services: tuple[str, ...] = ()
         self._terms: FeederTerms | None = None  # the terms that were sent last
         self._has_services = False
         self._activity_cache_key: object = None  # the cache key for `_has_services`
@@ -106,6 +108,8 @@ class FeederLink(ManagerPart):
                 self._ping_in_flight is not None and event.entry == self._ping_in_flight[0]
             ):
                 self._on_ping_returned(self._ping_in_flight[1])
+            case ev.EntryApplied(entry=entries.ActionRequest() as request) if request.migrates_to == self._cluster.node:
+                self._expect_arrival(request)
             case ev.EntryLost() if self._ping_in_flight is not None and event.entry == self._ping_in_flight[0]:
                 self._ping_in_flight = None
             case ev.QueueDrained():
@@ -117,17 +121,24 @@ class FeederLink(ManagerPart):
         the same event.
         """
         cluster, previous_terms = self._cluster, self._terms
-        if (
-            cache_key := (self._executor.activity_change_count, cluster.configuration_cache_key())
-        ) != self._activity_cache_key:
-            self._activity_cache_key, self._has_services = (
-                cache_key,
-                any(covered_services(cluster.state.cib, self._executor.activating_requests())),
-            )
         self.had_quorum = self.had_quorum or cluster.situation.rights.quorate
+        cache_key = (self._executor.activity_change_count, cluster.configuration_cache_key(), self.had_quorum)
+        if cache_key != self._activity_cache_key:
+            self._activity_cache_key = cache_key
+            self._has_services = any(covered_services(cluster.state.cib, self._binding_requests()))
+        if self.arriving_services and self._knows_outcome_of_migrations():
+            self.arriving_services = tuple(
+                service
+                for service in self.arriving_services
+                if may_still_arrive(cluster.state.cib, cluster.state.pending_actions.values(), cluster.node, service)
+            )
         owed_promise, requested_promise = cluster.promises.binding_promise, self._own_promise.requested_promise
         # with `stonith-watchdog-timeout`, a node is reset even if it runs no service
-        is_serving = self._has_services or (requested_promise.resets_when_idle and self.had_quorum)
+        is_serving = (
+            self._has_services
+            or bool(self.arriving_services)
+            or (requested_promise.resets_when_idle and self.had_quorum)
+        )
         if self.services_found_at is None or (
             previous_terms is not None
             and owed_promise.off_ms
@@ -156,6 +167,23 @@ class FeederLink(ManagerPart):
             peers=self._peer_answers,
         )
         return [] if self._terms == previous_terms else [fx.SetFeederTerms(terms=self._terms)]
+
+    def _binding_requests(self) -> Sequence[entries.ActionRequest]:
+        """Return the requests that show a service on this node, for which it would have to be reset.
+
+        What a node merely finds before its first quorum does not count. The other nodes have not waited for that probe,
+        and the next boot would find the same.
+        """
+        requests = self._executor.activating_requests()
+        return requests if self.had_quorum else [each for each in requests if each.operation in ACTIVATING_OPERATIONS]
+
+    def _expect_arrival(self, migration: entries.ActionRequest) -> None:
+        services = covered_services(self._cluster.state.cib, [migration])
+        self.arriving_services = tuple(sorted({*self.arriving_services, *services}))
+
+    def _knows_outcome_of_migrations(self) -> bool:
+        """Return whether every source of a migration either writes to this node's log, or is known to be off."""
+        return self._cluster.situation.synced and self._cluster.situation.rights.may_take_over
 
     def _vote_rule(self, electorate: Electorate, grants: Sequence[tuple[int, int, str]]) -> VoteRule:
         """Return the rule by which the feeder counts the votes of one electorate, with node ids instead of names."""

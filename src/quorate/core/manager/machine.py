@@ -255,9 +255,8 @@ class Manager:
         terms = self.feeder_link.terms_effects(effects, now)
         if any(isinstance(effect, fx.StopNode) for effect in effects):
             return [*terms, *effects]
-        if self.feeder_link.services_found_at == previous_found_at and not (
-            self.own_promise.requested_promise.off_ms and any(map(is_promise_covered_start, effects))
-        ):
+        is_saved = self.feeder_link.services_found_at == previous_found_at and self.restart_facts.has_saved_arrivals
+        if is_saved and not (self.own_promise.requested_promise.off_ms and any(map(is_promise_covered_start, effects))):
             return [*terms, *effects]
         save_facts_effects = self.restart_facts.save_before_start()
         return [

@@ -97,6 +97,7 @@ class _Facts(msgspec.Struct, frozen=True, kw_only=True):
     view: group.View | None = None
     left_at: dict[int, int] = {}  # by node id: when the node left the view
     race: RaceFacts | None = None
+    arriving_services: tuple[str, ...] = ()  # as in `FeederLink`
 
 
 def restore_configuration(state: ReplicatedState, stored: ev.StoredState, outputs: OutputCollector) -> None:
@@ -163,6 +164,7 @@ class RestartFacts(ManagerPart):
         self._is_save_scheduled = False  # the timer for a delayed save is running
         self._last_activity_changes = 0
         self._has_resumed = False
+        self._saved_arrivals: tuple[str, ...] = ()
         self._activities: tuple[entries.ActionRequest, ...] = ()
 
     def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
@@ -219,6 +221,7 @@ class RestartFacts(ManagerPart):
         self._executor.restore_activating_requests(facts.activities)
         self._activities = facts.activities
         self._feeder_link.services_found_at, self._feeder_link.had_quorum = facts.services_found_at, facts.had_quorum
+        self._feeder_link.arriving_services = self._saved_arrivals = facts.arriving_services
         self._records.serving_since_term = facts.serving_since_term
         self._watchdog_waits.view, self._watchdog_waits.left_at = facts.view, dict(facts.left_at)
         if facts.race is not None:
@@ -247,6 +250,11 @@ class RestartFacts(ManagerPart):
         cib, node = self._cluster.state.cib, self._cluster.node
         self._executor.resume(active_on(cib, node) if is_reloading(cib, node) else {}, highest_call_id(cib))
 
+    @property
+    def has_saved_arrivals(self) -> bool:
+        """Whether the next manager would know which services are migrating to this node."""
+        return self._saved_arrivals == self._feeder_link.arriving_services
+
     def save(self) -> None:
         """Save the facts if they have changed."""
         self._outputs.emit(*self._changed_facts())
@@ -263,6 +271,7 @@ class RestartFacts(ManagerPart):
         """Return the effect that saves the facts, or nothing if they are unchanged."""
         facts, previous = self._encode_facts(self._activities), self._saved_facts
         self._saved_facts, self._load_tracker.has_unsaved_facts = facts, False
+        self._saved_arrivals = self._feeder_link.arriving_services
         return [] if facts == previous else [fx.SaveRestartFacts(data=facts)]
 
     def save_at_exit(self, *, is_expected: bool, spared_services: Collection[str] | None = None) -> fx.SaveRestartFacts:
@@ -324,13 +333,14 @@ class RestartFacts(ManagerPart):
                 if is_exiting
                 else arbitration_inputs.engine_restarts.engine_change_deadlines(),
                 services_found_at=None if is_expected else self._feeder_link.services_found_at,
-                had_quorum=self._feeder_link.had_quorum and not is_expected,
+                had_quorum=self._feeder_link.had_quorum and (not is_expected or bool(activities)),
                 serving_since_term=None if is_expected else self._records.serving_since_term,
                 exclusive_until=None
                 if is_exiting or exclusive_until is None
                 else exclusive_until - exclusive_until % LEASE_STEP_NS,
                 view=self._watchdog_waits.view,
                 left_at=self._watchdog_waits.left_at,
+                arriving_services=() if is_expected else self._feeder_link.arriving_services,
                 race=None if is_exiting else self._load_tracker.facts(),
             )
         )

@@ -8,6 +8,7 @@ starting a resource:
   stopped or to have left.
 - Any other entry that needs acknowledgement (`NEEDS_ACK`) is committed when a majority of the votes, or all synced
   members, have received it. Whether the partition may then act on it is decided in `core/quorum`.
+- A live migration also waits for its target, which must be ready to self-fence before the guest can arrive.
 
 Entries are numbered within a *view*, which is one agreed membership. At the start of a view, all members adopt the same
 state, from a snapshot if necessary. A member is *synced* once it has that state on disk.
@@ -207,8 +208,15 @@ class EntryLog(Replica):
         if not isinstance(uncommitted.entry, NEEDS_ACK):
             return True
         acknowledgers = self._commits.acknowledged_by(uncommitted, self._synced)
+        if self._awaits_migration_target(uncommitted.entry, acknowledgers):
+            return False
         if self.electorate.has_majority(acknowledgers):
             return True
         if len(acknowledgers) < len(self._synced) or not self._synced:
             return False
         return not uncommitted.changes_config or uncommitted.forced or self._have_absent_voters_stopped_writing()
+
+    def _awaits_migration_target(self, entry: entries.Entry, acknowledgers: tuple[str, ...]) -> bool:
+        if not isinstance(entry, entries.ActionRequest):
+            return False
+        return entry.migrates_to in self._synced and entry.migrates_to not in acknowledgers
