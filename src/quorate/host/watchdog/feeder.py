@@ -18,7 +18,7 @@ process) disarms it. If the feeder is killed, the watchdog stays armed and reset
 takes over the armed watchdog (`device.take_over_watchdog`).
 
 If the watchdog should have reset the node and has not, as in a machine that was suspended, the feeder resets the node
-itself.
+itself, provided that a promise binds the node or it has a quorum disk. Otherwise no other node relies on that reset.
 """
 
 from __future__ import annotations
@@ -139,7 +139,8 @@ class Feeder:
 
     def tick(self, now: int) -> bool:
         """Feed the watchdog if the node may keep running. Return whether the node must self-fence now."""
-        if missed_ms := self._watchdog.missed_reset_ms(now):
+        is_reset_relied_on = self._enforcer.deadline is not None or bool(self._watched_processes)
+        if is_reset_relied_on and (missed_ms := self._watchdog.missed_reset_ms(now)):
             return self._report_self_fence(
                 "watchdog-missed", {"device": self._watchdog.name, "timeout_ms": str(missed_ms)}
             )
