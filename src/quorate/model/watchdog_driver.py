@@ -1,7 +1,7 @@
 """Interprets what the kernel reports about a watchdog driver. The device is not opened, because that would arm it.
 
 This module checks whether the driver supports the configured timeout, whether it can be disarmed (`nowayout`), and
-whether softdog would really reset the machine.
+whether it would really reset the machine.
 
 Source: the kernel's Documentation/ABI/testing/sysfs-class-watchdog.
 """
@@ -16,12 +16,14 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import LocalizedText, say, with_remedy
 from quorate.model.values import parse_digits
 
-SYSFS_FILES = ("identity", "min_timeout", "max_timeout", "nowayout")
+SYSFS_FILES = ("identity", "min_timeout", "max_timeout", "nowayout", "options", "action")
+PRETIMEOUT_OPTION, ALARM_ONLY_OPTION = 0x200, 0x400  # linux/watchdog.h: WDIOF_*
+IPMI = "IPMI"  # the identity of the module ipmi_watchdog
+_HEXADECIMAL = lazy_pattern(r"0x[0-9a-f]{1,8}")
 FILE_BYTES_MAX = 256
 SOFTDOG = "Software Watchdog"  # the identity of the module softdog
 _LOGGED_NOBOOT = lazy_pattern(r"(?:softdog|Software Watchdog)[^\n]*initialized[^\n]*soft_noboot=(-?\d+)")
 _NOBOOT = lazy_pattern(r"(?:^|[\s.])soft[_-]noboot=(\S+)")
-_LEGACY_DEVICE = (10, 130)  # /dev/watchdog, the legacy name of /dev/watchdog0, has no sysfs files of its own
 
 
 class DriverLimits(msgspec.Struct, frozen=True, kw_only=True):
@@ -31,15 +33,11 @@ class DriverLimits(msgspec.Struct, frozen=True, kw_only=True):
     min_timeout_s: int = 0
     max_timeout_s: int = 0  # 0 means no limit.
     is_nowayout: bool = False  # Once armed, it cannot be disarmed.
+    is_alarm_only: bool = False  # It reports an expiry, and never resets the machine.
 
     @property
     def identity_suffix(self) -> str:
         return f" ({self.identity})" if self.identity else ""
-
-
-def sysfs_directory(major: int, minor: int) -> str:
-    """Return the sysfs directory of the device with these numbers."""
-    return "/sys/class/watchdog/watchdog0" if (major, minor) == _LEGACY_DEVICE else f"/sys/dev/char/{major}:{minor}"
 
 
 def parse_limits(files: Mapping[str, str]) -> DriverLimits:
@@ -49,11 +47,15 @@ def parse_limits(files: Mapping[str, str]) -> DriverLimits:
         text = files.get(name, "").strip()
         return parse_digits(text) if text.isascii() and text.isdecimal() else 0
 
+    options = files.get("options", "").strip()
+    option_bits = int(options, 16) if _HEXADECIMAL.fullmatch(options) else 0
+    # Only ipmi_watchdog has an `action`. Its files are the parameters of its module, where "Y" means true.
     return DriverLimits(
-        identity=files.get("identity", "").strip(),
+        identity=files.get("identity", IPMI if "action" in files else "").strip(),
         min_timeout_s=read_number("min_timeout"),
         max_timeout_s=read_number("max_timeout"),
-        is_nowayout=read_number("nowayout") == 1,
+        is_nowayout=files.get("nowayout", "").strip() in ("1", "Y"),
+        is_alarm_only=bool(option_bits & ALARM_ONLY_OPTION) or files.get("action", "").strip() == "none",
     )
 
 
@@ -64,6 +66,8 @@ def whole_seconds(timeout_ms: int) -> int:
 
 def timeout_problem(limits: DriverLimits, timeout_ms: int) -> LocalizedText:
     """Return why the watchdog cannot be armed with this timeout, with the remedy, or "" if it can."""
+    if limits.is_alarm_only:
+        return alarm_only_problem()
     timeout_s = whole_seconds(timeout_ms)
     if timeout_s < limits.min_timeout_s:
         return _with_timeout_remedy(
@@ -111,3 +115,7 @@ def is_noboot_configured(command_line: str, modprobe_files: Iterable[str]) -> bo
 
 def noboot_problem() -> LocalizedText:
     return with_remedy(say("watchdog.never-resets"), say("watchdog.let-reset"))
+
+
+def alarm_only_problem() -> LocalizedText:
+    return with_remedy(say("watchdog.alarm-only"), say("watchdog.use-another"))

@@ -16,7 +16,6 @@ Source: the kernel's Documentation/watchdog/watchdog-api.rst.
 
 from __future__ import annotations
 
-import contextlib
 import errno
 import fcntl
 import os
@@ -30,7 +29,7 @@ from typing import Protocol
 
 import msgspec
 
-from quorate.base import softdog
+from quorate.base import softdog, watchdog_sysfs
 from quorate.host import ioctl, sockets
 from quorate.host.sockets.admission import is_allowed
 from quorate.host.spare import START_SIGNAL, show_as_ready
@@ -43,6 +42,8 @@ _IDENTITY = struct.Struct("=II32s")
 _GETSUPPORT = ioctl.request("W", 0, _IDENTITY.size, reads=True)  # linux/watchdog.h: WDIOC_*
 _KEEPALIVE = ioctl.request("W", 5, 4, reads=True)
 _SETTIMEOUT = ioctl.request("W", 6, 4, reads=True, writes=True)
+_SETPRETIMEOUT = ioctl.request("W", 8, 4, reads=True, writes=True)
+_GETPRETIMEOUT = ioctl.request("W", 9, 4, reads=True)
 _CONNECT_SECONDS = 2.0
 
 
@@ -108,10 +109,14 @@ class KernelWatchdog:
             raise
 
     def _set_up(self, timeout_ms: int) -> None:
-        _, _, name = _IDENTITY.unpack(fcntl.ioctl(self._descriptor, _GETSUPPORT, bytes(_IDENTITY.size)))
+        options, _, name = _IDENTITY.unpack(fcntl.ioctl(self._descriptor, _GETSUPPORT, bytes(_IDENTITY.size)))
         self.name = name.rstrip(b"\0").decode(errors="replace") or str(self._path)
         if self.name == watchdog_driver.SOFTDOG and softdog.ignores_expiry():
             raise WatchdogError(f"{self._path}: {in_words(watchdog_driver.noboot_problem())}")
+        if options & watchdog_driver.ALARM_ONLY_OPTION:  # Older kernels do not show this in sysfs.
+            raise WatchdogError(f"{self._path} ({self.name}): {in_words(watchdog_driver.alarm_only_problem())}")
+        if options & watchdog_driver.PRETIMEOUT_OPTION or self.name == watchdog_driver.IPMI:
+            self._clear_pretimeout()
         requested_s = watchdog_driver.whole_seconds(timeout_ms)
         try:
             (actual_s,) = struct.unpack("i", fcntl.ioctl(self._descriptor, _SETTIMEOUT, struct.pack("i", requested_s)))
@@ -123,6 +128,18 @@ class KernelWatchdog:
         self.timeout_ms = actual_s * 1000
         if problem := watchdog_driver.timeout_problem(watchdog_driver.DriverLimits(min_timeout_s=actual_s), timeout_ms):
             raise WatchdogError(f"{self._path}: {in_words(problem)}")
+
+    def _clear_pretimeout(self) -> None:
+        """Keep the driver from stopping the kernel some seconds before the timeout, as hpwdt does by default."""
+        zero = struct.pack("i", 0)
+        try:
+            if fcntl.ioctl(self._descriptor, _GETPRETIMEOUT, zero) != zero:
+                fcntl.ioctl(self._descriptor, _SETPRETIMEOUT, zero)
+        except OSError as error:
+            raise WatchdogError(
+                f"{self._path} ({self.name}): its pretimeout cannot be cleared ({error.strerror}); "
+                "load its driver without one, or use another watchdog"
+            ) from None
 
     def set_timeout(self, timeout_ms: int) -> None:
         """Set the shortest timeout of at least `timeout_ms` that the driver accepts. If it accepts none, the current
@@ -213,16 +230,6 @@ class SimulatedWatchdog:
         return watchdog
 
 
-def _driver_limits(number: int) -> watchdog_driver.DriverLimits:
-    """Return the limits that sysfs reports for the driver of the device with this number."""
-    directory = Path(watchdog_driver.sysfs_directory(os.major(number), os.minor(number)))
-    files = {}
-    for name in watchdog_driver.SYSFS_FILES:
-        with contextlib.suppress(OSError), open(directory / name, errors="replace") as file:
-            files[name] = file.read(watchdog_driver.FILE_BYTES_MAX)
-    return watchdog_driver.parse_limits(files)
-
-
 def open_watchdog(path: Path, timeout_ms: int) -> Watchdog:
     """Open a watchdog, which arms it. Raises WatchdogError."""
     try:
@@ -238,7 +245,7 @@ def open_watchdog(path: Path, timeout_ms: int) -> Watchdog:
         raise WatchdogError(
             f"{path}: is not a watchdog; `device` under [watchdog] must name a character device such as /dev/watchdog"
         )
-    return KernelWatchdog(path, timeout_ms, _driver_limits(status.st_rdev))
+    return KernelWatchdog(path, timeout_ms, watchdog_sysfs.read_limits(watchdog_sysfs.find_directory(status.st_rdev)))
 
 
 # Handover from one feeder (the process that feeds the watchdog) to the next. The open descriptor is passed over a

@@ -14,10 +14,9 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, TypedDict
 
-from quorate.base import kernel
+from quorate.base import kernel, watchdog_sysfs
 from quorate.checks.programs import NotChecked, run
 from quorate.core.doctor import NetworkInterface
-from quorate.model import watchdog_driver
 from quorate.model.messages.peer_requests import MachineProblem
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import LocalizedText, say, with_remedy
@@ -119,13 +118,7 @@ def watchdog_identity(settings: Settings) -> str:
         device_number = device.stat().st_rdev if device.is_char_device() else 0
     except OSError:
         return ""
-    return (
-        _read_text(
-            Path(watchdog_driver.sysfs_directory(os.major(device_number), os.minor(device_number))) / "identity"
-        ).strip()
-        if device_number
-        else ""
-    )
+    return watchdog_sysfs.read_limits(watchdog_sysfs.find_directory(device_number)).identity if device_number else ""
 
 
 # Whether services can have their own cgroups on this machine. Without them quorate knows only the main process of each

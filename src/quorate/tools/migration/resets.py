@@ -10,7 +10,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from quorate.base import kernel
+from quorate.base import watchdog_sysfs
 from quorate.model.cib import Cib
 from quorate.model.cib.options import literal_option_values
 from quorate.model.migration.sbd import SbdSettings, parse_sbd_settings
@@ -45,9 +45,8 @@ def find_reset_cause(pacemaker_cib: Cib, sbd: SbdSettings | None) -> str:
 def check_watchdog_can_be_disarmed(device: str, root: Path) -> None:
     """Check that this node is not reset when sbd ends. Raises CommandFailed."""
     name = os.path.basename(os.path.realpath(path_in_root(root, Path("/", device))))
-    # /dev/watchdog is the older name of /dev/watchdog0
-    attribute = path_in_root(root, Path("/sys/class/watchdog", "watchdog0" if name == "watchdog" else name, "nowayout"))
-    if attribute.exists() and kernel.read_text(attribute).strip() == "1":
+    directory = watchdog_sysfs.find_legacy_directory(root) if name == "watchdog" else root / "sys/class/watchdog" / name
+    if watchdog_sysfs.read_limits(directory).is_nowayout:
         raise CommandFailed(
             Exit.UNSAFE,
             f"sbd feeds {device}, which cannot be disarmed (nowayout), so this node would be reset when sbd stops; "

@@ -15,7 +15,6 @@ Each check yields `MachineProblem` objects with these fields:
 
 from __future__ import annotations
 
-import contextlib
 import errno
 import grp
 import os
@@ -29,7 +28,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from quorate.base import locations, softdog
+from quorate.base import locations, softdog, watchdog_sysfs
 from quorate.checks.programs import NotChecked, run
 from quorate.model import python, watchdog_driver
 from quorate.model.alerts.answers import USER as ANSWERS
@@ -372,19 +371,12 @@ def _examine_watchdog(settings: Settings) -> Iterator[MachineProblem]:
         problem = with_remedy(say("machine.not-watchdog", device=device), say("machine.correct-watchdog"))
         yield MachineProblem(is_fatal=False, place=location, localized_message=problem, code="watchdog-missing")
     elif stat.S_ISCHR(device_stat.st_mode):
-        yield from examine_watchdog_driver(
-            settings,
-            Path(watchdog_driver.sysfs_directory(os.major(device_stat.st_rdev), os.minor(device_stat.st_rdev))),
-        )
+        yield from examine_watchdog_driver(settings, watchdog_sysfs.find_directory(device_stat.st_rdev))
 
 
 def examine_watchdog_driver(settings: Settings, directory: Path) -> Iterator[MachineProblem]:
     """Check the watchdog's driver. `directory` is the watchdog's directory in sysfs."""
-    files = {}
-    for name in watchdog_driver.SYSFS_FILES:
-        with contextlib.suppress(OSError), open(directory / name, errors="replace") as file:
-            files[name] = file.read(watchdog_driver.FILE_BYTES_MAX)
-    driver, timeout_ms = watchdog_driver.parse_limits(files), settings.watchdog.timeout_ms
+    driver, timeout_ms = watchdog_sysfs.read_limits(directory), settings.watchdog.timeout_ms
     never_resets = driver.identity == watchdog_driver.SOFTDOG and softdog.ignores_expiry()
     problems = {
         "watchdog-unfit": watchdog_driver.timeout_problem(driver, timeout_ms),

@@ -13,6 +13,8 @@ SENTENCES: Mapping[str, str] = {
         "cannot be disarmed (nowayout), so this node is reset {end_s} s after quorate is stopped there, even for "
         "an upgrade"
     ),
+    "alarm-only": "only raises an alarm, and never resets the node",
+    "use-another": "name another device under [watchdog], or give ipmi_watchdog the option action=reset",
     "never-resets": "is softdog with soft_noboot, which never resets the node",
     # the remedy for "never-resets"
     "let-reset": "remove soft_noboot from /etc/modprobe.d and the kernel's command line, and load softdog again",
