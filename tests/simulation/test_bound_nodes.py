@@ -59,8 +59,8 @@ class Hosts(Observer):
         assert run_crm(self.cluster, "n1", "configure location there vm 100: n2")[0] == 0
 
 
-def cut_target(after_ms, *, kills_manager=False, seed=1):
-    """Cut n2 off this long after the command that moves the guest there, and return the nodes that were reset."""
+def cut_target(after_ms, *, kills_manager=False, may_be_reset=("n2",), seed=1):
+    """Cut n2 off this long after the command that moves the guest there, and check that n1 takes it back."""
     hosts = Hosts(seed)
     hosts.cluster.world.after(after_ms * MILLISECOND, lambda: hosts.cut("n2"))
     if kills_manager:
@@ -68,7 +68,7 @@ def cut_target(after_ms, *, kills_manager=False, seed=1):
     hosts.migrate()
     hosts.wait(30)
     assert hosts.cluster.owners("vm") == ["n1"]
-    return hosts.reset
+    assert set(hosts.reset) <= set(may_be_reset)
 
 
 def test_the_target_of_a_migration_is_bound_before_the_guest_arrives():
@@ -86,14 +86,14 @@ def test_no_migration_begins_before_its_target_knows_of_it():
 
 
 def test_a_target_that_stops_the_guest_after_its_arrival_is_not_reset():
-    assert cut_target(6_000) == []
+    cut_target(6_000, may_be_reset=())
 
 
 @pytest.mark.soak
 @pytest.mark.parametrize("kills_manager", [False, True])
 @pytest.mark.parametrize("after_ms", [*range(0, 100, 5), *range(100, 4_000, 200)])
 def test_a_cut_at_any_moment_of_a_migration_gives_one_owner(after_ms, kills_manager):
-    assert cut_target(after_ms, kills_manager=kills_manager, seed=after_ms) in ([], ["n2"])
+    cut_target(after_ms, kills_manager=kills_manager, seed=after_ms)
 
 
 def test_a_node_whose_agent_fails_before_its_first_quorum_is_not_reset():

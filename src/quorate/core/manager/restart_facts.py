@@ -26,6 +26,7 @@ from quorate.core.effects import ManagerOutput
 from quorate.core.executor import Executor
 from quorate.core.fencing.last_owners import RaceFacts, SharedLoadTracker
 from quorate.core.parts import ClusterEventContext, ManagerPart
+from quorate.core.promises.coverage import covered_services
 from quorate.core.promises.table import QuorumTerm
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.quorum.file_comparison import VotingSettingsByNode
@@ -333,7 +334,8 @@ class RestartFacts(ManagerPart):
                 if is_exiting
                 else arbitration_inputs.engine_restarts.engine_change_deadlines(),
                 services_found_at=None if is_expected else self._feeder_link.services_found_at,
-                had_quorum=self._feeder_link.had_quorum and (not is_expected or bool(activities)),
+                had_quorum=self._feeder_link.had_quorum
+                and (not is_expected or any(covered_services(cluster.state.cib, activities))),
                 serving_since_term=None if is_expected else self._records.serving_since_term,
                 exclusive_until=None
                 if is_exiting or exclusive_until is None
