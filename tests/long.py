@@ -1,7 +1,7 @@
 """Divides the tests between `make test`, which must end within five minutes on two cores, and `make test-long`.
 
 `make test` runs the directories in `QUICK_DIRECTORIES` without the tests in `LONG`. Of every other directory it runs
-the sample in `QUICK`. CI runs both targets within 50 minutes, so `make test-long` leaves `EXTENDED` to
+the sample in `QUICK`. CI has limited time for both targets, so `make test-long` leaves `EXTENDED` to
 `make test-extended`. Each table maps a file to a regular expression that is searched for in a test's name and
 parameters.
 """
