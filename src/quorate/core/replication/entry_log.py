@@ -208,7 +208,7 @@ class EntryLog(Replica):
         if not isinstance(uncommitted.entry, NEEDS_ACK):
             return True
         acknowledgers = self._commits.acknowledged_by(uncommitted, self._synced)
-        if self._awaits_migration_target(uncommitted.entry, acknowledgers):
+        if not uncommitted.changes_config and self._awaits_migration_target(uncommitted.entry, acknowledgers):
             return False
         if self.electorate.has_majority(acknowledgers):
             return True
