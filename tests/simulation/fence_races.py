@@ -130,7 +130,7 @@ class Pair:
         if node.manager is not None:
             node.ask(1, request_type(serial=self._request_count, request=f"race-{self._request_count}", **fields))
 
-    def test_fencing(self, target):
+    def fence_for_trial(self, target):
         """Fence a node as the manual advises, and wait until it is back."""
         node = self.cluster.nodes[target]
         self._ask_peer_of(target, protocol.FenceNodeRequest, target=target, action="reboot")
@@ -204,7 +204,7 @@ def simulate_split(seed):
         kinds.discard("pause")  # A short delay that is set by hand leaves no room for a late node.
     pair = Pair(devices, options, seed=seed, real_engine="one-way" in kinds)
     for target in NODES if "observed" in kinds else ():
-        pair.test_fencing(target)
+        pair.fence_for_trial(target)
     prediction = status(pair.cluster).fence_race
     if "one-way" in kinds:
         pair.cluster.network.cut(*rng.sample([node.id for node in pair.cluster.nodes.values()], 2))

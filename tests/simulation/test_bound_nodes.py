@@ -59,7 +59,7 @@ class Hosts(Observer):
         assert run_crm(self.cluster, "n1", "configure location there vm 100: n2")[0] == 0
 
 
-def cut_target(after_ms, *, kills_manager=False, may_be_reset=("n2",), seed=1):
+def check_cut_of_target(after_ms, *, kills_manager=False, may_be_reset=("n2",), seed=1):
     """Cut n2 off this long after the command that moves the guest there, and check that n1 takes it back."""
     hosts = Hosts(seed)
     hosts.cluster.world.after(after_ms * MILLISECOND, lambda: hosts.cut("n2"))
@@ -72,28 +72,28 @@ def cut_target(after_ms, *, kills_manager=False, may_be_reset=("n2",), seed=1):
 
 
 def test_the_target_of_a_migration_is_bound_before_the_guest_arrives():
-    assert_catches(mock.patch.object(FeederLink, "_expect_arrival"), lambda: cut_target(300), "two owners")
+    assert_catches(mock.patch.object(FeederLink, "_expect_arrival"), lambda: check_cut_of_target(300), "two owners")
 
 
 def test_a_target_that_is_cut_off_stays_bound():
     mutant = mock.patch.object(FeederLink, "_knows_outcome_of_migrations", lambda _: True)
-    assert_catches(mutant, lambda: cut_target(300, kills_manager=True), "two owners")
+    assert_catches(mutant, lambda: check_cut_of_target(300, kills_manager=True), "two owners")
 
 
 def test_no_migration_begins_before_its_target_knows_of_it():
     mutant = mock.patch.object(EntryLog, "_awaits_migration_target", lambda *_: False)
-    assert_catches(mutant, lambda: cut_target(0), "two owners")
+    assert_catches(mutant, lambda: check_cut_of_target(0), "two owners")
 
 
 def test_a_target_that_stops_the_guest_after_its_arrival_is_not_reset():
-    cut_target(6_000, may_be_reset=())
+    check_cut_of_target(6_000, may_be_reset=())
 
 
 @pytest.mark.soak
 @pytest.mark.parametrize("kills_manager", [False, True])
 @pytest.mark.parametrize("after_ms", [*range(0, 100, 5), *range(100, 4_000, 200)])
 def test_a_cut_at_any_moment_of_a_migration_gives_one_owner(after_ms, kills_manager):
-    cut_target(after_ms, kills_manager=kills_manager, seed=after_ms)
+    check_cut_of_target(after_ms, kills_manager=kills_manager, seed=after_ms)
 
 
 def test_a_node_whose_agent_fails_before_its_first_quorum_is_not_reset():

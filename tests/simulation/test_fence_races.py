@@ -42,7 +42,7 @@ def delayed_agent():
 def observed_slow_device(options=None):
     pair = Pair(for_both("cloud", 30), options)
     for node in NODES:
-        pair.test_fencing(node)
+        pair.fence_for_trial(node)
     pair.split()
     return pair
 

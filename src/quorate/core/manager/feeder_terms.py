@@ -175,7 +175,9 @@ class FeederLink(ManagerPart):
         and the next boot would find the same.
         """
         requests = self._executor.activating_requests()
-        return requests if self.had_quorum else [each for each in requests if each.operation in ACTIVATING_OPERATIONS]
+        if self.had_quorum:
+            return requests
+        return [request for request in requests if request.operation in ACTIVATING_OPERATIONS]
 
     def _expect_arrival(self, migration: entries.ActionRequest) -> None:
         services = covered_services(self._cluster.state.cib, [migration])
