@@ -87,7 +87,7 @@ def test_a_target_that_was_off_already_gives_no_time() -> None:
 
 def test_only_the_device_that_stopped_the_target_gets_a_time() -> None:
     pair = Pair({"kdump": Device("n2", 0, {"timeout": 30}, "fence_kdump"), "bmc": Device("n2", 3, {"delay": 5})})
-    pair.test_fencing("n2")
+    pair.fence_for_trial("n2")
     times = stored_fence_times(state_of(pair.cluster).cib)
     assert {name: time.longest_ms for name, time in times.items()} == {"device-bmc": pytest.approx(3_000, abs=50)}
 
