@@ -33,7 +33,7 @@ from quorate.core.arbitration.lost_node_waits import CHANGE_GRACE_NS
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.effects import ManagerOutput
 from quorate.core.parts import ClusterEventContext, ManagerPart
-from quorate.core.promises.choice import desired_promise, promise_before_quorum_loss
+from quorate.core.promises.choice import desired_promise
 from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.entries import PROMISES
@@ -116,8 +116,8 @@ class OwnPromise(ManagerPart):
     def must_stay_for_other_member(self, now: int) -> bool:
         """Return whether this node, which is shutting down, should stay for another member.
 
-        If the shutdowns will cost a remaining member its quorum, that member first extends its promise, so that it has
-        time to stop its services cleanly. It needs this node's vote to record the extended promise.
+        If the shutdowns will cost a remaining member its quorum, that member first withdraws its promise, so that it
+        has time to stop its services cleanly. It needs this node's vote to record that.
         """
         cluster = self._cluster
         if not self._records.is_in_use or not cluster.situation.rights.quorate:
@@ -131,9 +131,7 @@ class OwnPromise(ManagerPart):
                 or not self._is_last_before_quorum_loss(name)
             ):
                 continue
-            needed_promise = promise_before_quorum_loss(cluster.state.cib, cluster.options, cluster.timing, name)
-            is_promise_too_short = record.promise.off_ms > 0 and not 0 < needed_promise.off_ms <= record.promise.off_ms
-            if is_promise_too_short or self._records.is_unrecorded(name, now):
+            if record.promise.off_ms or self._records.is_unrecorded(name, now):
                 return True
         return False
 
@@ -269,8 +267,9 @@ class OwnPromise(ManagerPart):
         cluster = self._cluster
         key = (cluster.configuration_cache_key(), self._records.version, self._is_last_before_quorum_loss(cluster.node))
         if key != self._choice_cache[0]:
-            compute_promise = promise_before_quorum_loss if key[-1] else desired_promise
-            desired = compute_promise(cluster.state.cib, cluster.options, cluster.timing, cluster.node)
+            desired = desired_promise(cluster.state.cib, cluster.options, cluster.timing, cluster.node)
+            if desired.off_ms and key[-1]:
+                desired = Promise(reason="others-shut-down")
             self._choice_cache = (key, desired, self._records.assumed_promise_of(cluster.node))
         _, desired, assumed = self._choice_cache
         if desired.off_ms and self.is_leaving_with_services:

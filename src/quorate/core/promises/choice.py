@@ -124,22 +124,6 @@ def desired_promise(cib: Cib, options: ClusterOptions, timing: PromiseTiming, no
     return _make_promise(off_ms, reason, options, timing)
 
 
-def promise_before_quorum_loss(cib: Cib, options: ClusterOptions, timing: PromiseTiming, node: str) -> Promise:
-    """Return the promise to make when so many nodes have shut down that the cluster has no quorum without this node.
-
-    No service can fail over from such a node anyway. If one more node shuts down, this node loses quorum. Its promise
-    is therefore extended, so that it has time to stop its services instead of being reset.
-    """
-    usual_promise = desired_promise(cib, options, timing, node)
-    if not usual_promise.off_ms or (usual_promise.resets_when_idle and not _is_in_maintenance(cib, options, node)):
-        return usual_promise
-    if usual_promise.resets_when_idle:
-        return Promise(reason="maintenance")
-    return msgspec.structs.replace(
-        usual_promise, off_ms=max(usual_promise.off_ms, _clean_stop_off_ms(cib, timing)), reason="others-shut-down"
-    )
-
-
 def assumed_promise(
     cib: Cib, options: ClusterOptions, timing: PromiseTiming, node: str, *, is_unarmed: bool = False
 ) -> Promise:

@@ -16,7 +16,7 @@ SENTENCES: Mapping[str, str] = {
     "why-too-short": "令牌和看门狗允许的最短时间",
     "why-slow-watchdog": "它的看门狗无法更快地重启它",
     "why-engine-change": "正在更换引擎",
-    "why-others-shut-down": "已关闭的节点太多，无法故障转移，因此留有正常停止的时间",
+    "why-others-shut-down": "已关闭的节点太多，无法故障转移",
     "why-assumed": "没有 failover-time 的旧版本所用的时间",
     "why-no-feeder": "集群没有看门狗，也没有仲裁器",
     "why-no-watchdog": "它没有看门狗",

@@ -26,8 +26,7 @@ SENTENCES: Mapping[str, str] = {
     "why-too-short": "the shortest time that the token and a watchdog allow",
     "why-slow-watchdog": "its watchdog cannot reset it sooner",
     "why-engine-change": "the engine is being changed",
-    # So many nodes are shut down that no failover is possible. The node then takes the time for a clean stop.
-    "why-others-shut-down": "time for a clean stop, while too many nodes are shut down for a failover",
+    "why-others-shut-down": "too many nodes are shut down for a failover",
     "why-assumed": "the time of releases without failover-time",
     "why-no-feeder": "the cluster has no watchdog and no arbiter",
     "why-no-watchdog": "it has no watchdog",
