@@ -17,7 +17,7 @@ import pytest
 
 from quorate.arbiter_servers.lock_service.config import EtcdConfig
 from quorate.arbiter_servers.lock_service.etcd_store import EtcdStore
-from quorate.arbiter_servers.lock_service.store import StoreContents, StoreError, WriteBatch
+from quorate.arbiter_servers.lock_service.store import Doubt, StoreContents, StoreError, WriteBatch
 from quorate.core.locks import Lock
 from tests.ports import free_port
 from tests.waiting import PATIENCE_SECONDS, until
@@ -105,6 +105,9 @@ def test_what_was_written_is_read_again(tmp_path: Path, etcd: str):
     assert sorted(stored.locks, key=lambda lock: lock.name) == locks[1:]
     assert [lock.owner for lock in stored.plain_locks] == ["a"]
     assert (stored.last_token, stored.is_unsettled) == (last, False)
+    (tmp_path / "store-mark").unlink()
+    booted = contents(etcd, "/again", tmp_path)
+    assert (booted.doubt, booted.longest_lease_ms) == (Doubt.BOOTED, 8_000)
     assert contents(etcd, "/again").is_unsettled  # without the marker in the run directory
 
 

@@ -20,7 +20,8 @@ Rules:
 * Stored times are meaningless after a restart. Every lease on disk is treated as just granted, and no new lease is
   granted until the longest of them has expired. Owners may renew or acquire again meanwhile.
 * After a restart from a disk that may be outdated, the state is *in doubt* for a while. The recorded owner may not be
-  the real one, so it can extend its lease only by presenting the lease's token.
+  the real one, so it can extend its lease only by presenting the lease's token. For each request, the doubt lasts at
+  least as long as the lease that it asks for, because a rival may hold such a lease that the disk does not show.
 * Time never goes backwards: a time earlier than the latest one seen is treated as the latest.
 """
 
@@ -196,22 +197,24 @@ class LockTable:
             for lock in locks
         }
         longest_lease_ms = max((lock.lease_ms for lock in self._locks.values()), default=0)
-        self._now = now
+        self._started_at = self._now = now
         self.last_token = max([last_token, *(lock.token for lock in self._locks.values())])
         self.restart_wait_ends_at = now + max(longest_lease_ms, settle_ms) * NS_PER_MS
         self._may_be_outdated = settle_ms > 0
         self.locks_max = locks_max
         self._previous_states: dict[str, Lock] = {}  # the previous state of each lock that has changed
 
-    def context_at(self, now: int) -> LockContext:
-        """Advance the table's clock to `now`, never backwards, and return the context for a decision."""
+    def context_at(self, now: int, ttl_ms: int = 0) -> LockContext:
+        """Advance the table's clock to `now`, never backwards, and return the context for a request for `ttl_ms`."""
         self._now = max(self._now, now)
-        is_in_doubt = self._may_be_outdated and self._now < self.restart_wait_ends_at
+        wait_ends_at = self.restart_wait_ends_at
+        if self._may_be_outdated:
+            wait_ends_at = max(wait_ends_at, self._started_at + ttl_ms * NS_PER_MS)
         return LockContext(
             now=self._now,
             last_token=self.last_token,
-            restart_wait_ends_at=self.restart_wait_ends_at,
-            is_in_doubt=is_in_doubt,
+            restart_wait_ends_at=wait_ends_at,
+            is_in_doubt=self._may_be_outdated and self._now < wait_ends_at,
         )
 
     def lock(self, name: str) -> Lock:
@@ -219,7 +222,7 @@ class LockTable:
         return self._locks.get(name) or Lock(name=name)
 
     def handle(self, request: LockRequest, now: int) -> LockReply:
-        reply = decide_lock_request(self.lock(request.lock), request, self.context_at(now))
+        reply = decide_lock_request(self.lock(request.lock), request, self.context_at(now, request.ttl_ms))
         if self.put(reply.lock):
             return reply
         return LockReply(outcome=LockOutcome.FULL, lock=Lock(name=request.lock))

@@ -4,7 +4,8 @@ etcd's members has it.
 The keys under the configured prefix are:
 - `instance`: the id of the current *run* (one start of the service's process), written at startup.
 - `token`: the last fencing token, updated by every write.
-- `unsettled`: whether the store may lack leases that are still valid, as after a restore.
+- `unsettled`: why the store may lack leases that are still valid (`store.Doubt`).
+- `longest_lease_ms`: the longest lease that was ever granted.
 - `lock/NAME` and `plain/NAME`: the locks of the JSON interface and of the plain text interface.
 
 A write succeeds only if `instance` still has the id of this run, and `token` is as the previous write left it. This has
@@ -244,6 +245,7 @@ class EtcdStore:
         self._prefix = etcd.prefix.rstrip("/") + "/"
         self._run_marker = RunMarker(run_directory)
         self._revision = 0  # etcd's revision at the last write
+        self._longest_lease_ms = 0  # as it is stored
         self._gateway = _Gateway(etcd)
         self._call = self._gateway.call
         self._maintained_revision = 0  # the revision at the last call of `maintain`
@@ -264,21 +266,22 @@ class EtcdStore:
                     locks_by_namespace[namespace].append(decode_json(value, _StoredLock).to_lock())
             token, self._revision = entries.get("token", (b"0", 0))
             last_token = max(int(token), time.time_ns() // 1_000_000)
+            stored_doubt = int(entries["unsettled"][0]) if "unsettled" in entries else None
+            self._longest_lease_ms = int(entries.get("longest_lease_ms", (b"0", 0))[0])
         except (ValueError, msgspec.DecodeError) as error:
             raise StoreError(
                 f"etcd: what is under {self._prefix} is not what this service wrote ({error}); remove it or choose another prefix",
                 is_fatal=True,
             ) from None
-        is_settled = entries.get("unsettled", (b"", 0))[0] == b"0" and self._run_marker.matches(
-            previous_run.decode(), self._revision
-        )
-        self._write_transaction({"unsettled": b"0" if is_settled else b"1"}, last_token)
+        doubt = self._run_marker.assess_store(previous_run.decode(), self._revision, stored_doubt)
+        self._write_transaction({"unsettled": b"%d" % doubt}, last_token)
         self._run_marker.write(self._revision)
         return StoreContents(
             locks=tuple(locks_by_namespace["lock"]),
             plain_locks=tuple(locks_by_namespace["plain"]),
             last_token=last_token,
-            is_unsettled=not is_settled,
+            doubt=doubt,
+            longest_lease_ms=self._longest_lease_ms,
         )
 
     def write(self, batch: WriteBatch) -> None:
@@ -286,11 +289,14 @@ class EtcdStore:
         puts |= {f"plain/{lock.name}": _encode_lock(lock) for lock in batch.plain_locks}
         if batch.is_settled:
             puts["unsettled"] = b"0"
+        if batch.longest_lease_ms > self._longest_lease_ms:
+            puts["longest_lease_ms"] = b"%d" % batch.longest_lease_ms
         names = list(puts)
         for start in range(0, len(names), TRANSACTION_OPERATIONS_MAX):
             self._write_transaction(
                 {name: puts[name] for name in names[start : start + TRANSACTION_OPERATIONS_MAX]}, batch.last_token
             )
+        self._longest_lease_ms = max(self._longest_lease_ms, batch.longest_lease_ms)
         self._run_marker.write(self._revision)
 
     def _write_transaction(self, puts: dict[str, bytes], last_token: int) -> None:

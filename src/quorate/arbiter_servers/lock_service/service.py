@@ -5,8 +5,8 @@ one transaction by a separate thread, and only then answered. That includes refu
 that a crash could undo.
 
 A batch that cannot be written is rolled back and answered with `ServiceUnavailable`. If the contents of the disk are in
-doubt, the service exits. After a start on a new or restored store, the service is *settling*: it grants nothing new
-until all earlier leases must have expired.
+doubt, the service exits. After a boot, or a start on a new or restored store, the service is *settling*: it grants
+nothing new until all earlier leases must have expired.
 
 The service has two interfaces, each with its own table of locks: the JSON API, and the *plain* text interface for
 scripts.
@@ -25,9 +25,10 @@ from quorate.core import plain_locks as core_plain_locks
 from quorate.core.locks import NS_PER_MS, LockReply, LockRequest, LockTable
 from quorate.core.plain_locks import PlainAnswer, PlainOperation
 from quorate.host import clock
+from quorate.model.arbiters import LEASE_MS_DEFAULT
 
 from .config import ArbiterConfig
-from .store import LockStore, StoreError, WriteBatch
+from .store import Doubt, LockStore, StoreContents, StoreError, WriteBatch
 
 # The metrics of /metrics. No label holds a value that a client can choose.
 
@@ -121,7 +122,7 @@ class LockService:
             last_token=contents.last_token,
             now=started_at,
             locks_max=locks_max,
-            settle_ms=configuration.ttl_max_ms if contents.is_unsettled else 0,
+            settle_ms=_settling_ms(contents, configuration.ttl_max_ms),
         )
         self.plain_table = LockTable(
             locks=contents.plain_locks,
@@ -131,6 +132,7 @@ class LockService:
             settle_ms=plain_lease_ms if contents.is_unsettled and configuration.plain else 0,
         )
         self._is_unsettled = contents.is_unsettled  # the store does not record yet that the settling time is over
+        self._doubt_ends_at = started_at + configuration.ttl_max_ms * NS_PER_MS
         # Each entry decides one request, and returns the callback that answers it after the write.
         self._pending_decisions: list[Callable[[], Callable[[StoreError | None], None]]] = []
         self._has_requests = asyncio.Event()
@@ -213,10 +215,11 @@ class LockService:
 
     async def _write_changes(self) -> StoreError | None:
         old_locks, old_plain_locks = self.table.take_changes(), self.plain_table.take_changes()
-        if not old_locks and not old_plain_locks:
-            return None
         now = self._now()
-        is_settled = self._is_unsettled and self.remaining_settling_ms() == 0
+        # A cluster may only query its lock for months, so the end of the doubt is written even if no lock has changed.
+        is_settled = self._is_unsettled and now >= self._doubt_ends_at and self.remaining_settling_ms() == 0
+        if not (old_locks or old_plain_locks or is_settled):
+            return None
         batch = WriteBatch(
             locks=[self.table.lock(lock.name) for lock in old_locks],
             plain_locks=[self.plain_table.lock(lock.name) for lock in old_plain_locks],
@@ -251,3 +254,10 @@ class LockService:
     async def close(self) -> None:
         await asyncio.get_running_loop().run_in_executor(self._store_executor, self._store.close)
         self._store_executor.shutdown()
+
+
+def _settling_ms(contents: StoreContents, ttl_max_ms: int) -> int:
+    """Return how long a lease that the store does not show may still be valid."""
+    if contents.doubt is Doubt.BOOTED:
+        return min(contents.longest_lease_ms or LEASE_MS_DEFAULT, ttl_max_ms)
+    return ttl_max_ms if contents.is_unsettled else 0

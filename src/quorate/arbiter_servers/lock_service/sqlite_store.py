@@ -7,7 +7,7 @@ the file is lost or restored from a backup.
 A restored file may lack leases that are still valid. To detect it, the file records which *run* (one start of the
 service) wrote it, and how many batches were written. A marker outside the file (`store.RunMarker`) holds the same two
 values. A file that does not match the marker is *unsettled*: nothing new is granted until the longest lease must have
-expired. A boot deletes the marker, so every file is unsettled after a boot.
+expired. A boot deletes the marker, so every file is unsettled after a boot, but for a shorter time (`store.Doubt`).
 
 The columns `lineage` and `epoch` hold the newest version of the client cluster's configuration that has used a lock.
 """
@@ -23,7 +23,7 @@ from quorate.base import atomic_file, directories
 from quorate.core.locks import Lock
 from quorate.host import clock
 
-from .store import RunMarker, StoreContents, StoreError, WriteBatch
+from .store import Doubt, RunMarker, StoreContents, StoreError, WriteBatch
 
 FILE_NAME = "locks.sqlite"
 SCHEMA_VERSION = 1
@@ -92,14 +92,13 @@ class SqliteStore:
         stored_counters = dict(execute("SELECT name, value FROM counter").fetchall())
         self._batch_count = stored_counters.get("batches", 0)
         is_created = self._is_first_use and not stored_counters
-        is_settled = (
-            is_created
-            or stored_counters.get("unsettled") == 0
-            and self._run_marker.matches(stored_counters.get("run", ""), self._batch_count)
+        doubt = self._run_marker.assess_store(
+            stored_counters.get("run", ""), self._batch_count, stored_counters.get("unsettled")
         )
         counters = {
             "token": max(stored_counters.get("token", 0), time.time_ns() // 1_000_000),
-            "unsettled": int(not is_settled),
+            "unsettled": int(Doubt.NONE if is_created else doubt),
+            "longest_lease_ms": stored_counters.get("longest_lease_ms", 0),
             "run": clock.boot_id() if is_created else self._run_marker.run_id,
             "batches": self._batch_count,
         }
@@ -141,7 +140,8 @@ class SqliteStore:
             locks=tuple(locks_by_space[_JSON_SPACE]),
             plain_locks=tuple(locks_by_space[_PLAIN_SPACE]),
             last_token=counters["token"],
-            is_unsettled=counters["unsettled"] != 0,
+            doubt=Doubt(counters["unsettled"]),
+            longest_lease_ms=counters["longest_lease_ms"],
         )
 
     def write(self, batch: WriteBatch) -> None:
@@ -155,7 +155,11 @@ class SqliteStore:
             if lock.owner
         ]
         self._batch_count += 1
-        counters = [(batch.last_token, "token"), (self._batch_count, "batches")]
+        counters = [
+            (batch.last_token, "token"),
+            (self._batch_count, "batches"),
+            (batch.longest_lease_ms, "longest_lease_ms"),
+        ]
         try:
             self._connection.execute("BEGIN IMMEDIATE")
             self._connection.executemany("DELETE FROM lock WHERE space = ? AND name = ?", deleted_keys)

@@ -7,6 +7,7 @@ module also has the marker that detects a store that was restored from a backup.
 
 from __future__ import annotations
 
+import enum
 import os
 import uuid
 from collections.abc import Sequence
@@ -33,15 +34,29 @@ class StoreError(Exception):
         self.is_taken = is_taken
 
 
+class Doubt(enum.IntEnum):
+    """Why a store may lack leases that are still valid. It is stored until the longest allowed lease has passed.
+
+    Earlier releases read every number but 0 as `REPLACED`.
+    """
+
+    NONE = 0
+    REPLACED = 1  # It replaces a lost store, or was restored from a backup.
+    BOOTED = 2  # The machine has booted, which would hide a restore.
+
+
 class StoreContents(msgspec.Struct, frozen=True, kw_only=True):
     """The contents of a store. The locks have no expiry times."""
 
     locks: tuple[Lock, ...]
     plain_locks: tuple[Lock, ...]
     last_token: int
-    # True if the store may lack leases that are still valid, because it replaces a lost store or may have been restored
-    # from a backup. It stays true until the service has waited for the old leases to expire.
-    is_unsettled: bool
+    doubt: Doubt
+    longest_lease_ms: int = 0  # the longest lease that the JSON interface is known to have ever granted
+
+    @property
+    def is_unsettled(self) -> bool:
+        return self.doubt is not Doubt.NONE
 
 
 class WriteBatch(msgspec.Struct, frozen=True, kw_only=True):
@@ -51,6 +66,10 @@ class WriteBatch(msgspec.Struct, frozen=True, kw_only=True):
     plain_locks: Sequence[Lock]
     last_token: int
     is_settled: bool  # all leases from before the start have expired
+
+    @property
+    def longest_lease_ms(self) -> int:
+        return max((lock.lease_ms for lock in self.locks), default=0)
 
 
 class LockStore(Protocol):
@@ -85,21 +104,21 @@ class RunMarker:
         self.run_id = str(uuid.uuid4())
         self._path = directory / "store-mark" if directory else None
 
-    def matches(self, run_id: str, count: int) -> bool:
-        """Return whether a store with this run id and this count is as the service left it.
+    def assess_store(self, run_id: str, count: int, stored_doubt: int | None) -> Doubt:
+        """Return the doubt about a store that holds these values. `stored_doubt` is None if the store is empty.
 
         A store that was just created has had no run and has no marker. It holds the machine's boot id in place of a run
-        id, and matches until the next boot.
+        id, and is beyond doubt until the next boot.
         """
-        if self._path is None:
-            return False
+        if self._path is None or stored_doubt is None or stored_doubt not in (Doubt.NONE, Doubt.BOOTED):
+            return Doubt.REPLACED
         try:
             marked_run, marked_count = self._path.read_text().split()
-            return run_id == marked_run and count >= int(marked_count)
+            return Doubt(stored_doubt) if run_id == marked_run and count >= int(marked_count) else Doubt.REPLACED
         except FileNotFoundError:
-            return run_id == clock.boot_id()
+            return Doubt(stored_doubt) if run_id == clock.boot_id() else Doubt.BOOTED
         except (OSError, ValueError):
-            return False
+            return Doubt.REPLACED
 
     def write(self, count: int) -> None:
         """Write the marker. Raises `StoreError`."""

@@ -18,7 +18,7 @@ import pytest
 from quorate.arbiter_servers.lock_service.config import ArbiterConfig, TokenClient
 from quorate.arbiter_servers.lock_service.service import LockService, LockServiceMetrics, ServiceUnavailable
 from quorate.arbiter_servers.lock_service.sqlite_store import SqliteStore
-from quorate.arbiter_servers.lock_service.store import StoreContents, StoreError, WriteBatch
+from quorate.arbiter_servers.lock_service.store import Doubt, StoreContents, StoreError, WriteBatch
 from quorate.core.locks import Lock, LockOutcome, LockRequest
 from quorate.core.plain_locks import PlainOperation
 from quorate.model.arbiters import Operation
@@ -35,7 +35,9 @@ class FakeStore:
         self.troubles: list[tuple[str, ...]] = []
 
     def load(self) -> StoreContents:
-        return StoreContents(locks=(), plain_locks=(), last_token=10, is_unsettled=self.is_new)
+        return StoreContents(
+            locks=(), plain_locks=(), last_token=10, doubt=Doubt.REPLACED if self.is_new else Doubt.NONE
+        )
 
     def write(self, batch: WriteBatch) -> None:
         if self.error:
