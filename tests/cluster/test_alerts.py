@@ -206,11 +206,15 @@ def test_a_manager_killed_in_the_middle_loses_no_alert(told: Told) -> None:
         told.stack.wait_until_online(lab)
         lab.run(victim, ["crm_resource", "--wait", "--timeout", "60"], timeout=70)
         told.stack.wait_until("d runs", lambda: told.stack.running_resources(lab, others[0]).get("d") == {victim})
-    lab.cut(others[0], "net1")
-    link = told.until(others[0], "link", task="down")
-    assert link["QUORATE_alert_link"] == "net1"
-    lab.heal(others[0], "net1")
-    told.until(others[0], "link", task="up")
+
+    # A fencing in an earlier test, or a stall of this machine, has caused alerts about other links too.
+    def alert_count(task):
+        return sum(call["QUORATE_alert_link"] == "net1" for call in told.of(others[0], "link", task=task))
+
+    for task, change_link in (("down", lab.cut), ("up", lab.heal)):
+        before = alert_count(task)
+        change_link(others[0], "net1")
+        told.stack.wait_until(f"net1 is reported {task}", lambda task=task, before=before: alert_count(task) > before)
     for node in NODES:
         told.stack.wait_until(f"{node} has told each one", lambda node=node: has_no_gap(told, node))  # type: ignore[misc]
     assert len(told.of(others[0], "node")) == members, "the node itself was never away"
