@@ -27,9 +27,10 @@ hidden byte no_confirmation, no_present_view, no_settled_first, no_trusted, no_m
 hidden byte no_retry, no_retry_holder, no_retry_bound, no_retry_one_arbiter, no_adopted_trust, no_table_before_trust;
 hidden byte no_holder_after_release, no_acquire_in_turn, no_renew_in_turn;
 hidden byte no_unsettle, no_every_token, no_own_token, no_wait_restart, no_short_gap, no_token_check, no_idle_release;
+hidden byte no_bound_target, no_bound_to_end, no_end_of_renewals;
 /* What may happen in a case, and what is checked besides "no two owners". */
 hidden byte promises, move, interruptions, fencing, leave, release, long_lease, watchdog_pauses, clock_pauses;
-hidden byte bounded, liveness, no_self_fencing, hurry;
+hidden byte bounded, liveness, no_self_fencing, hurry, migration, orders;
 /* The violations. Each has a variable so that Spin's output names it. */
 hidden byte two_owners, overlap_too_long, no_failover, endless_fencing, locked_out, needless_wait;
 hidden byte k, m, round, ok;
@@ -41,9 +42,12 @@ byte overdue[N];       /* ticks since then, while the service runs */
 byte table[N];         /* n1's promise in the table on this node's disk */
 byte armed;            /* the promise that n1's feeder enforces; on n1's disk */
 byte paused;           /* 1: n1 is paused; 2: it has resumed, and its feeder has not run yet */
+bit  announced;        /* the log tells n1 that a live migration may bring the service */
+bit  unaware;          /* the service has arrived on n1, and no action there has shown it yet */
 byte overlap;          /* ticks for which two owners have been running */
 
 #define ARMED(i) ((i) == 0 -> armed : SHORT)
+#define BOUND(i) ((i) == 0 -> announced || (service[0] == RUNNING && !unaware) : service[i] == RUNNING)
 #define ACTIVE(i) (up[i] && ((i) != 0 || !paused))
 #define OTHERS_RUN (service[1] == RUNNING || (N == 3 && service[N - 1] == RUNNING))
 #define TWO_RUN ((service[0] == RUNNING && paused != 1 && OTHERS_RUN) || (N == 3 && service[1] == RUNNING && service[N - 1] == RUNNING))
@@ -70,11 +74,12 @@ inline read_case() {
     no_short_gap = WITHOUT("short-gap"); no_token_check = WITHOUT("token-check"); no_idle_release = WITHOUT("idle-release");
     no_adopted_trust = WITHOUT("adopted-trust"); no_table_before_trust = WITHOUT("table-before-trust");
     no_holder_after_release = WITHOUT("holder-after-release");
+    no_bound_target = WITHOUT("bound-target"); no_bound_to_end = WITHOUT("bound-to-end"); no_end_of_renewals = WITHOUT("end-of-renewals");
 
     promises = WITH("promises"); move = WITH("move"); interruptions = WITH("interruptions"); fencing = WITH("fencing");
     leave = WITH("leave"); release = WITH("release"); long_lease = WITH("long-lease"); watchdog_pauses = WITH("watchdog-pauses");
     clock_pauses = WITH("clock-pauses"); bounded = WITH("bounded"); liveness = WITH("liveness");
-    no_self_fencing = WITH("no-self-fencing"); hurry = WITH("hurry");
+    no_self_fencing = WITH("no-self-fencing"); hurry = WITH("hurry"); migration = WITH("migration"); orders = WITH("orders");
   }
 }
 
@@ -82,7 +87,7 @@ inline check_owners() { two_owners = !bounded && TWO_RUN; assert(!two_owners) }
 
 inline power_off(i) {
   up[i] = 0; service[i] = 0; fresh[i] = 0; overdue[i] = 0; overlap = 0;
-  if :: i == 0 -> paused = 0 :: else fi
+  if :: i == 0 -> paused = 0; announced = 0; unaware = 0 :: else fi
 }
 
 inline start(i) { service[i] = (no_mark -> ORDERED : RUNNING); printf("n%d starts the service\n", i + 1); check_owners() }
@@ -93,7 +98,7 @@ inline tick_node(i) {
   :: else ->
      if
      :: fresh[i] -> fresh[i]--
-     :: !fresh[i] && service[i] == RUNNING && ARMED(i) != NONE && !no_feed_limit ->
+     :: !fresh[i] && BOUND(i) && ARMED(i) != NONE && !no_feed_limit ->
         if :: overdue[i] < LONG + W -> overdue[i]++ :: else fi;
         if :: overdue[i] >= ARMED(i) + W && ACTIVE(i) -> printf("n%d is reset\n", i + 1); crash(i) :: else fi
      :: else -> overdue[i] = 0
@@ -109,7 +114,7 @@ inline tick_overlap() {
 #define STEPS_OF_ANY_NODE(i) \
   :: d_step { up[i] -> printf("n%d loses power\n", i + 1); crash(i) } \
   :: d_step { !up[i] -> up[i] = 1; printf("n%d boots\n", i + 1) } \
-  :: d_step { ACTIVE(i) && service[i] -> service[i] = 0; overdue[i] = 0; overlap = 0; printf("n%d has stopped the service\n", i + 1) } \
+  :: d_step { ACTIVE(i) && service[i] && !(i == 0 && unaware) -> service[i] = 0; overdue[i] = 0; overlap = 0; printf("n%d has stopped the service\n", i + 1) } \
   :: d_step { ACTIVE(i) && service[i] == ORDERED -> service[i] = RUNNING; printf("n%d executes its start late\n", i + 1); check_owners() }
 
 /* The including file defines RECORDED: a majority of the votes has recorded n1's latest promise. */

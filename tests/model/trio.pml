@@ -9,6 +9,8 @@ byte serial[3];        /* the rank of the serial that each node's table has for 
 byte waited;           /* ticks since that view was agreed */
 byte settled[3];       /* the nodes that this one regards as off */
 byte marked;           /* the nodes that have on disk that this boot of n1 was regarded as off */
+bit  migrating;        /* n2 is sending the service to this boot of n1 */
+byte ordered;          /* 0, or 1 + the ticks since n1 was ordered to reset. To obey is a crash, and may never happen. */
 hidden byte rank[3], heard;
 
 #define MEMBER(i) ((members & (1 << (i))) && ACTIVE(i))
@@ -23,12 +25,14 @@ hidden byte rank[3], heard;
 
 inline crash(i) {
   power_off(i); settled[i] = 0; members = members & ~(1 << i);
+  migrating = migrating && i == 2; ordered = (i == 0 -> 0 : ordered);
   marked = (i == 0 -> 0 : marked & ~(no_mark_on_disk << i))
 }
 
 inline tick() {
   printf("-- tick\n"); tick_overlap();
   if :: formed != 7 && waited < T(formed == 6) -> waited++ :: else fi;   /* Only n1 can have promised LONG. */
+  if :: ordered && ordered <= T(LONG) -> ordered++ :: else fi;
   for (k : 0 .. 2) { tick_node(k) }
   skip
 }
@@ -98,6 +102,15 @@ active proctype cluster() {
   :: d_step { paused != 2 -> tick() }
   :: d_step { INTACT && !NOBODY_LOST && SELF_FENCED(DC, ABSENT, waited) -> settle() }
   :: d_step { fencing && INTACT && !NOBODY_LOST -> m = ABSENT; printf("n%d is fenced\n", m + 1); crash(m); settle() }
+  :: d_step { migration && INTACT && MEMBER(0) && MEMBER(1) && service[1] == RUNNING && !migrating ->
+       migrating = 1; announced = !no_bound_target; printf("n2 begins a migration to n1\n") }
+  :: d_step { migrating && service[1] == RUNNING ->
+       migrating = 0; service[1] = 0; overdue[1] = 0; service[0] = RUNNING; unaware = 1; printf("the service arrives on n1\n") }
+  :: d_step { migrating -> migrating = 0; printf("the migration fails\n") }
+  :: d_step { ACTIVE(0) && (announced || unaware) && (no_bound_to_end || (MEMBER(0) && !migrating)) ->
+       announced = 0; unaware = 0; printf("n1 probes the service\n") }
+  :: d_step { orders && INTACT && MEMBER(0) && !ordered -> ordered = 1; printf("n1 is ordered to reset\n") }
+  :: d_step { no_end_of_renewals && ordered > T(LONG) && INTACT && MEMBER(1) && fresh[1] && !OTHERS_RUN -> start(1) }
   CHECK_FAILOVER(6, 1, 2, 0)
   CHECK_FAILOVER(5, 0, 2, 1)
   CHECK_FAILOVER(3, 0, 1, 2)

@@ -311,6 +311,8 @@ class ClusterSituation(msgspec.Struct, frozen=True, kw_only=True):
     watchdog_nodes: tuple[str, ...] = msgspec.field(
         default=(), name="watchdogs"
     )  # nodes whose watchdog may count as a fence device
+    # (node, ms): how long its promise would be waited for, if the node may be ordered to reset
+    reset_waits_ms: tuple[tuple[str, int], ...] = ()
 
 
 class RemoteHeard(msgspec.Struct, frozen=True, kw_only=True):

@@ -21,7 +21,7 @@ def summarize_promises(promises: Sequence[NodePromise]) -> tuple[Sentence, ...]:
     """
     groups: list[tuple[Sentence, list[str]]] = []
     for entry in promises:
-        description = describe_promise(entry.promise)
+        description = describe_promise(entry.promise, entry.limit)
         if (
             nodes := next((names for group_description, names in groups if group_description == description), None)
         ) is None:

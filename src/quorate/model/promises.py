@@ -33,6 +33,7 @@ DRIFT_PPM = 10_000  # How much slower a lost node's clock may run, in parts per 
 MARGIN_MS = 1_000  # A safety margin for a reset that begins late.
 # The node that runs the services asks an arbiter for its votes first. A standby node asks after this delay.
 GRANT_MS = 500
+USUAL_WATCHDOG_MS = 5_000  # The watchdog timeout in the promise that a node makes by default.
 
 
 def has_feeder(watchdog_ms: int, arbiters: Iterable[Arbiter]) -> bool:
@@ -85,9 +86,11 @@ def strongest(first: Promise, second: Promise) -> Promise:
     )
 
 
-def describe_promise(promise: Promise) -> Sentence:
+def describe_promise(promise: Promise, limit: str = "") -> Sentence:
     """Return a message that describes the promise. It is worded to follow the name of the node."""
     reason = say(f"promise.why-{promise.reason or 'unknown'}")
+    if limit:
+        reason = say(f"promise.limit-{limit}", why=reason)
     if not promise.off_ms:
         return say("promise.nothing", why=reason)
     if promise.has_watchdog and promise.resets_when_idle:
@@ -171,6 +174,7 @@ class FeederTerms(msgspec.Struct, frozen=True, kw_only=True):
     # The answers of the peers, as in `Renewals`. Set if the manager receives them itself, as it does with Corosync.
     peers: tuple[tuple[int, int], ...] = ()
     manager_pid: int = 0  # Filled in by the host-side code that sends these terms.
+    watchdog_min_ms: int = USUAL_WATCHDOG_MS  # A watchdog that must expire twice still gets this timeout.
 
 
 class FeederReport(msgspec.Struct, frozen=True, kw_only=True):

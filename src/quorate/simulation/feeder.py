@@ -128,8 +128,7 @@ class SimulatedFeeder:
         promise = enforcer.choose_promise(terms, self._host.renewals(), now)
         is_healthy = self.is_healthy()
         is_armed = self._has_watchdog and (is_healthy or self._expires_at is not None)
-        # `fresh_ms` is the time after a renewal for which the watchdog is always fed.
-        timeout_ms = watchdog_timeout_ms(promise, terms.fresh_ms, self.watchdog_ms) if is_armed else 0
+        timeout_ms = watchdog_timeout_ms(promise, terms, self.watchdog_ms) if is_armed else 0
         problem = "no such device" if self.watchdog_ms and not self._has_watchdog else ""
         enforcer.enforce(promise, timeout_ms, problem, is_pending=self._has_watchdog and not is_armed)
         verdict = enforcer.next_action(now)  # Whether to feed the watchdog, or to self-fence.

@@ -57,6 +57,8 @@ def _self_fencing_candidate(cib: Cib, settings: Settings) -> RemedyCandidate:
         means = "a lock service and watchdogs"
     return RemedyCandidate(
         lines=(f"# or, for services with data: {means}, as in docs/recipes/no-fence-device.md",),
-        simulated_commands=(f"configure property {effective_option_name(cib, 'stonith-enabled')}=false",),
+        simulated_commands=(
+            f"configure property {effective_option_name(cib, 'stonith-enabled')}=true have-watchdog=true",
+        ),
         settings=changed,
     )

@@ -492,8 +492,13 @@ def _fencing_effects(context: PlanContext, node: str, action: str) -> Effects:
     the node cannot be fenced, the effects contain no actions, only the reason.
     """
     cib = parse_cib(context.full_status)
-    # the node has promised that its watchdog resets it even if it runs no service
-    has_watchdogs = any(entry.node == node and entry.promise.resets_when_idle for entry in context.full_status.promises)
+    options = options_at(cib, context.now)
+    has_watchdogs = any(
+        entry.promise.resets_when_idle
+        or (entry.promise.has_watchdog and options.have_watchdog and options.stonith_enabled)
+        for entry in context.full_status.promises
+        if entry.node == node
+    )
     unfenceable = unfenceable_nodes(cib, context.now, has_watchdogs=has_watchdogs)
     reason = next((candidate.reason for candidate in unfenceable if candidate.node == node), None)
     if reason is None and not has_watchdogs and not read_devices(cib):

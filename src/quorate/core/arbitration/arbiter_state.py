@@ -78,6 +78,8 @@ class ArbiterState(msgspec.Struct):
     accepted_lineage: int = 0
     # The fencing token of the last grant to this node that was delivered through the log.
     counted_token: int = 0
+    # Until this time, `HELD` may only mean that the lease of a dead member has not expired yet.
+    handover_until: int = 0
 
     @property
     def is_voter(self) -> bool:

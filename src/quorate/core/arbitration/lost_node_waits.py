@@ -22,7 +22,8 @@ call it `late_order` here, and `late_command` in `fencing/race`.
 | second boot     | a stale request has powered off the new boot      | as long as the request took, plus 5 s       |
 | promise expiry  | the node is lost, and has promised to self-fence  | until it has certainly self-fenced          |
 
-(*) If fencing is disabled, the time that the node needs to stop its services is added.
+(*) If fencing is disabled, the time that the node needs to stop its services is added. After an engine restart, a
+promise makes that needless.
 
 | What ends a wait early                     | Which waits                                                        |
 |--------------------------------------------|--------------------------------------------------------------------|

@@ -252,7 +252,7 @@ class Arbitration:
         is given, count a grant only if the arbiter recorded that lineage with it.
         """
         leaving_arbiters = self.leaving_arbiters if leaving_arbiters is None else leaving_arbiters
-        in_grace = now < self._grace_until
+        in_grace, awaits_handover = now < self._grace_until, False
         granted_votes = awaited_votes = leaving_votes = incoming_votes = 0
         objections: list[str] = []
         unanswered_arbiters: list[str] = []
@@ -278,6 +278,8 @@ class Arbitration:
                     )
                 elif effective_verdict is None:
                     awaited_votes += votes
+                elif effective_verdict.verdict is Verdict.HELD and now < state.handover_until:
+                    awaited_votes, awaits_handover = awaited_votes + votes, True
             elif effective_verdict is not None and effective_verdict.is_in_force(now):
                 continue
             elif in_grace and len(state.verdicts_by_holder) < len(self.facts.members):
@@ -293,7 +295,7 @@ class Arbitration:
             awaited_votes=awaited_votes,
             objections=tuple(objections),
             unanswered_vetoers=tuple(unanswered_arbiters),
-            is_in_grace_period=in_grace,
+            is_in_grace_period=in_grace or awaits_handover,
         )
 
     @property
@@ -383,6 +385,7 @@ class Arbitration:
         partition had quorum.
         """
         if self._is_grace_available:
+            self._await_handovers(now)
             self._is_grace_available = False
             self._grace_until = now + self.grace_ms * MILLISECOND
         for state in self._states.values():
@@ -397,6 +400,25 @@ class Arbitration:
         self._is_new_view = True
         self._recount(now)
         return self._take_effects()
+
+    def _await_handovers(self, now: int) -> None:
+        """Extend the grace period for each grant that a member of the last view may hold.
+
+        If that member has died, its survivors get the grant when the lease expires, and need not stop anything.
+        """
+        for state in self._states.values():
+            is_granted = state.effective_verdict is not None and state.effective_verdict.is_in_force(now)
+            if state.is_voter and (is_granted or state.arbiter.always_holds_grant):
+                state.handover_until = now + self._handover_ms(state) * MILLISECOND
+
+    def _handover_ms(self, state: ArbiterState) -> int:
+        handover_ms = state.arbiter.handover_ms(len(self.electorate.names), self._token_ns // MILLISECOND)
+        return handover_ms + state.arbiter.timeout_ms if handover_ms and state.is_voter else 0
+
+    @property
+    def longest_grace_ms(self) -> int:
+        """The grace period if it includes the wait for the lease of a lost holder."""
+        return max([self.grace_ms, *map(self._handover_ms, self._states.values())])
 
     def update_facts(self, facts: ArbitrationFacts, now: int) -> list[fx.Effect]:
         """Take in the current facts, and send the requests that they call for."""
@@ -1018,6 +1040,7 @@ class Arbitration:
             for state in self._states.values()
             if state.effective_verdict is not None and state.effective_verdict.is_in_force(now)
         ]
+        times += [state.handover_until for state in self._states.values() if state.handover_until > now]
         if self._grace_until > now:
             times.append(self._grace_until)
         times += [at for lost_node in self.facts.lost_nodes if now < (at := self.postponed_until(lost_node)) < NEVER]

@@ -12,7 +12,8 @@ from collections.abc import Mapping
 import msgspec
 
 from quorate.core.prediction import LiveState
-from quorate.core.promises.choice import PromiseTiming, assumed_promise, desired_promise, no_promise_reason
+from quorate.core.promises.choice import assumed_promise, desired_promise, no_promise_reason
+from quorate.core.promises.times import PromiseTiming
 from quorate.model.arbiters import Nature
 from quorate.model.cib import Cib, options_at
 from quorate.model.drbd import DrbdReport
@@ -114,6 +115,7 @@ def timing_of(settings: Settings) -> PromiseTiming:
         stall_ms=settings.manager_stall_ms,
         grace_ms=settings.manager_grace_ms,
         engine=settings.engine,
+        node_count=len(settings.nodes),
         shares_quorum=settings.quorum.two_node and len(settings.nodes) == 2,
     )
 
@@ -153,10 +155,11 @@ class SplitBrainProtection(msgspec.Struct, frozen=True, kw_only=True):
     has_voting_arbiter: bool  # a voting arbiter decides between the partitions
     has_promises: bool  # the nodes promise to self-fence, so a failover needs no fence device
     both_may_continue: bool  # after a split, both partitions may keep running (two_node, or policy "ignore")
+    has_watchdogs: bool = False  # watchdogs enforce the promises, and so can stand in for a fence device
 
     @property
     def can_fence(self) -> bool:
-        return self.is_fencing_enabled and bool(self.devices or self.watchdog_wait_ms)
+        return self.is_fencing_enabled and bool(self.devices or self.watchdog_wait_ms or self.has_watchdogs)
 
 
 def split_brain_protection(facts: DoctorFacts) -> SplitBrainProtection:
@@ -175,4 +178,5 @@ def split_brain_protection(facts: DoctorFacts) -> SplitBrainProtection:
         has_voting_arbiter=has_voting_arbiter,
         has_promises=obstacle in ("", "maintenance"),  # maintenance is temporary
         both_may_continue=both_may_continue,
+        has_watchdogs=obstacle in ("", "maintenance") and timing.watchdog_ms > 0,
     )

@@ -124,10 +124,11 @@ def _check_no_device(facts: DoctorFacts, protection: SplitBrainProtection) -> It
     """
     if facts.options.watchdog_wait_ms and not protection.both_may_continue:
         return  # the watchdogs are the fence device; the module `promises` reports nodes that have none
-    alternative: LocalizedText = say("doctor.or-without-device") if protection.has_promises else ""
+    if protection.has_watchdogs and facts.options.stonith_watchdog_timeout_ms <= 0:
+        return  # likewise; the cluster sets have-watchdog itself
     remedy = say(
         "doctor.configure-devices" if facts.running_cluster is not None else "doctor.configure-devices-later",
-        instead=alternative,
+        instead="",
     )
     lines = example_device_commands(facts.settings)
     if facts.cib is not None and facts.options.stonith_watchdog_timeout_ms > 0 and not protection.both_may_continue:
@@ -164,26 +165,40 @@ def _lines_without_device(facts: DoctorFacts) -> tuple[str, ...]:
     """Return the lines for the two ways to fail over without a fence device."""
     settings = facts.settings
     needs_arbiter = len(settings.nodes) == 2 and all(arbiter.nature is not Nature.VOTE for arbiter in settings.arbiters)
-    disable_command = f"crm configure property {effective_option_name(facts.cib, 'stonith-enabled')}=false"
     return (
         "# or, for a service without data (add `meta overlap=harmless` when you create one):",
         "crm resource meta SERVICE set overlap harmless",
         "# or, for data:",
         *(() if settings.watchdog.device else ("# in quorate.toml, then restart each node", *WATCHDOG_SETTINGS_LINES)),
         *((_ADD_LOCK_ARBITER_COMMAND,) if needs_arbiter else ()),
-        *((disable_command,) if facts.options.stonith_enabled else ()),
+        *(() if facts.options.stonith_enabled else (_use_watchdogs_command(facts),)),
     )
+
+
+def _use_watchdogs_command(facts: DoctorFacts) -> str:
+    return f"crm configure property have-watchdog=true {effective_option_name(facts.cib, 'stonith-enabled')}=true"
 
 
 def _check_disabled(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
     """Yield the finding for `stonith-enabled=false`, if there is one.
 
-    If the nodes promise to self-fence, disabled fencing is safe, and only a missing watchdog gets a warning. Otherwise
+    If the nodes promise to self-fence, disabled fencing is safe, but leaves a failed stop blocked. Otherwise
     it is unsafe. The remedy is to enable fencing, after configuring devices if none can stop a node. If a stop has
     failed, the operator is sent to that failure first, because enabling fencing would fence its node at once.
     """
     watchdog = facts.settings.watchdog.device
     if protection.has_promises and watchdog:
+        has_failed_stop = facts.cib is not None and _has_failed_stop(facts.cib)
+        yield Finding(
+            code="watchdog-not-fencing",
+            severity=Severity.ADVICE,
+            problem=say("doctor.watchdog-not-fencing"),
+            location=CONFIGURATION_LOCATION,
+            remedy=say("doctor.switch-on-later", command=_SHOW_FAILURES_COMMAND)
+            if has_failed_stop
+            else say("doctor.fence-by-watchdog"),
+            remedy_lines=(_use_watchdogs_command(facts),),
+        )
         return
     if protection.has_promises:
         yield Finding(

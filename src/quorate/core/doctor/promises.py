@@ -16,8 +16,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from quorate.core.fencing.watchdog_fencing import may_be_armed
-from quorate.core.promises.choice import WATCHDOG_AGENT
-from quorate.core.promises.feeding import DEFAULT_PROMISE_WATCHDOG_MS
+from quorate.core.promises.choice import WATCHDOG_AGENT, times_for
 from quorate.model.cib import Cib, effective_option_name
 from quorate.model.cib.options import literal_option_values
 from quorate.model.messages.protocol import NodePromise
@@ -138,11 +137,16 @@ def _check_minimum_failover_time(facts: DoctorFacts, cib: Cib, promises: Sequenc
     if all(entry.promise.reason != "too-short" for entry in promises):
         return
     timing = timing_of(facts.settings)
+    off_ms = times_for(facts.options, timing).shortest_off_ms
     if isinstance(configured_ms := facts.options.failover_time_ms, int):
-        code, name, minimum_ms = "failover-time-short", FAILOVER_TIME, timing.shortest_failover_ms
+        code, name, minimum_ms = (
+            "failover-time-short",
+            FAILOVER_TIME,
+            failover_ms(off_ms, timing.token_ms, timing.drift_ppm),
+        )
     else:
         code, name = "watchdog-wait-short", effective_option_name(cib, "stonith-watchdog-timeout")
-        configured_ms, minimum_ms = facts.options.watchdog_wait_ms, wait_ms(timing.shortest_off_ms, timing.drift_ppm)
+        configured_ms, minimum_ms = facts.options.watchdog_wait_ms, wait_ms(off_ms, timing.drift_ppm)
     yield Finding(
         code=code,
         severity=Severity.WARNING,
@@ -151,7 +155,7 @@ def _check_minimum_failover_time(facts: DoctorFacts, cib: Cib, promises: Sequenc
             name=name,
             given_ms=configured_ms,
             token_ms=timing.token_ms,
-            off_ms=timing.shortest_off_ms,
+            off_ms=off_ms,
         ),
         location=CONFIGURATION_LOCATION,
         remedy=say("doctor.lengthen-wait"),
@@ -253,10 +257,8 @@ def _check_slow_failover(
     if not slow_promises or is_explicit or (has_device and not nodes_with_only_bmcs(facts, protection)):
         return
     timing = timing_of(facts.settings)
-    # The shortest default failover: `fresh_ms` is how long a renewal stays valid, and `DEFAULT_PROMISE_WATCHDOG_MS` the
-    # watchdog timeout.
     shortest_failover_s = whole_seconds(
-        failover_ms(timing.fresh_ms + DEFAULT_PROMISE_WATCHDOG_MS, timing.token_ms, timing.drift_ppm)
+        failover_ms(times_for(facts.options, timing).automatic_off_ms, timing.token_ms, timing.drift_ppm)
     )
     off_ms = off_ms_within(shortest_failover_s * 1000 - timing.token_ms - GRANT_MS, timing.drift_ppm)
     if off_ms < _longest_ms(slow_promises):

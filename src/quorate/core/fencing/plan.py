@@ -78,13 +78,19 @@ def levels_for(
     * A level is skipped if its success would not prove that the node is stopped (`proof`), or if it has a `distrusted`
       device.
     * The watchdog is used if a level names it, or if there is no other way.
-    * Waiting for the target's self-fencing promise to expire comes last.
+    * Waiting for the target's self-fencing promise to expire comes last. A member is ordered to reset for that
+      only if there is no other way.
     """
     configured_devices = read_devices(cib, executor, wall_time)
     devices = usable_devices_by_id({device.id: device for device in configured_devices}, self_fencing)
     promise_expiry_device, watchdog = self_fencing.promise_expiry_device(), self_fencing.watchdog_device()
-    if any(device.agent == WATCHDOG_AGENT for device in configured_devices):
-        watchdog = None  # The configured watchdog device says which nodes have one.
+    ordered_reset = self_fencing.ordered_reset_device() if action != "on" else None
+    # A configured watchdog device says which nodes have one.
+    if watchdog_devices := [device for device in configured_devices if device.agent == WATCHDOG_AGENT]:
+        watchdog = None
+        if all(device.excludes_node(target, UNKNOWN_AGENT) for device in watchdog_devices):
+            ordered_reset = None
+    only_resort = (FenceLevel(devices=(ordered_reset,)),) if ordered_reset is not None else ()
     last_resort = (FenceLevel(devices=(promise_expiry_device,)),) if promise_expiry_device is not None else ()
     if watchdog is not None:
         devices.setdefault(WATCHDOG_DEVICE, watchdog)
@@ -118,7 +124,7 @@ def levels_for(
         )
         pairs = zip(levels, topology_levels, strict=True)
         usable_levels = (level for level, names in pairs if len(level) == len(names) and is_sufficient(level))
-        return (*(FenceLevel(devices=level) for level in usable_levels if level), *last_resort)
+        return (*(FenceLevel(devices=level) for level in usable_levels if level), *last_resort) or only_resort
     certain_levels: list[FenceLevel] = []
     uncertain_levels: list[FenceLevel] = []
     for device in suitable_devices.values():
@@ -132,7 +138,7 @@ def levels_for(
         (certain_levels if is_certain else uncertain_levels).append(FenceLevel(devices=(device,)))
     if not certain_levels and not uncertain_levels and watchdog is not None:
         certain_levels.append(FenceLevel(devices=(watchdog,)))
-    return (*certain_levels, *uncertain_levels, *last_resort)
+    return (*certain_levels, *uncertain_levels, *last_resort) or only_resort
 
 
 def steps_of(

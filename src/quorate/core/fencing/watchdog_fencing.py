@@ -5,7 +5,9 @@ majority of the voters. `manager/watchdog_waits` decides when a promise expires.
 
 The wait is modelled as a fence device that runs no agent, a *virtual device*. There are two. The device "watchdog"
 (`stonith-watchdog-timeout`) confirms that the node was reset. The device `SELF_FENCING_DEVICE`, shown as "(lapse)",
-waits for the promise to expire. It comes after all other devices and confirms only that the node runs no service.
+waits for the promise to expire. It comes after all other devices and confirms only that the node runs no service. If no other
+device can fence a member, the request itself orders that member to reset. The order proves nothing: the wait begins
+when the member's renewals have ended, as for any lost node.
 
 Source: Pacemaker Explained, "Fencing" (watchdog-based self-fencing); docs/decisions/0500-self-fencing-promises.md.
 """
@@ -43,6 +45,7 @@ class SelfFenceWaits(msgspec.Struct, frozen=True, kw_only=True):
     promise_wait_ms: int = 0  # After this wait the target's promise has expired, and its services are stopped.
     watchdog_ends_at: int = 0  # When the watchdog wait ends, in BOOTTIME ns; 0 while the target is still a member.
     promise_expires_at: int = 0  # When the promise expires, likewise.
+    ordered_wait_ms: int = 0  # The wait that would follow if the target, a member, were ordered to reset.
     reads_poison_pills: bool = True  # The target reads poison pills on the quorum disk, or else its watchdog resets it.
 
     def watchdog_device(self) -> FenceDevice | None:
@@ -50,6 +53,9 @@ class SelfFenceWaits(msgspec.Struct, frozen=True, kw_only=True):
 
     def promise_expiry_device(self) -> FenceDevice | None:
         return virtual_device(SELF_FENCING_DEVICE, self.promise_wait_ms) if self.promise_wait_ms else None
+
+    def ordered_reset_device(self) -> FenceDevice | None:
+        return virtual_device(SELF_FENCING_DEVICE, self.ordered_wait_ms) if self.ordered_wait_ms else None
 
     def wait_ms(self, device: FenceDevice) -> int:
         """Return the current wait of a virtual device, or 0 if the device cannot be relied on."""
@@ -84,10 +90,17 @@ def usable_devices_by_id(devices: Mapping[str, FenceDevice], waits: SelfFenceWai
     return usable_devices
 
 
+def has_only_promise(devices: Sequence[str]) -> bool:
+    """Return whether a request with these devices can only succeed through the expiry of its target's promise."""
+    return tuple(devices) == (SELF_FENCING_DEVICE,)
+
+
 def relies_on_self_fencing(cib: Cib, devices: Sequence[str]) -> bool:
     """Return whether one of these devices relies on the target to self-fence, by its watchdog or by a poison pill on
     the quorum disk.
     """
+    if has_only_promise(devices):
+        return True
     self_fencing_ids = {device.id for device in read_devices(cib) if device.agent in (WATCHDOG_AGENT, DISK_AGENT)}
     return any(name == WATCHDOG_DEVICE or name in self_fencing_ids for name in devices)
 
@@ -118,6 +131,7 @@ def self_fence_waits(
     return SelfFenceWaits(
         watchdog_ms=watchdog_ms,
         promise_wait_ms=promise_wait_ms,
+        ordered_wait_ms=dict(situation.reset_waits_ms).get(target, 0) if is_present(presence) else 0,
         watchdog_ends_at=watchdog_ends_at,
         promise_expires_at=promise_expires_at,
     )

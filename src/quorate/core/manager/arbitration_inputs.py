@@ -278,11 +278,7 @@ class ArbitrationInputs(ManagerPart):
         """Update which lost nodes are expected back, report the new ones, and set the timer for the next check."""
         cluster = self._cluster
         lost_nodes = [name for name, presence in cluster.state.presences.items() if presence is Presence.LOST]
-        stops_ms = (
-            0
-            if cluster.options.stonith_enabled
-            else max((sequential_stop_ms(cluster.state.cib, name) for name in lost_nodes), default=0)
-        )
+        stops_ms = max(map(self._unproven_stop_ms, lost_nodes), default=0)
         grace_ms = waits.engine_grace_ms(cluster.configuration.grace_ms, stops_ms)
         # dlm_controld exits with Corosync, and only a reboot removes the lockspaces that it leaves behind.
         dlm_nodes = [
@@ -313,6 +309,13 @@ class ArbitrationInputs(ManagerPart):
             for name in newly_awaited
         ]
         return reports if next_check_at is None else [*reports, fx.SetTimer(name=NODE_RETURN_TIMER, at=next_check_at)]
+
+    def _unproven_stop_ms(self, node: str) -> int:
+        """Return the time that a lost node needs for its stops, or 0 if a fencing or its promise will prove their end."""
+        cluster = self._cluster
+        record = cluster.promises.records.get(node)
+        has_promise = cluster.configuration.can_self_fence and record is not None and record.promise.off_ms > 0
+        return 0 if cluster.options.stonith_enabled or has_promise else sequential_stop_ms(cluster.state.cib, node)
 
     def update_facts(self, now: int) -> list[ManagerOutput]:
         """Pass the current facts about membership and lost nodes to arbitration, and return the resulting outputs."""

@@ -12,8 +12,8 @@ from collections.abc import Iterable
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
-from quorate.core.promises.choice import PromiseTiming
 from quorate.core.promises.table import PromiseTable
+from quorate.core.promises.times import PromiseTiming
 from quorate.core.quorum.agreement import electorate_from_cib
 from quorate.core.quorum.rights import NO_RIGHTS, Electorate
 from quorate.core.replication.machine import ReplicationMachine

@@ -8,7 +8,7 @@ from __future__ import annotations
 import msgspec
 
 from quorate import __version__
-from quorate.core.promises.choice import PromiseTiming
+from quorate.core.promises.times import PromiseTiming
 from quorate.core.quorum.agreement import arbiters_to_ask, incoming_arbiters, leaving_arbiters
 from quorate.core.quorum.rights import Electorate
 from quorate.model.arbiters import Arbiter
@@ -136,6 +136,7 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
             stall_ms=self.stall_ms,
             grace_ms=self.grace_ms,
             engine=self.engine,
+            node_count=len(self.nodes),
             shares_quorum=shares_quorum,
         )
 

@@ -20,7 +20,8 @@ Renewals normally travel on quorate's own heartbeats. With Corosync there are no
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from itertools import takewhile
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
@@ -29,8 +30,11 @@ from quorate.core.effects import ManagerOutput
 from quorate.core.executor import Executor
 from quorate.core.executor.activity import ACTIVATING_OPERATIONS
 from quorate.core.parts import ClusterEventContext, ManagerPart
-from quorate.core.promises.coverage import covered_services, may_still_arrive, needs_quorum
+from quorate.core.promises.choice import times_for
+from quorate.core.promises.coverage import covered_services, needs_quorum
 from quorate.core.promises.feeding import start_refusal
+from quorate.core.promises.times import RENEWAL_FRESH_MS_MIN
+from quorate.core.promises.unknown_services import is_exclusive, is_state_open, sought_resources
 from quorate.core.quorum.rights import Electorate
 from quorate.model import entries
 from quorate.model.cib.status import RC_REFUSED
@@ -90,8 +94,12 @@ class FeederLink(ManagerPart):
         self.had_quorum = False  # this node has had quorum at least once
         # The services that another node is migrating to this one. No stop here can keep them from arriving.
         self.arriving_services: tuple[str, ...] = ()
+        # The services whose state on this node was unknown to the last partition with quorum, oldest first.
+        self._unprobed_services: dict[str, None] = {}
+        self._was_quorate = False
         self._terms: FeederTerms | None = None  # the terms that were sent last
         self._has_services = False
+        self._times_cache: tuple[object, tuple[int, int]] = (None, (0, 0))
         self._activity_cache_key: object = None  # the cache key for `_has_services`
         self._ping_in_flight: tuple[entries.RequestOutcomeRecorded, int] | None = None  # the ping, and when it was sent
         self._returned_ping_at = 0  # the send time of the last ping that came back in this view
@@ -110,6 +118,14 @@ class FeederLink(ManagerPart):
                 self._on_ping_returned(self._ping_in_flight[1])
             case ev.EntryApplied(entry=entries.ActionRequest() as request) if request.migrates_to == self._cluster.node:
                 self._expect_arrival(request)
+            case ev.EntryApplied(entry=entries.ActionRequest(operation="monitor", interval_ms=0) as probe) if (
+                self._was_quorate
+            ):
+                if probe.node == self._cluster.node and probe.agent_class != "stonith":
+                    self._expect_probes([probe.resource])
+            case ev.EntryApplied(entry=entries.ActionResult() as result, is_own=True) if self._unprobed_services:
+                if result.node == self._cluster.node and result.rc != RC_REFUSED:
+                    self._unprobed_services.pop(result.resource, None)
             case ev.EntryLost() if self._ping_in_flight is not None and event.entry == self._ping_in_flight[0]:
                 self._ping_in_flight = None
             case ev.QueueDrained():
@@ -125,18 +141,22 @@ class FeederLink(ManagerPart):
         cache_key = (self._executor.activity_change_count, cluster.configuration_cache_key(), self.had_quorum)
         if cache_key != self._activity_cache_key:
             self._activity_cache_key = cache_key
+            for request in self._executor.activating_requests() if self._unprobed_services else ():
+                self._unprobed_services.pop(request.resource, None)  # The executor answers for it from now on.
             self._has_services = any(covered_services(cluster.state.cib, self._binding_requests()))
-        if self.arriving_services and self._knows_outcome_of_migrations():
-            self.arriving_services = tuple(
-                service
-                for service in self.arriving_services
-                if may_still_arrive(cluster.state.cib, cluster.state.pending_actions.values(), cluster.node, service)
-            )
+        if cluster.situation.rights.quorate != self._was_quorate:
+            self._was_quorate = cluster.situation.rights.quorate
+            if self._was_quorate:
+                self._expect_probes(sought_resources(cluster.state.cib, cluster.node))
+        if (self.arriving_services or self._unprobed_services) and self._knows_outcome_of_migrations():
+            self.arriving_services = tuple(filter(self._is_state_open, self.arriving_services))
+            for service in list(takewhile(lambda name: not self._is_state_open(name), self._unprobed_services)):
+                del self._unprobed_services[service]
         owed_promise, requested_promise = cluster.promises.binding_promise, self._own_promise.requested_promise
         # with `stonith-watchdog-timeout`, a node is reset even if it runs no service
         is_serving = (
             self._has_services
-            or bool(self.arriving_services)
+            or bool(self.arriving_services or self._unprobed_services)
             or (requested_promise.resets_when_idle and self.had_quorum)
         )
         if self.services_found_at is None or (
@@ -154,12 +174,17 @@ class FeederLink(ManagerPart):
             self._vote_rule(electorate, new_grants),
             *([self._vote_rule(electorate.former, old_grants)] if electorate.former is not None else []),
         ]
+        fresh_ms, watchdog_ms = self._feeding_times_ms()
         self._terms = FeederTerms(
             node_id=cluster.log.identity.node_id,
             binding_promise=owed_promise,
             requested=requested_promise,
             needs_watchdog=cluster.options.stonith_enabled,
-            fresh_ms=cluster.timing.fresh_ms_for_promise(owed_promise),
+            # A promise from before a change of the settings may leave less room.
+            fresh_ms=min(fresh_ms, max(RENEWAL_FRESH_MS_MIN, owed_promise.off_ms - watchdog_ms))
+            if owed_promise.off_ms
+            else fresh_ms,
+            watchdog_min_ms=watchdog_ms,
             is_serving=is_serving,
             services_found_at=self.services_found_at,
             rules=tuple(rules),
@@ -167,6 +192,15 @@ class FeederLink(ManagerPart):
             peers=self._peer_answers,
         )
         return [] if self._terms == previous_terms else [fx.SetFeederTerms(terms=self._terms)]
+
+    def _feeding_times_ms(self) -> tuple[int, int]:
+        """Return how long a renewal is fresh, and the shortest timeout of the watchdog."""
+        cluster = self._cluster
+        key = (cluster.configuration, cluster.configuration_cache_key())
+        if key != self._times_cache[0]:
+            times = times_for(cluster.options, cluster.timing)
+            self._times_cache = (key, (times.fresh_ms, times.watchdog_ms))
+        return self._times_cache[1]
 
     def _binding_requests(self) -> Sequence[entries.ActionRequest]:
         """Return the requests that show a service on this node, for which it would have to be reset.
@@ -182,6 +216,15 @@ class FeederLink(ManagerPart):
     def _expect_arrival(self, migration: entries.ActionRequest) -> None:
         services = covered_services(self._cluster.state.cib, [migration])
         self.arriving_services = tuple(sorted({*self.arriving_services, *services}))
+
+    def _expect_probes(self, resources: Iterable[str]) -> None:
+        cib = self._cluster.state.cib
+        self._unprobed_services |= {resource: None for resource in resources if is_exclusive(cib, resource)}
+        self._activity_cache_key = None
+
+    def _is_state_open(self, service: str) -> bool:
+        state = self._cluster.state
+        return is_state_open(state.cib, state.pending_actions.values(), self._cluster.node, service)
 
     def _knows_outcome_of_migrations(self) -> bool:
         """Return whether every source of a migration either writes to this node's log, or is known to be off."""

@@ -34,6 +34,7 @@ from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.promises.choice import assumed_promise, no_promise_reason
 from quorate.core.promises.coverage import covered_services
 from quorate.core.promises.table import PromiseTable, QuorumTerm, decode_table
+from quorate.core.promises.times import derive_times
 from quorate.core.quorum.conditions import Presence
 from quorate.core.quorum.rights import QuorumFacts, check_quorum
 from quorate.core.replication.apply import SELF_FENCING_DEVICE
@@ -201,7 +202,7 @@ class PromiseRecords(ManagerPart):
         except msgspec.MsgspecError as error:
             timing = cluster.timing
             cluster.promises.binding_promise = Promise(
-                off_ms=timing.shortest_off_ms, has_watchdog=timing.watchdog_ms > 0, grace_ms=timing.grace_ms
+                off_ms=derive_times(timing).lowest_off_ms, has_watchdog=timing.watchdog_ms > 0, grace_ms=timing.grace_ms
             )
             cluster.promises.is_stated = True
             return [fx.Report(severity="error", code="promises-unreadable", fields={"error": str(error)}), *self.save()]

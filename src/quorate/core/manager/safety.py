@@ -27,6 +27,7 @@ from quorate.model.sentences import Sentence, say
 from .cluster import ClusterKnowledge
 from .configuration import ManagerConfiguration
 from .waiting_for import format_with_commas
+from .watchdog_option import watchdog_option_xml
 
 MAX_SERVICES_SHOWN = 5  # the most service names that the banner lists
 
@@ -46,7 +47,7 @@ def relies_on_fencing(configuration: ManagerConfiguration, policy: str) -> bool:
 
 
 class SplitBrainGuard(ConfigurationUpkeep):
-    """Adds or deletes `two-nodes-without-defence=refused` as the settings require, and builds the banner about it."""
+    """Keeps the options that tell the scheduler how the cluster is protected, and builds the banner if it is not."""
 
     name = INTERNAL_CLIENT_NAME
 
@@ -55,6 +56,12 @@ class SplitBrainGuard(ConfigurationUpkeep):
         self._blocked_cache: tuple[object, tuple[str, ...]] = (None, ())  # a cache: its key, and the blocked services
 
     def _corrections(self) -> list[ManagerOutput]:
+        cluster = self._cluster
+        if cluster.configuration.watchdog_ms and (xml := watchdog_option_xml(cluster)):
+            return [self._change("modify", "crm_config", xml), *self._correct_refusal()]
+        return self._correct_refusal()
+
+    def _correct_refusal(self) -> list[ManagerOutput]:
         cluster = self._cluster
         value = cluster.options.two_nodes_without_defence
         if relies_on_fencing(cluster.configuration, cluster.options.effective_no_quorum_policy):

@@ -111,6 +111,7 @@ def current_situation(
         unproven_off_nodes=unproven_nodes,
         presumed_off=watchdog_waits.presumed_off_nodes(expiries, unproven_nodes),
         watchdog_nodes=watchdog_waits.watchdog_fenceable_nodes(),
+        reset_waits_ms=watchdog_waits.reset_waits_ms() if cluster.configuration.watchdog_ms else (),
     )
 
 

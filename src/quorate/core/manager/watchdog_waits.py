@@ -147,6 +147,19 @@ class WatchdogWaits(ManagerPart):
         promises = ((name, self._promise_records.promise_of(name)) for name in self._cluster.electorate.names)
         return tuple(name for name, promise in promises if promise.has_watchdog and promise.resets_when_idle)
 
+    def reset_waits_ms(self) -> tuple[tuple[str, int], ...]:
+        """Return the nodes that can be fenced by an order to reset, each with the wait for its promise."""
+        cluster = self._cluster
+        if not cluster.options.have_watchdog or not cluster.options.stonith_enabled:
+            return ()
+        drift_ppm = cluster.timing.drift_ppm
+        promises = ((name, self._promise_records.promise_of(name)) for name in cluster.electorate.names)
+        return tuple(
+            (name, wait_ms(promise.off_ms, drift_ppm))
+            for name, promise in promises
+            if promise.off_ms and promise.has_watchdog
+        )
+
     def _knows_all_promises(self, now: int) -> bool:
         """Return whether the nodes whose manager is running have quorum on their own.
 

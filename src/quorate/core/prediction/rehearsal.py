@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from quorate.core.scheduler import WorkingSet, schedule
 from quorate.core.scheduler.execution import TransitionSimulator
 from quorate.model.cib import Cib, options_at, status
+from quorate.model.cib.remotes import remote_names
 from quorate.model.cib.shutdown_locks import update_lock
 from quorate.model.cib.status_marks import SHUTDOWN_LOCK_META
 from quorate.model.fencing.advice import ways_to_fence
@@ -83,8 +84,10 @@ class Rehearsal:
 
     def can_fence(self, node: str) -> bool:
         """Return whether a device that another node may run, or the node's own watchdog, can fence the node."""
-        has_watchdog = options_at(self.cib, self.state.now).watchdog_wait_ms > 0 and self.state.status is None
-        if has_watchdog or self.will_self_fence(node):
+        options = options_at(self.cib, self.state.now)
+        has_watchdog = options.watchdog_wait_ms > 0 or (options.have_watchdog and not read_devices(self.cib))
+        is_member = node not in remote_names(self.cib)
+        if (has_watchdog and is_member and self.state.status is None) or self.will_self_fence(node):
             return True
         executors = {
             member.name for member in self.initial_ws.nodes if member.online and not member.is_remote_or_guest

@@ -13,75 +13,37 @@ from __future__ import annotations
 import msgspec
 
 from quorate.core.quorum.stop_timeouts import clean_stop_ms, longest_configured_stop_ms
-from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.cib import Cib
+from quorate.model.cib.remotes import remote_names
 from quorate.model.fencing.configuration import node_attributes, read_devices
 from quorate.model.options import ClusterOptions
-from quorate.model.promises import AUTO, DRIFT_PPM, GRANT_MS, MARGIN_MS, Promise, failover_ms, has_feeder, off_ms_within
+from quorate.model.promises import AUTO, GRANT_MS, Promise, has_feeder, off_ms_within
 from quorate.model.values import is_true
 
-from .feeding import DEFAULT_PROMISE_WATCHDOG_MS
+from .times import RENEWAL_FRESH_MS_MIN, WATCHDOG_MS_MIN, PromiseTiming, SelfFenceTimes, derive_times
 
-RENEWAL_FRESH_TOKENS = 2  # a renewal counts as fresh for this many token timeouts
-RENEWAL_FRESH_MS_MIN = 2_000  # an arbiter's grant is renewed once a second, regardless of the token timeout
-WATCHDOG_MS_MIN = 2_000
 WATCHDOG_AGENT = "fence_watchdog"  # Pacemaker's pseudo fence agent for watchdog self-fencing
 # A node with an older quorate version (without promises) notices within this many token timeouts that it is cut off.
 _DETECTION_TOKENS = 4
 
 
-class PromiseTiming(msgspec.Struct, frozen=True, kw_only=True):
-    """The settings from which a promise is derived. Times are in milliseconds."""
+def times_for(options: ClusterOptions, timing: PromiseTiming, stop_ms: int = 0) -> SelfFenceTimes:
+    """Return a node's times under these options."""
+    watchdog_wait_ms = options.watchdog_wait_ms if _fences_by_watchdog(options, timing) else 0
+    return derive_times(timing, stop_ms=stop_ms, watchdog_wait_ms=watchdog_wait_ms)
 
-    token_ms: int
-    watchdog_ms: int  # the configured timeout; 0 if the nodes have no watchdog
-    arbiters: tuple[Arbiter, ...]
-    stall_ms: int  # how long the manager (the node's main cluster process) may hang before it counts as stalled
-    grace_ms: int  # the grace period: how long the other nodes wait for an absent manager to return
-    engine: str  # the name of the messaging layer, such as "corosync"
-    shares_quorum: bool  # each of two partitions may have quorum (two_node)
 
-    @property
-    def fresh_ms(self) -> int:
-        """How long after a renewal the next one may still arrive in normal operation.
+def counts_on_watchdogs(cib: Cib, options: ClusterOptions, timing: PromiseTiming) -> bool:
+    """Return whether the scheduler must know that watchdogs protect this cluster.
 
-        The time is doubled with Corosync. Renewals are then messages between the managers, which are less punctual than
-        heartbeats.
-        """
-        return max(RENEWAL_FRESH_MS_MIN, RENEWAL_FRESH_TOKENS * self.token_ms) * (2 if self.engine == "corosync" else 1)
-
-    def fresh_ms_for_promise(self, owed_promise: Promise) -> int:
-        """Return `fresh_ms`, reduced if necessary so that the node can keep `owed_promise`.
-
-        The node may have made that promise when the token timeout was shorter, and is still bound by it.
-        """
-        return (
-            max(RENEWAL_FRESH_MS_MIN, owed_promise.off_ms - DEFAULT_PROMISE_WATCHDOG_MS)
-            if 0 < owed_promise.off_ms < self.shortest_off_ms
-            else self.fresh_ms
-        )
-
-    @property
-    def drift_ppm(self) -> int:
-        """The largest clock drift to allow for, in parts per million."""
-        return max([DRIFT_PPM, *(arbiter.drift_ppm for arbiter in self.arbiters)])
-
-    @property
-    def arbiter_wait_ms(self) -> int:
-        """How long a partition keeps its services while it waits for an arbiter's first answer."""
-        return 2 * max(
-            (arbiter.timeout_ms for arbiter in self.arbiters if arbiter.nature is not Nature.POSTPONE), default=0
-        )
-
-    @property
-    def shortest_off_ms(self) -> int:
-        """The shortest `off_ms` that a node can promise."""
-        return self.fresh_ms + WATCHDOG_MS_MIN
-
-    @property
-    def shortest_failover_ms(self) -> int:
-        """The lowest value of `failover-time` that the token timeout and a watchdog allow, rounded up to whole seconds."""
-        return -(-failover_ms(self.shortest_off_ms, self.token_ms, self.drift_ppm) // 1_000) * 1_000
+    With fencing, it starts nothing unless it knows of a fence device. Without, it would assume that a lost remote node
+    is off. With stonith-watchdog-timeout the administrator says when watchdogs count, as a migration from SBD needs.
+    """
+    if not timing.watchdog_ms or timing.shares_quorum or options.effective_no_quorum_policy not in ("stop", "suicide"):
+        return False
+    if not options.stonith_enabled:
+        return bool(remote_names(cib))
+    return options.stonith_watchdog_timeout_ms <= 0 and not _has_fence_device(cib)
 
 
 def no_promise_reason(cib: Cib, options: ClusterOptions, timing: PromiseTiming, node: str) -> str:
@@ -109,6 +71,7 @@ def desired_promise(cib: Cib, options: ClusterOptions, timing: PromiseTiming, no
     """Return the promise that the node should make, if its watchdog works as configured."""
     if reason := no_promise_reason(cib, options, timing, node):
         return Promise(reason=reason)
+    times = times_for(options, timing)
     if isinstance(options.failover_time_ms, int):
         # `GRANT_MS`: a standby node asks an arbiter for its grant this much later than the active node
         off_ms = off_ms_within(options.failover_time_ms - timing.token_ms - GRANT_MS, timing.drift_ppm)
@@ -116,11 +79,11 @@ def desired_promise(cib: Cib, options: ClusterOptions, timing: PromiseTiming, no
     elif _fences_by_watchdog(options, timing):
         off_ms, reason = off_ms_within(options.watchdog_wait_ms, timing.drift_ppm), "watchdog-timeout"
     elif options.failover_time_ms == AUTO and not (options.stonith_enabled and _has_fence_device(cib)):
-        off_ms, reason = timing.fresh_ms + DEFAULT_PROMISE_WATCHDOG_MS, "auto"
+        off_ms, reason = times.automatic_off_ms, "auto"
     else:
-        off_ms, reason = _clean_stop_off_ms(cib, timing), "clean-stop"
-    if off_ms < timing.shortest_off_ms:
-        off_ms, reason = timing.shortest_off_ms, "too-short"
+        off_ms, reason = times_for(options, timing, clean_stop_ms(cib)).clean_stop_off_ms, "clean-stop"
+    if off_ms < times.shortest_off_ms:
+        off_ms, reason = times.shortest_off_ms, "too-short"
     return _make_promise(off_ms, reason, options, timing)
 
 
@@ -149,7 +112,9 @@ def assumed_promise(
     )
     if _fences_by_watchdog(options, timing):
         off_ms = min(off_ms, off_ms_within(options.watchdog_wait_ms, timing.drift_ppm))
-    return _make_promise(max(off_ms, timing.shortest_off_ms), "assumed", options, timing)
+    # Nodes of all releases must compute the same time, so it does not come from `derive_times`.
+    fresh_ms = max(RENEWAL_FRESH_MS_MIN, 2 * timing.token_ms) * (2 if timing.engine == "corosync" else 1)
+    return _make_promise(max(off_ms, fresh_ms + WATCHDOG_MS_MIN), "assumed", options, timing)
 
 
 def _make_promise(off_ms: int, reason: str, options: ClusterOptions, timing: PromiseTiming) -> Promise:
@@ -159,16 +124,6 @@ def _make_promise(off_ms: int, reason: str, options: ClusterOptions, timing: Pro
         resets_when_idle=_fences_by_watchdog(options, timing),
         grace_ms=timing.grace_ms,
         reason=reason,
-    )
-
-
-def _clean_stop_off_ms(cib: Cib, timing: PromiseTiming) -> int:
-    """Return a time that lets a node stop its services, or have a hanging manager replaced, before it is reset."""
-    stop_ms = clean_stop_ms(cib)
-    return max(
-        timing.fresh_ms + stop_ms + timing.watchdog_ms,
-        timing.token_ms + timing.arbiter_wait_ms + stop_ms + MARGIN_MS,
-        timing.stall_ms + max(timing.watchdog_ms, WATCHDOG_MS_MIN),
     )
 
 

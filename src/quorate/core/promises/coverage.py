@@ -10,9 +10,6 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from quorate.model.cib import Cib, start_requirements
 from quorate.model.cib.fencing_needs import fencing_needs
-from quorate.model.cib.holdings import ARRIVING_FROM_ATTRIBUTE
-from quorate.model.cib.status import find_history
-from quorate.model.cib.status_marks import is_awaiting_probe
 from quorate.model.entries import ActionRequest
 
 
@@ -35,14 +32,3 @@ def covered_services(cib: Cib, start_requests: Iterable[ActionRequest]) -> Itera
             continue
         if needs_quorum(request.meta) or not start_requirements.requires_nothing(cib, request.resource):
             yield request.resource
-
-
-def may_still_arrive(cib: Cib, pending_actions: Iterable[ActionRequest], node: str, resource: str) -> bool:
-    """Return whether the log leaves it open that a live migration brings the resource to the node without its knowledge."""
-    history = find_history(cib, node, resource)
-    if history is not None and (ARRIVING_FROM_ATTRIBUTE in history.attrib or is_awaiting_probe(history)):
-        return True
-    return any(
-        request.resource == resource and not request.interval_ms and node in (request.node, request.migrates_to)
-        for request in pending_actions
-    )

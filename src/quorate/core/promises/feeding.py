@@ -31,7 +31,6 @@ CHECK_INTERVAL_NS = 500 * MILLISECOND  # between two checks of the feeder
 # the interval while the watchdog is not fed; it is short so that a late renewal can still save the node
 URGENT_CHECK_INTERVAL_NS = 100 * MILLISECOND
 FEEDER_SILENT_NS = 3 * SECOND  # a feeder that has not checked for this long is not enforcing anything
-DEFAULT_PROMISE_WATCHDOG_MS = 5_000  # the watchdog timeout in the shortest promise that a node makes by default
 
 
 class FeederAction(enum.Enum):
@@ -82,18 +81,20 @@ def _majority_since(rule: VoteRule, answered_at: Mapping[int, int]) -> int:
     return 0
 
 
-def watchdog_timeout_ms(promise: Promise, fresh_ms: int, configured_ms: int, expiries_before_reset: int = 1) -> int:
+def watchdog_timeout_ms(
+    promise: Promise, terms: FeederTerms, configured_ms: int, expiries_before_reset: int = 1
+) -> int:
     """Return the timeout to give the watchdog: the longest that fits the promise, in whole seconds, and at most the
     configured one.
 
     `expiries_before_reset` is how often the device must expire before it resets the node. The timeout is divided by
-    that number, but not to less than `DEFAULT_PROMISE_WATCHDOG_MS`. If the reset then takes too long for the promise,
+    that number, but not to less than `terms.watchdog_min_ms`. If the reset then takes too long for the promise,
     the promise is lengthened.
     """
     if not promise.off_ms:
         return configured_ms
-    available_ms = promise.off_ms - fresh_ms
-    fitting_ms = max(available_ms // expiries_before_reset, min(available_ms, DEFAULT_PROMISE_WATCHDOG_MS))
+    available_ms = promise.off_ms - terms.fresh_ms
+    fitting_ms = max(available_ms // expiries_before_reset, min(available_ms, terms.watchdog_min_ms))
     return configured_ms if fitting_ms >= configured_ms else max(1_000, fitting_ms // 1_000 * 1_000)
 
 

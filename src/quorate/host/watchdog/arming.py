@@ -17,7 +17,7 @@ from quorate.host import clock
 from quorate.host.log import Log
 from quorate.host.stamp import ARMED, StampWriter
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.promises import Promise
+from quorate.model.promises import FeederTerms, Promise
 from quorate.model.watchdog_driver import expiries_to_reset
 
 from .device import Watchdog, WatchdogError, hand_over_watchdog, open_watchdog
@@ -75,21 +75,16 @@ class ManagedWatchdog:
     def hand_over(self, run_dir: Path) -> bool:
         return hand_over_watchdog(run_dir, self._watchdog, self._fed_at)
 
-    def missed_reset_ms(self, now: int) -> int:
-        """Return `reset_ms` if the watchdog should have reset this node by now and has not, else 0."""
-        return self.reset_ms if now - self._fed_at > self.reset_ms * MILLISECOND + _RESET_GRACE_NS else 0
+    def missed_reset_ms(self, starved_ns: int) -> int:
+        """Return `reset_ms` if the watchdog should have reset this node after so long without a feed, else 0."""
+        return self.reset_ms if starved_ns > self.reset_ms * MILLISECOND + _RESET_GRACE_NS else 0
 
-    def arm_for_promise(self, promise: Promise, feed_window_ms: int, now: int) -> None:
-        """Arm the watchdog if it is not armed yet, and give it the timeout that fits the promise.
-
-        `feed_window_ms` is how long after a renewal the watchdog is always fed.
-        """
+    def arm_for_promise(self, promise: Promise, terms: FeederTerms, now: int) -> None:
+        """Arm the watchdog if it is not armed yet, and give it the timeout that fits the promise."""
         watchdog = self._watchdog or self._arm(now)
         if watchdog is None:
             return
-        timeout_ms = watchdog_timeout_ms(
-            promise, feed_window_ms, self._timeout_max_ms, expiries_to_reset(watchdog.name)
-        )
+        timeout_ms = watchdog_timeout_ms(promise, terms, self._timeout_max_ms, expiries_to_reset(watchdog.name))
         if timeout_ms == self._requested_ms:
             return
         self._requested_ms, previous_ms = timeout_ms, watchdog.timeout_ms

@@ -17,8 +17,8 @@ because a node that cannot even start runs no services. Only a clean shutdown (S
 process) disarms it. If the feeder is killed, the watchdog stays armed and resets the node. At a reload, the next feeder
 takes over the armed watchdog (`device.take_over_watchdog`).
 
-If the watchdog should have reset the node and has not, as in a machine that was suspended, the feeder resets the node
-itself, provided that a promise binds the node or it has a quorum disk. Otherwise no other node relies on that reset.
+If the feeder has stopped feeding because of a disk and the watchdog does not reset the node, the feeder does. A pause
+alone is no reason for a reset, as long as the promise has not expired.
 """
 
 from __future__ import annotations
@@ -139,8 +139,7 @@ class Feeder:
 
     def tick(self, now: int) -> bool:
         """Feed the watchdog if the node may keep running. Return whether the node must self-fence now."""
-        is_reset_relied_on = self._enforcer.deadline is not None or bool(self._watched_processes)
-        if is_reset_relied_on and (missed_ms := self._watchdog.missed_reset_ms(now)):
+        if self._silent_since and (missed_ms := self._watchdog.missed_reset_ms(now - self._silent_since)):
             return self._report_self_fence(
                 "watchdog-missed", {"device": self._watchdog.name, "timeout_ms": str(missed_ms)}
             )
@@ -194,8 +193,7 @@ class Feeder:
     def _enforce(self, terms: FeederTerms, is_healthy: bool, now: int) -> None:
         promise = self._enforcer.choose_promise(terms, self._renewals_reader.read() or Renewals(), now)
         if is_healthy and not self.is_orphaned:
-            # `fresh_ms` is how long after a renewal the watchdog is always fed.
-            self._watchdog.arm_for_promise(promise, terms.fresh_ms, now)
+            self._watchdog.arm_for_promise(promise, terms, now)
         # The watchdog has not been tried yet, because arming waits until all disk processes are alive.
         is_pending = not self.is_armed and not self._watchdog.is_unavailable
         self._enforcer.enforce(promise, self._watchdog.reset_ms, self._watchdog.problem, is_pending=is_pending)

@@ -394,6 +394,16 @@ class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
         """
         return self.lease_for_token_timeout(token_ms) if node_count > 2 else self.lease_ms
 
+    def handover_ms(self, node_count: int, token_ms: int) -> int:
+        """Return how long the survivors of a holder may have to ask before they get its grant.
+
+        Without `hold`, one of two nodes has the grant only while it is alone, so nobody survives it.
+        """
+        if node_count <= 2 and not self.always_holds_grant:
+            return 0
+        lease_ms = self.lease_for_cluster(node_count, token_ms)
+        return lease_ms + 2 * lease_ms * self.drift_ppm // 1_000_000 + self.interval_ms
+
 
 class Operation(enum.Enum):
     """What a request asks an arbiter to do."""

@@ -434,6 +434,7 @@ class NodePromise(msgspec.Struct, frozen=True, kw_only=True):
     failover_ms: int
     # The node has made no explicit promise. It is derived from the cluster options, as for earlier releases.
     is_assumed: bool
+    limit: str = ""  # What makes the time longer than the options ask for: "token", "watchdog" or "lease".
 
 
 class FenceRacePrediction(msgspec.Struct, frozen=True, kw_only=True):

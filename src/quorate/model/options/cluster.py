@@ -40,8 +40,9 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         kind=_BOOLEAN,
         default="false",
         summary="Whether every node has a watchdog",
-        description="Set it to true when quorate.toml names a watchdog on every node. If it is false, "
-        "stonith-watchdog-timeout has no effect.",
+        description="It makes the watchdog the fence device of a node that has no other. The cluster sets it if "
+        "quorate.toml names a watchdog and there is no fence device. With stonith-watchdog-timeout, set it yourself: "
+        "that option has no effect without it.",
     ),
     # quorum and membership
     Option(

@@ -3,8 +3,9 @@
 import msgspec
 import pytest
 
-from quorate.core.promises.choice import PromiseTiming, assumed_promise, desired_promise
+from quorate.core.promises.choice import assumed_promise, desired_promise
 from quorate.core.promises.table import PromiseTable, decode_table
+from quorate.core.promises.times import PromiseTiming
 from quorate.model.options.reading import read_options
 from quorate.model.promises import Promise, PromiseRecord, failover_ms, wait_ms
 from tests import build
@@ -17,6 +18,7 @@ TIMING = PromiseTiming(
     grace_ms=3_000,
     engine="heartbeat",
     shares_quorum=False,
+    node_count=2,
 )
 SLOW_STOP = build.primitive("db", build.operations(build.op("db", "stop", "0", timeout="120s")))
 
@@ -32,7 +34,7 @@ def test_a_new_cluster_fails_over_in_under_ten_seconds():
     assert failover_ms(promise.off_ms, TIMING.token_ms) < 10_000
 
 
-@pytest.mark.parametrize("seconds", [7, 10, 30, 600])
+@pytest.mark.parametrize("seconds", [10, 30, 600])
 def test_the_failover_time_is_kept(seconds):
     assert (
         seconds * 1_000 - 10
@@ -43,7 +45,7 @@ def test_the_failover_time_is_kept(seconds):
 
 def test_a_failover_time_that_is_too_short_gives_the_shortest_promise_that_can_be_kept():
     promise = promise_for(failover_time="2s")
-    assert (promise.off_ms, promise.reason) == (TIMING.shortest_off_ms, "too-short")
+    assert (promise.off_ms, promise.reason) == (7_000, "too-short")
 
 
 @pytest.mark.parametrize("choose", [desired_promise, assumed_promise])

@@ -20,13 +20,15 @@ from collections.abc import Iterator
 
 from lxml import etree
 
+from quorate.core.promises.choice import times_for
 from quorate.core.scheduler.constraints.defence import ACCEPTED
 from quorate.model.cib import CibError, effective_option_name, parse_fragment
 from quorate.model.entries import PROMISES
 from quorate.model.messages import protocol
-from quorate.model.promises import COMPATIBLE, failover_ms
+from quorate.model.promises import AUTO, COMPATIBLE, failover_ms
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.time import parse_interval_ms
+from quorate.model.watchdog_driver import whole_seconds
 
 from ..cluster import ClusterKnowledge
 from ..safety import relies_on_fencing
@@ -39,6 +41,7 @@ def node_promises(cluster: ClusterKnowledge) -> tuple[protocol.NodePromise, ...]
     if not cluster.configuration.can_self_fence:
         return ()
     timing = cluster.timing
+    limit = times_for(cluster.options, timing).limit
     return tuple(
         protocol.NodePromise(
             node=name,
@@ -47,6 +50,7 @@ def node_promises(cluster: ClusterKnowledge) -> tuple[protocol.NodePromise, ...]
             if record.promise.off_ms
             else 0,
             is_assumed=record.is_assumed,
+            limit=limit if record.promise.reason in (AUTO, "too-short") else "",
         )
         for name, record in sorted(cluster.promises.records.items())
     )
@@ -110,14 +114,13 @@ def failover_time_refusal(cluster: ClusterKnowledge, xml: bytes | None) -> Local
     except (CibError, etree.XMLSyntaxError, ValueError):
         return ""  # the change is refused with a better message when it is applied
     timing = cluster.timing
+    times = times_for(cluster.options, timing)
+    accepted_ms, least_ms = (
+        whole_seconds(failover_ms(off_ms, timing.token_ms, timing.drift_ppm)) * 1_000
+        for off_ms in (times.lowest_off_ms, times.shortest_off_ms)
+    )
     for value in values:
         time_ms = parse_interval_ms(value)
-        if (
-            time_ms is not None
-            and time_ms < timing.shortest_failover_ms
-            and time_ms != cluster.options.failover_time_ms
-        ):
-            return say(
-                "promise.refused-short", value=value, token_ms=timing.token_ms, least_ms=timing.shortest_failover_ms
-            )
+        if time_ms is not None and time_ms < accepted_ms and time_ms != cluster.options.failover_time_ms:
+            return say("promise.refused-short", value=value, token_ms=timing.token_ms, least_ms=least_ms)
     return ""

@@ -268,15 +268,25 @@ def _unpack_histories(ws: WorkingSet, states: list[tuple[Node | None, etree._Ele
         pending_states = deferred_states
     history.unpack_unseen_histories(ws)
     for node, element in pending_states:  # Whatever may run on a lost guest or remote node must be recovered.
-        if node is not None and (ws.fencing_enabled or is_guest_being_probed(ws, node)):
+        if node is not None and (ws.fencing_enabled or is_guest_being_probed(ws, node) or _needs_proof(ws, node)):
             _unpack_history(ws, node, element)
     history.unpack_unseen_histories(ws)
     history.assume_active_on_lost_nodes(ws)
 
 
+def _needs_proof(ws: WorkingSet, node: Node) -> bool:
+    """Return whether this is a remote node that must not be assumed off although fencing is disabled.
+
+    In a cluster that watchdogs protect, services fail over only when a promise has expired. A remote node makes none.
+    """
+    return node.is_remote and not ws.fencing_enabled and ws.options.have_watchdog and is_quorate_cib(ws)
+
+
 def _unpack_history(ws: WorkingSet, node: Node, element: etree._Element) -> None:
     if node.is_remote_or_guest:
         determine_remote_online(ws, node)
+        if not node.online and _needs_proof(ws, node):
+            ws.stage_cache.setdefault("holding", set()).add(node.index)
         _read_transient_attributes(ws, node, element)
         _handle_remote_attributes(ws, node)
         node.remote_maintenance = parse_score_integer(element.get("node_in_maintenance") or "0") > 0

@@ -31,6 +31,8 @@ SENTENCES: Mapping[str, str] = {
     "configure-devices": _KINDS,
     "configure-devices-later": "集群运行之后，" + _KINDS,
     "or-without-device": "。您的仲裁器和看门狗可以不需要设备：如果这样，请用 `crm configure property stonith-enabled=false` 说明",
+    "watchdog-not-fencing": "看门狗可以防止脑裂，但隔离已关闭。停止失败的服务在您处理之前不会恢复",
+    "fence-by-watchdog": "所有节点都运行此版本后，请启用隔离。看门狗随即成为每个节点的隔离设备",
     "say-have-watchdog": "已设置 stonith-watchdog-timeout：只有 have-watchdog 表明每个节点都有看门狗时才生效",
     "name-and-say-have-watchdog": "已设置 stonith-watchdog-timeout：只有 have-watchdog 表明每个节点都有看门狗，并且每个节点的 "
     "quorate.toml 都写明它时才生效",
@@ -108,7 +110,7 @@ SENTENCES: Mapping[str, str] = {
     "watchdog-wait-unnamed": "have-watchdog 和 stonith-watchdog-timeout 不起作用，因为 quorate.toml 没有写明看门狗："
     "无论等待多久，失联的节点都不会被视为已关闭",
     "write-watchdog": "在每个节点的 quorate.toml 中写明看门狗",
-    "time-too-short": "{name}（{given_ms:seconds}）短于 {token_ms} ms 的令牌和看门狗所允许的时间。"
+    "time-too-short": "{name}（{given_ms:seconds}）短于 {token_ms} ms 的令牌、看门狗和租约所允许的时间。"
     "各节点改为承诺在 {off_ms:seconds} 内自我隔离，其他节点按此等待",
     "lengthen-wait": "设置一个能够做到的时间，或减小 token_ms",
     "lease-over-takeover": "仲裁器 {arbiter} 的租约为 {lease_ms:seconds}，长于接管时间（{takeover_ms:seconds}，仲裁器 {delay}）："

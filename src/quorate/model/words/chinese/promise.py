@@ -13,7 +13,10 @@ SENTENCES: Mapping[str, str] = {
     "why-failover-time": "由 failover-time 决定",
     "why-clean-stop": "留有正常停止的时间",
     "why-watchdog-timeout": "由 stonith-watchdog-timeout 决定",
-    "why-too-short": "令牌和看门狗允许的最短时间",
+    "why-too-short": "不会重启健康节点的最短时间",
+    "limit-token": "{why}，因 token_ms 而延长",
+    "limit-watchdog": "{why}，因看门狗的 timeout_ms 而延长",
+    "limit-lease": "{why}，因仲裁器的租约而延长",
     "why-slow-watchdog": "它的看门狗无法更快地重启它",
     "why-engine-change": "正在更换引擎",
     "why-others-shut-down": "已关闭的节点太多，无法故障转移",
@@ -32,7 +35,8 @@ SENTENCES: Mapping[str, str] = {
     "view-over": "下达启动命令之后，成员关系已经改变",
     "not-renewed": "最近没有多数票应答此节点",
     "unproven": "{node} 失联，等待并不能证明它的服务已经停止：它{promise}。在它恢复之前不会进行故障转移。\n如果确定它已断电：`{command}`",
-    "too-short": "{name} 对于令牌和看门狗来说太短，因此没有隔离设备时故障转移需要 {failover_ms:seconds}。\n请增大 {name}，或减小 token_ms",
+    "too-short": "{name} 太短，可能导致健康节点被重启，因此没有隔离设备时故障转移需要 {failover_ms:seconds}。"
+    "\n请增大 {name}，或减小 token_ms、看门狗的 timeout_ms 或仲裁器的 lease_ms",
     "slow-watchdog": (
         "{node} 的看门狗无法及时重启它，因此从它转移服务需要 {failover_ms:seconds}。\n请换用其他看门狗，或用 failover-time 接受这个时间"
     ),

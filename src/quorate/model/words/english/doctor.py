@@ -49,6 +49,11 @@ SENTENCES: Mapping[str, str] = {
         ". Your arbiter and watchdogs can replace a fence device: in that case run `crm configure property "
         "stonith-enabled=false`"
     ),
+    "watchdog-not-fencing": (
+        "The watchdogs protect against split brain, but fencing is disabled. A service whose stop fails stays down "
+        "until you act"
+    ),
+    "fence-by-watchdog": "Enable fencing when all nodes run this release. The watchdog is then each node's fence device",
     "say-have-watchdog": (  # remedy: set have-watchdog
         "stonith-watchdog-timeout is set: it takes effect when have-watchdog says that every node has a watchdog"
     ),
@@ -223,8 +228,8 @@ SENTENCES: Mapping[str, str] = {
     ),
     "write-watchdog": "Write the watchdog into quorate.toml on every node",
     # {name} is the option whose time cannot be met with this token_ms and a watchdog
-    "time-too-short": "{name} ({given_ms:seconds}) is shorter than a token of {token_ms} ms and a watchdog allow. The nodes promise to "
-    "self-fence within {off_ms:seconds} instead, and the others wait for that",
+    "time-too-short": "{name} ({given_ms:seconds}) is shorter than a token of {token_ms} ms, the watchdog and any lease allow. "
+    "The nodes promise to self-fence within {off_ms:seconds} instead, and the others wait for that",
     "lengthen-wait": "Set a time that can be met, or lower token_ms",
     "lease-over-takeover": (
         "The lease of arbiter {arbiter} is {lease_ms:seconds}, longer than the failover delay "

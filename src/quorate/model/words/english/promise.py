@@ -23,7 +23,11 @@ SENTENCES: Mapping[str, str] = {
     "why-failover-time": "set by failover-time",
     "why-clean-stop": "time for a clean stop",
     "why-watchdog-timeout": "set by stonith-watchdog-timeout",
-    "why-too-short": "the shortest time that the token and a watchdog allow",
+    "why-too-short": "the shortest time that resets no healthy node",
+    # What makes the time longer than usual.
+    "limit-token": "{why}, lengthened for token_ms",
+    "limit-watchdog": "{why}, lengthened for the watchdog's timeout_ms",
+    "limit-lease": "{why}, lengthened for the arbiter's lease",
     "why-slow-watchdog": "its watchdog cannot reset it sooner",
     "why-engine-change": "the engine is being changed",
     "why-others-shut-down": "too many nodes are shut down for a failover",
@@ -48,8 +52,8 @@ SENTENCES: Mapping[str, str] = {
         "over until it is back. \nIf it is definitely powered off: {command}"
     ),
     "too-short": (
-        "{name} is too short for the token and a watchdog, so a failover without a fence device takes {failover_ms:seconds}. "
-        "\nRaise {name}, or lower token_ms"
+        "{name} is so short that healthy nodes could be reset, so a failover without a fence device takes {failover_ms:seconds}. "
+        "\nRaise {name}, or lower token_ms, the watchdog's timeout_ms or the arbiter's lease_ms"
     ),
     "slow-watchdog": (
         "The watchdog of {node} cannot reset it as soon as it should, so a failover from it takes {failover_ms:seconds}. "

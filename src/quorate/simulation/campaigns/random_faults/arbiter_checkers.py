@@ -154,7 +154,7 @@ class ArbiterChecker(Observer):
             self._deliberating_since.pop(name, None)
             return
         since = self._deliberating_since.setdefault(name, now)
-        if now - since > manager.arbitration_inputs.arbitration.grace_ms * MILLISECOND + 2 * SECOND:
+        if now - since > manager.arbitration_inputs.arbitration.longest_grace_ms * MILLISECOND + 2 * SECOND:
             raise Violation(
                 "thinks-too-long", f"{name} has kept its resources for {(now - since) // SECOND} s without an arbiter"
             )

@@ -32,7 +32,7 @@ from quorate.core.manager.promise_records import PromiseRecords
 from quorate.core.promises import feeding
 from quorate.core.promises.choice import desired_promise
 from quorate.core.promises.feeding import FeederAction, PromiseEnforcer
-from quorate.model.promises import FeederTerms, Promise, Renewals
+from quorate.model.promises import USUAL_WATCHDOG_MS, FeederTerms, Promise, Renewals
 
 from . import mutants
 
@@ -147,7 +147,7 @@ def not_armed_after_boot() -> list[Any]:
     original = PromiseEnforcer.enforce
 
     def enforce(self: Any, promise: Promise, reset_ms: int, problem: str = "", *, is_pending: bool = False) -> None:
-        original(self, promise, reset_ms or feeding.DEFAULT_PROMISE_WATCHDOG_MS, problem, is_pending=is_pending)
+        original(self, promise, reset_ms or USUAL_WATCHDOG_MS, problem, is_pending=is_pending)
 
     return [mock.patch.object(PromiseEnforcer, "enforce", enforce)]
 
