@@ -10,6 +10,7 @@ from quorate.core.fencing import machine as fencing
 from quorate.core.fencing.watchdog_fencing import SelfFenceWaits
 from quorate.core.manager.feeder_terms import FeederLink
 from quorate.core.manager.watchdog_waits import WatchdogWaits
+from quorate.core.messaging.rounds import ViewChangeProtocol
 from quorate.core.promises import choice
 from quorate.core.promises.times import derive_times
 from quorate.core.scheduler.facts import status
@@ -55,6 +56,22 @@ def test_an_administrator_fences_a_member(size, settings, target, through):
     site.crm(f"-F node fence {target}", through)
     site.wait(2)
     assert site.reset == [target] and len(site.owners("db")) == 1
+
+
+def test_a_node_that_dies_between_two_heartbeats_costs_no_other_node_its_quorum():
+    def scenario():
+        for pause_s in (0, 0.08, 0.16):
+            site = WatchdogCluster()
+            site.on_report = forbid_quorum_loss
+            site.wait(pause_s)
+            site.crm("-F node fence n2", "n1")
+
+    def forbid_quorum_loss(node, report):
+        assert report.code != "quorum-lost", "quorum was lost"
+
+    assert_catches(
+        mock.patch.object(ViewChangeProtocol, "_detection_skew_ns", lambda _: 0), scenario, "quorum was lost"
+    )
 
 
 def lose_a_remote_node(is_enabled):

@@ -21,6 +21,7 @@ from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.fencing.configuration import started_resources
 from quorate.model.ids import SECOND
+from quorate.model.state.fencings import SELF_FENCING_DEVICE
 
 FAILOVER_TIMER = "fencing-takeover:"
 # Counted from power-off. After it, the report is sent and lists the resources that are missing.
@@ -202,7 +203,9 @@ def format_report(timeline: FailoverTimeline) -> dict[str, str]:
         "lost": "heartbeats lost on every path"
         + (f" ({', '.join(timeline.failed_links)})" if timeline.failed_links else ""),
         "sent": "no device was asked",
-        "off": f"{format_offset(timeline.off_at)} the power is off (device {timeline.result.device})",
+        "off": f"{format_offset(timeline.off_at)} the power is off (device {timeline.result.device})"
+        if timeline.result.device != SELF_FENCING_DEVICE
+        else f"{format_offset(timeline.off_at)} its promise to self-fence has expired",
         "started": ", ".join(f"{format_offset(at)} {operation} on {node}" for operation, node, at in timeline.starts)
         or "nothing ran there alone",
         "announced": ", ".join(f"{format_offset(at)} {address}" for address, at in timeline.announcements)

@@ -221,7 +221,7 @@ class ViewChangeProtocol:
         if self._wrongly_dropped_members(self._desired_members, now):
             return None
         is_agreed = self._neighbourhood.do_members_agree(self._desired_members)
-        hold_until = self._desired_since + configuration.hold_down_ns
+        hold_until = self._desired_since + configuration.hold_down_ns + self._detection_skew_ns()
         if view is None and len(self._desired_members) < len(configuration.nodes):
             others_in_view = any(
                 self._neighbourhood.view_of(NodeId(node)) != wire.NO_VIEW_KEY
@@ -233,6 +233,20 @@ class ViewChangeProtocol:
                 is_agreed = False
         due_at = now if is_agreed or self._should_skip_hold_down else hold_until
         return max(due_at, self._next_proposal_at)
+
+    def _detection_skew_ns(self) -> int:
+        """Return how much longer to wait before a member that is still heard is dropped.
+
+        The last packets of a dead node may have reached two members a whole heartbeat interval apart. Until both have
+        noticed, its death looks like a broken link, for which one of them would have to leave.
+        """
+        view = self._delivery.view
+        if view is None or not self._configuration.allows_calm_heartbeats:
+            return 0
+        drops_heard_member = any(
+            node not in self._desired_members and self._detector.hears(node) for node in view.nodes
+        )
+        return self._configuration.calm_heartbeat_interval_ns if drops_heard_member else 0
 
     def _wrongly_dropped_members(self, members: tuple[int, ...], now: int) -> tuple[int, ...]:
         """Return the former members that this node still hears, that `members` lacks, and that must not be dropped.
