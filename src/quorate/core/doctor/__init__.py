@@ -135,7 +135,6 @@ FINDING_CODES = (
     "no-fencing",
     "fencing-disabled",
     "no-watchdog",
-    "watchdog-not-fencing",
     "node-without-device",
     "device-for-anybody",  # a device that controls one machine is not limited to that node
     same_machine.CODE,

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 import msgspec
 
 from quorate.core.prediction import LiveState
-from quorate.core.promises.choice import assumed_promise, desired_promise, no_promise_reason
+from quorate.core.promises.choice import assumed_promise, desired_promise, limit_of, no_promise_reason
 from quorate.core.promises.times import PromiseTiming
 from quorate.model.arbiters import Nature
 from quorate.model.cib import Cib, options_at
@@ -136,6 +136,7 @@ def planned_promises(settings: Settings, cib: Cib, options: ClusterOptions) -> t
             promise=promise,
             failover_ms=failover_ms(promise.off_ms, timing.token_ms, timing.drift_ppm) if promise.off_ms else 0,
             is_assumed=is_assumed,
+            limit=limit_of(promise, options, timing),
         )
         for name, promise in promises
     )

@@ -39,6 +39,7 @@ CODES = (
     "failover-time-database",
     "failover-time-unused",
     "renewal-late",
+    "watchdog-not-fencing",
     "watchdog-slow",
     "watchdog-unarmed",
     "watchdog-wait-short",

@@ -240,13 +240,15 @@ class ViewChangeProtocol:
         The last packets of a dead node may have reached two members a whole heartbeat interval apart. Until both have
         noticed, its death looks like a broken link, for which one of them would have to leave.
         """
-        view = self._delivery.view
-        if view is None or not self._configuration.allows_calm_heartbeats:
+        view, configuration = self._delivery.view, self._configuration
+        dropped_nodes = set(view.nodes if view is not None else ()) - set(self._desired_members)
+        if len(configuration.nodes) <= 2 or not any(map(self._detector.hears, dropped_nodes)):
             return 0
-        drops_heard_member = any(
-            node not in self._desired_members and self._detector.hears(node) for node in view.nodes
+        return (
+            configuration.calm_heartbeat_interval_ns
+            if configuration.allows_calm_heartbeats
+            else configuration.heartbeat_interval_ns
         )
-        return self._configuration.calm_heartbeat_interval_ns if drops_heard_member else 0
 
     def _wrongly_dropped_members(self, members: tuple[int, ...], now: int) -> tuple[int, ...]:
         """Return the former members that this node still hears, that `members` lacks, and that must not be dropped.

@@ -33,6 +33,11 @@ def times_for(options: ClusterOptions, timing: PromiseTiming, stop_ms: int = 0) 
     return derive_times(timing, stop_ms=stop_ms, watchdog_wait_ms=watchdog_wait_ms)
 
 
+def limit_of(promise: Promise, options: ClusterOptions, timing: PromiseTiming) -> str:
+    """Return the setting that makes the promise longer than the options ask for, or "" if none does."""
+    return times_for(options, timing).limit if promise.reason in (AUTO, "too-short") else ""
+
+
 def counts_on_watchdogs(cib: Cib, options: ClusterOptions, timing: PromiseTiming) -> bool:
     """Return whether the scheduler must know that watchdogs protect this cluster.
 

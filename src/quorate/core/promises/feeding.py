@@ -118,8 +118,10 @@ class PromiseEnforcer:
         The requested promise may have a shorter deadline than the owed one. If the node runs services and its renewal
         is already late, that deadline could reset it needlessly. It then stays with the owed promise.
         """
-        self._terms = terms
+        deadline, self._terms = self.deadline, terms
         renewed_at = max(self.renewed_at, last_renewal_at(terms, renewals, now))
+        if self.report.reset_ms and deadline is not None and renewed_at > deadline:
+            renewed_at = self.renewed_at  # The node was paused with its watchdog, and the promise expired meanwhile.
         if renewed_at > self.renewed_at > 0 and self._was_serving and self.report.enforced.off_ms:
             gap_ms = (
                 (now - self._countdown_start(terms)) // SECOND * 1_000

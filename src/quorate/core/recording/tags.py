@@ -91,6 +91,7 @@ from quorate.core.manager.clients import waits as clients_waits
 from quorate.core.manager.settings import clients, files, steps, switching
 from quorate.core.manager.settings import machine as settings_machine
 from quorate.core.promises import table as promise_table
+from quorate.core.promises import times as promise_times
 from quorate.core.quorum import conditions, rights
 from quorate.core.remotes import hosts, offline
 from quorate.core.replication import commits, establish, notices, outbox, replica, saving, state
@@ -380,6 +381,7 @@ CLASSES: dict[str, type] = {
     "promise-records": promise_records.PromiseRecords,
     "promise-stated": entries.PromiseStated,
     "promise-table": promise_table.PromiseTable,
+    "promise-times": promise_times.SelfFenceTimes,
     "promises-stored": entries.PromisesStored,
     "queries": queries.ClientQueries,
     "question-put": alerts.QuestionAsked,

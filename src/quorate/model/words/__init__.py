@@ -32,6 +32,7 @@ RETIRED_CODES = (
     "advice.longer-watchdog",
     "advice.watchdog-short",
     "doctor.lengthen-lead-not-delays",
+    "doctor.or-without-device",
     "doctor.watchdog-wait-short",
     "findings.watchdog-short",
     "forms.first-type",

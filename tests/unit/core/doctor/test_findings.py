@@ -621,7 +621,7 @@ def test_waiting_for_watchdogs_requires_have_watchdog(watchdog: str) -> None:
 
 
 def test_a_fencing_method_offered_by_an_arbiter_is_proposed_in_full() -> None:
-    disk = diagnosed(facts(NO_ARBITER + DISK + WATCHDOG, pair_cib(WEB)))
+    disk = diagnosed(facts(NO_ARBITER + DISK + WATCHDOG, pair_cib(WEB, no_quorum_policy="freeze")))
     assert "stonith:fence_quorate_disk" in next(f for f in disk.findings if f.code == "no-fencing").remedy_lines[0]
 
 

@@ -31,10 +31,6 @@ VIRTUAL = MachineFacts(is_virtual=True)
 AUTOMATIC = Promise(off_ms=7_000, has_watchdog=True, reason="auto")
 
 
-def unfenced(*resources: str, settings: str = GUARDED, **options: str) -> DoctorFacts:
-    return facts(settings, pair_cib(WEB, *resources, stonith_enabled="false", **options), running_cluster=None)
-
-
 def fenced(
     *resources: str, settings: str = GUARDED, machine: MachineFacts | None = None, **options: str
 ) -> DoctorFacts:
@@ -50,7 +46,7 @@ def stated(of_n2: Promise = AUTOMATIC, peer: PeerFacts | None = None, **changes:
         for node, promise in (("n1", AUTOMATIC), ("n2", of_n2))
     )
     running = RunningClusterFacts(status=status(promises=entries, **changes), peers={"n2": peer} if peer else {})
-    return facts(GUARDED, pair_cib(WEB, stonith_enabled="false", failover_time="auto"), running_cluster=running)
+    return facts(GUARDED, pair_cib(WEB, failover_time="auto"), running_cluster=running)
 
 
 def finding(code: str, given: DoctorFacts) -> Finding:
@@ -60,17 +56,18 @@ def finding(code: str, given: DoctorFacts) -> Finding:
 
 U, W, A = Severity.UNSAFE, Severity.WARNING, Severity.ADVICE
 CASES = [
-    ("self-fencing", A, unfenced(failover_time="auto")),
+    ("self-fencing", A, fenced(failover_time="auto")),
     ("pause-not-covered", A, fenced(POWER, machine=VIRTUAL)),
     ("pause-not-covered", A, fenced(POWER, machine=MachineFacts(watchdog_identity="Software Watchdog"))),
     ("pause-not-covered", A, stated(peer=PeerFacts(version="1", watchdog_identity="i6300ESB timer"))),
-    ("failover-slow", A, unfenced()),
+    ("failover-slow", A, fenced()),
     ("failover-slow", A, fenced(*BMCS, failover_time="auto")),
-    ("failover-time-short", W, unfenced(failover_time="3s")),
-    ("failover-time-database", A, unfenced(primitive("db", "", "ocf:heartbeat:pgsql"), failover_time="auto")),
+    ("failover-time-short", W, fenced(failover_time="3s")),
+    ("failover-time-database", A, fenced(primitive("db", "", "ocf:heartbeat:pgsql"), failover_time="auto")),
     ("failover-time-unused", A, stated(banner_messages=(say("promise.older-release", nodes=("n2",)),))),
     ("renewal-late", W, stated(renewal_gap_ms=4_000)),
     ("renewal-late", W, stated(peer=PeerFacts(version="1", renewal_gap_ms=3_500))),
+    ("watchdog-not-fencing", A, fenced(stonith_enabled="false")),
     ("watchdog-slow", A, stated(Promise(off_ms=12_000, has_watchdog=True, reason="slow-watchdog"))),
     ("watchdog-unarmed", W, stated(Promise(off_ms=7_000, reason="auto"))),
     ("watchdog-unarmed", U, stated(Promise(reason="unarmed"))),
@@ -103,10 +100,10 @@ def test_every_code_has_a_case() -> None:
 @pytest.mark.parametrize(
     "given",
     [
-        unfenced(failover_time="auto"),
-        unfenced(failover_time="clean-stop"),
-        unfenced(failover_time="compatible"),
-        unfenced(
+        fenced(failover_time="auto"),
+        fenced(failover_time="clean-stop"),
+        fenced(failover_time="compatible"),
+        fenced(
             primitive(
                 "db", '<operations><op id="m" name="monitor" interval="9s"/></operations>', "ocf:heartbeat:galera"
             ),
@@ -123,7 +120,7 @@ def test_a_sound_cluster_only_learns_its_promise(given: DoctorFacts) -> None:
 
 
 def test_the_promise_is_shown_with_its_time_and_price() -> None:
-    what = in_words(finding("self-fencing", unfenced(failover_time="auto")).problem)
+    what = in_words(finding("self-fencing", fenced(failover_time="auto")).problem)
     assert (
         has_message(what, "doctor.self-fencing", seconds="10")
         and "each node is reset by its watchdog if it is cut off for 7 s" in what
@@ -131,20 +128,20 @@ def test_the_promise_is_shown_with_its_time_and_price() -> None:
     )
     held = GUARDED.replace('kind = "lock"', 'kind = "lock"\nhold = true')
     assert has_message(
-        in_words(finding("self-fencing", unfenced(settings=held, failover_time="auto")).problem),
+        in_words(finding("self-fencing", fenced(settings=held, failover_time="auto")).problem),
         "doctor.self-fencing",
-        seconds="18",
+        seconds="28",
     )
 
 
 def test_an_upgraded_cluster_gets_one_command_for_ten_seconds() -> None:
-    result = finding("failover-slow", unfenced())
+    result = finding("failover-slow", fenced())
     assert result.remedy_lines == ("crm configure property failover-time=10s",) and result.is_intended
     assert has_message(in_words(result.problem), "doctor.failover-slow", seconds="40") and has_message(
         in_words(result.remedy), "doctor.quicken-failover", off_s="7"
     )
     assert has_message(
-        in_words(finding("self-fencing", unfenced(failover_time="10s")).problem), "doctor.self-fencing", seconds="10"
+        in_words(finding("self-fencing", fenced(failover_time="10s")).problem), "doctor.self-fencing", seconds="10"
     )
 
 
@@ -200,6 +197,6 @@ def test_a_virtual_machine_is_recognised(tmp_path: Path, name: str, content: str
 
 
 def test_an_informational_finding_is_not_a_next_step() -> None:
-    given = unfenced()
+    given = fenced()
     shown = format_report(diagnosed(given), GatheredFacts(facts=given, sources="it"))
     assert "Next:" not in shown and shown.endswith("SOUND: nothing is missing, 2 things to know")

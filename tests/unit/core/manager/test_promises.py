@@ -78,7 +78,7 @@ def test_a_weaker_promise_is_kept_only_when_a_majority_has_it_on_disk():
 def test_a_failover_time_that_cannot_be_kept_is_refused():
     nodes = cluster()
     answer = set_option(nodes, "failover-time", "3s")
-    assert answer.rc != 0 and "7 s" in answer.message
+    assert answer.rc != 0 and "10 s" in answer.message
     assert decode_table(saved(nodes, "n1").data).binding_promise.off_ms == 7_000
 
 

@@ -116,7 +116,7 @@ def test_the_report_says_how_much_of_the_promise_the_watchdog_allows():
     [(0, 1, 15_000), (7_000, 1, 5_000), (7_999, 1, 5_000), (60_000, 1, 15_000), (22_000, 2, 10_000), (7_000, 2, 5_000)],
 )
 def test_the_watchdog_gets_the_longest_timeout_that_fits(off_ms, expiries, timeout_ms):
-    assert watchdog_timeout_ms(Promise(off_ms=off_ms), 2_000, 15_000, expiries) == timeout_ms
+    assert watchdog_timeout_ms(Promise(off_ms=off_ms), terms(), 15_000, expiries) == timeout_ms
 
 
 def test_a_start_needs_a_living_feeder_that_keeps_the_promise_and_a_fresh_renewal():

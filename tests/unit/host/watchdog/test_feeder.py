@@ -119,13 +119,13 @@ def test_a_node_that_was_paused_with_its_watchdog_self_fences_when_it_wakes(node
 
 @pytest.mark.parametrize("change", [{"is_serving": False}, {"binding_promise": Promise(), "requested": Promise()}])
 @pytest.mark.parametrize("has_disk", [False, True])
-def test_a_paused_node_that_no_promise_binds_is_reset_only_for_a_quorum_disk(node, change, has_disk):
+def test_a_paused_node_that_no_promise_binds_is_not_reset(node, change, has_disk):
     node.terms.write(msgspec.structs.replace(TERMS, **change))
     if has_disk:
         node.start_feeder(WatchedProcess("disk", StampReader(node.where.liveness_file), 2 * SECOND))
     node.run(1)
     node.second = 700
-    assert (node.run(1), node.fed) == ((701, [101]) if has_disk else (None, [101, 701]))
+    assert (node.run(1), node.fed) == (None, [101, 701])
 
 
 def test_the_terms_of_an_earlier_run_arm_nothing(node):

@@ -20,12 +20,12 @@ from collections.abc import Iterator
 
 from lxml import etree
 
-from quorate.core.promises.choice import times_for
+from quorate.core.promises.choice import limit_of, times_for
 from quorate.core.scheduler.constraints.defence import ACCEPTED
 from quorate.model.cib import CibError, effective_option_name, parse_fragment
 from quorate.model.entries import PROMISES
 from quorate.model.messages import protocol
-from quorate.model.promises import AUTO, COMPATIBLE, failover_ms
+from quorate.model.promises import COMPATIBLE, failover_ms
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.time import parse_interval_ms
 from quorate.model.watchdog_driver import whole_seconds
@@ -41,7 +41,6 @@ def node_promises(cluster: ClusterKnowledge) -> tuple[protocol.NodePromise, ...]
     if not cluster.configuration.can_self_fence:
         return ()
     timing = cluster.timing
-    limit = times_for(cluster.options, timing).limit
     return tuple(
         protocol.NodePromise(
             node=name,
@@ -50,7 +49,7 @@ def node_promises(cluster: ClusterKnowledge) -> tuple[protocol.NodePromise, ...]
             if record.promise.off_ms
             else 0,
             is_assumed=record.is_assumed,
-            limit=limit if record.promise.reason in (AUTO, "too-short") else "",
+            limit=limit_of(record.promise, cluster.options, timing),
         )
         for name, record in sorted(cluster.promises.records.items())
     )

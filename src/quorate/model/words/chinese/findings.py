@@ -42,6 +42,7 @@ SENTENCES: Mapping[str, str] = {
     "watchdog-unfit": "看门狗驱动的等待时间达不到 quorate.toml 的要求，因此看门狗没有启用",
     "no-fencing": "没有配置隔离设备",
     "fencing-disabled": "隔离已关闭（stonith-enabled=false），而且没有其他方式停止失联的节点",
+    "watchdog-not-fencing": "看门狗保护着集群，但隔离已关闭，因此停止失败后永远不会恢复",
     "no-watchdog": "由仲裁器代替隔离，但没有看门狗来停止挂起的机器",
     "node-without-device": "有一个节点不能由任何隔离设备隔离",
     "device-for-anybody": "一个隔离设备只能关闭一台机器，却被配置给多个节点，或没有写明它的节点",

@@ -55,6 +55,7 @@ SENTENCES: Mapping[str, str] = {
     "watchdog-unfit": "the watchdog's driver cannot wait as long as quorate.toml says, so the watchdog is not armed",
     "no-fencing": "no fence device is configured",
     "fencing-disabled": "fencing is disabled (stonith-enabled=false), and nothing else stops a lost node",
+    "watchdog-not-fencing": "watchdogs protect the cluster, but fencing is disabled, so a failed stop is never recovered",
     "no-watchdog": "an arbiter replaces fencing, but there is no watchdog to stop a machine that hangs",
     "node-without-device": "there is a node that no fence device can fence",
     "device-for-anybody": (
