@@ -103,6 +103,8 @@ help-all:
 	@echo "make simulate-races  SEEDS=2000 simulated splits of a pair with slow, failing and repaired fence devices (SEED=0: the first)"
 	@echo "make soak-races  50 such splits on live pairs"
 	@echo "make simulate-self-fencing  SEEDS=2000 simulated runs of failover without a fence device"
+	@echo "make simulate-crossed  SEEDS=2000 simulated runs that cross workloads, protections, faults and commands (SEED=1: the first)"
+	@echo "make planted-crossed  the same runs must find each of their mutants without a hint"
 	@echo "make simulate-services  SEEDS=2000 simulated gaps and crashes of a service, with events and with polling only"
 	@echo "make simulate-addresses  SEEDS=2000 simulated runs of a harmless virtual IP beside a database"
 	@echo "make simulate-store  SEEDS=2000 simulated runs of two nodes with a store"
@@ -408,6 +410,14 @@ soak-races: .venv/.ready packages
 
 simulate-self-fencing: .venv/.ready
 	@$(BIN)/quorate simulate --self-fencing --seeds $(SEEDS)
+
+.PHONY: simulate-crossed planted-crossed
+simulate-crossed: .venv/.ready
+	@$(BIN)/quorate simulate --crossed --seeds $(SEEDS) --first $(or $(SEED),1)
+
+planted-crossed: .venv/.ready
+	@$(BIN)/pytest -m soak tests/simulation/test_crossed.py
+	@$(BIN)/quorate simulate --crossed --mutants --seeds 10000 --first $(or $(SEED),1)
 
 simulate-services: .venv/.ready
 	@$(BIN)/quorate simulate --services --seeds $(SEEDS)

@@ -10,6 +10,7 @@ import gc
 import click
 
 ADDRESSES_OPTION = "--addresses"
+CROSSED_OPTION = "--crossed"  # every workload under every protection
 DAILY_OPTION = "--daily"  # everyday administration commands
 LIFE_OPTION = "--life"  # changes over the lifetime of a cluster
 SERVICES_OPTION = "--services"
@@ -32,6 +33,11 @@ def simulate(arguments: tuple[str, ...]) -> None:
         from quorate.simulation.campaigns.daily.mutants import BUGS
 
         raise SystemExit(daily.main([argument for argument in arguments if argument != DAILY_OPTION], run_crm, BUGS))
+    if CROSSED_OPTION in arguments:
+        from quorate.analysis.shell import run_crm
+        from quorate.simulation.campaigns.crossed import campaign as crossed
+
+        raise SystemExit(crossed.main([argument for argument in arguments if argument != CROSSED_OPTION], run_crm))
     if LIFE_OPTION in arguments:
         from quorate.simulation.campaigns.life import campaign as life
 

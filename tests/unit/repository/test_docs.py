@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from quorate.simulation.campaigns.addresses.mutants import BUGS as ADDRESS_BUGS
+from quorate.simulation.campaigns.crossed.mutants import BUGS as CROSSED_BUGS
 from quorate.simulation.campaigns.daily.mutants import BUGS
 from quorate.simulation.campaigns.group.mutants import MUTANTS as GROUP_MUTANTS
 from quorate.simulation.campaigns.life.mutants import BUGS as LIFE_BUGS
@@ -48,7 +49,7 @@ def test_mutants_exist_and_each_is_named():
     assert mutants_arbitration.thinks_for_ever.__name__.replace("_", "-") in MUTANTS
     assert mutants_promises.wait_too_short.__name__.replace("_", "-") in MUTANTS
     known = set(MUTANTS) | set(BUGS) | set(LIFE_BUGS) | set(SERVICES_BUGS) | {mutant.name for mutant in GROUP_MUTANTS}
-    known |= set(ADDRESS_BUGS)
+    known |= set(ADDRESS_BUGS) | set(CROSSED_BUGS)
     rows = [line for line in (REPO_ROOT / "docs/dev/rules.md").read_text().splitlines() if line.startswith("|")]
     named = {bug for row in rows for bug in BUG.findall(row.rsplit("|", 2)[1])}
     assert named <= known, named - known

@@ -1,6 +1,6 @@
 """The code that the scenario campaigns of `quorate simulate` share: options, mutants and running seeds.
 
-Those campaigns are `--daily`, `--life`, `--services`, `--addresses`, `--store` and `--storage`.
+Those campaigns are `--daily`, `--crossed`, `--life`, `--services`, `--addresses`, `--store` and `--storage`.
 
 A campaign runs the simulation for many random seeds. Each seed draws a sequence of scenarios, which the command line
 and the output call "acts". A mutant is a bug that is patched in on purpose, to test that the checkers catch it.

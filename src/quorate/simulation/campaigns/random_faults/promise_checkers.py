@@ -58,8 +58,9 @@ class PromiseChecker(Observer):
     has promised.
     """
 
-    def __init__(self, cluster: SimulatedCluster) -> None:
+    def __init__(self, cluster: SimulatedCluster, harmless_resources: Collection[str] = ()) -> None:
         self._cluster = cluster
+        self._harmless_resources = harmless_resources  # No promise covers these.
         self._tables: dict[str, PromiseTable] = {}  # the table on each node's disk
 
     def on_promises_stored(self, node: str) -> None:
@@ -81,10 +82,11 @@ class PromiseChecker(Observer):
                 )
 
     def on_service_started(self, node: str, resource: str) -> None:
-        starting_node = self._cluster.nodes[node]
+        starting_node = self._cluster.all_nodes[node]
         terms = starting_node.feeder.terms
         if (
             terms is not None
+            and resource not in self._harmless_resources
             and terms.binding_promise.off_ms
             and terms.binding_promise.has_watchdog
             and not starting_node.feeder.is_armed

@@ -1,0 +1,75 @@
+"""The dimensions of `quorate simulate --crossed`, how a seed draws from them, and which pairs of values can occur."""
+
+from __future__ import annotations
+
+import itertools
+import random
+from collections.abc import Collection
+
+from .cluster import CrossedPlan
+from .commands import COMMANDS
+from .faults import FAULTS
+from .protections import FAILOVER_TIMES, FENCINGS, TOKENS_MS, VOTERS
+from .workloads import WORKLOADS
+
+NO_FAULT = "no-fault"
+# No two values have the same name.
+DIMENSIONS: dict[str, tuple[str, ...]] = {
+    "workload": tuple(WORKLOADS),
+    "voters": tuple(VOTERS),
+    "fencing": tuple(FENCINGS),
+    "token": tuple(TOKENS_MS),
+    "failover_time": tuple(FAILOVER_TIMES),
+    "engine": ("views", "heartbeat"),
+    "command": tuple(COMMANDS),
+    "fault": (NO_FAULT, *FAULTS),
+}
+VALUES = tuple(itertools.chain.from_iterable(DIMENSIONS.values()))
+# Every other value has the weight 1. Cheap and common values are drawn more often.
+_WEIGHTS = {
+    "promotable": 0.6,
+    "three": 3,
+    "four": 0.3,
+    "four-lock": 0.4,
+    "five": 0.2,
+    "watchdog": 3,
+    "token-1s": 2,
+    "time-auto": 5,
+    "views": 40,
+    "move": 2,
+    NO_FAULT: 2,
+    "power-cut": 2,
+    "isolation": 2,
+    "split": 2,
+    "remote-cut": 5,
+}
+SECOND_FAULT_SHARE = 0.25
+
+
+def can_meet(value: str, fault: str) -> bool:
+    """Return whether a cluster with this value has what the fault breaks."""
+    if fault in ("arbiter-down", "arbiter-cut") and value in VOTERS:
+        return bool(VOTERS[value].arbiter_kind)
+    if fault == "dead-device" and value in FENCINGS:
+        return FENCINGS[value].has_device
+    if fault == "remote-cut" and value in WORKLOADS:
+        return WORKLOADS[value].has_remote
+    return True
+
+
+def draw_plan(seed: int, chosen_values: Collection[str] = ()) -> CrossedPlan:
+    """Draw each dimension independently. One that has values in `chosen_values` is drawn only from those."""
+    rng = random.Random(f"crossed/{seed}")
+    candidates = {
+        dimension: [value for value in values if value in chosen_values] or list(values)
+        for dimension, values in DIMENSIONS.items()
+    }
+
+    def draw(values: list[str]) -> str:
+        return rng.choices(values, [_WEIGHTS.get(value, 1) for value in values])[0]
+
+    all_faults = candidates.pop("fault")
+    drawn = {dimension: draw(values) for dimension, values in candidates.items()}
+    possible_faults = [fault for fault in all_faults if all(can_meet(value, fault) for value in drawn.values())]
+    faults = [draw(possible_faults or [NO_FAULT]) for _ in range(1 + (rng.random() < SECOND_FAULT_SHARE))]
+    return CrossedPlan(**drawn, faults=tuple(fault for fault in faults if fault != NO_FAULT))

@@ -1,0 +1,87 @@
+"""The campaign `quorate simulate --crossed`: its draws, its report, its rule about resets, and its mutants."""
+
+import pytest
+
+from quorate.analysis.shell import run_crm
+from quorate.model.ids import SECOND
+from quorate.simulation.campaigns.crossed.campaign import main, run_seed
+from quorate.simulation.campaigns.crossed.cluster import CrossedCluster
+from quorate.simulation.campaigns.crossed.coverage import PairCoverage
+from quorate.simulation.campaigns.crossed.faults import FAULTS
+from quorate.simulation.campaigns.crossed.mutants import BUGS
+from quorate.simulation.campaigns.crossed.plan import NO_FAULT, VALUES, draw_plan
+from quorate.simulation.world import Violation
+from tests.simulation import hash_seeds
+
+USUAL = ("watchdog", "token-1s", "time-auto", "views")
+# `make planted-crossed` finds the mutants without this help.
+EXPOSING_VALUES = {
+    "migration-target-unbound": ("guest pair-lock move isolation", "two-owners"),
+    "bound-before-quorum": ("late-storage three no-command blackout", "reset-before-quorum"),
+    "last-node-bound": ("unmanaged three stop-in-turn no-fault", "needless-reset"),
+    "lease-ignored": ("spread pair-disk-held no-command power-cut", "needless-reset"),
+}
+
+
+@pytest.mark.parametrize("name", BUGS)
+def test_a_mutant_is_caught_among_the_values_that_expose_it(name):
+    words, code = EXPOSING_VALUES[name]
+    values = (*USUAL, *words.split())
+    outcomes = (run_seed(seed, run_crm, values, BUGS[name]) for seed in range(40))
+    caught = next(outcome for outcome in outcomes if outcome.violation)
+    assert caught.violation.startswith(code)
+    assert run_seed(caught.seed, run_crm, values).violation == ""
+
+
+def test_the_seeds_draw_every_possible_pair_of_common_values():
+    assert len(set(VALUES)) == len(VALUES)
+    coverage = PairCoverage()
+    for plan in map(draw_plan, range(2_000)):
+        coverage.add((*plan.setup, plan.command, *(plan.faults or (NO_FAULT,))))
+    lines = coverage.format_report().splitlines()
+    for dimensions in ("workload x fencing", "fencing x command", "fencing x fault"):
+        assert "rarest: " in next(line for line in lines if line.startswith(dimensions))
+
+
+def test_the_command_reports_reached_and_missed_pairs(capsys):
+    values = ",".join((*USUAL, "primitive", "pair-lock", "standby", NO_FAULT))
+    assert main(["--seeds", "1", "--jobs", "1", "--acts", values], run_crm) == 0
+    output = capsys.readouterr().out
+    assert "missed: primitive,pair-lock-held " in output
+    assert "pairs reached: 28 of " in output
+
+
+@pytest.mark.parametrize(
+    ("fault", "allowed", "forbidden", "code"),
+    [
+        ("short-cut", None, "n1", "needless-reset"),
+        ("arbiter-down", None, "n1", "needless-reset"),
+        ("isolation", "n1", "n2", "needless-reset"),
+        ("hung-manager", "n1", "n2", "needless-reset"),
+        ("split", "n2", "n1", "both-sides-reset"),
+    ],
+)
+def test_a_fault_of_n1_excuses_only_the_reset_that_it_can_cause(fault, allowed, forbidden, code):
+    cluster = CrossedCluster(1, draw_plan(1, (*USUAL, "primitive", "pair-lock")), run_crm)
+    for node in cluster.nodes.values():
+        node.boot()
+    cluster.resets.start_polling()
+    cluster.wait(3 * SECOND)
+    for part in FAULTS[fault](cluster, "n1"):
+        part.inject(cluster)
+    cluster.resets.count_fault()
+    cluster.wait(2 * SECOND)
+    if allowed:
+        cluster.nodes[allowed].self_fence("a test")
+    with pytest.raises(Violation, match=code):
+        cluster.nodes[forbidden].self_fence("a test")
+
+
+@pytest.mark.soak
+def test_a_seed_gives_the_same_run_under_any_hash_seed():
+    program = (
+        "from quorate.analysis.shell import run_crm\n"
+        "from quorate.simulation.campaigns.crossed.campaign import run_seed\n"
+        "print([run_seed(seed, run_crm).digest for seed in range(8)])"
+    )
+    assert len(hash_seeds.outputs(program)) == 1
