@@ -229,7 +229,8 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         default=15_000,
         minimum=2_000,
         maximum=600_000,
-        description="The longest watchdog timeout. quorate shortens it if `failover-time` requires that.",
+        description="The watchdog timeout. Only the default is shortened to fit `failover-time`, to no less than 5 s "
+        "or the token plus 1 s. Any other value is kept, and a failover waits for it.",
     ),
     SettingsKey(
         table="arbiters",

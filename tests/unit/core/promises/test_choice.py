@@ -5,21 +5,12 @@ import pytest
 
 from quorate.core.promises.choice import assumed_promise, desired_promise
 from quorate.core.promises.table import PromiseTable, decode_table
-from quorate.core.promises.times import PromiseTiming
 from quorate.model.options.reading import read_options
 from quorate.model.promises import Promise, PromiseRecord, failover_ms, wait_ms
 from tests import build
 
-TIMING = PromiseTiming(
-    token_ms=1_000,
-    watchdog_ms=15_000,
-    arbiters=(),
-    stall_ms=10_000,
-    grace_ms=3_000,
-    engine="heartbeat",
-    shares_quorum=False,
-    node_count=2,
-)
+from .timings import TIMING
+
 SLOW_STOP = build.primitive("db", build.operations(build.op("db", "stop", "0", timeout="120s")))
 
 
