@@ -313,6 +313,10 @@ class ClusterSituation(msgspec.Struct, frozen=True, kw_only=True):
     )  # nodes whose watchdog may count as a fence device
     # (node, ms): how long its promise would be waited for, if the node may be ordered to reset
     reset_waits_ms: tuple[tuple[str, int], ...] = ()
+    # Members that the DC has let go, and without which the other members have no quorum of their own.
+    needed_leaving_nodes: tuple[str, ...] = ()
+    # Quorum ends when they leave. The services are stopped before that, while the promises are still renewed.
+    is_quorum_ending: bool = False
 
 
 class RemoteHeard(msgspec.Struct, frozen=True, kw_only=True):

@@ -96,8 +96,9 @@ LOST_HISTORIES = 12  # A cleanup keeps the history of a node that is lost and no
 STORED_FENCE_TIMES = 13
 FABRIC_FENCES = 14  # A node that keeps running refutes no fabric device, whatever its agent.
 CONFIGURED_TURNS = 15  # The turns of a fence race follow from the configuration, and each covers a whole topology.
+WATCHDOGS = 16  # A leaving node stays until the members that self-fence can do without its vote.
 # The newest rule version that this release supports. Each shared setting has a rule version too.
-RULES = max(CONFIGURED_TURNS, *(key.rules for key in SHARED_KEYS.values()))
+RULES = max(WATCHDOGS, *(key.rules for key in SHARED_KEYS.values()))
 
 
 class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
@@ -582,6 +583,16 @@ class ShutdownDone(msgspec.Struct, frozen=True, kw_only=True, tag="left"):
     node: str
 
 
+class LeaveConsented(msgspec.Struct, frozen=True, kw_only=True, tag="leave-consent"):
+    """A member can do without the votes of the nodes that were let go up to this index of the view's log.
+
+    It is sent only if all members support the rule version `WATCHDOGS`.
+    """
+
+    node: str
+    index: int
+
+
 class IdleWaitRequested(msgspec.Struct, frozen=True, kw_only=True, tag="idle"):
     """A client waits until the cluster is idle. This entry changes nothing.
 
@@ -619,6 +630,7 @@ Entry = Union[
     PromiseStated,
     PromisesStored,
     LineageOpened,
+    LeaveConsented,
 ]
 ENTRY_TYPES = (
     Change,
@@ -640,6 +652,7 @@ ENTRY_TYPES = (
     PromiseStated,
     PromisesStored,
     LineageOpened,
+    LeaveConsented,
 )
 _VIEW_BOUND_TYPES = (
     ActionRequest,
@@ -652,6 +665,7 @@ _VIEW_BOUND_TYPES = (
     PromiseStated,
     PromisesStored,
     LineageOpened,
+    LeaveConsented,
 )
 Message = Union[
     Hello,
@@ -679,6 +693,7 @@ Message = Union[
     PromiseStated,
     PromisesStored,
     LineageOpened,
+    LeaveConsented,
 ]
 
 

@@ -563,6 +563,23 @@ class Arbitration:
         self._advance(now)
         return self._take_effects()
 
+    def poll(self, since: int, now: int) -> list[fx.Effect]:
+        """Query each voting arbiter that has not been heard from since that time."""
+        for state in self._states.values():
+            if state.is_voter and state.pending_request is None and state.last_answer_at < since:
+                self._send_request(state, Operation.LOOK, now)
+        self._set_timer(now)
+        return self._take_effects()
+
+    def answering_votes(self, since: int) -> tuple[int, bool]:
+        """Return the votes of the arbiters that have answered since that time, and whether all others were silent."""
+        voters = [state for state in self._states.values() if state.is_voter]
+        answers = [
+            (state, state.last_answer) for state in voters if state.last_answer and state.last_answer_at >= since
+        ]
+        votes = sum(state.arbiter.quorum_votes for state, answer in answers if answer.verdict is not Verdict.SILENT)
+        return votes, len(answers) == len(voters)
+
     def leave(self, now: int, *, release_grants: bool = True) -> list[fx.Effect]:
         """Release this node's leases on a clean shutdown, so that other nodes need not wait for them to expire. No
         further requests are sent.

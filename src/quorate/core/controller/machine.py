@@ -234,6 +234,7 @@ class Controller(ManagerPart):
                 rights.policy,
                 rights.is_decision_pending,
                 situation.postponed_nodes,
+                situation.is_quorum_ending,
             )
 
         return scheduling_facts(before) != scheduling_facts(after)
@@ -339,7 +340,9 @@ class Controller(ManagerPart):
                     f"{' '.join(entry.no_longer_known_stopped)} may have had the grant of {entry.arbiter}",
                     ABORT_AT_ONCE,
                 )
-            case entries.PromiseStated() | entries.PromisesStored() | entries.LineageOpened():
+            case (
+                entries.PromiseStated() | entries.PromisesStored() | entries.LineageOpened() | entries.LeaveConsented()
+            ):
                 pass  # bookkeeping for self-fencing and arbiters, which does not affect the schedule
             case (
                 entries.IdleWaitRequested()

@@ -156,6 +156,7 @@ _LOAD_NEUTRAL_ENTRIES = (  # Entries that do not change what any node runs.
     entries.PromiseStated,
     entries.PromisesStored,
     entries.LineageOpened,
+    entries.LeaveConsented,
 )
 
 

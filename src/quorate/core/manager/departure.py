@@ -8,6 +8,8 @@ A node may have *promised* to self-fence within a known time once it is cut off.
 silent node runs no services. That would be wrong for a node that leaves with services still running. So such a node
 must first be *released* from its promise: a majority of the voters must record that it no longer applies (rule 6 of
 docs/decisions/0500-self-fencing-promises.md). Until then, the promise *binds* the node.
+
+A node that has been let go also stays while other members need its vote to avoid a reset (`leave_consent`).
 """
 
 from __future__ import annotations
@@ -30,14 +32,12 @@ from quorate.model.ids import MILLISECOND
 
 from .arbitration_inputs import ArbitrationInputs
 from .cluster import ClusterKnowledge, OutputCollector
+from .feeder_terms import FeederLink
+from .leave_consent import CONSENT_TIMER, LeaveConsent, needed_leaving_nodes
 from .own_promise import OwnPromise
 from .restart_facts import RestartFacts
 
 DEPARTURE_TIMER = "node-departure"
-PROMISE_RECORDING_TIMER = "node-departure-recording"
-# The remaining nodes may lose quorum when this node leaves. They then promise a longer self-fencing time, so that they
-# can stop their services cleanly. Recording that needs this node's vote, so this node stays for up to this long.
-PROMISE_RECORDING_WAIT_NS = 3_000 * MILLISECOND
 
 
 class NodeDeparture(ManagerPart):
@@ -45,8 +45,16 @@ class NodeDeparture(ManagerPart):
     asked to stop.
     """
 
-    EVENTS = (ev.StopRequested, ev.EntryApplied, ev.EntryLost, ev.LeaveGranted, ev.QueueDrained)
-    TIMERS = (DEPARTURE_TIMER, PROMISE_RECORDING_TIMER)
+    EVENTS = (
+        ev.StopRequested,
+        ev.EntryApplied,
+        ev.EntryLost,
+        ev.LeaveGranted,
+        ev.QueueDrained,
+        group.ViewChanged,
+        group.EngineDied,
+    )
+    TIMERS = (DEPARTURE_TIMER, CONSENT_TIMER)
 
     def __init__(
         self,
@@ -58,6 +66,7 @@ class NodeDeparture(ManagerPart):
         arbitration_inputs: ArbitrationInputs,
         restart_facts: RestartFacts,
         own_promise: OwnPromise,
+        feeder_link: FeederLink,
     ) -> None:
         self._cluster = cluster
         self._outputs = outputs
@@ -66,9 +75,12 @@ class NodeDeparture(ManagerPart):
         self._arbitration_inputs = arbitration_inputs
         self._restart_facts = restart_facts
         self._own_promise = own_promise
+        self._feeder_link = feeder_link
+        self._consent = LeaveConsent(cluster, own_promise, feeder_link, arbitration_inputs.arbitration)
         self._has_requested_leave = False  # the cluster has been asked to let this node go
         self._awaits_release = False  # the shutdown request waits for the release from the promise
-        self._leave_deadline: int | None = None  # set once the node is let go: the latest time to leave, in ns
+        self._is_let_go = False  # the DC has let this node go in this view
+        self._has_reported_wait = False
         self._signal: entries.StopSignal | None = None  # the signal that asked for the stop
         # `is_stop_requested`: this manager was asked to stop. `has_left`: it was let go and has left.
         self.is_stop_requested = self.has_left = False
@@ -79,18 +91,29 @@ class NodeDeparture(ManagerPart):
                 self._on_stop_requested(event, moment.now)
             case ev.EntryApplied() | ev.EntryLost():
                 self._on_log_event(event, moment.now)
+            case group.ViewChanged() | group.EngineDied():
+                self._is_let_go = False
+                self._consent.forget_view()
             case ev.LeaveGranted():
-                self._leave_deadline = moment.now + PROMISE_RECORDING_WAIT_NS
-                self._leave_when_recorded(moment.now)
-                return () if self.has_left else [fx.SetTimer(name=PROMISE_RECORDING_TIMER, at=self._leave_deadline)]
-            case ev.QueueDrained() | ev.TimerFired() if self._leave_deadline is not None:
-                self._leave_when_recorded(moment.now)
+                self._on_leave_granted(moment.now)
             # `QueueDrained` means that the manager has no other work left
-            case ev.QueueDrained() if self._awaits_release:
-                self._request_shutdown(moment.now)
+            case ev.QueueDrained() if self._has_requested_leave or self._cluster.situation.needed_leaving_nodes:
+                self._advance(moment.now)
             case ev.TimerFired() if event.name == DEPARTURE_TIMER:
-                self._on_escalation_timeout()
+                self._on_escalation_timeout(moment.now)
         return ()
+
+    def _advance(self, now: int) -> None:
+        """Take the next step in the shutdown of this node or of other members."""
+        if self.has_left:
+            return
+        if self._awaits_release:
+            self._request_shutdown()
+        outputs = self._consent.advance(now) if self._cluster.situation.needed_leaving_nodes else []
+        if outputs:
+            self._outputs.enqueue(outputs)  # They must be sent before this node leaves.
+        elif self._is_let_go and not self._is_bound_by_services():
+            self._leave_with_consent(now)
 
     def _on_stop_requested(self, event: ev.StopRequested, now: int) -> None:
         """Begin the shutdown, or exit immediately if the request says so."""
@@ -106,22 +129,22 @@ class NodeDeparture(ManagerPart):
             self._leave_alone(now)
             return
         self._start_escalation_timer(now)
-        self._request_shutdown(now)
+        self._request_shutdown()
 
-    def _request_shutdown(self, now: int) -> None:
+    def _request_shutdown(self) -> None:
         """Log the shutdown request, unless the node must first be released from its promise."""
-        self._awaits_release = self._request_release(now)
+        self._awaits_release = self._request_release()
         if not self._awaits_release:
             request = entries.ShutdownAsked(
                 node=self._cluster.node, at=self._cluster.wall_time, signal=self._signal or msgspec.UNSET
             )
             self._outputs.enqueue([fx.SubmitEntry(entry=request)])
 
-    def _request_release(self, now: int) -> bool:
+    def _request_release(self) -> bool:
         """Ask for release from the promise if services will keep running. Return whether the node has to wait for that
         release.
         """
-        is_needed = self._own_promise.is_bound(now) and bool(self.unmanaged_services())
+        is_needed = self._is_bound_by_services() and bool(self.unmanaged_services())
         self._own_promise.is_leaving_with_services |= is_needed
         return is_needed
 
@@ -183,9 +206,12 @@ class NodeDeparture(ManagerPart):
         escalation_ms = self._cluster.options.shutdown_escalation_ms
         self._outputs.emit(fx.SetTimer(name=DEPARTURE_TIMER, at=now + escalation_ms * MILLISECOND))
 
-    def _on_escalation_timeout(self) -> None:
-        """Leave although the cluster has not let this node go in time."""
+    def _on_escalation_timeout(self, now: int) -> None:
+        """Leave although the cluster has not let this node go in time, or a member has not consented."""
         self._outputs.report("critical", "departure-late")
+        if self._is_let_go and not self._is_bound_by_services():
+            self._leave(now)
+            return
         self._outputs.emit(self._restart_facts.save_at_exit(is_expected=False))
         self._outputs.emit(fx.StopNode(mode="left", cause="the cluster did not let this node go in time"))
 
@@ -196,50 +222,50 @@ class NodeDeparture(ManagerPart):
         view change, it is submitted again, unless the send queue was full.
         """
         entry = event.entry
+        if self._cluster.promises.records:
+            self._consent.on_log_event(event, now)
         if not isinstance(entry, entries.ShutdownAsked) or entry.node != self._cluster.node:
             return
         if isinstance(event, ev.EntryApplied):
             self._start_escalation_timer(now)
-            self._request_release(now)
+            self._request_release()
             if self._is_without_a_dc():
                 self._leave_alone(now)
         elif self.is_stop_requested and event.cause != QUEUE_FULL_CAUSE:
             self._outputs.enqueue([fx.SubmitEntry(entry=entry)])
 
-    def _leave_when_recorded(self, now: int) -> None:
-        """Leave once the promises that this node waits for are recorded, or when `PROMISE_RECORDING_WAIT_NS` have
-        passed since it was let go.
-        """
-        if self._leave_deadline is not None and (
-            now >= self._leave_deadline
-            or not (self._own_promise.must_stay_for_other_member(now) or self._awaits_departure_record(now))
-        ):
-            self._leave_deadline, self.has_left = None, True
+    def _on_leave_granted(self, now: int) -> None:
+        """Leave at once, unless this node must be released first or its vote may be needed."""
+        self._is_let_go = True
+        if self._is_bound_by_services():
+            self._own_promise.is_leaving_with_services = True
+        elif not needed_leaving_nodes(self._cluster):
             self._leave(now)
+            return
+        self._start_escalation_timer(now)  # An earlier manager of this node may have made the request.
 
-    def _awaits_departure_record(self, now: int) -> bool:
-        """Return whether this node must wait until a majority of the voters has recorded that it leaves.
+    def _is_bound_by_services(self) -> bool:
+        """Return whether this node would break its promise by leaving now.
 
-        This applies only if the node never announced a promise, so that the others assume one from the cluster options.
-        The majority may include an arbiter (an external tie-breaker).
-        """
-        return not self._cluster.promises.is_stated and self._is_still_bound(now)
-
-    def _is_still_bound(self, now: int) -> bool:
-        """Return whether the promise still binds a node that has been let go.
-
-        A promise that the node never announced ends with the shutdown request, unless the node leaves services running.
+        Without quorum it cannot be released. It may still leave if the feeder would not reset it for its services.
         """
         return (
-            self._cluster.promises.is_stated or self._own_promise.is_leaving_with_services
-        ) and self._own_promise.is_bound(now)
+            self._own_promise.is_bound()
+            and bool(self._executor.active_services())
+            and (self._cluster.situation.rights.quorate or self._feeder_link.is_serving)
+        )
+
+    def _leave_with_consent(self, now: int) -> None:
+        awaited_members = self._consent.awaited_members(now)
+        if not awaited_members:
+            self._leave(now)
+        elif not self._has_reported_wait and self._cluster.node not in awaited_members:
+            self._has_reported_wait = True
+            self._outputs.report("notice", "departure-waits", nodes=" ".join(awaited_members))
 
     def _leave(self, now: int) -> None:
-        """Leave the cluster.
-
-        Reboot instead if services still run and the other nodes may rely on this node's promise.
-        """
-        is_bound = self._is_still_bound(now)
+        """Leave the cluster, and disarm the watchdog."""
+        self.has_left = True
         self._outputs.emit(
             *self._arbitration_inputs.release_grants(now, is_serving=bool(self._executor.active_services()))
         )
@@ -249,16 +275,6 @@ class NodeDeparture(ManagerPart):
         # These services are left running, and the other nodes remember them. The watchdog must not reset the node for
         # them.
         running_services = " ".join(self._executor.active_services())
-        # `hellos` has the members of the current membership
-        majority_knows = self._cluster.electorate.has_majority(tuple(self._cluster.log.hellos))
-        if running_services and is_bound and not majority_knows:
-            self._outputs.emit(
-                fx.StopNode(
-                    mode="reboot",
-                    cause=f"this node leaves while {running_services} runs, and the others count on its promise",
-                )
-            )
-            return
         if running_services:
             self._outputs.emit(*self._own_promise.withdraw())
         cause = f"let go by the DC; {running_services} runs on" if running_services else "emptied and let go by the DC"

@@ -243,6 +243,11 @@ class FeederLink(ManagerPart):
         )
 
     @property
+    def is_serving(self) -> bool:
+        """Whether the feeder's last terms have this node reset when its promise expires."""
+        return self._terms is None or self._terms.is_serving
+
+    @property
     def _uses_pings(self) -> bool:
         """Whether renewals come from pings through the log, which is the case with Corosync."""
         return self._settings.running_engine == "corosync"

@@ -152,6 +152,7 @@ class Manager:
             arbitration_inputs=self.arbitration_inputs,
             restart_facts=self.restart_facts,
             own_promise=self.own_promise,
+            feeder_link=self.feeder_link,
         )
         page = StatusReplyBuilder(
             cluster,
@@ -477,6 +478,9 @@ class Manager:
             # values that a restarted manager must know
             saved_values = (self.settings.engine_change_until, self.promise_records.serving_since_term)
             self._route(_DRAINED, now)
+            if self.departure.has_left:
+                self._outputs.inner_queue.clear()
+                return False
             if (self.settings.engine_change_until, self.promise_records.serving_since_term) != saved_values:
                 # If the manager restarts during an engine change, it must not consider the other nodes lost.
                 self.restart_facts.save()
@@ -509,7 +513,8 @@ class Manager:
         root = self._cluster.state.cib.root
         # Quorum may be undecided, for example while an arbiter has not answered. `have-quorum` is then 1.
         is_undecided = situation.rights.is_decision_pending and not situation.rights.are_voters_disputed
-        root.set("have-quorum", "1" if situation.rights.quorate or is_undecided else "0")
+        has_quorum = (situation.rights.quorate or is_undecided) and not situation.is_quorum_ending
+        root.set("have-quorum", "1" if has_quorum else "0")
         if situation.dc is not None:
             root.set("dc-uuid", str(self._cluster.state.record(situation.dc).id))
         elif "dc-uuid" in root.attrib:

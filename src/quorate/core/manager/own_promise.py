@@ -47,6 +47,7 @@ from .settings import SettingsTracker
 
 RETRY_TIMER = "promise-retry"
 RETRY_NS = 200 * MILLISECOND  # the delay before a statement that the log has lost is sent again
+_LEFT_SERVING, _OTHERS_SHUT_DOWN = Promise(reason="left-serving"), Promise(reason="others-shut-down")
 
 
 class OwnPromise(ManagerPart):
@@ -76,6 +77,8 @@ class OwnPromise(ManagerPart):
         self._retry_at = 0
         # the node is about to leave with running services, so it asks to promise nothing
         self.is_leaving_with_services = False
+        # How the promise is weakened in this view, because leaving nodes are about to take quorum with them.
+        self._is_spared_when_idle = self._is_withdrawn = False
 
     @property
     def requested_promise(self) -> Promise:
@@ -88,6 +91,7 @@ class OwnPromise(ManagerPart):
                 self._cluster.feeder_report = event.report
             case group.ViewChanged() | group.EngineDied():
                 self._statement = None
+                self._is_spared_when_idle = self._is_withdrawn = False
             case ev.EntryApplied(is_own=True) if event.entry == self._statement:
                 self._is_statement_applied = True
             case ev.EntryLost() if event.entry == self._statement:
@@ -97,55 +101,27 @@ class OwnPromise(ManagerPart):
                 return self._advance(moment.now)
         return ()
 
-    def is_bound(self, now: int) -> bool:
+    def is_bound(self) -> bool:
         """Return whether a later partition could still rely on this node's promise if the node left now with running
         services.
 
-        A stated promise ends when a new statement is recorded. An assumed one ends when the node leaves, provided that
-        a majority of the votes will know that it left. (`log.hellos` has the current members.)
-        """
-        cluster, table = self._cluster, self._cluster.promises
-        if not table.binding_promise.off_ms or cluster.log.members_older_than(PROMISES):
-            return False
-        if table.is_stated:
-            return True
-        return not self._records.is_known_to_majority(cluster.log.hellos, now) and not self._is_last_before_quorum_loss(
-            cluster.node
-        )
-
-    def must_stay_for_other_member(self, now: int) -> bool:
-        """Return whether this node, which is shutting down, should stay for another member.
-
-        If the shutdowns will cost a remaining member its quorum, that member first withdraws its promise, so that it
-        has time to stop its services cleanly. It needs this node's vote to record that.
+        A release without promises cannot read a withdrawal. With such a member, the shutdown itself ends the promise,
+        provided that a partition with quorum commits it.
         """
         cluster = self._cluster
-        if not self._records.is_in_use or not cluster.situation.rights.quorate:
+        if cluster.log.members_older_than(PROMISES) and cluster.situation.rights.quorate:
             return False
-        for name in cluster.situation.online:
-            record = cluster.promises.records.get(name)
-            if (
-                record is None
-                or record.is_assumed
-                or cluster.state.record(name).leaving
-                or not self._is_last_before_quorum_loss(name)
-            ):
-                continue
-            if record.promise.off_ms or self._records.is_unrecorded(name, now):
-                return True
-        return False
+        return cluster.promises.binding_promise.off_ms > 0
 
-    def _is_last_before_quorum_loss(self, node: str) -> bool:
-        """Return whether so many nodes are shutting down that quorum now depends on `node`.
+    def spare_when_idle(self, now: int) -> list[ManagerOutput]:
+        """Ask not to be reset without a service, because quorum is about to end."""
+        was_spared, self._is_spared_when_idle = self._is_spared_when_idle, True
+        return [] if was_spared else self._advance(now)
 
-        Three conditions must hold. `node` has no quorum alone. Some other nodes have shut down or are about to. The
-        rest of the cluster, without those nodes and without `node`, has no quorum.
-        """
-        electorate = self._cluster.electorate
-        if electorate.count_votes((node,)) + electorate.arbiter_votes >= electorate.needed_votes:
-            return False
-        shut_down_nodes = [name for name in electorate.votes if name != node and self._records.is_shut_down(name)]
-        return bool(shut_down_nodes) and electorate.denies_others_quorum((node, *shut_down_nodes))
+    def withdraw_for_quorum_loss(self, now: int) -> list[ManagerOutput]:
+        """Ask to promise nothing, because quorum is about to end. The next view with quorum restores the promise."""
+        was_withdrawn, self._is_withdrawn = self._is_withdrawn, True
+        return [] if was_withdrawn else self._advance(now)
 
     def withdraw(self) -> list[fx.Effect]:
         """Drop this node's promise, because it leaves with running services. The other nodes infer that from its
@@ -154,7 +130,7 @@ class OwnPromise(ManagerPart):
         if not self._records.is_in_use:
             return []
         table = self._cluster.promises
-        table.binding_promise, table.is_stated, self._desired_promise = Promise(reason="left-serving"), False, NOTHING
+        table.binding_promise, table.is_stated, self._desired_promise = _LEFT_SERVING, False, NOTHING
         return self._records.save()
 
     def _advance(self, now: int) -> list[ManagerOutput]:
@@ -162,16 +138,7 @@ class OwnPromise(ManagerPart):
         cluster, table = self._cluster, self._cluster.promises
         record = table.records.get(cluster.node)
         outputs: list[ManagerOutput] = []
-        if (
-            self.is_leaving_with_services
-            and table.binding_promise.off_ms
-            and not table.is_stated
-            and cluster.situation.rights.quorate
-        ):
-            outputs += self._records.open_lineage(cluster.log.hellos, now)
-        if record is None or (
-            cluster.state.record(cluster.node).leaving and not (self.is_leaving_with_services and table.is_stated)
-        ):
+        if record is None or (cluster.state.record(cluster.node).leaving and not self.is_leaving_with_services):
             return outputs
         previous_promise = table.binding_promise
         # The members may remember a promise that this node stated and then lost with its disk. It is still binding.
@@ -212,9 +179,9 @@ class OwnPromise(ManagerPart):
         """Take the next step towards the promise that the options ask for."""
         cluster, table = self._cluster, self._cluster.promises
         desired_value, assumed_value = self._choose_promises(now)
-        # `failover-time=compatible` asks for assumed promises
-        is_compatible = cluster.options.failover_time_ms == COMPATIBLE
-        if not table.is_stated and (is_compatible or not self._all_voters_support_promises()):
+        # An assumed promise is withdrawn like any other: by a statement that a majority records.
+        is_compatible = self._wants_assumed_promise() and desired_value not in (_LEFT_SERVING, _OTHERS_SHUT_DOWN)
+        if is_compatible and not table.is_stated:
             return []
         # A member of an older release could not read a statement, and waits only for the assumed time.
         if cluster.log.members_older_than(PROMISES):
@@ -253,6 +220,22 @@ class OwnPromise(ManagerPart):
         self._is_statement_sent = True
         return [fx.SubmitEntry(entry=self._statement)]
 
+    def _wants_assumed_promise(self) -> bool:
+        """Return whether the options ask for assumed promises, or a voter may not be able to read a stated one.
+
+        A node that has already stated a promise goes on doing so. One that has only withdrawn it does not.
+        """
+        if self._cluster.options.failover_time_ms == COMPATIBLE:
+            return True
+        table = self._cluster.promises
+        if table.is_stated and table.binding_promise.reason not in (
+            "assumed",
+            _LEFT_SERVING.reason,
+            _OTHERS_SHUT_DOWN.reason,
+        ):
+            return False
+        return not self._all_voters_support_promises()
+
     def _all_voters_support_promises(self) -> bool:
         """Return whether every voter is known to run a release that supports promises."""
         records = self._cluster.promises.records
@@ -265,15 +248,17 @@ class OwnPromise(ManagerPart):
         then extended, so that the node does not self-fence during the switch.
         """
         cluster = self._cluster
-        key = (cluster.configuration_cache_key(), self._records.version, self._is_last_before_quorum_loss(cluster.node))
+        key = (cluster.configuration_cache_key(), self._records.version)
         if key != self._choice_cache[0]:
             desired = desired_promise(cluster.state.cib, cluster.options, cluster.timing, cluster.node)
-            if desired.off_ms and key[-1]:
-                desired = Promise(reason="others-shut-down")
             self._choice_cache = (key, desired, self._records.assumed_promise_of(cluster.node))
         _, desired, assumed = self._choice_cache
         if desired.off_ms and self.is_leaving_with_services:
-            desired = Promise(reason="left-serving")
+            desired = _LEFT_SERVING
+        elif desired.off_ms and self._is_withdrawn:
+            desired = _OTHERS_SHUT_DOWN
+        elif self._is_spared_when_idle:
+            desired = msgspec.structs.replace(desired, resets_when_idle=False)
         if desired.off_ms and now < self._settings.engine_change_until:
             desired = msgspec.structs.replace(
                 desired, off_ms=desired.off_ms + CHANGE_GRACE_NS // MILLISECOND, reason="engine-change"

@@ -41,7 +41,6 @@ from quorate.core.replication.apply import SELF_FENCING_DEVICE
 from quorate.core.replication.establish import SyncPlan
 from quorate.model import entries
 from quorate.model.cib.holdings import possibly_active_resources
-from quorate.model.cib.status import get_attribute
 from quorate.model.engine import group
 from quorate.model.entries import MAJORITY_STEP, PROMISES
 from quorate.model.promises import Promise, PromiseRecord
@@ -82,7 +81,6 @@ class PromiseRecords(ManagerPart):
         self._stored_indexes: dict[str, int] = {}  # by member: up to which index it has the promises on disk
         self._acknowledged_index = 0  # up to which index this node has reported them as stored
         self._is_opening_lineage = False  # a `LineageOpened` entry has been submitted in this view
-        self._leaving_members: set[str] = set()  # members that have asked to shut down
 
     def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         match event:
@@ -137,13 +135,6 @@ class PromiseRecords(ManagerPart):
     def is_unrecorded(self, node: str, now: int) -> bool:
         """Return whether the node has stated a promise in this view that is not recorded yet."""
         return node in self._statement_indexes and not self.is_recorded(node, now)
-
-    def is_shut_down(self, node: str) -> bool:
-        """Return whether the node has left cleanly, or has asked to."""
-        return node in self._leaving_members or self._cluster.state.presence(node) in (
-            Presence.LEFT,
-            Presence.LEFT_WITH_SERVICES,
-        )
 
     def is_known_to_majority(self, nodes: Collection[str], now: int) -> bool:
         """Return whether every later quorate partition is certain to know what these members have on disk.
@@ -246,8 +237,6 @@ class PromiseRecords(ManagerPart):
                 "maintenance",
             ):
                 self.version += 1
-            case entries.ShutdownAsked():
-                self._leaving_members.add(entry.node)
             case entries.PromisesStored():
                 self._stored_indexes[entry.node] = entry.index
             # the DC has declared that the wait for an absent node's promise is over
@@ -256,7 +245,10 @@ class PromiseRecords(ManagerPart):
             case entries.FenceResult(confirmed=True) if entry.device in (SELF_FENCING_DEVICE, WATCHDOG_DEVICE):
                 cluster.promises.record_expiry(entry.target, self._current_term())
             case entries.ShutdownDone() if self.is_in_use and possibly_active_resources(cluster.state.cib, entry.node):
-                self._record_assumed_promise(entry.node, Promise(reason="left-serving"))
+                # A stated withdrawal stays. An assumed one would follow the options again after a change of the view.
+                record = cluster.promises.records.get(entry.node)
+                if record is None or record.is_assumed or record.promise.off_ms:
+                    self._record_assumed_promise(entry.node, Promise(reason="left-serving"))
 
     def _current_term(self) -> QuorumTerm:
         """Return the current term, a pair of numbers that identifies this period of quorum.
@@ -278,11 +270,6 @@ class PromiseRecords(ManagerPart):
         if not self._are_tables_merged and (plan := cluster.log.plan) is not None:
             self._are_tables_merged = True
             outputs += self._merge(plan)
-            self._leaving_members = {
-                name
-                for name in cluster.log.hellos
-                if get_attribute(cluster.state.cib, name, "shutdown") not in (None, "0")
-            }
         if cluster.situation.synced:
             self._assume_for_members()
             self._trust_lineage(now)

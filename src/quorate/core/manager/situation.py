@@ -29,6 +29,7 @@ from quorate.model.ids import SECOND
 
 from .arbitration_inputs import ArbitrationInputs
 from .cluster import ClusterKnowledge, OutputCollector, initial_situation
+from .leave_consent import has_quorum_without, needed_leaving_nodes
 from .waiting_for import are_all_voters_accounted_for
 from .watchdog_waits import WatchdogWaits
 
@@ -82,6 +83,9 @@ def current_situation(
     )
     expiries = watchdog_waits.expiries(granted_rights, now)
     unproven_nodes = watchdog_waits.unproven_nodes(expiries)
+    leaving_nodes = (
+        needed_leaving_nodes(cluster) if granted_rights.quorate or granted_rights.is_decision_pending else ()
+    )
     return ev.ClusterSituation(
         view=replica.view,
         synced=True,
@@ -101,6 +105,10 @@ def current_situation(
         has_exclusive_fencing=granted_rights.quorate
         and not electorate.allows_dual_quorum
         and granted_rights.policy != "ignore",
+        needed_leaving_nodes=leaving_nodes,
+        is_quorum_ending=bool(leaving_nodes)
+        and policy == "stop"
+        and not has_quorum_without(cluster, leaving_nodes, electorate.arbiter_votes),
         postponed_nodes=arbitration_inputs.postponed_nodes(now),
         # how long this partition waits for each lost node's promise to expire
         self_fence_waits_ms=tuple((expiry.node, expiry.wait_ms) for expiry in expiries),

@@ -202,6 +202,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "departure-late": (
         "The cluster did not approve this node's shutdown within shutdown-escalation: it shuts down anyway",
     ),
+    "departure-waits": ("This node keeps its vote until these nodes can do without it: {nodes}",),
     "no-view": ("No membership for {after_s} s: this node stops its services",),
     "wire-wrong-key": (
         "A packet from {source} on link {link} was not made with this node's key; copy the key file (/etc/quorate/authkey) from the node "

@@ -191,7 +191,7 @@ def grant_is_record() -> list[Any]:
     recipes="lock-lapse",
 )
 def leaves_unreleased() -> list[Any]:
-    return [mock.patch.object(OwnPromise, "is_bound", lambda self, now: False)]
+    return [mock.patch.object(OwnPromise, "is_bound", lambda self: False)]
 
 
 @mutant(

@@ -1,0 +1,200 @@
+"""A planned stop resets nobody, ends, and withdraws a promise only if a service keeps running."""
+
+import itertools
+import random
+from unittest import mock
+
+import pytest
+
+from quorate.core.arbitration.machine import Arbitration
+from quorate.core.manager import situation
+from quorate.core.manager.leave_consent import LeaveConsent
+from quorate.core.manager.own_promise import OwnPromise
+from quorate.core.promises.table import decode_table
+from quorate.model import entries
+from quorate.model.ids import SECOND
+from quorate.simulation.faults.nodes import SlowStops
+
+from .regressions import assert_catches
+from .schedules import SERVICE, Schedule
+
+
+class Stops(Schedule):
+    """A cluster whose service on n1 needs longer to stop than n1 has promised."""
+
+    def __init__(self, recipe, size, *, is_managed=True, engine="views", **options):
+        super().__init__(recipe, size, engine=engine, **options)
+        SlowStops(stop_ns=15 * SECOND).inject(self.cluster)
+        if not is_managed:
+            self.cluster.set_managed("n1", SERVICE, "false")
+            self.wait(1)
+
+    def stop(self, *names, gap_s=0, wait_s=35):
+        for name in names:
+            self.cluster.nodes[name].ask_to_stop()
+            self.wait(gap_s)
+        self.wait(wait_s)
+        assert not self.reset and not self.fenced, "a node was reset"
+        assert all(node.machine.boot_count == 1 for node in self.cluster.nodes.values()), "a node was reset"
+        assert all(self.cluster.nodes[name].has_departed for name in names), "a stop hangs"
+
+    def reboot(self, *names):
+        for name in names:
+            self.cluster.nodes[name].power_off()
+            self.cluster.nodes[name].boot()
+
+    def stored_table(self, name):
+        return decode_table(self.cluster.nodes[name].machine.disk.self_fencing_promises)
+
+
+def test_leaving_nodes_keep_their_votes_until_the_services_have_stopped():
+    mutant = mock.patch.object(LeaveConsent, "awaited_members", return_value=())
+    assert_catches(mutant, lambda: Stops("majority-lapse", 3).stop("n3", "n2", "n1", gap_s=1), "a node was reset")
+
+
+def test_the_last_node_stops_its_services_and_keeps_its_promise():
+    def scenario():
+        stops = Stops("majority-lapse", 3)
+        stops.stop("n3", "n2", gap_s=1)
+        stops.cluster.nodes["n1"].power_off()
+        stops.reboot("n2", "n3")
+        stops.wait_for_failover(longest_s=40)
+
+    assert_catches(mock.patch.object(situation, "has_quorum_without", return_value=True), scenario, "no failover")
+
+
+def test_a_node_that_is_reset_even_when_idle_gives_up_only_that():
+    def scenario():
+        stops = Stops("watchdog", 3)
+        stops.stop("n3", "n2", wait_s=90)
+        assert stops.stored_table("n2").records["n1"].promise.off_ms, "no promise"
+
+    assert_catches(mock.patch.object(OwnPromise, "spare_when_idle", return_value=[]), scenario, "no promise")
+
+
+def test_an_unmanaged_service_outlives_quorum_and_the_promise_returns_with_quorum():
+    def scenario():
+        stops = Stops("majority-lapse", 3, is_managed=False)
+        stops.stop("n3", "n2", gap_s=1, wait_s=15)
+        stops.reboot("n2")
+        stops.wait(5)
+        assert stops.owners == ["n1"] and stops.stored_table("n2").records["n1"].promise.reason == "auto"
+
+    assert_catches(mock.patch.object(OwnPromise, "withdraw_for_quorum_loss", return_value=[]), scenario, "hangs")
+
+
+def test_the_standby_of_a_pair_stops_just_after_the_active_node_has_lost_the_arbiter():
+    def scenario():
+        stops = Stops("lock-lapse", 2)
+        stops.cut_from_arbiters("n1")
+        stops.stop("n2")
+
+    assert_catches(mock.patch.object(Arbitration, "answering_votes", return_value=(1, True)), scenario, "was reset")
+
+
+def test_a_pair_whose_arbiter_answers_keeps_its_service_and_its_promise():
+    def scenario():
+        stops = Stops("lock-lapse", 2)
+        stops.stop("n2", wait_s=5)
+        assert stops.owners == ["n1"]
+        stops.cluster.nodes["n1"].power_off()
+        stops.reboot("n2")
+        stops.wait_for_failover(longest_s=40)
+
+    assert_catches(mock.patch.object(Arbitration, "answering_votes", return_value=(0, True)), scenario, "no failover")
+
+
+def test_a_stop_that_outlasts_the_escalation_time_of_the_leaving_nodes_resets_nobody():
+    stops = Stops("majority-lapse", 3)
+    stops.cluster.set_option("n1", "shutdown-escalation", "4s")
+    stops.wait(1)
+    stops.stop("n3", "n2", wait_s=20)
+
+
+def test_a_node_leaves_at_the_escalation_time_although_a_member_never_consents():
+    stops = Stops("majority-lapse", 3)
+    stops.cluster.set_option("n1", "shutdown-escalation", "20s")
+    stops.wait(1)
+    with mock.patch.object(LeaveConsent, "advance", return_value=[]):
+        stops.stop("n3", "n2", gap_s=1)
+    assert ("n2", "departure-late") in stops.reports
+
+
+def test_no_consent_is_sent_to_an_earlier_release(monkeypatch):
+    monkeypatch.setattr(entries, "RULES", entries.WATCHDOGS - 1)
+    with mock.patch.object(entries, "encode", wraps=entries.encode) as encode:
+        Stops("majority-lapse", 3).stop("n3", "n2", wait_s=20)
+    sent = {type(call.args[1]) for call in encode.call_args_list}
+    assert entries.ShutdownDone in sent and entries.LeaveConsented not in sent
+
+
+def check_cut_while_leaving(after_s, failover_time):
+    """Stop n3, and then n1 under its unmanaged service. Cut n1 off, and let n2 and n3 manage the service again."""
+    stops = Stops("majority-lapse", 3, is_managed=False, failover_time=failover_time)
+    stops.stop("n3", wait_s=1)
+    stops.cluster.nodes["n1"].ask_to_stop()
+    stops.wait(after_s)
+    stops.isolate("n1")
+    stops.reboot("n3")
+    stops.wait(60)
+    stops.cluster.set_managed("n2", SERVICE, "true")
+    stops.wait(10)
+    assert len(stops.owners) == 1, "two-owners"
+
+
+def test_an_assumed_promise_binds_a_leaving_node_until_its_withdrawal_is_recorded():
+    mutant = mock.patch.object(OwnPromise, "is_bound", return_value=False)
+    assert_catches(mutant, lambda: check_cut_while_leaving(0, "compatible"), "two-owners")
+
+
+def test_withdrawing_an_assumed_promise_does_not_prevent_a_downgrade():
+    stops = Stops("majority-lapse", 3, is_managed=False, failover_time="compatible")
+    stops.stop("n1", wait_s=2)
+    assert not stops.stored_table("n1").forbids_downgrade
+    stops.cluster.nodes["n1"].start_software()
+    stops.wait(5)
+    record = stops.stored_table("n2").records["n1"]
+    assert record.is_assumed and record.promise.off_ms and not stops.stored_table("n1").forbids_downgrade
+
+
+def test_a_service_that_is_blocked_by_a_failed_stop_holds_up_no_other_node():
+    stops = Stops("majority-lapse", 3)
+    stops.cluster.set_stop_timeout("n1", SERVICE, "2s")
+    stops.wait(1)
+    stops.stop("n3", "n2", wait_s=25)
+    assert stops.owners == ["n1"]
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("failover_time", ["auto", "compatible"])
+@pytest.mark.parametrize("after_ms", [1, 2, 4, 8, 15, 30, 60, 120, 250])
+def test_a_cut_at_any_moment_of_a_leave_gives_one_owner(after_ms, failover_time):
+    check_cut_while_leaving(after_ms / 1_000, failover_time)
+
+
+CLUSTERS = [
+    *itertools.product(("majority-lapse", "majority-dead-device", "watchdog"), (3, 4, 5)),
+    *itertools.product(("lock-lapse", "disk-lapse", "lock-feeder", "lock-dead-device"), (2,)),
+    ("four-lock", 4),
+]
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("seed", range(280))
+def test_nodes_stop_in_any_order(seed):
+    rng = random.Random(seed)
+    recipe, size = CLUSTERS[seed % len(CLUSTERS)]
+    is_managed = rng.random() < 0.6
+    stops = Stops(
+        recipe,
+        size,
+        is_managed=is_managed,
+        seed=seed,
+        engine=rng.choice(("views", "views", "heartbeat", "corosync")),
+        failover_time=rng.choice(("auto", "auto", "compatible")),
+    )
+    names = sorted(stops.cluster.nodes)
+    stops.cut_from_arbiters(*rng.choice(([], [], names, names[:1], names[1:])))
+    leaving_nodes = rng.sample(names, rng.choice((size, size - 1)))
+    stops.stop(*leaving_nodes, gap_s=rng.choice((0, 0.005, 0.03, 0.2, 2, 20)), wait_s=80)
+    assert is_managed or stops.owners == ["n1"]
