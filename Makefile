@@ -91,6 +91,8 @@ help-all:
 	@echo "make soak-migration  virtual machines go from Pacemaker to quorate and back (ONLY=\"postgres nfs diskless disk three-disks\")"
 	@echo "make soak-storage  the same ROUNDS=20 times, also with NFS and lost disks, and an hour of changes among faults (CASES=aged: one case)"
 	@echo "make soak-watchdog  no fence device, virtual machines with softdog: ROUNDS=20 power cuts and cable cuts, then MINUTES=60 of load (ONLY=\"three lock disk\")"
+	@echo "make soak-watchdog-upgrade  a pair with watchdogs and a lock service is upgraded under a client, and goes back"
+	@echo "make watchdog-drivers  CUTS=5 cuts of a QEMU machine with each emulated watchdog: its reset must come first (ONLY=\"i6300esb tco ipmi\" JOBS=3)"
 	@echo "make recipe-no-fence-device  run that recipe and its two variants from the manual, in namespaces"
 	@echo "make demo-libvirt  a libvirt guest on two machines with systemd: live migration, fencing and a power cut; needs root"
 	@echo "make bundles-podman  test services inside bundles with real podman, in a locally built image"
@@ -205,6 +207,15 @@ recipe-no-fence-device: .venv/.ready packages
 
 soak-watchdog: .venv/.ready
 	@$(PYTHON) -m tests.machines.watchdog --rounds $(or $(ROUNDS),20) --busy-minutes $(or $(MINUTES),60) $(ONLY)
+
+.PHONY: soak-watchdog-upgrade watchdog-drivers
+soak-watchdog-upgrade: .venv/.ready packages
+	@$(BIN)/pytest -m soak tests/cluster/test_promises.py
+
+watchdog-drivers: .venv/.ready packages
+	@sh tests/machines/packages.sh qemu
+	@$(PYTHON) -Pm compileall -q src/quorate
+	@$(PYTHON) -m tests.machines.watchdog_drivers $(if $(ONLY),--only $(ONLY)) $(if $(CUTS),--cuts $(CUTS)) $(if $(JOBS),--jobs $(JOBS))
 
 bundles-podman: deb packages
 	@mkdir -p build && sh tests/machines/bundle_image.sh "$$(ls -t dist/quorate_*.deb | head -1)" build/bundle-image.tar

@@ -3,6 +3,7 @@
 # packages.sh managers: ensure that it has the real dnf and zypper, for the tests of `quorate update`.
 # packages.sh ansible: ensure that it has ansible-core.
 # packages.sh machines: ensure that it can build the virtual machines of `make demo-confinement`.
+# packages.sh qemu: ensure that it can build and run the virtual machines of `make watchdog-drivers`.
 # packages.sh modules: ensure that it has modprobe, with which `make defects` looks for kernel modules.
 # packages.sh keepalived: ensure that it has keepalived, besides what the lab's nodes need.
 # packages.sh parity: ensure that it has the peers of `make parity`, besides what the lab's nodes need.
@@ -43,6 +44,8 @@ need_peers() {
     need pacemakerd pacemaker pacemaker pacemaker -
     need /usr/sbin/crm_mon pacemaker-cli-utils pacemaker-cli pacemaker-cli -
     need /usr/sbin/crm crmsh - crmsh -
+    need corosync-qdevice corosync-qdevice corosync-qdevice corosync-qdevice -
+    need corosync-qnetd corosync-qnetd corosync-qnetd corosync-qnetd -
     need /usr/sbin/sbd sbd sbd sbd -
     need keepalived keepalived keepalived keepalived keepalived
     need /usr/sbin/fence_ipmilan fence-agents fence-agents-all fence-agents -
@@ -65,8 +68,6 @@ need_all() { # Some of these tests have Debian's paths.
     need_peers
     need_booth
     need pcs pcs pcs - -
-    need corosync-qdevice corosync-qdevice corosync-qdevice corosync-qdevice -
-    need corosync-qnetd corosync-qnetd corosync-qnetd corosync-qnetd -
     need ipmi_sim openipmi - - -
     need ipmitool ipmitool ipmitool ipmitool ipmitool
     need etcd etcd-server - - -
@@ -120,6 +121,12 @@ elif [ "$engine" = emulators ]; then
     need virsh libvirt-clients - - -
     need libvirtd libvirt-daemon - - -
     need /usr/lib/python3/dist-packages/libvirt.py python3-libvirt - - -
+elif [ "$engine" = qemu ]; then
+    need qemu-system-x86_64 qemu-system-x86 - - -
+    need /usr/share/doc/busybox-static busybox-static - - -
+    need depmod kmod - - -
+    need zstd zstd - - -
+    need mkfs.ext4 e2fsprogs - - -
 elif [ "$engine" = machines ]; then
     need mmdebstrap mmdebstrap - - -
     need mkfs.ext4 e2fsprogs - - -

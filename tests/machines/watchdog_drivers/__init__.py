@@ -1,0 +1,1 @@
+"""Tests the kernel's watchdog drivers against the devices that QEMU emulates: `make watchdog-drivers`."""
