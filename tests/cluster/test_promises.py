@@ -8,7 +8,6 @@ import itertools
 import json
 import subprocess
 import time
-from pathlib import Path
 
 import pytest
 
@@ -16,12 +15,19 @@ from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, StackError
 from quorate.lab.stacks.quorate import BIN
+from tests import REPO_ROOT
 from tests.machines.nemesis import machines
-from tests.machines.nemesis.machines import SERVICE, SETTINGS
+from tests.machines.nemesis.machines import LOCK_PORTS, SERVICE, SETTINGS
 from tests.machines.nemesis.recipes import RECIPES
+
+from .third_party import THIRD
 
 pytestmark = pytest.mark.namespaces
 OLD = "f90bde2e"  # the last release without promises
+WITH_PROMISES = "cea87e147"  # the last release whose watchdogs need stonith-enabled=false
+FENCING_DISABLED = RECIPES["lock-lapse-disabled"]
+INSTALLED = "/var/lib/installed"  # On each machine, this links to the files of a release.
+INSTALLED_PYTHON = f"PYTHONPATH={INSTALLED}/src exec {BIN}/python -Pm"
 NODES = ("n1", "n2")
 START = "/etc/quorate/start"
 NEW_START = f"exec {BIN}/quorate run --config {SETTINGS}\n"
@@ -65,6 +71,20 @@ class Pair:
         )
         self.settle()
 
+    def install(self, machine, release):
+        """Replace a machine's files and processes, as the package does."""
+        self.lab.run(machine, ["ln", "-sfn", str(release), INSTALLED])
+        if machine == THIRD:
+            self.lab.power_off(THIRD)
+            self.lab.power_on(THIRD)
+            return
+        daemons = ("quorated", "quorate.host.watchdog.feeder")
+        former = {daemon: set(self.lab.pids(machine, daemon)) for daemon in daemons}
+        self.lab.run(machine, ["sh", "-c", f"{INSTALLED_PYTHON} quorate.command reload"], timeout=PATIENCE_S)
+        self.settle()
+        for daemon, pids in former.items():
+            assert pids and pids.isdisjoint(self.lab.pids(machine, daemon)), daemon
+
     def fail_over(self):
         """Cut the active node off until the other one serves."""
         active, standby = self.settle()
@@ -88,11 +108,13 @@ class Pair:
 
 
 @contextlib.contextmanager
-def started(start=NEW_START, keep_paths=()):
-    stack, recipe = QuorateStack(), RECIPES["lock-lapse"]
+def started(start=NEW_START, keep_paths=(), recipe=RECIPES["lock-lapse"], lock_start=""):
+    stack = QuorateStack()
     if problem := stack.missing_prerequisite():
         pytest.skip(problem)
     plan = machines.plan_lab(recipe)
+    if lock_start:
+        plan = dataclasses.replace(plan, node_boot={THIRD: (("/bin/sh", "-c", lock_start),)})
     files, keep_paths = {**plan.files, START: (start, 0o644)}, (*plan.keep_paths, *keep_paths)
     with Laboratory(dataclasses.replace(plan, boot=(("/bin/sh", START),), files=files, keep_paths=keep_paths)) as lab:
         pair = Pair(lab, machines.make_shared_files(lab, recipe))
@@ -108,6 +130,15 @@ def started(start=NEW_START, keep_paths=()):
                 for node in NODES
             )
             raise AssertionError("\n---\n".join([str(error), *logs])) from error
+
+
+def unpack_release(commit, directory):
+    archive = subprocess.run(
+        ["git", "-C", str(REPO_ROOT), "archive", commit, "src", "agents", "scripts"], capture_output=True, check=False
+    )
+    if archive.returncode:
+        pytest.skip(f"the history of this checkout has no commit {commit}: git fetch --unshallow")
+    subprocess.run(["tar", "-x", "-C", str(directory)], input=archive.stdout, check=True)
 
 
 def test_a_node_that_was_lost_in_maintenance_is_never_assumed_to_be_off():
@@ -143,15 +174,9 @@ def test_a_node_that_wakes_after_a_failover_self_fences_and_the_new_instance_is_
 
 
 def test_a_cluster_of_the_last_release_is_upgraded_node_by_node_and_goes_back(tmp_path):
-    top = Path(__file__).parents[2]
-    archive = subprocess.run(
-        ["git", "-C", str(top), "archive", OLD, "src", "agents", "scripts"], capture_output=True, check=False
-    )
-    if archive.returncode:
-        pytest.skip(f"the history of this checkout has no commit {OLD}: git fetch --unshallow")
-    subprocess.run(["tar", "-x", "-C", str(tmp_path)], input=archive.stdout, check=True)
+    unpack_release(OLD, tmp_path)
     old_start = f"PYTHONPATH={tmp_path}/src exec {BIN}/python -Pm quorate.command run --config {SETTINGS}\n"
-    with started(old_start, (str(tmp_path),)) as pair:
+    with started(old_start, (str(tmp_path),), FENCING_DISABLED) as pair:
         first, second = reversed(pair.settle())
         pair.change_release(first, NEW_START)
         assert pair.state_formats() == ["2", "2"]
@@ -174,3 +199,28 @@ def test_a_cluster_of_the_last_release_is_upgraded_node_by_node_and_goes_back(tm
         assert pair.boots() == boots
         instances = pair.instances()
         assert len(instances) == len(set(instances))
+
+
+@pytest.mark.soak
+def test_a_cluster_with_promises_is_reloaded_under_a_client_and_goes_back(tmp_path):
+    unpack_release(WITH_PROMISES, tmp_path)
+    python = f"[ -e {INSTALLED} ] || ln -s {tmp_path} {INSTALLED}; {INSTALLED_PYTHON}"
+    start = f"{python} quorate.command run --config {SETTINGS}\n"
+    lock_start = f"{python} quorate.cli.quorate_arbiter run --config /etc/quorate/arbiter-{LOCK_PORTS[0]}.toml"
+    with started(start, (str(tmp_path),), FENCING_DISABLED, lock_start) as pair:
+        active, standby = pair.settle()
+        pair.until("both nodes have stated a promise", lambda: pair.state_formats() == ["3", "3"])
+        began = boottime_ns()
+        for machine in (standby, active, THIRD):
+            pair.install(machine, REPO_ROOT)
+        for is_enabled in ("true", "false"):  # The administrator changes to today's recipe, and back.
+            pair.set_option(active, "stonith-enabled", is_enabled)
+            time.sleep(10)  # This is longer than the promise.
+        for machine in (THIRD, standby, active):
+            pair.install(machine, tmp_path)
+        time.sleep(10)
+        assert pair.boots() == [1, 1] and len(pair.instances()) == 1
+        assert {request.answer for request in pair.lab.client_requests() if request.started_at > began} == {active}
+
+        assert pair.fail_over() == (standby, active)  # The earlier release can still use what this one has stored.
+        assert [node for node, _ in pair.instances()] == [active, standby]

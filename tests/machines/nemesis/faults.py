@@ -143,7 +143,7 @@ class Injector:
     def _paths(self, fault: Fault) -> Iterator[tuple[str, str, str]]:
         """Yield the paths on which the fault drops all frames."""
         peers = [node for node in self._lab.plan.nodes if node != fault.node]
-        heartbeats = [(peer, network) for peer in peers for network in self._heartbeat_networks]
+        heartbeats = [(peer, network) for peer in peers if peer != THIRD for network in self._heartbeat_networks]
         ends = {
             Kind.HEARTBEAT_CUT: heartbeats,
             Kind.ONE_WAY_CUT: heartbeats,

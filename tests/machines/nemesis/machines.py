@@ -118,7 +118,7 @@ def configuration(recipe: Recipe) -> Configuration:
     properties = {"stonith-enabled": str(recipe.defence.stonith).lower(), "stonith-timeout": "10s"}
     if recipe.voter == "witness":
         resources.append(third_party.with_witness_switches().resources[0])
-    elif recipe.defence.stonith:
+    elif recipe.has_switch or recipe.has_dead_switch:
         resources.append(fence_device_primitive(recipe.nodes))
     if recipe.has_address:
         resources.append(harmless_address_primitive(ADDRESS, ADDRESS_IP))

@@ -34,6 +34,8 @@ class Recipe(msgspec.Struct, frozen=True, kw_only=True):
     power_cut_s: float | None
     # The longest outage when the active node loses all networks. None: that node keeps the service.
     isolation_s: float | None
+    # Whether a fence device works, so that failover does not depend on a wait.
+    has_switch: bool = False
     # Whether the fence device never answers.
     has_dead_switch: bool = False
     # Whether a harmless address runs beside the service, which stands for a database.
@@ -42,11 +44,6 @@ class Recipe(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def nodes(self) -> tuple[str, ...]:
         return tuple(f"n{number}" for number in range(1, self.defence.sizes[0] + 1))
-
-    @property
-    def has_switch(self) -> bool:
-        """Whether a fence device works, so that failover does not depend on a wait."""
-        return self.defence.stonith and not self.has_dead_switch
 
     @property
     def weight(self) -> int:
@@ -88,15 +85,23 @@ def _fenced(name: str) -> Recipe:
     return Recipe(
         name=name,
         defence=SIMULATED[name],
+        has_switch=SIMULATED[name].stonith,
         power_cut_s=limit_s("the active node loses power", AGENTS_S),
         isolation_s=limit_s("the active node loses all networks", AGENTS_S + UNREACHABLE_S),
     )
 
 
-def _waiting(defence: Defence, seconds: float = WATCHDOG_FAILOVER_S) -> Recipe:
+def _waiting(defence: Defence, seconds: float = WATCHDOG_FAILOVER_S, *, has_dead_switch: bool = False) -> Recipe:
+    defence = msgspec.structs.replace(defence, stonith=defence.has_watchdog)  # A watchdog is a fence device.
     return Recipe(
-        name=defence.name, defence=defence, power_cut_s=seconds, isolation_s=seconds, has_dead_switch=defence.stonith
+        name=defence.name, defence=defence, power_cut_s=seconds, isolation_s=seconds, has_dead_switch=has_dead_switch
     )
+
+
+def _with_fencing_disabled(recipe: Recipe) -> Recipe:
+    """Return the recipe with `stonith-enabled=false`, which earlier releases needed beside their watchdogs."""
+    defence = msgspec.structs.replace(recipe.defence, stonith=False)
+    return msgspec.structs.replace(recipe, name=f"{recipe.name}-disabled", defence=defence)
 
 
 def _with_address(recipe: Recipe) -> Recipe:
@@ -110,6 +115,7 @@ RECIPES = {
         _waiting(SIMULATED["disk-lapse"], DISK_FAILOVER_S),
         _waiting(SIMULATED["lock-lapse"]),
         _with_address(_waiting(SIMULATED["lock-lapse"])),
+        _with_fencing_disabled(_waiting(SIMULATED["lock-lapse"])),
         _waiting(SIMULATED["lock-eager"]),
         _waiting(
             Defence(
@@ -120,7 +126,6 @@ RECIPES = {
             Defence(
                 name="three-lapse",
                 description="three nodes, watchdog, no fence device",
-                stonith=False,
                 has_watchdog=True,
                 sizes=(3,),
             )
@@ -131,7 +136,8 @@ RECIPES = {
                 description="three nodes, watchdog, a silent fence device",
                 has_watchdog=True,
                 sizes=(3,),
-            )
+            ),
+            has_dead_switch=True,
         ),
         _fenced("lock-delay"),
         _fenced("delay"),

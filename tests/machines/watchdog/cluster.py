@@ -53,7 +53,6 @@ status)
 esac
 """
 _CONFIGURATION = """crm -F configure <<'C'
-property stonith-enabled=false
 rsc_defaults resource-stickiness=100
 primitive writer lsb:writer op monitor interval=30s timeout=60s
 {more}commit
