@@ -15,6 +15,7 @@ from pathlib import Path
 from quorate.lab import Laboratory, LabPlan, kernel
 from quorate.lab.lab import LABS_DIRECTORY
 from quorate.lab.stacks import VIRTUAL_IP
+from tests.cluster.third_party import THIRD
 from tests.machines.nemesis.cluster import CLIENT_EVERY_MS
 from tests.machines.nemesis.faults import Injector
 from tests.machines.nemesis.machines import SHARED_FILE, WATCHDOG, share_file
@@ -36,6 +37,7 @@ STATE_DISK_TROUBLES = ("frozen-disk", "read-only-disk", "full-disk", "paged-out"
 _FIRMWARE = f"""set -e
 set_links() {{ ip link set eth0 $1; ip link set eth1 $1; }}
 if [ -e /etc/has-booted ]; then set_links down; sleep {BOOT_S}; set_links up; else rm -rf /etc/quorate {KEEPALIVED_CONF}; fi"""
+_BOOTED = f"touch /etc/has-booted /run/booted; exec {START}"
 CRASH_MARK = (
     "/etc/has-crashed"  # With this file, the next boot is that of the crash kernel, and it names whom to notify.
 )
@@ -114,8 +116,14 @@ class Cluster:
             }
             for node in plan.nodes
         }
+        if self.scenario.setup.has_arbiter:
+            node_files[THIRD] = {
+                "/etc/boot": script_file(f"{_FIRMWARE}\n{_BOOTED}"),
+                START: script_file(self.stack.arbiter_script),
+            }
         return dataclasses.replace(
             plan,
+            nodes=tuple(node_files),
             files={**plan.files, **self.services.files},
             node_files=node_files,
             boot=(("/etc/boot",), *plan.boot[1:]),
@@ -143,4 +151,4 @@ class Cluster:
             lines.append(SCSI_BOOT_SCRIPT)
         if self.scenario.setup.bridge:
             lines.append(ADD_BRIDGE)
-        return "\n".join([*lines, self.services.boot_script, f"touch /etc/has-booted /run/booted; exec {START}"])
+        return "\n".join([*lines, self.services.boot_script, _BOOTED])

@@ -38,7 +38,9 @@ def draw_scenario(seed: int, peer: str | None = None) -> str:
     ]
     if rng.random() < 0.4:
         lines += [f"on {rng.choice(setup.nodes)}: {rng.choice(COMMANDS[setup.peer])}", "wait 8s"]
-    first_name, second_name = rng.sample([name for name, trouble in TROUBLES.items() if trouble.fits(setup)], 2)
+    first_name, second_name = rng.sample(
+        [name for name, trouble in TROUBLES.items() if trouble.fits(setup) and name != "cluster-stop"], 2
+    )
     first_lines, second_lines = _draw_trouble(first_name, setup, rng), _draw_trouble(second_name, setup, rng)
     shape = rng.choice(("single", "overlapping", "consecutive"))
     if shape == "single" or {first_name, second_name} <= set(STATE_DISK_TROUBLES):

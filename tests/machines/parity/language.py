@@ -10,6 +10,7 @@ from typing import TypeVar
 import msgspec
 
 from quorate.lab.plan import CLIENT_NAME
+from tests.cluster.third_party import THIRD
 
 from .cluster import STATE_DISK_TROUBLES
 from .scenario import (
@@ -32,6 +33,7 @@ from .troubles import TROUBLES
 Options = TypeVar("Options", Setup, Workload)
 WRITTEN_FILES = sorted((Path(__file__).parent / "scenarios").glob("*.txt"))
 CONDITIONS = ("service", "address", "fenced", "online")
+_ARBITER_TROUBLES = ("power-cut", "isolation")
 # The options that only some kinds of set-up or workload obey.
 _KINDS_BY_OPTION = {
     **dict.fromkeys(("power-off", "power-on"), ("bmc", "bmc-pdu", "kdump-bmc")),
@@ -119,6 +121,10 @@ class _ScenarioReader:
         names = [name for name, kind in TROUBLES.items() if kind.fits(setup)]
         if step.name not in names:
             raise ScenarioError(f"{step.name} is no trouble of this set-up, which has {', '.join(names)}")
+        if THIRD in step.nodes and step.name not in _ARBITER_TROUBLES:
+            raise ScenarioError(f"the third machine can suffer only {' and '.join(_ARBITER_TROUBLES)}")
+        if step.name == "cluster-stop" and isinstance(step, Trouble) and step.nodes != setup.nodes:
+            raise ScenarioError("write `cluster-stop all`, or use `shutdown` for single nodes")
         targets = {(step.name, node) for node in step.nodes}
         for name, node in sorted(self._lasting - targets):
             if node in step.nodes and {name, step.name} <= set(STATE_DISK_TROUBLES):
@@ -190,7 +196,7 @@ def _parse_steps(line: str, setup: Setup) -> list[Step]:
 
 def _parse_nodes(text: str, setup: Setup) -> tuple[str, ...]:
     nodes = setup.nodes if text == "all" else tuple(dict.fromkeys(text.split(",")))
-    if not set(nodes) <= set(setup.nodes):
+    if not set(nodes) <= {*setup.nodes, *([THIRD] if setup.has_arbiter else [])}:
         raise ScenarioError(f"{text} names no nodes: write all, or some of {','.join(setup.nodes)}")
     return nodes
 

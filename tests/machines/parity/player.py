@@ -158,7 +158,9 @@ class Player:
             request = self._lab.last_request()
             is_answered = request is not None and request.started_at > since and request.answer == step.node
             return is_answered and self._cluster.devices.has_access(step.node, boottime_ns())
-        viewers = (node for node in self._lab.plan.nodes if node != step.node and observer.current(node, MACHINE))
+        viewers = (
+            node for node in self._cluster.scenario.setup.nodes if node != step.node and observer.current(node, MACHINE)
+        )
         viewer = next(viewers, step.node)
         try:
             if step.condition == "online":

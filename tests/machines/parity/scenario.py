@@ -37,6 +37,11 @@ class Setup(msgspec.Struct, frozen=True, rename="kebab", forbid_unknown_fields=T
         return tuple(f"n{number}" for number in range(1, self.node_count + 1))
 
     @property
+    def has_arbiter(self) -> bool:
+        """A pair with watchdogs needs a third vote, which runs on a third machine."""
+        return (self.kind, self.node_count) == ("watchdog", 2)
+
+    @property
     def peer(self) -> str:
         return "keepalived" if self.kind in ("recipe", "import") else "pacemaker"
 

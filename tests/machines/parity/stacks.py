@@ -20,6 +20,7 @@ from quorate.lab.lab import PATH
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 from quorate.lab.stacks.quorate import BIN, SYSLOG_SCRIPT
 from quorate.model import python
+from tests.cluster.third_party import PLACE, THIRD
 from tests.machines import ROOT
 from tests.machines.nemesis.faults import DAEMONS
 from tests.machines.nemesis.machines import SETTINGS, WATCHDOG
@@ -47,6 +48,21 @@ _SBD_START = f"""set -a; . /etc/default/sbd; SBD_WATCHDOG_DEV=/run/watchdog SBD_
 {format_inside_command("sbd_watchdog.py", "/run/watchdog", WATCHDOG)} $SBD_WATCHDOG_TIMEOUT &
 sbd -T -p /run/sbd.pid watch || exit
 """
+_COROSYNC_CONF, _SBD_CONF = "/etc/corosync/corosync.conf", "/etc/default/sbd"
+_QDEVICE = f"""device {{
+    model: net
+    votes: 1
+    net {{
+        host: {PLACE}
+        algorithm: ffsplit
+        tls: off
+    }}
+}}"""
+_QDEVICE_START = "mkdir -p /run/corosync-qdevice; corosync-qdevice -f &\n"
+QDEVICE_WATCHDOG_S = 35  # crmsh sets this, because Corosync may wait 30 s for qdevice.
+_STOP_PACEMAKER = """stop() { pid=$(pgrep -ox $1) && kill $pid && while kill -0 $pid; do sleep 0.1; done; }
+stop pacemakerd"""
+_STOP_COROSYNC = "stop corosync-qdevic; stop corosync; stop sbd; true"  # A process name has at most 15 characters.
 
 
 def run_script(lab: Laboratory, node: str, script: str, stdin: str = "") -> str:
@@ -59,6 +75,8 @@ class Stack(ABC):
     daemons: Mapping[str, str]  # A word of the command lines of its "manager" and its "engine".
     state_directories: Sequence[str] = ()
     stop_script: str
+    cluster_stop_script: str  # All nodes run this at once to stop the whole cluster. keepalived has none.
+    arbiter_script: str  # The third machine runs this at each boot. keepalived has none.
 
     def __init__(self, scenario: Scenario) -> None:
         self.scenario, self.setup = scenario, scenario.setup
@@ -78,7 +96,7 @@ class Stack(ABC):
     def _configure(self, lab: Laboratory, devices: str, resources: str) -> None:
         """Load the configuration with the stack's own crm shell."""
         load = "cat >/tmp/configuration; crm -F configure load update /tmp/configuration"
-        STATUS.wait_until_online(lab)
+        STATUS.wait_until_online(lab, self.setup.nodes)
         if self.setup.staged:
             run_script(lab, "n1", load, devices.replace("provides=unfencing", "target-role=Stopped"))
             time.sleep(STAGING_S)
@@ -98,19 +116,28 @@ class Pacemaker(Stack):
     daemons = {"manager": "pacemaker-controld", "engine": "corosync -f"}
     # Corosync exits if it cannot store its ring ID. That directory is spared, so that quorate must match Pacemaker.
     state_directories = ("/var/lib/pacemaker", "/var/log/pacemaker", "/var/log/corosync")
-    stop_script = """stop() { pid=$(pgrep -ox $1) && kill $pid && while kill -0 $pid; do sleep 0.1; done; }
-stop pacemakerd; stop corosync; stop sbd; true"""
+    stop_script = f"{_STOP_PACEMAKER}; {_STOP_COROSYNC}"
+    # Like pcs and crmsh, this stops Corosync only when Pacemaker has stopped everywhere.
+    cluster_stop_script = (
+        f"{_STOP_PACEMAKER}; while corosync-cpgtool | grep -q crmd; do sleep 1; done; {_STOP_COROSYNC}"
+    )
+    arbiter_script = "mkdir -p /run/corosync-qnetd; exec corosync-qnetd -f -s off"
 
     def plan(self) -> LabPlan:
         plan = DefaultPeerStack().plan(self.setup.nodes, two_node=self.setup.node_count == 2)
+        files = dict(plan.files)
+        if self.setup.has_arbiter:
+            files[_COROSYNC_CONF] = (files[_COROSYNC_CONF][0].replace("two_node: 1", _QDEVICE), 0o644)
+            files[_SBD_CONF] = (f"{Path(_SBD_CONF).read_text()}\nSBD_WATCHDOG_TIMEOUT={QDEVICE_WATCHDOG_S}\n", 0o644)
         start = (
             f"{_MASK_SYSRQ}corosync -f &\nuntil corosync-cfgtool -s >/dev/null 2>&1; do sleep 0.2; done\n"
+            f"{_QDEVICE_START if self.setup.has_arbiter else ''}"
             f"{_SBD_START if self.setup.kind == 'watchdog' else ''}"
             "until pacemakerd -f || [ $? = 100 ]; do sleep 1; done"  # Its unit restarts it in the same way.
         )
         return dataclasses.replace(
             plan,
-            files={**plan.files, START: script_file(start)},
+            files={**files, START: script_file(start)},
             boot=(plan.boot[0], tuple(python.script_argv(SYSLOG_SCRIPT))),
             environment={**plan.environment, "HOME": "/tmp"},
             # Added programs move the real /usr/sbin, and Pacemaker recognizes sbd by its path.
@@ -120,7 +147,9 @@ stop pacemakerd; stop corosync; stop sbd; true"""
     def install(self, lab: Laboratory, devices: str, resources: str) -> None:
         if self.setup.kind == "watchdog":
             timeout_s = int(run_script(lab, "n1", ". /etc/default/sbd; echo $SBD_WATCHDOG_TIMEOUT"))
-            resources += f"property stonith-watchdog-timeout={2 * timeout_s}s\n"
+            resources += (
+                f"property stonith-watchdog-timeout={2 * timeout_s}s stonith-timeout={max(60, 3 * timeout_s)}s\n"
+            )
         elif self.setup.node_count == 2:
             resources = re.sub(r"(?m)^(primitive service \S+|group service .*)", r"\1 meta priority=1", resources)
             resources += f"property priority-fencing-delay={FENCING_DELAY_S}s\n"
@@ -157,6 +186,10 @@ class Quorate(Stack):
     daemons = DAEMONS
     state_directories = ("/var/lib/quorate", "/var/log/quorate")
     stop_script = "systemctl stop quorate"
+    cluster_stop_script = (
+        "[ $(uname -n) != n1 ] || crm cluster stop --all; while systemctl -q is-active quorate; do sleep 1; done"
+    )
+    arbiter_script = "[ ! -e /etc/quorate/arbiter.toml ] || exec quorate-arbiter run"
 
     def __init__(self, scenario: Scenario, checkout: Path) -> None:
         super().__init__(scenario)
@@ -182,8 +215,9 @@ class Quorate(Stack):
             run_script(lab, "n1", f"{self._format_init(lab, (0, 1))}; quorate keygen /etc/quorate/authkey")
             self._enrol(lab, self.setup.nodes[1:])
             self._start(lab, self.setup.nodes)
-            watchdog_property = "property stonith-enabled=false\n" if self.setup.kind == "watchdog" else ""
-            self._configure(lab, devices, resources + watchdog_property)
+            if self.setup.has_arbiter:
+                self._add_lock_service(lab)
+            self._configure(lab, devices, resources + self._watchdog_property())
 
     def programs(self) -> list[Path]:
         """These are the interpreter, and the two libraries that the manager needs most."""
@@ -215,6 +249,25 @@ class Quorate(Stack):
                 run_script(lab, node, f"mkdir -p /var/log/quorate; sed -i {setting} {SETTINGS}")
             watchdog_table = f'\n[watchdog]\ndevice = "{WATCHDOG}"\n' if self.setup.kind == "watchdog" else ""
             run_script(lab, node, f"cat >>{SETTINGS}; {START_IN_BACKGROUND}", watchdog_table)
+
+    def _watchdog_property(self) -> str:
+        """Return the line that disables fencing, if the release under test needs it for a failover by watchdogs."""
+        line, page = "property stonith-enabled=false\n", self._checkout / "docs/recipes/no-fence-device.md"
+        return line if self.setup.kind == "watchdog" and f"\ncrm configure {line}" in page.read_text() else ""
+
+    def _add_lock_service(self, lab: Laboratory) -> None:
+        """Add the third vote as docs/recipes/no-fence-device.md does."""
+        token = run_script(lab, THIRD, f"mkdir -p /etc/quorate; quorate-arbiter init --client db --name {PLACE}")
+        owners = shlex.quote('s/^# owners = .*/owners = ["n1", "n2"]/')
+        run_script(lab, THIRD, f"sed -i {owners} /etc/quorate/arbiter.toml; {START_IN_BACKGROUND}")
+        certificate_file, token_file = "/etc/quorate/arbiter.crt", "/etc/quorate/arbiter.token"
+        for node in self.setup.nodes:
+            run_script(lab, node, f"cat >{certificate_file}", lab.read(THIRD, certificate_file))
+            run_script(lab, node, f"umask 077; cat >{token_file}", token)
+        STATUS.wait_until_online(lab, self.setup.nodes)
+        STATUS.wait_until("the lock service listens", lambda: run_script(lab, THIRD, "ss -Hlt sport 5480"))
+        options = f"url=https://{PLACE}:5480 server_ca={certificate_file} token_file={token_file}"
+        run_script(lab, "n1", f"quorate arbiter add --yes office lock {options}")
 
     def _follow_recipe(self, lab: Laboratory) -> None:
         """Type the commands of docs/recipes/keepalived.md. For `--start`, the nodes pretend to have systemd."""

@@ -164,9 +164,10 @@ def _remove_bridge(cluster: Cluster, node: str) -> AbstractContextManager[None]:
     return _run_scripts("ip link delete br0", ADD_BRIDGE, cluster, node)
 
 
-def _stop_stack(cluster: Cluster, node: str) -> AbstractContextManager[None]:
+def _stop_stack(cluster: Cluster, node: str, *, is_cluster_wide: bool = False) -> AbstractContextManager[None]:
     """Stop the cluster software cleanly. The repair starts it again as soon as that stop has finished."""
-    stop = f"rm -f /run/stopped; (set +e; {cluster.stack.stop_script}; touch /run/stopped) >/dev/null 2>&1 &"
+    script = cluster.stack.cluster_stop_script if is_cluster_wide else cluster.stack.stop_script
+    stop = f"rm -f /run/stopped; (set +e; {script}; touch /run/stopped) >/dev/null 2>&1 &"
     start = f"(until [ -e /run/stopped ]; do sleep 0.2; done; {START_IN_BACKGROUND}) >/dev/null 2>&1 &"
     return _run_scripts(stop, start, cluster, node)
 
@@ -279,6 +280,12 @@ TROUBLES = {
     "read-only-disk": TroubleKind(partial(_fail_disk, is_used=True), is_instant=True),
     "unused-disk-error": TroubleKind(partial(_fail_disk, is_used=False), is_instant=True),
     "shutdown": TroubleKind(_stop_stack, ends_with_boot=True, halts_node=True),
+    "cluster-stop": TroubleKind(
+        partial(_stop_stack, is_cluster_wide=True),
+        lambda setup: setup.peer == "pacemaker",
+        ends_with_boot=True,
+        halts_node=True,
+    ),
     "killed-manager": TroubleKind(partial(_inject, Kind.KILL, "manager"), is_instant=True),
     "killed-engine": TroubleKind(partial(_inject, Kind.KILL, "engine"), is_instant=True),
     "frozen-manager": TroubleKind(partial(_inject, Kind.FREEZE, "manager"), ends_with_boot=True),

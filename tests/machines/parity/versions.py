@@ -16,9 +16,10 @@ from .scenario import ScenarioError
 
 _AGENT_PACKAGES = ("resource-agents", "fence-agents", "nginx")
 _PEER_PACKAGES = {
-    "pacemaker": ("pacemaker", "corosync", "sbd", "crmsh", *_AGENT_PACKAGES),
+    "pacemaker": ("pacemaker", "corosync", "corosync-qdevice", "sbd", "crmsh", *_AGENT_PACKAGES),
     "keepalived": ("keepalived", "nginx"),
 }
+_FOLLOWED_RECIPES = ("keepalived.md", "no-fence-device.md")
 # These modules choose and judge runs, and have no effect on an outcome.
 _JUDGING_MODULES = (
     "__init__",
@@ -44,7 +45,7 @@ def stack_version(stack: str, checkout: Path) -> str:
 def _quorate_version(checkout: Path) -> str:
     """Return a version that changes with each edit of the product, whether it is committed or not."""
     files = [file for name in ("src", "agents", "scripts") for file in (checkout / name).rglob("*")]
-    files += [checkout / "requirements.lock", checkout / "docs/recipes/keepalived.md"]  # The recipe is executed.
+    files += [checkout / "requirements.lock", *(checkout / "docs/recipes" / page for page in _FOLLOWED_RECIPES)]
     return f"quorate {_digest_files(files)}, {_format_packages((*_AGENT_PACKAGES, 'keepalived'))}"
 
 
