@@ -38,9 +38,7 @@ def draw_scenario(seed: int, peer: str | None = None) -> str:
     ]
     if rng.random() < 0.4:
         lines += [f"on {rng.choice(setup.nodes)}: {rng.choice(COMMANDS[setup.peer])}", "wait 8s"]
-    first_name, second_name = rng.sample(
-        [name for name, trouble in TROUBLES.items() if trouble.fits(setup) and name != "cluster-stop"], 2
-    )
+    first_name, second_name = rng.sample([name for name, trouble in TROUBLES.items() if trouble.fits(setup)], 2)
     first_lines, second_lines = _draw_trouble(first_name, setup, rng), _draw_trouble(second_name, setup, rng)
     shape = rng.choice(("single", "overlapping", "consecutive"))
     if shape == "single" or {first_name, second_name} <= set(STATE_DISK_TROUBLES):
@@ -54,7 +52,7 @@ def draw_scenario(seed: int, peer: str | None = None) -> str:
 
 def _draw_trouble(name: str, setup: Setup, rng: random.Random) -> list[str]:
     """Return the lines that begin a trouble, wait, and repair it."""
-    target = "all" if name == "crash" else rng.choice(("n1", "n1", setup.nodes[-1], "all"))
+    target = "all" if name in ("crash", "cluster-stop") else rng.choice(("n1", "n1", setup.nodes[-1], "all"))
     # A paused watchdog protects nothing, so a long pause gives two owners on every stack.
     seconds = rng.choice(SHORT_DURATIONS_S if (name, setup.kind) == ("pause", "watchdog") else DURATIONS_S)
     lines = [f"{name} {target}", f"wait {seconds}s"]
