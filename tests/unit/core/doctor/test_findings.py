@@ -415,7 +415,7 @@ SOUND = {
     "stopped": facts(running_cluster=None),
     "three nodes": facts(three(), running_cluster=None),
     "an arbiter and a power switch": facts(ARBITRATED),
-    "an arbiter and watchdogs in place of a power switch": facts(ARBITRATED + WATCHDOG, pair_cib(WEB, **UNFENCED)),
+    "an arbiter and watchdogs in place of a power switch": facts(ARBITRATED + WATCHDOG, pair_cib(WEB)),
     "the gateway beside fencing": facts(SETTINGS + GATEWAY),
     "the gateway in one of two heartbeat networks": facts(SETTINGS + GATEWAY.replace("192.0.2.1", "10.0.0.254")),
     "ignore with two_node and fencing": facts(
