@@ -546,7 +546,7 @@ class FenceExecution:
             self._fail_level(job, say("reasons.device-gone", device=step.device.id), now, state)
             return
         ends_at = self_fencing.ends_at(step.device)
-        if not job.virtual_wait_until:
+        if ends_at and not job.virtual_wait_until:
             self._report("notice", "fencing-waits", job, device=step.device.id, wait_ms=str(wait_ms))
         job.virtual_wait_until = ends_at or now + SECOND  # `ends_at` is 0 while the target is in the view.
         if now >= job.virtual_wait_until:
