@@ -3,7 +3,7 @@
 Some problems lead to the same transition again and again: a service that dies as soon as it starts, an agent that does
 not do what it reports, a node that refuses an action. Such an action is tried a few times at full speed, and then with
 pauses that grow up to a limit. Attempts are counted by node, resource and operation, so that nothing else has to wait.
-Actions that stop something are never delayed.
+Actions that stop something are never delayed, and a notification only if its node has refused it.
 
 A resource that runs on only one node is also counted across all nodes, because it would otherwise move from node to
 node at full speed. Its first attempt on each node is still not delayed. A numbered clone instance (`ip:0`) gets fewer
@@ -42,7 +42,7 @@ RECORDS_MAX = 10_000
 
 BackoffKey = tuple[str, str, str, int]  # node, resource, operation, interval in ms
 ALL_NODES = ""  # the node in a key that counts across all nodes
-_NEVER_DELAYED_OPERATIONS = DEACTIVATING_OPERATIONS | {"notify", "cancel"}
+_FREELY_REPEATED_OPERATIONS = DEACTIVATING_OPERATIONS | {"notify", "cancel"}
 # these bring a resource to a node; probes, in contrast, run on all nodes at once
 _PLACING_OPERATIONS = ("start", "migrate_to")
 
@@ -100,7 +100,7 @@ class ActionBackoff:
     def paused_until(self, action: Action, now: int) -> int:
         """Return the time at which the action may start, or 0 if it may start now."""
         if (
-            action.operation in _NEVER_DELAYED_OPERATIONS
+            action.operation in DEACTIVATING_OPERATIONS
             or action.kind is not ActionKind.RESOURCE
             and action.operation != "clear_failcount"
         ):
@@ -109,6 +109,8 @@ class ActionBackoff:
         refusal_record = self._refused_attempts.get(key)
         if refusal_record is not None and refusal_record.is_paused(now):
             return refusal_record.paused_until
+        if action.operation in _FREELY_REPEATED_OPERATIONS:
+            return 0
         paused_records = [attempts for attempts in self._records_for(key) if attempts.is_paused(now)]
         if not paused_records:
             return 0
@@ -164,7 +166,7 @@ class ActionBackoff:
                 times=times,
             )
             for key, times in delayed_counts.items()
-            if key[2] not in _NEVER_DELAYED_OPERATIONS and (key[0] != ALL_NODES or key[1:] not in delayed_on_a_node)
+            if key[2] not in _FREELY_REPEATED_OPERATIONS and (key[0] != ALL_NODES or key[1:] not in delayed_on_a_node)
         ]
 
     def on_refused(self, result: ActionResult, now: int) -> None:

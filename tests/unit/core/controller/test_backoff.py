@@ -153,3 +153,13 @@ def test_a_configuration_write_by_the_running_agent_does_not_reset_the_backoff(w
     asked = len(rig.requests())
     rig.schedule(synapse(operation(1, "start", "a", "n1")))
     assert (len(rig.requests()) == asked) is waits
+
+
+def test_a_notification_is_delayed_only_after_its_node_has_refused_it() -> None:
+    pauses, notification = ActionBackoff(lambda action, times: None), operation(1, "notify", "a", "n1")
+    request = action_request(notification, "1:1:0:a")
+    for _ in range(2 * UNDELAYED_ATTEMPTS):
+        pauses.on_action_request(request, SECOND)
+    assert pauses.paused_until(notification, SECOND) == 0
+    pauses.on_refused(result_of(request, RC_REFUSED, 4), SECOND)
+    assert pauses.paused_until(notification, SECOND) == 2 * SECOND
