@@ -427,7 +427,7 @@ simulate-crossed: .venv/.ready
 	@$(BIN)/quorate simulate --crossed --seeds $(SEEDS) --first $(or $(SEED),1)
 
 planted-crossed: .venv/.ready
-	@$(BIN)/pytest -m soak tests/simulation/test_crossed.py
+	@$(BIN)/pytest -m soak tests/simulation/test_crossed.py tests/simulation/test_failed_reprobe.py
 	@$(BIN)/quorate simulate --crossed --mutants --seeds 10000 --first $(or $(SEED),1)
 
 simulate-services: .venv/.ready

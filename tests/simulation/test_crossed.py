@@ -5,13 +5,13 @@ import pytest
 from quorate.analysis.shell import run_crm
 from quorate.model.ids import SECOND
 from quorate.simulation.campaigns.crossed.campaign import main, run_seed
-from quorate.simulation.campaigns.crossed.cluster import CrossedCluster
 from quorate.simulation.campaigns.crossed.coverage import PairCoverage
 from quorate.simulation.campaigns.crossed.faults import FAULTS
 from quorate.simulation.campaigns.crossed.mutants import BUGS
 from quorate.simulation.campaigns.crossed.plan import NO_FAULT, VALUES, draw_plan
 from quorate.simulation.world import Violation
 from tests.simulation import hash_seeds
+from tests.simulation.crossed_cluster import form_cluster
 
 USUAL = ("watchdog", "token-1s", "time-auto", "views")
 # `make planted-crossed` finds the mutants without this help.
@@ -62,11 +62,7 @@ def test_the_command_reports_reached_and_missed_pairs(capsys):
     ],
 )
 def test_a_fault_of_n1_excuses_only_the_reset_that_it_can_cause(fault, allowed, forbidden, code):
-    cluster = CrossedCluster(1, draw_plan(1, (*USUAL, "primitive", "pair-lock")), run_crm)
-    for node in cluster.nodes.values():
-        node.boot()
-    cluster.resets.start_polling()
-    cluster.wait(3 * SECOND)
+    cluster = form_cluster("primitive", "watchdog")
     for part in FAULTS[fault](cluster, "n1"):
         part.inject(cluster)
     cluster.resets.count_fault()

@@ -96,6 +96,7 @@ LOST_HISTORIES = 12  # A cleanup keeps the history of a node that is lost and no
 STORED_FENCE_TIMES = 13
 FABRIC_FENCES = 14  # A node that keeps running refutes no fabric device, whatever its agent.
 CONFIGURED_TURNS = 15  # The turns of a fence race follow from the configuration, and each covers a whole topology.
+# A failed probe does not make a sought resource count as never started.
 WATCHDOGS = 16  # A leaving node stays until the members that self-fence can do without its vote.
 # The newest rule version that this release supports. Each shared setting has a rule version too.
 RULES = max(WATCHDOGS, *(key.rules for key in SHARED_KEYS.values()))

@@ -60,7 +60,7 @@ from quorate.model.state.fencings import SELF_FENCING_DEVICE as SELF_FENCING_DEV
 from quorate.model.values import expand_score
 from quorate.model.words import in_words
 
-from . import unseen
+from . import sought, unseen
 from .guard import apply_guarded, may_delete_status, protected_nodes, restore_histories, save_histories
 from .notices import drop_notices_of_node, on_action_finished, on_action_requested, on_node_lost, update_live_instances
 from .remotes import is_connect_result, is_disconnect_result, record_connect, record_disconnect, unreachable_remotes
@@ -298,6 +298,7 @@ def _apply_action_request(state: ReplicatedState, entry: entries.ActionRequest, 
     _close_monitors(state, entry, rules)
     state.pending_actions[entry.key] = entry
     on_action_requested(state.owed_notices, entry)
+    is_sought = rules.version >= entries.WATCHDOGS and sought.is_sought(state.cib, entry)
     is_never_started_stop = is_stop_of_never_started(state.cib, entry.node, entry.resource, entry.operation)
     should_mark_first_probe = rules.version >= entries.REFUTED_FENCINGS and is_first_probe(state.cib, entry)
     marks = _history_marks(state, entry, rules)
@@ -308,7 +309,9 @@ def _apply_action_request(state: ReplicatedState, entry: entries.ActionRequest, 
         mark_first_probe(state.cib, entry)
     unseen.apply_marks(state.cib, entry, marks)
     mark_migration_target(state.cib, entry.resource, entry.operation, entry.meta)
-    if is_never_started_stop:
+    if is_sought:
+        sought.update_sought_marks(state.cib, entry)
+    elif is_never_started_stop:
         mark_never_started(state.cib, entry.node, entry.resource)
     return EntryOutcome()
 
@@ -405,10 +408,13 @@ def _apply_action_result(state: ReplicatedState, entry: entries.ActionResult, ru
     if entry.status == status.CANCELLED:
         _remove_monitors(state, entry.node, entry.resource, (entry.operation, entry.interval_ms))
     is_repeated_failure = status.is_known_failure(state.cib, entry)
+    is_sought = rules.version >= entries.WATCHDOGS and sought.is_sought(state.cib, entry)
     is_never_started_stop = is_stop_of_never_started(state.cib, entry.node, entry.resource, entry.operation)
     marks = _history_marks(state, entry, rules)
     changed = status.record_result(state.cib, entry, rules.feature_set)
-    if is_never_started_stop:
+    if is_sought:
+        sought.update_sought_marks(state.cib, entry)
+    elif is_never_started_stop:
         mark_never_started(state.cib, entry.node, entry.resource)
     unseen.apply_marks(state.cib, entry, marks)
     if rules.version >= entries.OUTDATED_PROBES and entry.operation == "migrate_to" and entry.rc != status.RC_REFUSED:

@@ -221,7 +221,7 @@ def apply_marks(cib: Cib, entry: ActionRequest | ActionResult, marks: StatusMark
     history = status.find_history(cib, entry.node, entry.resource) if marks else None
     if history is None:
         return
-    if isinstance(entry, ActionResult) and _is_definite_result(entry):
+    if isinstance(entry, ActionResult) and is_definite_result(entry):
         for record in [record for record in history if record.get("id") != f"{entry.resource}_last_0"]:
             history.remove(record)
         return
@@ -230,7 +230,8 @@ def apply_marks(cib: Cib, entry: ActionRequest | ActionResult, marks: StatusMark
             record.set(name, value)
 
 
-def _is_definite_result(result: ActionResult) -> bool:
+def is_definite_result(result: ActionResult) -> bool:
+    """Return whether the result shows if the resource runs."""
     if result.operation == "stop":
         return (result.rc, result.status) == (0, status.COMPLETE)
     if result.status == status.COMPLETE and result.rc in (*ACTIVE_MONITOR_RCS, RC_NOT_RUNNING):

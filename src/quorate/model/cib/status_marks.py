@@ -75,6 +75,8 @@ def is_running_elsewhere(history: Element) -> bool:
 # (`core/scheduler/actions/probes`).
 
 SOUGHT_ATTRIBUTE = "sought"  # An attribute of an `lrm_resource`: it may run there, and nothing else is known.
+# An attribute of the records of a sought resource, until an agent shows its state (`core/replication/sought`).
+STILL_SOUGHT_ATTRIBUTE = "still-sought"
 _IDENTITY_ATTRIBUTES = frozenset({"id", "class", "provider", "type", "container"})
 
 

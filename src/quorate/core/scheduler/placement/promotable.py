@@ -13,6 +13,7 @@ from collections.abc import Iterator
 
 import msgspec
 
+from quorate.model.cib.status_marks import STILL_SOUGHT_ATTRIBUTE
 from quorate.model.values import INFINITY, add_scores, format_score, parse_score
 
 from ..constraints.colocations import has_influence, this_with_colocations, with_this_colocations
@@ -156,6 +157,7 @@ def choose_promoted_instances(ws: WorkingSet, clone: Resource) -> None:
         clone_info.added_promoted_constraints = True
         _rank_instances(ws, clone)
     slots = _PromotionSlots(clone_info.promoted_max, clone_info.promoted_node_max)
+    has_unknown_role = any(map(_may_stay_promoted_unseen, _primitives(clone)))
     for instance in clone.children:
         node = sole_node(instance, False)
         if ws.score_lines is not None:
@@ -164,9 +166,10 @@ def choose_promoted_instances(ws: WorkingSet, clone: Resource) -> None:
                 f"{instance.id} promotion score {location_text}: {format_score(instance.promotion_rank)}"
             )
         is_eligible = node is not None and instance.promotion_rank >= 0 and (slots.free_count > 0 or not clone.managed)
-        is_eligible = is_eligible and not is_promotion_held(
-            ws, clone, is_promoted=_highest_role(instance, True) is Role.PROMOTED
-        )
+        if is_eligible:
+            is_promoted = _highest_role(instance, True) is Role.PROMOTED
+            is_held = is_promotion_held(ws, clone, is_promoted=is_promoted)
+            is_eligible = not is_held and (is_promoted or not has_unknown_role)
         if node is None or not is_eligible or not _can_promote(instance, clone, slots) or _is_frozen(ws, instance):
             _set_instance_role(instance, Role.UNPROMOTED, "not chosen for promotion")
             continue
@@ -175,6 +178,15 @@ def choose_promoted_instances(ws: WorkingSet, clone: Resource) -> None:
         instance.reasons.append(Reason(Cause.PROMOTION, None, node.index, instance.promotion_rank))
     clone.instance_count_by_node.update(slots.promoted_count_by_node)
     clone_info.promoted_count = clone_info.promoted_max - slots.free_count
+
+
+def _may_stay_promoted_unseen(rsc: Resource) -> bool:
+    """Return whether the instance runs in a role that no probe could tell, and the cluster cannot stop it."""
+    return (
+        (rsc.blocked or not rsc.managed)
+        and bool(rsc.running_on)
+        and any(STILL_SOUGHT_ATTRIBUTE in op.xml.attrib for op in rsc.failures)
+    )
 
 
 def _set_promotion_priority(ws: WorkingSet, clone: Resource, instance: Resource) -> None:

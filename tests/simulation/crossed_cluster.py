@@ -1,0 +1,21 @@
+"""A formed pair of `quorate simulate --crossed` with all its checkers, for tests that have their own schedule."""
+
+from quorate.analysis.shell import run_crm
+from quorate.model.ids import SECOND
+from quorate.simulation.campaigns.crossed.cluster import CrossedCluster
+from quorate.simulation.campaigns.crossed.plan import draw_plan
+
+
+def form_cluster(workload, fencing):
+    plan = draw_plan(1, (workload, fencing, "pair-lock", "token-1s", "time-auto", "views"))
+    cluster = CrossedCluster(1, plan, run_crm)
+    cluster.agents.duration_override = lambda node, effect: SECOND // 20
+    for node in cluster.all_nodes.values():
+        node.boot()
+    cluster.resets.start_polling()
+    cluster.wait(3 * SECOND)
+    return cluster
+
+
+def promoted_nodes(cluster):
+    return [name for name in cluster.owners("db") if cluster.nodes[name].machine.services["db"].is_promoted]

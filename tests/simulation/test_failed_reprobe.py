@@ -1,0 +1,46 @@
+"""A service whose history was cleared still counts as running when the probe that looks for it fails."""
+
+from unittest import mock
+
+import pytest
+
+from quorate.core.replication import sought
+from quorate.core.scheduler.placement import promotable
+from quorate.model.ids import SECOND
+from quorate.simulation.faults.nodes import ActionsFail
+from tests.simulation.crossed_cluster import form_cluster, promoted_nodes
+from tests.simulation.regressions import assert_catches
+
+
+def hang_and_refresh(cluster, node):
+    fault = ActionsFail(node=node, resource=cluster.workload.service, operations=("monitor", "stop"))
+    fault.inject(cluster)
+    assert cluster.crm("resource refresh")
+    cluster.wait(3 * SECOND)
+    return fault
+
+
+def test_its_failed_stop_gets_the_node_fenced():
+    def scenario():
+        cluster = form_cluster("primitive", "device")
+        (node,) = cluster.owners("one")
+        hang_and_refresh(cluster, node)
+        assert set(cluster.owners("one")) - {node}, "no failover"
+
+    assert_catches(mock.patch.object(sought, "is_sought", lambda *_: False), scenario, "no failover")
+
+
+@pytest.mark.parametrize("in_maintenance", [False, pytest.param(True, marks=pytest.mark.soak)])
+def test_no_other_instance_is_promoted_until_it_answers(in_maintenance):
+    def scenario():
+        cluster = form_cluster("promotable", "stonith-disabled")
+        (node,) = promoted_nodes(cluster)
+        assert not in_maintenance or cluster.crm(f"node maintenance {node}")
+        hang_and_refresh(cluster, node).repair(cluster)
+        assert promoted_nodes(cluster) == [node]
+        assert not in_maintenance or cluster.crm(f"node ready {node}")
+        assert cluster.crm("resource cleanup") and cluster.crm(f"node standby {node}")
+        assert cluster.wait_until(lambda: set(promoted_nodes(cluster)) - {node}, 20 * SECOND)
+
+    mutant = mock.patch.object(promotable, "_may_stay_promoted_unseen", lambda _: False)
+    assert_catches(mutant, scenario, "two-promoted")
