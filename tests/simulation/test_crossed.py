@@ -13,7 +13,7 @@ from quorate.simulation.world import Violation
 from tests.simulation import hash_seeds
 from tests.simulation.crossed_cluster import form_cluster
 
-USUAL = ("watchdog", "token-1s", "time-auto", "views")
+USUAL = ("watchdog", "token-1s", "time-auto", "views", "at-rest")
 # `make planted-crossed` finds the mutants without this help.
 EXPOSING_VALUES = {
     "migration-target-unbound": ("guest pair-lock move isolation", "two-owners"),
@@ -48,7 +48,7 @@ def test_the_command_reports_reached_and_missed_pairs(capsys):
     assert main(["--seeds", "1", "--jobs", "1", "--acts", values], run_crm) == 0
     output = capsys.readouterr().out
     assert "missed: primitive,pair-lock-held " in output
-    assert "pairs reached: 28 of " in output
+    assert "pairs reached: 36 of " in output
 
 
 @pytest.mark.parametrize(

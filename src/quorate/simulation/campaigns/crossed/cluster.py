@@ -39,6 +39,7 @@ class CrossedPlan(msgspec.Struct, frozen=True, kw_only=True):
     token: str
     failover_time: str
     engine: str
+    moment: str
     command: str
     faults: tuple[str, ...]
 

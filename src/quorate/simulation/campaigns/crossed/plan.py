@@ -13,6 +13,7 @@ from .protections import FAILOVER_TIMES, FENCINGS, TOKENS_MS, VOTERS
 from .workloads import WORKLOADS
 
 NO_FAULT = "no-fault"
+MOVING = "moving"  # The service is on its way to another node when the command comes.
 # No two values have the same name.
 DIMENSIONS: dict[str, tuple[str, ...]] = {
     "workload": tuple(WORKLOADS),
@@ -21,6 +22,7 @@ DIMENSIONS: dict[str, tuple[str, ...]] = {
     "token": tuple(TOKENS_MS),
     "failover_time": tuple(FAILOVER_TIMES),
     "engine": ("views", "heartbeat"),
+    "moment": ("at-rest", MOVING),
     "command": tuple(COMMANDS),
     "fault": (NO_FAULT, *FAULTS),
 }
@@ -36,7 +38,6 @@ _WEIGHTS = {
     "token-1s": 2,
     "time-auto": 5,
     "views": 40,
-    "move": 2,
     NO_FAULT: 2,
     "power-cut": 2,
     "isolation": 2,

@@ -17,9 +17,9 @@ from quorate.simulation.observers import Observer
 from quorate.simulation.world import Violation, format_violation
 
 from .cluster import CrossedCluster, CrossedPlan
-from .commands import COMMANDS, unmanage
+from .commands import COMMANDS, move, unmanage
 from .faults import FAULTS
-from .plan import NO_FAULT
+from .plan import MOVING, NO_FAULT
 
 FORMATION_TIMEOUT_NS = 120 * SECOND
 FAILOVER_TIMEOUT_NS = 300 * SECOND  # This is longer than the slowest group's promise.
@@ -62,7 +62,7 @@ class CrossedRun(Observer):
             self._disturb()
             self._recover()
         except Exception as error:
-            values = ",".join((*plan.setup, plan.command, *plan.faults))
+            values = ",".join((*plan.setup, plan.moment, plan.command, *plan.faults))
             outcome.violation, outcome.trace = f"{format_violation(error)} [{values}]", tuple(world.trace)
         outcome.virtual_s, outcome.digest = world.now / SECOND, world.digest
         return outcome
@@ -95,6 +95,9 @@ class CrossedRun(Observer):
             cluster.wait(self._draw_delay_ns())
         else:
             self._schedule_next_fault()
+        if self._plan.moment != MOVING or move(cluster):
+            self._outcome.scenario_counts[self._plan.moment] += 1
+        cluster.wait(rng.randint(0, 500 * MILLISECOND))
         if COMMANDS[self._plan.command](cluster):
             self._outcome.scenario_counts[self._plan.command] += 1
         elif not self._plan.faults:
