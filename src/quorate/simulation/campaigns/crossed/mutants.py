@@ -7,7 +7,7 @@ from typing import Any
 from unittest import mock
 
 from quorate.core.manager.feeder_terms import FeederLink
-from quorate.core.manager.own_promise import OwnPromise
+from quorate.core.manager.leave_consent import LeaveConsent
 from quorate.model.arbiters import Arbiter
 from quorate.simulation.campaigns.runner import ScenarioMutant, register_mutant
 
@@ -25,9 +25,9 @@ def bound_before_quorum() -> list[Any]:
     return [mock.patch.object(FeederLink, "_binding_requests", lambda link: link._executor.activating_requests())]
 
 
-@mutant("a node keeps its promise when the other nodes shut down")
+@mutant("leaving nodes take their votes from a node that is still bound by its promise")
 def last_node_bound() -> list[Any]:
-    return [mock.patch.object(OwnPromise, "_is_last_before_quorum_loss", lambda *_: False)]
+    return [mock.patch.object(LeaveConsent, "awaited_members", lambda *_: ())]
 
 
 @mutant("the promise leaves no time for the lease of a dead holder to expire")
