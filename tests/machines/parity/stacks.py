@@ -187,9 +187,10 @@ class Quorate(Stack):
     state_directories = ("/var/lib/quorate", "/var/log/quorate")
     stop_script = "systemctl stop quorate"
     cluster_stop_script = (
-        "[ $(uname -n) != n1 ] || crm cluster stop --all; while systemctl -q is-active quorate; do sleep 1; done"
+        "[ $(uname -n) != n1 ] || crm -F cluster stop --all; while systemctl -q is-active quorate; do sleep 1; done"
     )
-    arbiter_script = "[ ! -e /etc/quorate/arbiter.toml ] || exec quorate-arbiter run"
+    arbiter_script = """export RUNTIME_DIRECTORY=/run/quorate-arbiter; mkdir -p $RUNTIME_DIRECTORY  # Its unit does this.
+[ ! -e /etc/quorate/arbiter.toml ] || exec quorate-arbiter run"""
 
     def __init__(self, scenario: Scenario, checkout: Path) -> None:
         super().__init__(scenario)
