@@ -179,6 +179,7 @@ FINDING_CODES = (
     *drbd.CODES,
     "lock-guards-nothing",
     "lock-lease-short",
+    "lock-without-reboot",
     "move-left",
     "not-interleaved",
     "no-stickiness",

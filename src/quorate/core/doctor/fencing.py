@@ -218,6 +218,8 @@ def _check_disabled(facts: DoctorFacts, protection: SplitBrainProtection) -> Ite
         description = say("doctor.fencing-disabled-refused")
         # the cluster option by which an operator accepts two nodes without split-brain protection
         accept_hint = say("doctor.or-accept", option=TWO_NODE_DEFENCE_OPTION, value=ACCEPTED)
+    elif len(facts.settings.nodes) > 2 and not watchdog and not protection.has_voting_arbiter:
+        description = say("doctor.quorum-only", nodes=tuple(node.name for node in facts.settings.nodes))
     cib = facts.cib
     if cib is not None and any(can_stop_node(protection.devices, cib, node.name) for node in facts.settings.nodes):
         remedy, lines = say("doctor.switch-on", accept=accept_hint), (enable_command,)

@@ -191,6 +191,7 @@ def _check_lock(cib: Cib, lock: Element) -> Iterator[Finding]:
     if (parameters.get("on_loss") or "nothing") != "nothing":
         return  # the node self-fences when it loses the lock, so a slow stop does no harm
     needed_ms = _longest_stop_ms(cib, successors, name)
+    reboot_commands = (f"crm_resource --resource {name} --set-parameter on_loss --parameter-value reboot",)
     if needed_ms > plan.stop_ms:
         yield Finding(
             code="lock-lease-short",
@@ -198,7 +199,16 @@ def _check_lock(cib: Cib, lock: Element) -> Iterator[Finding]:
             problem=say("doctor.lock-outrun", lock=name, needed_ms=needed_ms, stop_ms=plan.stop_ms),
             location=location_in_configuration(name),
             remedy=say("doctor.reboot-on-loss"),
-            remedy_lines=(f"crm_resource --resource {name} --set-parameter on_loss --parameter-value reboot",),
+            remedy_lines=reboot_commands,
+        )
+    else:
+        yield Finding(
+            code="lock-without-reboot",
+            severity=Severity.WARNING,
+            problem=say("doctor.lock-without-reboot", lock=name),
+            location=location_in_configuration(name),
+            remedy=say("doctor.set-on-loss"),
+            remedy_lines=reboot_commands,
         )
 
 

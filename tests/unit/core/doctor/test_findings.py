@@ -289,9 +289,10 @@ BITES: list[tuple[str, Severity, DoctorFacts]] = [
     ("no-monitor", W, facts(configuration=pair_cib(POWER, service("web", monitor=False), status=started("power")))),
     ("lock-guards-nothing", W, facts(configuration=pair_cib(POWER, lock(), WEB, status=started("power")))),
     ("lock-lease-short", U, facts(configuration=locked("60s"))),
-    ("lock-lease-short", U, facts(configuration=locked(lease_ms="3000"))),
+    ("lock-lease-short", U, facts(configuration=locked(lease_ms="3000", on_loss="reboot"))),
     ("lock-lease-short", U, facts(configuration=locked(stop_ms="60000", on_loss="reboot"))),
-    ("lock-lease-short", W, facts(configuration=locked(lease_ms="6000"))),  # one renewal fits in
+    ("lock-lease-short", W, facts(configuration=locked(lease_ms="6000", on_loss="reboot"))),  # one renewal fits in
+    ("lock-without-reboot", W, facts(configuration=locked("60s", stop_ms="60000", lease_ms="70000"))),
     ("move-left", W, placed('<rsc_location id="cli-ban-web-on-n1" rsc="web" node="n1" score="-INFINITY"/>')),
     ("move-left", A, placed('<rsc_location id="cli-prefer-web" rsc="web" node="n1" score="INFINITY"/>')),
     ("not-interleaved", W, placed('<rsc_order id="o" first="c1" then="c2"/>')),
@@ -442,7 +443,6 @@ SOUND = {
         running_cluster=None,
     ),
     "a lock whose node goes down in time": facts(configuration=locked("60s", on_loss="reboot")),
-    "a lock with time enough": facts(configuration=locked("60s", stop_ms="60000", lease_ms="70000")),
     "a trial on one machine": facts(
         ARBITRATED.replace("10.0.0.", "127.0.0.").replace("192.0.2.9", "127.0.0.9"), running_cluster=None
     ),
@@ -670,6 +670,12 @@ def test_the_advised_fencing_delay_covers_the_observed_device() -> None:
     (finding,) = diagnose("0")
     assert finding.remedy_lines == ("crm configure property priority-fencing-delay=11s",)
     assert not diagnose("11s")
+
+
+def test_three_nodes_with_nothing_but_quorum_are_named() -> None:
+    findings = diagnosed(facts(three(), pair_cib(WEB, **UNFENCED), running_cluster=None)).findings
+    (finding,) = [finding for finding in findings if finding.code == "fencing-disabled"]
+    assert (finding.severity, finding.problem) == (U, say("doctor.quorum-only", nodes=("n1", "n2", "n3")))
 
 
 def test_orders_and_sets_count_towards_the_slowest_stop() -> None:

@@ -41,6 +41,10 @@ SENTENCES: Mapping[str, str] = {
     "give-watchdogs": "为每个节点配备看门狗（没有硬件看门狗时使用 `modprobe softdog`）",
     "fencing-disabled": _OFF + "它的服务却会在别处再次启动",
     "fencing-disabled-refused": _OFF + "而这些节点没有其他保护。因此不能同时运行两份的服务不会启动",
+    "quorum-only": (
+        "隔离已禁用（stonith-enabled=false），而且 {nodes:listed} 没有看门狗。仅靠法定票数无法保护它们："
+        "多数一侧会立即启动失联节点的服务，而该节点可能仍在写入"
+    ),
     "switch-on": "设备已经具备：请启用隔离{accept}",
     "configure-and-switch-on": "为每个节点配置一个设备，然后启用隔离{accept}",
     "or-accept": "（或者接受服务可能同时运行两份：`crm configure property {option}={value}`）",
@@ -152,6 +156,8 @@ SENTENCES: Mapping[str, str] = {
     "lock-outrun": "排在锁 {lock} 之后的资源可能需要 {needed_ms:seconds} 才能停止（按其 stop 超时），而锁只给 "
     "{stop_ms:seconds}（stop_ms）："
     "另一个节点获得锁时，它可能仍在运行",
+    "lock-without-reboot": "锁 {lock} 没有设置 on_loss=reboot：如果停止操作失败或挂起，另一个节点得到锁时服务仍在运行",
+    "set-on-loss": "如果租约到期时服务仍未停止，就让节点重启",
     "reboot-on-loss": "如果到时仍未停止，就让节点关机；或者缩短 stop 超时，或者增大 stop_ms 和 lease_ms",
     "a-node": "某个节点",
     "move-left": "先前对 {resource} 执行的 `crm resource move` 仍然有效：只要 {node} 在线，{constraint} 就会把它带回那里",

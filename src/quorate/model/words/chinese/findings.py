@@ -113,6 +113,7 @@ SENTENCES: Mapping[str, str] = {
     "drbd-unknown": "无法检查 DRBD 资源的配置或状态",
     "lock-guards-nothing": "没有资源排在 ocf:quorate:lock 资源之后，因此该锁不保护任何东西",
     "lock-lease-short": "锁的租约过短，或另一个节点得到锁时服务可能仍在停止",
+    "lock-without-reboot": "锁资源没有设置 on_loss=reboot，无法停止的服务可能同时运行两份",
     "move-left": "先前 `crm resource move` 或 `ban` 的约束仍然有效",
     "not-interleaved": "一个克隆排在另一个克隆之后，而没有设置 interleave",
     "no-stickiness": "节点恢复时服务可能会移回，因为没有设置 resource-stickiness",

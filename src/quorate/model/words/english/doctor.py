@@ -76,6 +76,10 @@ SENTENCES: Mapping[str, str] = {
         "still be writing, and these nodes have no other protection. Therefore nothing that must not run twice is "
         "started"
     ),
+    "quorum-only": (
+        "Fencing is disabled (stonith-enabled=false), and {nodes:listed} have no watchdog. Quorum alone does not protect "
+        "them: the majority starts a lost node's services at once, while that node may still be writing"
+    ),
     "switch-on": "Fence devices are configured: enable fencing{accept}",
     "configure-and-switch-on": "Configure a device for each node, then enable fencing{accept}",
     # inserted into the two messages above as {accept}
@@ -296,6 +300,10 @@ SENTENCES: Mapping[str, str] = {
     "lock-outrun": "The resources ordered after the lock {lock} may take {needed_ms:seconds} to stop (their stop "
     "timeouts), but the lock allows only {stop_ms:seconds} (stop_ms): they may still be running when another "
     "node gets the lock",
+    "lock-without-reboot": (
+        "The lock {lock} lacks on_loss=reboot: if a stop fails or hangs, the service still runs when another node gets the lock"
+    ),
+    "set-on-loss": "Let the node reboot if its services have not stopped when the lease expires",
     "reboot-on-loss": (
         "Let the node reboot if it has not stopped by then; or shorten the stop timeouts, or raise stop_ms and lease_ms"
     ),

@@ -138,6 +138,7 @@ SENTENCES: Mapping[str, str] = {
     "drbd-unknown": "the configuration or state of a DRBD resource could not be inspected",
     "lock-guards-nothing": "no resource is ordered after an ocf:quorate:lock resource, so the lock protects nothing",
     "lock-lease-short": "the lease of a lock is too short, or services may still be stopping when another node gets the lock",
+    "lock-without-reboot": "a lock resource lacks on_loss=reboot, so a service that does not stop can run twice",
     # a leftover constraint
     "move-left": "a constraint of an earlier `crm resource move` or `ban` is still in effect",
     "not-interleaved": "a clone is ordered after another clone, and interleave is not set",
