@@ -98,6 +98,7 @@ help-all:
 	@echo "make bundles-podman  test services inside bundles with real podman, in a locally built image"
 	@echo "make booth       booth between two clusters: a site is lost and comes back, with both loss policies"
 	@echo "make soak-store  PostgreSQL with Patroni on two nodes: ROUNDS=5 power cuts and as many cable cuts, with the store and with etcd (WITH=\"--modes sync\")"
+	@echo "make soak-gone   live nodes that stay away: a forced removal, and the reboot of a last survivor"
 	@echo "make soak-links  live nodes behind a small MTU, and nodes whose addresses are configured late"
 	@echo "make soak-claims the store on live nodes: 10,000 claims at once, long histories under faults, each refusal, an upgrade and the way back"
 	@echo "make soak-access a read-only user and a restricted operator send random requests to a live cluster, for HOURS=1 or MINUTES=... (SEED=1)"
@@ -368,6 +369,10 @@ defects: .venv/.ready packages
 
 soak: .venv/.ready packages
 	@QUORATE_SOAK_ROUNDS=$(or $(ROUNDS),20) QUORATE_CUTS=$(or $(CUTS),100) $(BIN)/pytest -m "soak or namespaces" tests/cluster tests/contract
+
+.PHONY: soak-gone
+soak-gone: .venv/.ready packages
+	@$(BIN)/pytest -m soak tests/cluster/test_gone_nodes.py $(patsubst %,tests/simulation/test_%.py,forced_removal last_survivor overlap_changes)
 
 soak-links: .venv/.ready packages
 	@$(BIN)/pytest -m soak tests/cluster/test_links.py

@@ -385,10 +385,11 @@ def two_lost(site: Site) -> None:
     for node in NODES[1:]:
         site.lab.power_off(node)
     site.stack.wait_until("n1 has no quorum", lambda: "WITHOUT quorum" in site.sh("n1", "crm_mon -1"))
+    site.sh("n1", "cp -a /etc/quorate /etc/quorate.old; cp -a /var/lib/quorate /var/lib/quorate.old")
 
 
 def put_back(site: Site) -> None:
-    """Restore the previous settings and state, because the other nodes would not recognise the new cluster."""
+    """Restore the previous settings and state, because removed nodes cannot rejoin."""
     assert site.members() == ["n1"] and site.sh("n1", "crm configure show vip")
     secret_restored(site)
     site.sh("n1", "quorate stop --force; rm -r /etc/quorate /var/lib/quorate")

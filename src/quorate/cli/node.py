@@ -150,8 +150,10 @@ def _require_node(cluster_settings: AgreedSettings, name: str) -> None:
 @click.option("--stop", is_flag=True, help="If the node runs, move its services away and stop it first.")
 @settings_change_command
 def remove(cluster: SettingsClient, options: ChangeOptions, name: str, stop: bool) -> int:
-    """Remove the node NAME from the cluster for good."""
-    new_settings = change.remove_node(cluster.shared_settings, name)
+    """Remove the node NAME from the cluster for good.
+
+    Without quorum, first confirm that each absent node is off (stonith_admin --confirm), and use --force."""
+    new_settings = change.remove_node(cluster.shared_settings, name, force=options.force)
     if name == cluster.settings.node:
         remaining_nodes = ", ".join(node.name for node in new_settings.nodes)
         remedy = f"run this on one that stays ({remaining_nodes}), or `quorate leave --forget` here"
@@ -164,7 +166,11 @@ def remove(cluster: SettingsClient, options: ChangeOptions, name: str, stop: boo
         _warn_of_primary(cluster, name)
     references = node_references(_fetch_cib(cluster), name)
     if not propose_settings(
-        cluster, options, new_settings, before_change=(lambda: _evacuate_and_stop(cluster, name)) if is_up else None
+        cluster,
+        options,
+        new_settings,
+        warnings=_forced_removal_warnings(cluster, name) if options.force else (),
+        before_change=(lambda: _evacuate_and_stop(cluster, name)) if is_up else None,
     ):
         return Exit.OK
     definite_references = [reference for reference in references if reference.is_certain]
@@ -173,6 +179,14 @@ def remove(cluster: SettingsClient, options: ChangeOptions, name: str, stop: boo
         for reference in definite_references:
             click.echo(f"  {in_words(reference.description)} {reference.id}")
     return Exit.OK
+
+
+def _forced_removal_warnings(cluster: SettingsClient, name: str) -> Iterator[str]:
+    if not cluster.status().quorate:
+        yield (
+            f"{name} and the other absent nodes keep their old quorum: if they boot, they can fence the remaining nodes "
+            "or run the services a second time. Keep them off until their disks are erased"
+        )
 
 
 def _warn_of_primary(cluster: SettingsClient, name: str) -> None:

@@ -62,6 +62,7 @@ class SimulatedDisk(msgspec.Struct):
     needs_reserve: bool = False  # the disk is full, but writes still fit into that reserved space
     delay_range_ns: tuple[int, int] = msgspec.field(default=DISK_DELAY_RANGE_NS, name="delay_ns")
     busy_until: int = 0  # the time at which the last queued write completes
+    lone_starts: int = 0  # the mark of a pair's last survivor
 
 
 class RunningAction(msgspec.Struct):

@@ -178,6 +178,7 @@ class SimulatedNode(SimulatedSupervisor):
             cib_position=disk.position,
             is_dirty=disk.is_dirty,
             fork_name=disk.fork_name,
+            lone_starts=disk.lone_starts,
             self_fence_promises=disk.self_fencing_promises,
         )
         self.feeder.on_manager_started()
@@ -452,6 +453,7 @@ class SimulatedNode(SimulatedSupervisor):
                 disk.promised_epoch = max(disk.promised_epoch, effect.promised_epoch)
                 disk.lineage = max(disk.lineage, effect.lineage)
                 disk.is_dirty, disk.fork_name = effect.is_dirty, effect.fork_name
+                disk.lone_starts = effect.lone_starts
             case fx.SaveSelfFencePromises():
                 disk.self_fencing_promises = effect.data
                 self.environment.notify(lambda observer: observer.on_promises_stored(self.name))

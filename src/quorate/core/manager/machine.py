@@ -58,6 +58,7 @@ from .effective_token import EffectiveTokenTimeout
 from .engine_restarts import HEARTBEAT_REFUSED_CODE
 from .feeder_terms import FeederLink, is_promise_covered_start
 from .fork_adoption import ForkAdoption
+from .last_survivor import LastSurvivor
 from .link_facts import EngineLinkReports
 from .log_input import LogInput, NodeLoadRecorder
 from .losses import NodeLossHistory
@@ -127,6 +128,7 @@ class Manager:
         self.watchdog_waits = WatchdogWaits(cluster, self.promise_records, arbitration)
         # what the cluster is waiting for, for the status
         self.waiting_for = WaitReporter(cluster, arbitration, engine_restarts, self.fencer, signs)
+        self.last_survivor = LastSurvivor(cluster, self.fencer, signs)
         self.fork_adoption = ForkAdoption(cluster)
         self.safety = SplitBrainGuard(cluster)  # maintains the option `two-nodes-without-defence`
         self.members = NodeElementUpkeep(cluster)  # adds missing members to the CIB's `nodes` section
@@ -191,6 +193,7 @@ class Manager:
         self.log_input = LogInput(
             cluster, departure=self.departure, executor=self.executor, restart_facts=self.restart_facts
         )
+        self._marks_survivor = True  # for the replica, which a recording may begin without
         self._reported_quorate = False  # the quorum state that was last reported
         self._last_situation_inputs: tuple[object, ...] = ()  # the inputs from which the situation was last computed
 
@@ -324,7 +327,7 @@ class Manager:
         restore_configuration(cluster.state, stored, self._outputs)
         cluster.replica = self._create_replica(event)
         self.settings.start()
-        cluster.replica.restore(dirty=stored.is_dirty, forked=stored.fork_name)
+        cluster.replica.restore(dirty=stored.is_dirty, forked=stored.fork_name, lone_starts=stored.lone_starts)
         self.restart_facts.load(event, now)
         self._reconfigure(now)
         cluster.situation = initial_situation(cluster.node, incarnation=event.incarnation)
@@ -350,6 +353,7 @@ class Manager:
             event.stored.promised_epoch,
             self._running_keys,
         )
+        replica.marks_survivor = self._marks_survivor
         replica.file_settings = configuration.file_settings
         replica.is_running_services = self._has_services
         replica.active_resources = self._active_resources

@@ -27,6 +27,7 @@ from .clients import ClientRequestHandler
 from .departure import NodeDeparture
 from .feeder_terms import FeederLink
 from .fork_adoption import ForkAdoption
+from .last_survivor import LastSurvivor
 from .link_facts import EngineLinkReports
 from .log_input import LogInput, NodeLoadRecorder
 from .losses import NodeLossHistory
@@ -71,6 +72,7 @@ PARTS: Mapping[str, type[ManagerPart]] = {  # the keys are attribute names of `M
     "option_dates": OptionChangeTimer,
     "no_view": NoViewTimeout,
     "split_risk": SplitRiskReporter,
+    "last_survivor": LastSurvivor,
     "log_input": LogInput,  # last, because on a membership change the other parts still need the old membership
 }
 

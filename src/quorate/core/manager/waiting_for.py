@@ -329,6 +329,8 @@ class WaitReporter(ManagerPart):
         """Yield the waits for quorum and for lost nodes."""
         cluster = self._cluster
         if cluster.situation.rights.may_fence and Presence.LOST not in cluster.state.presences.values():
+            if cluster.situation.absent and cluster.log.lone_starts:
+                yield from self._unseen_peer_waits()
             return
         needs = fencing_needs(cluster.state.cib)
         if needs.are_all_exempt:
@@ -343,6 +345,13 @@ class WaitReporter(ManagerPart):
                 yield _except_harmless(wait, needs)
         for wait in self._lost_node_waits(now):
             yield _except_harmless(wait, needs) if wait.code in _SELF_FENCING_WAIT_CODES else wait
+
+    def _unseen_peer_waits(self) -> Iterator[ClusterWait]:
+        """Yield the wait of a last survivor that has booted, and has yet to fence its peer."""
+        state, situation = self._cluster.state, self._cluster.situation
+        for name in situation.absent:
+            if state.presence(name) is Presence.UNSEEN:
+                yield lost_node_wait(state, situation.online, self._fencer, name, self._signs_of_life.best_sign(name))
 
     def _peer_waits(self, now: int) -> Iterator[ClusterWait]:
         """Yield a wait for each absent node of a cluster whose services are all harmless.

@@ -45,6 +45,8 @@ REMOVED_ATTRIBUTES: dict[str, tuple[str, ...]] = {
 ADDED_ATTRIBUTES: dict[str, dict[str, Callable[[Any, Manager], object]]] = {
     "last-owners": {"has_former_turns": lambda tracker, manager: True},
     "last-owners-count": {"_has_former_turns": lambda counter, manager: True},
+    "manager": {"_marks_survivor": lambda owner, manager: False},
+    "replication": {"marks_survivor": lambda replica, manager: False},
 }
 
 # Renamed attributes and fields, by the tag of their class, as {former name: present name}. The former names are those

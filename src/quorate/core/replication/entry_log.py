@@ -31,6 +31,7 @@ from . import apply as rules
 from .commits import NEEDS_ACK, RECEIPT_DELAY_NS, RECEIPT_TIMER, UncommittedEntry
 from .membership import apply_with_membership
 from .replica import Phase, Replica
+from .survivor_mark import count_lone_starts, find_waiting_peer
 
 BUFFER_ENTRIES_MAX = 20_000  # the most entries that are buffered while waiting for a snapshot
 DIGEST_CHECK_INTERVAL = 64  # the replicas are compared after this many configuration changes
@@ -115,12 +116,19 @@ class EntryLog(Replica):
             )
             if isinstance(entry, (entries.FenceResult, entries.PeerLeaseExpired)):
                 self._maybe_become_writable()
+                if isinstance(entry, entries.FenceResult) and not outcome.message:
+                    self._update_survivor_mark(entry)
         if isinstance(entry, NEEDS_ACK) or isinstance(entry, entries.ArbiterGrant) and entry.is_withdrawal:
             self._acks.request(is_urgent=not outcome.changes_configuration)
         elif self._is_receipt_needed(entry):
             self._outputs.append(fx.SetTimer(name=RECEIPT_TIMER, at=self._now + RECEIPT_DELAY_NS))
         self._acknowledge()
         self._commit_ready_entries()
+
+    def _update_survivor_mark(self, result: entries.FenceResult) -> None:
+        if self.marks_survivor and result.target == find_waiting_peer(self.electorate, self.identity.node):
+            lone_starts = count_lone_starts(self.state, result, self.lone_starts, has_seen_peer=self.has_seen_all_nodes)
+            self._disk_saver.save_lone_starts(lone_starts, self._now)
 
     def _is_receipt_needed(self, entry: entries.Entry) -> bool:
         """Return whether the members acknowledge an entry although its commit does not wait for that.

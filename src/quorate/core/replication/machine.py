@@ -64,12 +64,13 @@ class ReplicationMachine(EntryLog):
     process (the "manager"), in order.
     """
 
-    def restore(self, *, dirty: bool, forked: str) -> None:
+    def restore(self, *, dirty: bool, forked: str, lone_starts: int = 0) -> None:
         """Restore two flags from disk, and the list of nodes that left the cluster with services still running.
 
         `dirty` says that the configuration has changes that were never committed. `forked` names the fork, if any: a
-        saved copy of a configuration whose changes the cluster did not adopt.
+        saved copy of a configuration whose changes the cluster did not adopt. `lone_starts` is the mark of a last survivor.
         """
+        self._disk_saver.lone_starts = lone_starts
         for name, boot_id in self._disk_saver.restore(dirty=dirty, forked=forked).items():
             record = self.state.record(name)
             record.presence, record.boot_id = Presence.LEFT_WITH_SERVICES, boot_id
@@ -114,6 +115,10 @@ class ReplicationMachine(EntryLog):
             self._starting_state_write_key = None
             if self.phase is Phase.SAVING:
                 self._announce_synced()
+        if event.key == self._disk_saver.survivor_write_key:
+            self._disk_saver.survivor_write_key = None
+            if self._is_hello_held and self.view is not None:
+                self._send_hello(self.view, self._now)
         if was_journal_record:
             self._acknowledge()
             if not self._acks.is_wanted and not self._disk_saver.disk.has_pending_journal_records:
@@ -169,6 +174,17 @@ class ReplicationMachine(EntryLog):
         if self.identity.node_id not in view.members:
             self.phase = Phase.NO_VIEW
             return
+        self._is_hello_held = len(view.members) > 1 and self._erase_survivor_mark(now)
+        if not self._is_hello_held:
+            self._send_hello(view, now)
+
+    def _erase_survivor_mark(self, now: int) -> bool:
+        """Begin to erase the mark, and return whether it may still be on disk. A hello lets the peer go on alone."""
+        self._disk_saver.save_lone_starts(0, now)
+        return self._disk_saver.survivor_write_key is not None
+
+    def _send_hello(self, view: group.View, now: int) -> None:
+        self._is_hello_held = False
         hello = Hello(
             view=view.id,
             node=self.identity.node,

@@ -102,6 +102,7 @@ class Replica:
         # No other partition can have won that vote during the first `continuity_ms` of the view.
         self.continuity_ms = 0
         self._agreed_settings: AgreedSettings | None = None  # The cluster-wide settings that this node has applied.
+        self.marks_survivor = True  # False in recordings of earlier releases, which lack the disk writes for the mark.
         self.phase = Phase.NO_VIEW
         self.view: group.View | None = None
         self.epoch = 0
@@ -112,6 +113,7 @@ class Replica:
         self.any_member_has_seen_all_nodes = False
         self.dc: str | None = None
         self.has_state = False  # This manager process has been in sync at least once.
+        self._is_hello_held = False  # This node's hello waits until its disk no longer marks it as the last survivor.
         self._hellos: dict[str, Hello] = {}
         self._excluded_ids: frozenset[int] = frozenset()  # The ids of members that the view started without.
         self._plan: SyncPlan | None = None
@@ -179,6 +181,16 @@ class Replica:
     def promised_epoch(self) -> int:
         """The newest epoch that this node has taken part in."""
         return self._disk_saver.promised_epoch
+
+    @property
+    def lone_starts(self) -> int:
+        """How often this node may still start without its peer (`survivor_mark`)."""
+        return self._disk_saver.lone_starts
+
+    def stop_waiting_for_all(self) -> None:
+        """Let this node have quorum as if it had seen all nodes."""
+        self.has_seen_all_nodes = True
+        self.change_counter += 1
 
     @property
     def applied_index(self) -> int:
@@ -299,7 +311,7 @@ class Replica:
         if self.dc is not None:
             self.last_dc = self.dc
         self.dc = None
-        self.may_commit_config = self._is_lineage_due = False
+        self.may_commit_config = self._is_lineage_due = self._is_hello_held = False
         self._hellos = {}
         self.foreign_members = {}
         self.outdated_hellos = {}

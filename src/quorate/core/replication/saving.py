@@ -9,6 +9,7 @@ disk therefore holds:
   configuration with the higher lineage wins;
 - two *marks*, which say that the stored configuration is not the cluster's: `dirty` (it has uncommitted changes) and
   the name of a *fork* (it has diverged);
+- the mark of a pair's last survivor (`survivor_mark`);
 - the *holders*: the nodes that left the cluster with resources still running. After a restart of the whole cluster
   there may be no other record of them.
 
@@ -52,6 +53,8 @@ class DiskSaver:
         self.dirty = False  # This node has applied configuration entries that were forced or never committed.
         self.disk = DiskWrites()
         self.saved_marks = (False, "")  # `dirty` and the name of the fork, as last written to disk.
+        self.lone_starts = 0  # The mark of a last survivor, as last written to disk.
+        self.survivor_write_key: int | None = None  # The key of that write while it is in flight.
         self._holders: dict[str, str] = {}  # Node -> boot id, as last written to disk.
         self._saved_digest = ""  # The digest of the configuration on disk, or "" if it is unknown.
         self._saved_position = state.position
@@ -129,7 +132,14 @@ class DiskSaver:
             lineage=lineage,
             is_dirty=self.dirty,
             fork_name=self._state.fork_name,
+            lone_starts=self.lone_starts,
         )
+
+    def save_lone_starts(self, lone_starts: int, now: int) -> None:
+        """Write the mark of a last survivor if it has changed."""
+        if lone_starts != self.lone_starts:
+            self.lone_starts, self.survivor_write_key = lone_starts, self._begin_write(now)
+            self._outputs.append(self._promise_effect(self.survivor_write_key, self._state.position.lineage))
 
     def save_new_lineage(self, epoch: int, now: int) -> None:
         """Write a new lineage to disk. This is needed only if no configuration change carries it into the journal."""

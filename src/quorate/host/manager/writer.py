@@ -204,7 +204,9 @@ class StorageWriter:
         elif isinstance(job, _SaveStateJob):
             self._store.save_state(job.promised_epoch, job.position, job.xml)
         elif isinstance(job, effects.SavePromisedEpoch):
-            self._store.save_promise(job.promised_epoch, job.lineage, dirty=job.is_dirty, forked=job.fork_name)
+            self._store.save_promise(
+                job.promised_epoch, job.lineage, dirty=job.is_dirty, forked=job.fork_name, lone_starts=job.lone_starts
+            )
         elif isinstance(job, effects.SaveSelfFencePromises):
             self._store.save_promise_table(job.data, binds_release=job.refuses_older_versions)
         elif isinstance(job, _SaveForkJob):

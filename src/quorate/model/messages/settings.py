@@ -32,7 +32,7 @@ class SettingsChange(RequestFields, frozen=True, kw_only=True, tag="settings-cha
     # Its `epoch` is that of the settings that it was based on. The request is refused if others have been agreed since.
     new_settings: AgreedSettings = msgspec.field(name="next")
     # Accept the change even if the cluster loses quorum as a result. A change that could let two partitions run the
-    # same services is still refused.
+    # same services is still refused. Without quorum, accept the removal of nodes that are confirmed off.
     force: bool = False
     # The node whose machine is to be replaced by another with the same name. `new_settings` may then equal the current
     # settings.

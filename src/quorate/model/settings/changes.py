@@ -112,14 +112,20 @@ def _next_node_id(raw: RawTable) -> int:
     )
 
 
-def remove_node(agreed: AgreedSettings, name: str) -> AgreedSettings:
-    """Return the settings without a node, and without its serial links."""
+def remove_node(agreed: AgreedSettings, name: str, *, force: bool = False) -> AgreedSettings:
+    """Return the settings without a node, and without its serial links.
+
+    With `force`, the voting arbiters are removed too if the remaining nodes would not outvote them.
+    """
     raw = to_raw(agreed)
     _find_row(raw, "nodes", name)
     needed_two_node = _needs_two_node(raw)
     if len(raw["nodes"]) == 1:
         raise SettingsChangeError(say("changes.last-node", node=name))
     raw["nodes"] = [node for node in raw["nodes"] if node["name"] != name]
+    arbiter_votes = {arbiter.name: arbiter.quorum_votes for arbiter in agreed.arbiters}
+    if force and sum(arbiter_votes.values()) >= sum(node.votes for node in agreed.nodes if node.name != name):
+        raw["arbiters"] = [arbiter for arbiter in raw["arbiters"] if not arbiter_votes[arbiter["name"]]]
     raw["links"] = [link for link in raw["links"] if name not in link.get("devices", {})]
     for link in raw["links"]:
         link.get("addresses", {}).pop(name, None)

@@ -178,7 +178,8 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         name="wait_for_all",
         kind=SettingType.BOOLEAN,
         default_description="true with two_node, else false",
-        description="After each start of its cluster software, a node has no quorum until it has seen all nodes at the same time.",
+        description="After each start of its cluster software, a node has no quorum until it has seen all nodes at the same time. "
+        "The last survivor of a pair fences its peer instead.",
     ),
     SettingsKey(
         table="quorum",

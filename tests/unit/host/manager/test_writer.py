@@ -38,7 +38,7 @@ class FakeDisk:
             raise OSError("no space left")
         self.calls.append(("append", [data for _, data in records]))
 
-    def save_promise(self, promised: int, lineage: int, *, dirty: bool, forked: str) -> None:
+    def save_promise(self, promised: int, lineage: int, *, dirty: bool, forked: str, lone_starts: int) -> None:
         self.calls.append(("promise", promised))
 
     def save_fork(self, name: str, xml: bytes, note: bytes) -> Path:

@@ -22,7 +22,7 @@ from quorate.core.quorum.stop_timeouts import longest_configured_stop_ms
 from quorate.core.replication.apply import RC_INTERNAL_ERROR, cib_operation_for
 from quorate.core.replication.guard import apply_guarded, hide_internal_sets
 from quorate.model import entries
-from quorate.model.cib import Cib
+from quorate.model.cib import Cib, CibResult
 from quorate.model.cib.document import attributes_of
 from quorate.model.fencing.configuration import disabled_devices, read_devices
 from quorate.model.fencing.scope import changes_only_fencing
@@ -48,17 +48,24 @@ def is_survivor(cluster: ClusterKnowledge) -> bool:
     return rights.may_fence and not rights.may_write and bool(unfenced_nodes(cluster))
 
 
-def judge_repair(cluster: ClusterKnowledge, change: entries.Change) -> bool | ChangeRefusal:
-    """Return whether the change is a repair, or a refusal if it is invalid or would shorten a wait."""
-    before, after = cluster.state.cib.copy(), cluster.state.cib.copy()
+def try_change(copy: Cib, change: entries.Change) -> CibResult | ChangeRefusal:
+    """Apply a change to a copy of the CIB, and return the result, or a refusal if the change is invalid."""
     try:
-        outcome = apply_guarded(after, cib_operation_for(change))
+        outcome = apply_guarded(copy, cib_operation_for(change))
     except MemoryError:
         raise
     except Exception as error:  # As when the log is applied, a client's input must not crash the manager.
         return ChangeRefusal(RC_INTERNAL_ERROR, say("refusals.fault", kind=type(error).__name__, error=str(error)))
     if outcome.rc:
         return ChangeRefusal(outcome.rc, outcome.localized_message)
+    return outcome
+
+
+def judge_repair(cluster: ClusterKnowledge, change: entries.Change) -> bool | ChangeRefusal:
+    """Return whether the change is a repair, or a refusal if it is invalid or would shorten a wait."""
+    before, after = cluster.state.cib.copy(), cluster.state.cib.copy()
+    if isinstance(outcome := try_change(after, change), ChangeRefusal):
+        return outcome
     if outcome.config_changed and etree.tostring(before.configuration) == etree.tostring(after.configuration):
         return False  # It only raises the version.
     if _header_and_status(before) != _header_and_status(after) or not changes_only_fencing(before, after):

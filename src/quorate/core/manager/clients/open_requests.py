@@ -17,6 +17,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.access import changes
 from quorate.core.effects import ManagerOutput
+from quorate.core.replication.confirmations import find_unconfirmed_nodes
 from quorate.core.replication.machine import ReplicationMachine
 from quorate.core.replication.outbox import NO_ROOM_CAUSES
 from quorate.model import entries
@@ -26,7 +27,7 @@ from quorate.model.messages import protocol
 from quorate.model.sentences import LocalizedText, say
 
 from ..cluster import ClusterKnowledge
-from . import fencing_repairs
+from . import fencing_repairs, overlap_changes
 from .answers import RC_DISCONNECTED, RC_INDETERMINATE, RC_QUORUM, RC_TIMEOUT, reply_to_client, reply_to_request
 
 OPEN_REQUESTS_MAX = 2_000
@@ -58,6 +59,7 @@ class OpenRequest(msgspec.Struct):
     )  # the request comes from root; see `_is_from_root`
     is_repair: bool = False  # the change was last submitted as a repair of the fencing (`fencing_repairs`)
     is_held: bool = False  # the change is no repair, and waits until this partition may write
+    forbids_overlap: bool = False  # the change is complete only when every node has it (`overlap_changes`)
 
 
 def _is_from_root(event: ev.Asked) -> bool:
@@ -238,6 +240,10 @@ class LoggedRequests:
             open_request.is_repair, open_request.is_held = verdict, must_be_repair and not verdict
             if open_request.is_held:
                 return []
+            verdict = overlap_changes.judge_overlap_change(self._cluster, change)
+            if isinstance(verdict, changes.ChangeRefusal):
+                return [self._open_requests.close(key, rc=verdict.rc, message=verdict.message)]
+            open_request.forbids_overlap = verdict
             open_request.entry = change  # It stays unforced, so that it is judged again if the log loses it.
             entry = msgspec.structs.replace(change, forced=True) if open_request.is_repair else change
         open_request.is_submitted = True
@@ -284,15 +290,22 @@ class LoggedRequests:
         if not open_request.is_submitted and replica.is_synced:
             outcome = self.final_outcome(key, entry)
             if outcome is not None:  # it was applied before the view changed, and survived
-                return [self._open_requests.close(key, rc=outcome[0], message=outcome[1])]
+                return [self._close_applied(key, open_request, *outcome)]
             if key not in self._cluster.state.request_outcomes and now >= open_request.not_before:
                 return self._submit_if_allowed(key, open_request, entry)
             return []
         return (
-            [self._open_requests.close(key, rc=open_request.rc, message=open_request.message)]
+            [self._close_applied(key, open_request, open_request.rc, open_request.message)]
             if self._can_reply(open_request, replica)
             else []
         )
+
+    def _close_applied(self, key: str, open_request: OpenRequest, rc: int, message: LocalizedText) -> ManagerOutput:
+        """Reply with the outcome of the entry, unless a node that had to receive it was lost meanwhile."""
+        if not rc and open_request.forbids_overlap:
+            if nodes := find_unconfirmed_nodes(self._cluster.state, self._cluster.electorate):
+                rc, message = RC_INDETERMINATE, say("refusals.overlap-missed", node=nodes[0])
+        return self._open_requests.close(key, rc=rc, message=message)
 
     def _can_reply(self, open_request: OpenRequest, replica: ReplicationMachine) -> bool:
         """Return whether the request can be answered now."""

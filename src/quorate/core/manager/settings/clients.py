@@ -35,6 +35,7 @@ from quorate.model.words import in_words
 from .. import lockspaces
 from ..cluster import ClusterKnowledge
 from .files import SettingsFiles
+from .forced_removal import forced_removal_refusal
 from .steps import finish_obstacle, quorum_loss_refusal, removed_nodes_in_ring_refusal
 from .switching import ENGINE_CHANGE_PREFIX, EngineSwitcher
 
@@ -148,8 +149,12 @@ class SettingsRequests:
             return RC_CONFIGURATION, self._no_agreement_reason()
         if not (situation.rights.quorate and situation.rights.may_write):
             # The obstacle is temporary if an arbiter (an external tie-breaker) or a disk has just not answered yet.
-            is_temporary = situation.rights.quorate or situation.rights.is_decision_pending
-            return (RC_DISCONNECTED if is_temporary else RC_QUORUM), say("refusals.settings-no-quorum")
+            if situation.rights.quorate or situation.rights.is_decision_pending:
+                return RC_DISCONNECTED, say("refusals.settings-no-quorum")
+            if problem := forced_removal_refusal(self._cluster, agreed, request.new_settings, is_forced=request.force):
+                return RC_QUORUM, problem
+            if not self._cluster.log.writable:
+                return RC_DISCONNECTED, say("refusals.settings-no-quorum")
         if request.new_settings.epoch != agreed.epoch:
             return RC_UNSAFE, say("refusals.settings-old", epoch=agreed.epoch)
         if request.replaced_node:

@@ -40,6 +40,7 @@ from quorate.model.settings.agreed import AgreedSettings
 from ..cluster import ClusterKnowledge
 from ..promise_records import PromiseRecords
 from .files import SettingsFiles
+from .forced_removal import forced_removal_refusal
 from .switching import EngineSwitcher
 
 # Obstacles to a change that come from the current state of the cluster. `core/quorum/agreement` checks the settings
@@ -125,10 +126,12 @@ class SettingsSteps:
 
     def advance(self, agreed: AgreedSettings | None, now: int) -> list[ManagerOutput]:
         """Submit the next step, if one is due and this node is the DC of a quorate partition that may change the
-        configuration.
+        configuration. Any member finishes a forced removal, because the DC may run a release that would not.
         """
         cluster, replica = self._cluster, self._cluster.replica
         situation, rights = cluster.situation, cluster.situation.rights
+        if not rights.quorate and agreed is not None and self._may_finish_without_quorum(agreed):
+            return self._submit(agreement.complete_change(agreed), now)
         if replica is None or cluster.configuration.file_settings is None or situation.dc != cluster.node:
             return []
         # `is_decision_pending`: the partition waits for a decision, such as an arbiter's, and does nothing meanwhile
@@ -146,12 +149,26 @@ class SettingsSteps:
                 agreed is not None and agreed.previous_settings is not None and replica.are_settings_applied_everywhere
             )
             return self._promise_records.open_lineage(situation.online, now) if is_unrecorded else []
-        text = step.text
+        return self._submit(step, now)
+
+    def _may_finish_without_quorum(self, agreed: AgreedSettings) -> bool:
+        cluster = self._cluster
+        return (
+            agreed.previous_settings is not None
+            and cluster.situation.synced
+            and not cluster.situation.rights.is_decision_pending
+            and cluster.log.are_settings_applied_everywhere
+            and not forced_removal_refusal(cluster, agreed.previous_settings, agreed)
+            and not finish_obstacle(cluster.state, cluster.situation.view, agreed)
+        )
+
+    def _submit(self, step: AgreedSettings, now: int) -> list[ManagerOutput]:
+        cluster, text = self._cluster, step.text
         if self._last_step[0] == text and now < self._last_step[1] + RETRY_NS:
             return []
         self._last_step = (text, now)
         self._step_count += 1
-        request = f"settings:{cluster.node}:{situation.incarnation}:{self._step_count}"
+        request = f"settings:{cluster.node}:{cluster.situation.incarnation}:{self._step_count}"
         entry = agreement.settings_change_entry(
             step, request=request, node=cluster.node, at=cluster.wall_time, client=INTERNAL_CLIENT_NAME
         )

@@ -113,7 +113,7 @@ SENTENCES: Mapping[str, str] = {
     "waiting-for-quorum": (
         "正在等待法定票数：{count}。\n{nodes:several} 可能仍在运行并提供服务：请先到那里查看（`crm status`）。"
         "如果在运行，请修复这里与那里之间的网络（`quorate links`）；如果已关闭，请启动。"
-        "只有确定太多节点已关闭且无法恢复时，才用剩下的节点建立新集群（docs/operate/backup.md）"
+        "只有确定太多节点已关闭且无法恢复时，才强制移除它们（docs/operate/backup.md）"
     ),
     "engine-expected": "{node} 有响应，但它的集群引擎已退出：最多等待 {seconds} 秒让它重新启动，暂不接管它的服务",
     "takeover-asked": (

@@ -82,6 +82,16 @@ SENTENCES: Mapping[str, str] = {
     "too-many-changes": "待处理的更改过多，请重试",
     "not-joined-wait": "本节点尚未加入集群，请稍后重试",
     "settings-no-quorum": "集群的这一侧没有达到法定票数，不能更改设置",
+    "removal-unconfirmed": (
+        "集群的这一侧没有达到法定票数，而且无人确认这些节点已断电：{nodes:row}。如果它们不会再恢复，"
+        "请逐个确认（`stonith_admin --confirm {node}`），然后加上 --force 重新执行命令"
+    ),
+    "removal-needs-force": "集群的这一侧没有达到法定票数；如果离线的节点会一直保持断电，请加上 --force 重新执行命令",
+    "overlap-remains": (
+        "{node} 离线，可能仍在运行设置了 overlap=harmless 或 requires=nothing 的服务，而此更改会限制或删除该服务；"
+        "未做任何更改。请恢复 {node}，或将它断电后执行 `stonith_admin --confirm {node}`"
+    ),
+    "overlap-missed": "更改已保存，但 {node} 在此期间失联，可能仍在运行该服务的另一份。请先恢复 {node} 或将它断电，才能确保服务只运行一份",
     "settings-none": "各节点尚未就设置达成一致，请稍后重试",
     "settings-too-early": "各节点尚未就设置达成一致，因此还不能更改",
     "settings-foreign": "这是另一个集群的设置",

@@ -161,8 +161,8 @@ SENTENCES: Mapping[str, str] = {
     "waiting-for-quorum": (
         "WAITING FOR QUORUM: {count}. \n{nodes:several} may be up and running services: check there first (`crm "
         "status`). If {nodes:it runs|they run}, fix the network between here and there (`quorate links`). If "
-        "{nodes:it is|they are} off, start {nodes:it|them}. Only if too many nodes are permanently off, create a "
-        "new cluster from those that are left (docs/operate/backup.md)"
+        "{nodes:it is|they are} off, start {nodes:it|them}. Only if too many nodes are permanently off, remove "
+        "them by force (docs/operate/backup.md)"
     ),
     "engine-expected": (  # the cluster waits for the engine to restart
         "{node} answers, but its engine has exited: it is given up to {seconds} s to restart, and its services do "

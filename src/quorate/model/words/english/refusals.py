@@ -141,6 +141,19 @@ SENTENCES: Mapping[str, str] = {
     "too-many-changes": "too many changes are pending; try again",
     "not-joined-wait": "this node has not joined the cluster yet; try again in a moment",
     "settings-no-quorum": "this partition may not change the settings: it has no quorum",
+    "removal-unconfirmed": (
+        "this partition has no quorum, and nobody has confirmed that these nodes are off: {nodes:row}. If they are gone for "
+        "good, confirm each (`stonith_admin --confirm {node}`), and repeat the command with --force"
+    ),
+    "removal-needs-force": "this partition has no quorum; if the absent nodes will stay off, repeat the command with --force",
+    "overlap-remains": (
+        "{node} is offline, and may still run a service with overlap=harmless or requires=nothing that this change "
+        "restricts or deletes; nothing was changed. Bring {node} back, or power it off and run `stonith_admin --confirm {node}`"
+    ),
+    "overlap-missed": (
+        "the change is stored, but {node} was lost meanwhile and may still run a second copy of the service. Bring "
+        "{node} back or power it off before you rely on a single copy"
+    ),
     "settings-none": "the nodes have not agreed on settings yet; try again in a moment",
     # A settings change arrived before there were any agreed settings to change.
     "settings-too-early": "the nodes have not agreed on settings yet, so nothing can follow them",

@@ -142,22 +142,32 @@ class WaitForAllChecker(Observer):
     """Checks `wait_for_all` on two nodes: a node that has not seen its peer since its start neither starts a service
     nor fences.
 
-    An operator's confirmation that the peer is off counts as having seen it.
+    An operator's confirmation that the peer is off counts as having seen it. The node that has last powered off its
+    peer may fence it again, until the peer has seen it. It may start services when the device has acted.
     """
 
     def __init__(self, cluster: SimulatedCluster, plan: SeedPlan) -> None:
         self._cluster, self._plan = cluster, plan
+        self._survivors: set[str] = set()
 
     def on_report(self, node: str, report: fx.Report) -> None:
         if is_full_view(report, self._plan):
             self._cluster.nodes[node].machine.has_seen_all_nodes = True
+        elif report.code == "quorum-gained" and (manager := self._cluster.nodes[node].manager) is not None:
+            self._survivors -= set(manager.situation.online) - {node}
+
+    def on_fence_executed(self, requester: str, target: str) -> None:
+        if requester in self._survivors and self._cluster.nodes[requester].machine.is_on:
+            self._cluster.nodes[requester].machine.has_seen_all_nodes = True
+        self._survivors.add(requester)
 
     def on_agent_requested(self, node: str, effect: fx.RunAgent | fx.RunFenceAgent) -> None:
         if isinstance(effect, fx.RunAgent) and effect.interval_ms == 0 and effect.operation == "start":
             self._check_waited(node, f"starts {effect.resource}")
 
     def on_fence_requested(self, requester: str, effect: fx.RunFenceAgent, target: str) -> None:
-        self._check_waited(requester, f"fences {target}")
+        if requester not in self._survivors:
+            self._check_waited(requester, f"fences {target}")
 
     def _check_waited(self, node: str, action: str) -> None:
         if self._plan.two_node and not self._cluster.nodes[node].machine.has_seen_all_nodes:

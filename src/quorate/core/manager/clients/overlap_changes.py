@@ -1,0 +1,62 @@
+"""Decides whether a change may withdraw a service's permission to run without quorum.
+
+A node that misses such a change keeps its copy running, or starts one, and no watchdog resets it for that. So every
+absent node must be confirmed off. A change is judged by its effect on a copy of the CIB, whichever tool has sent it.
+
+Source: docs/decisions/0760-nodes-that-stay-away.md.
+"""
+
+from __future__ import annotations
+
+from quorate.core.access.changes import ChangeRefusal
+from quorate.core.quorum.conditions import Presence
+from quorate.core.replication.confirmations import find_unconfirmed_nodes
+from quorate.model import entries
+from quorate.model.cib import Cib
+from quorate.model.cib.fencing_needs import fencing_needs
+from quorate.model.cib.overlap import overlap_sections
+from quorate.model.cib.resolved import resolved
+from quorate.model.cib.start_requirements import has_relaxed_start_requirement, requires_nothing
+from quorate.model.sentences import say
+
+from ..cluster import ClusterKnowledge
+from .answers import RC_UNSAFE
+from .fencing_repairs import try_change
+
+
+def judge_overlap_change(cluster: ClusterKnowledge, change: entries.Change) -> bool | ChangeRefusal:
+    """Return whether the change forbids an overlap that was allowed, or a refusal if a node would miss that."""
+    state = cluster.state
+    if change.changes_only_status or not (exempt_ids := _find_exempt_ids(cluster, state.cib)):
+        return False
+    after = state.cib.copy()
+    if isinstance(outcome := try_change(after, change), ChangeRefusal):
+        return outcome
+    withdrawn_ids = exempt_ids - _find_exempt_ids(cluster, after)
+    if not withdrawn_ids:
+        return False
+    nodes = find_unconfirmed_nodes(state, cluster.electorate)
+    is_deletion = all(resolved(after).find(resource) is None for resource in withdrawn_ids)
+    if is_deletion:  # The service could be created again without the attribute, beside a copy that has never stopped.
+        nodes = [name for name in nodes if state.presence(name) not in (Presence.DOWN, Presence.LEFT)]
+    return ChangeRefusal(RC_UNSAFE, say("refusals.overlap-remains", node=nodes[0])) if nodes else not is_deletion
+
+
+def _find_exempt_ids(cluster: ClusterKnowledge, cib: Cib) -> frozenset[str]:
+    """Return the primitives that may run on a node which counts as stopped.
+
+    A node without quorum takes over no service with `requires=nothing`, so those matter only where nodes self-fence.
+    """
+    harmless_ids = fencing_needs(cib).exempt_ids
+    if not cluster.configuration.can_self_fence:
+        return harmless_ids
+    return harmless_ids | cib.derived(_read_ids_without_requirement, *overlap_sections(cib))
+
+
+def _read_ids_without_requirement(cib: Cib) -> frozenset[str]:
+    primitives = resolved(cib).primitives() if has_relaxed_start_requirement(cib) else ()
+    return frozenset(
+        primitive.id
+        for primitive in primitives
+        if not primitive.is_fence_device and requires_nothing(cib, primitive.id)
+    )

@@ -1,0 +1,38 @@
+"""Decides when a node of a pair marks on its disk that it is the last survivor.
+
+The mark says that a device has powered off the peer, and that the two have not met since. The peer waits for this node
+after its boot (`wait_for_all`), so it has done nothing that this node does not know.
+
+The mark is the number of starts that the node may still make alone. If a restored disk gives both nodes a mark, they
+therefore do not fence each other without end.
+
+Source: docs/decisions/0760-nodes-that-stay-away.md.
+"""
+
+from __future__ import annotations
+
+from quorate.core.quorum.conditions import Presence
+from quorate.core.quorum.rights import Electorate
+from quorate.model.entries import FenceResult
+
+from .refuted import stops_node_immediately
+from .state import ReplicatedState
+
+LONE_STARTS_MAX = 3
+
+
+def find_waiting_peer(electorate: Electorate, node: str) -> str | None:
+    """Return the other node of a pair in which only a meeting gives quorum after a boot, or None in other clusters."""
+    peers = [name for name in electorate.names if name != node]
+    is_plain_pair = len(peers) == 1 and electorate.former is None and not electorate.arbiter_votes
+    return peers[0] if is_plain_pair and electorate.allows_dual_quorum and electorate.wait_for_all else None
+
+
+def count_lone_starts(state: ReplicatedState, result: FenceResult, lone_starts: int, *, has_seen_peer: bool) -> int:
+    """Return the mark after a result about the peer has been applied. `lone_starts` is the mark before it."""
+    is_fenced = result.confirmed and not result.is_obsolete and result.action != "on" and not result.by_hand
+    if not is_fenced or state.presence(result.target) is not Presence.DOWN:
+        return lone_starts
+    if not stops_node_immediately(state.cib, result.device):
+        return 0
+    return LONE_STARTS_MAX if has_seen_peer and result.boot_id else max(0, lone_starts - 1)
