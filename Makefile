@@ -426,6 +426,7 @@ soak-races: .venv/.ready packages
 
 simulate-self-fencing: .venv/.ready
 	@$(BIN)/quorate simulate --self-fencing --seeds $(SEEDS)
+	@$(BIN)/pytest -m soak tests/simulation/test_planned_stops.py
 
 .PHONY: simulate-crossed planted-crossed
 simulate-crossed: .venv/.ready

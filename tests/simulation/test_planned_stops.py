@@ -18,12 +18,17 @@ from quorate.simulation.faults.nodes import SlowStops
 from .regressions import assert_catches
 from .schedules import SERVICE, Schedule
 
+FENCED = "+fencing"  # after the name of a recipe without a device: the watchdog becomes the device
+
 
 class Stops(Schedule):
     """A cluster whose service on n1 needs longer to stop than n1 has promised."""
 
     def __init__(self, recipe, size, *, is_managed=True, engine="views", **options):
-        super().__init__(recipe, size, engine=engine, **options)
+        super().__init__(recipe.removesuffix(FENCED), size, engine=engine, **options)
+        if recipe.endswith(FENCED):
+            self.cluster.set_option("n1", "stonith-enabled", "true")
+            self.wait(2)
         SlowStops(stop_ns=15 * SECOND).inject(self.cluster)
         if not is_managed:
             self.cluster.set_managed("n1", SERVICE, "false")
@@ -166,6 +171,32 @@ def test_a_service_that_is_blocked_by_a_failed_stop_holds_up_no_other_node():
 
 
 @pytest.mark.soak
+@pytest.mark.parametrize("names", [("n3", "n2"), ("n1", "n2", "n3")])
+def test_a_failed_stop_is_still_fenced_and_the_other_nodes_leave(names):
+    stops = Stops("majority-lapse" + FENCED, 3)
+    stops.cluster.set_stop_timeout("n1", SERVICE, "2s")
+    stops.wait(1)
+    stops.cluster.allow_fencing("n1")
+    for name in names:
+        stops.cluster.nodes[name].ask_to_stop()
+    stops.wait(90)
+    nodes = stops.cluster.nodes.values()
+    assert [(node.machine.boot_count, node.has_departed) for node in nodes] == [(2, False), (1, True), (1, True)]
+    assert stops.owners == []
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("is_managed", [True, False])
+@pytest.mark.parametrize("recipe", ["majority-lapse" + FENCED, "watchdog"])
+@pytest.mark.parametrize("name", ["n1", "n2"])
+def test_a_manager_that_restarts_during_the_stop_causes_no_reset(name, recipe, is_managed):
+    stops = Stops(recipe, 3, is_managed=is_managed, engine="heartbeat")
+    stops.cluster.world.after(2 * SECOND, stops.cluster.nodes[name].kill_manager)
+    stops.cluster.world.after(5 * SECOND, stops.cluster.nodes["n2"].ask_to_stop)
+    stops.stop("n3", "n2", gap_s=1, wait_s=70)
+
+
+@pytest.mark.soak
 @pytest.mark.parametrize("failover_time", ["auto", "compatible"])
 @pytest.mark.parametrize("after_ms", [1, 2, 4, 8, 15, 30, 60, 120, 250])
 def test_a_cut_at_any_moment_of_a_leave_gives_one_owner(after_ms, failover_time):
@@ -176,11 +207,14 @@ CLUSTERS = [
     *itertools.product(("majority-lapse", "majority-dead-device", "watchdog"), (3, 4, 5)),
     *itertools.product(("lock-lapse", "disk-lapse", "lock-feeder", "lock-dead-device"), (2,)),
     ("four-lock", 4),
+    ("lock-lapse" + FENCED, 2),
+    ("four-lock" + FENCED, 4),
+    *itertools.product(("majority-lapse" + FENCED,), (3, 4, 5)),
 ]
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("seed", range(280))
+@pytest.mark.parametrize("seed", range(10 * len(CLUSTERS)))
 def test_nodes_stop_in_any_order(seed):
     rng = random.Random(seed)
     recipe, size = CLUSTERS[seed % len(CLUSTERS)]

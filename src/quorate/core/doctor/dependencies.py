@@ -21,11 +21,12 @@ from quorate.model.agents.kinds import (
 )
 from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
+from quorate.model.cib.start_order import primitives_in, start_successors
 from quorate.model.sentences import say
 
 from .facts import DoctorFacts
 from .findings import Finding, Severity, location_in_configuration
-from .primitives import agent_spec_of, all_primitives, parameters_of, primitives_in, start_successors, top_level_id_of
+from .primitives import agent_spec_of, all_primitives, parameters_of, top_level_id_of
 
 CODES = ("bound-to-device", "starts-before-disk")
 _MOUNT_AGENT = "Filesystem"

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 
 import msgspec
 
-from quorate.core.doctor.primitives import agent_spec_of, all_primitives, parameters_of, start_successors
+from quorate.core.doctor.primitives import agent_spec_of, all_primitives, parameters_of
 from quorate.core.quorum.stop_timeouts import stop_timeout_ms
 from quorate.model.arbiters.lease import LeasePlan, timing_problems
 from quorate.model.cib import Cib
@@ -18,6 +18,7 @@ from quorate.model.cib.document import Element
 from quorate.model.cib.meta import find_meta
 from quorate.model.cib.overlap import overlap_declarations
 from quorate.model.cib.resolved import ResolvedOperation, resolved
+from quorate.model.cib.start_order import start_successors
 from quorate.model.options import invalid_value_messages
 from quorate.model.sentences import say
 from quorate.model.values import is_true, parse_digits

@@ -7,15 +7,18 @@ or before the other nodes assume that it has finished.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from graphlib import CycleError, TopologicalSorter
 
 from quorate.model.cib import Cib
 from quorate.model.cib.document import CONFIGURATION_SECTIONS, element_xpath
 from quorate.model.cib.holdings import possibly_active_resources
 from quorate.model.cib.resolved import (
     DEFAULT_TIMEOUT_MS,
+    ResolvedResource,
     parse_timeout_ms,
     resolved,
 )
+from quorate.model.cib.start_order import start_successors
 from quorate.model.values import is_true
 
 _STOPPING_ACTIONS = ("stop", "demote")
@@ -82,9 +85,38 @@ def _read_longest_effective_ms(cib: Cib) -> int:
 
 
 def clean_stop_ms(cib: Cib) -> int:
-    """Return how long a node gets to stop its services: the sum of their stop timeouts, and at most the longest timeout
-    of a stop or a demotion, or the default.
-    """
+    """Return how long a node gets to stop its services. Only stops that wait for each other add up without a limit."""
+    return max(_unordered_stops_ms(cib), cib.derived(_read_longest_chain_ms, *CONFIGURATION_SECTIONS))
+
+
+def _read_longest_chain_ms(cib: Cib) -> int:
+    """Return the time for the longest sequence of stops that groups and order constraints prescribe."""
+    resolver, stopped_before = resolved(cib), start_successors(cib)
+    for clone in cib.configuration.iter("clone", "master"):
+        for element in clone.iter("primitive"):
+            stopped_before.setdefault(element.get("id", ""), set())
+    times_ms = {
+        name: _stop_steps_ms(resolver.find(name)) for name in set(stopped_before).union(*stopped_before.values())
+    }
+    try:
+        stop_order = list(TopologicalSorter(stopped_before).static_order())
+    except CycleError:  # Constraints on different actions may point both ways.
+        return sum(times_ms.values())
+    for name in stop_order:
+        times_ms[name] += max((times_ms[earlier] for earlier in stopped_before.get(name, ())), default=0)
+    return max(times_ms.values(), default=0)
+
+
+def _stop_steps_ms(primitive: ResolvedResource | None) -> int:
+    """Return the timeout of a primitive's stop, plus that of the demotion that may precede it."""
+    if primitive is None or primitive.is_fence_device:
+        return 0
+    is_promotable = any(owner.is_promotable for owner in primitive.lineage)
+    return sum(map(primitive.longest_timeout_ms, _STOPPING_ACTIONS if is_promotable else ("stop",)))
+
+
+def _unordered_stops_ms(cib: Cib) -> int:
+    """Return the sum of the stop timeouts, and at most the longest timeout of a stop or a demotion, or the default."""
     limit_ms, total_ms = _longest_effective_ms(cib), 0
     if _stops_in_several_steps(cib):
         return limit_ms
