@@ -68,6 +68,7 @@ def test_the_last_node_stops_its_services_and_keeps_its_promise():
     assert_catches(mock.patch.object(situation, "has_quorum_without", return_value=True), scenario, "no failover")
 
 
+@pytest.mark.soak
 def test_a_node_that_is_reset_even_when_idle_gives_up_only_that():
     def scenario():
         stops = Stops("watchdog", 3)
@@ -109,6 +110,7 @@ def test_a_pair_whose_arbiter_answers_keeps_its_service_and_its_promise():
     assert_catches(mock.patch.object(Arbitration, "answering_votes", return_value=(0, True)), scenario, "no failover")
 
 
+@pytest.mark.soak
 def test_a_stop_that_outlasts_the_escalation_time_of_the_leaving_nodes_resets_nobody():
     stops = Stops("majority-lapse", 3)
     stops.cluster.set_option("n1", "shutdown-escalation", "4s")
@@ -116,6 +118,7 @@ def test_a_stop_that_outlasts_the_escalation_time_of_the_leaving_nodes_resets_no
     stops.stop("n3", "n2", wait_s=20)
 
 
+@pytest.mark.soak
 def test_a_node_leaves_at_the_escalation_time_although_a_member_never_consents():
     stops = Stops("majority-lapse", 3)
     stops.cluster.set_option("n1", "shutdown-escalation", "20s")
@@ -144,6 +147,10 @@ def check_cut_while_leaving(after_s, failover_time):
     stops.wait(60)
     stops.cluster.set_managed("n2", SERVICE, "true")
     stops.wait(10)
+    if stops.reset == ["n1"] and not stops.stored_table("n2").records["n1"].promise.off_ms:
+        # n2 has heard the withdrawal, but n1 has not heard that it was recorded.
+        stops.switch_off_and_confirm("n1", through="n2")
+        stops.wait(5)
     assert len(stops.owners) == 1, "two-owners"
 
 
@@ -162,12 +169,21 @@ def test_withdrawing_an_assumed_promise_does_not_prevent_a_downgrade():
     assert record.is_assumed and record.promise.off_ms and not stops.stored_table("n1").forbids_downgrade
 
 
+@pytest.mark.soak
 def test_a_service_that_is_blocked_by_a_failed_stop_holds_up_no_other_node():
     stops = Stops("majority-lapse", 3)
     stops.cluster.set_stop_timeout("n1", SERVICE, "2s")
     stops.wait(1)
     stops.stop("n3", "n2", wait_s=25)
     assert stops.owners == ["n1"]
+
+
+@pytest.mark.soak
+def test_an_arbiter_does_not_replace_the_votes_that_corosync_counts():
+    def scenario():
+        Stops("four-lock", 4, is_managed=False, engine="corosync").stop("n4", "n3", "n2", gap_s=6, wait_s=25)
+
+    assert_catches(mock.patch.object(LeaveConsent, "_may_be_vetoed", return_value=False), scenario, "was reset")
 
 
 @pytest.mark.soak

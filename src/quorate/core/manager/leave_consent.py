@@ -121,7 +121,7 @@ class LeaveConsent:
         if not self._is_safe_without_votes():
             if cluster.node in self._leaving_nodes:
                 return []  # It leaves with running services, and has asked for its release.
-            if self._loses_quorum():
+            if self._loses_quorum() or self._may_be_vetoed():
                 return self._weaken_promise(now)
             votes, is_complete = self._arbitration.answering_votes(self._leaving_since)
             if not has_quorum_without(cluster, self._leaving_nodes, votes):
@@ -132,6 +132,10 @@ class LeaveConsent:
     def _loses_quorum(self) -> bool:
         """Return whether not even the arbiters can replace the leaving nodes."""
         return not has_quorum_without(self._cluster, self._leaving_nodes, self._cluster.electorate.arbiter_votes)
+
+    def _may_be_vetoed(self) -> bool:
+        """Return whether Corosync, which counts no arbiter, may deny the quorum that the arbiters would give."""
+        return self._cluster.timing.engine == "corosync" and len(self._cluster.electorate.votes) > 2
 
     def _is_safe_without_votes(self) -> bool:
         """Return whether this node would not be reset if nobody answered it from now on."""

@@ -91,7 +91,9 @@ class OwnPromise(ManagerPart):
                 self._cluster.feeder_report = event.report
             case group.ViewChanged() | group.EngineDied():
                 self._statement = None
-                self._is_spared_when_idle = self._is_withdrawn = False
+                # A leaving node's engine outlives its manager, and Corosync counts its vote until then.
+                if not isinstance(event, group.ViewChanged) or not self._has_leaving_engine(event.view):
+                    self._is_spared_when_idle = self._is_withdrawn = False
             case ev.EntryApplied(is_own=True) if event.entry == self._statement:
                 self._is_statement_applied = True
             case ev.EntryLost() if event.entry == self._statement:
@@ -100,6 +102,12 @@ class OwnPromise(ManagerPart):
             case ev.QueueDrained() if self._cluster.situation.synced and self._records.is_in_use:
                 return self._advance(moment.now)
         return ()
+
+    def _has_leaving_engine(self, view: group.View) -> bool:
+        """Return whether the new view still has the engine of a member that was let go and has now left."""
+        cluster = self._cluster
+        leaving_ids = {cluster.state.record(name).id for name in cluster.situation.needed_leaving_nodes}
+        return any(node_id in view.nodes and node_id not in view.members for node_id in leaving_ids)
 
     def is_bound(self) -> bool:
         """Return whether a later partition could still rely on this node's promise if the node left now with running
