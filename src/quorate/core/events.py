@@ -127,6 +127,12 @@ class AgentExited(msgspec.Struct, frozen=True, kw_only=True):
     is_recovering: bool = False  # the service's own supervisor is restarting it
 
 
+class ClientCarrierChanged(msgspec.Struct, frozen=True, kw_only=True):
+    """The NICs of this node's virtual IPs have all lost their carrier, or one has it again."""
+
+    has_carrier: bool | None  # None if no virtual IP has a NIC on this node
+
+
 class ServiceStopHint(msgspec.Struct, frozen=True, kw_only=True):
     """The kernel or systemd reports that a service on this node may have stopped.
 
@@ -382,6 +388,7 @@ Event = Union[
     SaveFinished,
     AgentExited,
     ServiceStopHint,
+    ClientCarrierChanged,
     AgentSlow,
     AlertExited,
     MetadataLoaded,

@@ -147,7 +147,7 @@ class Remember(msgspec.Struct, frozen=True, kw_only=True):
     memories: Mapping[str, AddressMemory]
 
 
-# The driver passes `AgentExited` and `ServiceStopHint` to the manager, and logs each `Report`.
+# The driver passes the events (`ev`) to the manager, and logs each `Report`.
 AddressEffect = (
     AddAddress
     | RemoveAddress
@@ -157,5 +157,6 @@ AddressEffect = (
     | Remember
     | ev.AgentExited
     | ev.ServiceStopHint
+    | ev.ClientCarrierChanged
     | fx.Report
 )

@@ -12,6 +12,7 @@ from typing import assert_never
 import msgspec
 
 from quorate.core import effects as fx
+from quorate.core import events as ev
 from quorate.model.addresses.parameters import AddressParameters
 from quorate.model.addresses.reports import PROBE_ATTRIBUTE_PREFIX, TROUBLE_ATTRIBUTE_PREFIX, attribute_value
 from quorate.model.ids import SECOND
@@ -50,6 +51,7 @@ class AddressTable:
         self._stock_addresses: dict[str, StockAddress] = {}
         self._sent: dict[str, tuple[str | None, int]] = {}  # by attribute: the value that is on its way, and since when
         self._ticked_at = now - POLL_NS
+        self._has_carrier: bool | None = None  # as the manager was last told
         self._apply_plan(plan, now)
 
     def executes(self, action: fx.RunAgent) -> bool:
@@ -168,6 +170,10 @@ class AddressTable:
             self._effects += stock_address.on_tick(observations[resource], now)
         for resource, machine in self._addresses.items():
             machine.on_tick(observations[resource], now)
+        carriers = [seen.has_carrier for seen in observations.values() if seen.nic]
+        if (has_carrier := any(carriers) if carriers else None) is not self._has_carrier:
+            self._has_carrier = has_carrier
+            self._effects.append(ev.ClientCarrierChanged(has_carrier=has_carrier))
 
     def _on_action(self, event: ActionRequested, now: int) -> None:
         """Execute an action with the parameters that it carries, which may differ from the configured ones."""

@@ -80,6 +80,7 @@ class ArbiterState(msgspec.Struct):
     counted_token: int = 0
     # Until this time, `HELD` may only mean that the lease of a dead member has not expired yet.
     handover_until: int = 0
+    yields_until: int = 0  # Until then this node leaves the grant to a partition that has a network.
 
     @property
     def is_voter(self) -> bool:

@@ -30,6 +30,9 @@ member. With the arbiter option `hold`, it is kept permanently. A partition that
 the grant does not request it. A grant is renewed every `interval_ms`, and released when it is no longer needed or its
 holder leaves.
 
+In which order: the partition that runs the services asks first. A quorum disk also answers a node whose cables are
+pulled, so such a node asks it after all others. If it holds a permanent grant, it releases that first.
+
 For how long: the holder counts a grant from the moment of its *request*, for the length of the lease minus the allowed
 clock drift. The other members count from the moment they apply the log entry, and subtract one token timeout (as in
 Corosync) to allow for the entry's delay. The delay cannot be longer, because a member that receives nothing for a token
@@ -64,6 +67,7 @@ IDLE_POLL_INTERVALS = 5  # An arbiter whose verdict is not needed now is polled 
 # A partition that does not run most of the services waits this long before it asks for a grant, so that the other
 # partition wins. The delay covers how far apart two healthy nodes notice a split.
 PASSIVE_DELAY_NS = 500 * MILLISECOND
+UNPLUGGED_DELAY_NS = 2 * PASSIVE_DELAY_NS  # A node without a carrier asks a quorum disk this much later.
 RETRY_NS = 200 * MILLISECOND  # The delay before a retry, for example of an entry that the log lost.
 ANSWER_MARGIN_NS = SECOND  # An arbiter counts as silent when its answer is this much later than its timeout.
 
@@ -101,6 +105,7 @@ class ArbitrationFacts(msgspec.Struct, frozen=True, kw_only=True):
     known_stopped: tuple[str, ...] = msgspec.field(default=(), name="settled")
     # Absent nodes that left with services running.
     left_with_services: tuple[str, ...] = msgspec.field(default=(), name="holding")
+    is_unplugged: bool = False  # This node has lost all others, and has no carrier (see `own_carrier`).
 
 
 NO_FACTS = ArbitrationFacts(
@@ -394,7 +399,7 @@ class Arbitration:
             state.pending_request = None
             state.next_request_at = now
             state.grant_expiry_by_request.clear()
-            state.withdrawal_index = 0
+            state.withdrawal_index = state.yields_until = 0
         self.granted_at, self.continuity.view_began_at = 0, now
         self.facts = NO_FACTS
         self._is_new_view = True
@@ -437,11 +442,25 @@ class Arbitration:
             self.lost_at.setdefault(lost_node.node_and_boot_id, now)
         if not self._needs_arbiters(previous_facts) and self._needs_arbiters(facts):
             for state in self._states.values():
-                must_wait = state.is_voter and not state.arbiter.always_holds_grant and not facts.has_most_services
-                state.next_request_at = now + (PASSIVE_DELAY_NS if must_wait else 0)
+                self._schedule_first_request(state, now)
         self._recount(now)
         self._advance(now)
         return self._take_effects()
+
+    def _schedule_first_request(self, state: ArbiterState, now: int) -> None:
+        """Give this partition its place in the order in which the partitions ask an arbiter."""
+        facts, is_disk = self.facts, state.arbiter.kind == "disk"
+        # The lost member may still count a released grant. Only in a pair is there no third node to acquire it then.
+        can_hand_over = is_disk and state.arbiter.always_holds_grant and len(self.electorate.names) == 2
+        if state.arbiter.always_holds_grant:
+            is_passive = can_hand_over and bool(facts.lost_nodes) and not state.is_holder
+        else:
+            is_passive = state.is_voter and not facts.has_most_services
+        state.next_request_at = now + (PASSIVE_DELAY_NS if is_passive else 0)
+        if is_disk and facts.is_unplugged and (can_hand_over or not state.is_holder):
+            # A node that is really alone must get its answer within the grace period, or it would stop its services.
+            spare_ns = self.grace_ms * MILLISECOND - 2 * PASSIVE_DELAY_NS
+            state.yields_until = state.next_request_at + min(UNPLUGGED_DELAY_NS, spare_ns)
 
     def note_quorum(self, now: int, *, quorate: bool) -> None:
         """Note whether the partition has quorum. One that had quorum gets a grace period at its next loss of a member."""
@@ -698,6 +717,11 @@ class Arbitration:
         if not state.is_voter:
             self._send_request(state, Operation.LOOK, now)  # Only queries the arbiter.
             state.next_request_at = now + interval * (1 if self._needs_arbiters(self.facts) else IDLE_POLL_INTERVALS)
+            return
+        if now < state.yields_until:
+            if state.is_holder:
+                self._send_request(state, Operation.RELEASE, now)
+            state.next_request_at = state.yields_until
             return
         epoch, _ = self._epoch_and_lineage()
         is_counted = (

@@ -20,6 +20,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.arbitration.machine import Arbitration, ArbitrationFacts, LostNode
+from quorate.core.arbitration.own_carrier import OwnCarrier
 from quorate.core.effects import ManagerOutput
 from quorate.core.executor import Executor
 from quorate.core.fencing.last_owners import SharedLoadTracker
@@ -110,6 +111,8 @@ class ArbitrationInputs(ManagerPart):
         ev.ArbiterAnswered,
         ev.SituationChanged,
         ev.HeartbeatRefused,
+        ev.ClientCarrierChanged,
+        group.Diagnosis,
         group.LinkChanged,
         group.ViewChanged,
         group.EngineDied,
@@ -127,6 +130,7 @@ class ArbitrationInputs(ManagerPart):
         # a node's manager restarts.
         self.ring_id = (0, 0)
         self.engine_restarts = EngineRestarts()
+        self._carrier = OwnCarrier()
         self._awaited_nodes: set[str] = set()  # lost nodes that were already reported as expected back
         self.arbitration = Arbitration(
             node=configuration.node,
@@ -193,6 +197,12 @@ class ArbitrationInputs(ManagerPart):
                 return self._on_sign_of_life(moment.name_of(event.peer), now)
             case group.LinkChanged() if event.cause in group.PEER_ENGINE_EXIT_CAUSES:
                 return self._on_sign_of_life(moment.name_of(event.peer), now)
+            case group.LinkChanged() if event.up:
+                self._carrier.on_link_up(event.link)
+            case group.Diagnosis() if event.code == "send-error" and event.link is not None:
+                self._carrier.on_send_error(event.link, now)
+            case ev.ClientCarrierChanged():
+                self._carrier.has_client_carrier = event.has_carrier
             case group.ViewChanged():
                 return self._on_view_changed(event.view, now)
             case group.EngineDied():
@@ -362,6 +372,9 @@ class ArbitrationInputs(ManagerPart):
             or not (cluster.configuration.arbiters or cluster.configuration.incoming_arbiters)
             or partition_weight(cluster.state, sorted(voting_nodes), include_store_load=True)
             > partition_weight(cluster.state, other_nodes, include_store_load=True),
+            is_unplugged=bool(lost_nodes)
+            and voting_nodes == {cluster.node}
+            and self._carrier.is_lost(cluster.configuration.network_links, now),
             joining=tuple(sorted(replica.hellos.keys() - voting_nodes)),
             known_stopped=tuple(
                 name for name in electorate.votes if stop_evidence(presences.get(name, Presence.UNSEEN)) is not None

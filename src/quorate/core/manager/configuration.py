@@ -56,6 +56,7 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     obsolete_edit: AgreedSettings | None = msgspec.field(default=None, name="passed")
     # The former and the next engine, if an engine change may not have finished on all nodes.
     engine_change: tuple[str, ...] = msgspec.field(default=(), name="between")
+    network_links: tuple[str, ...] = ()  # the names of the heartbeat links that use a NIC
 
     @classmethod
     def from_settings(cls, settings: Settings, version: str) -> ManagerConfiguration:
@@ -98,6 +99,7 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
             last_man_standing_ms=max(windows) if len(windows) == len(versions) else -1,
             token_ms=timeout_settings.token_ms,
             engine=agreed.engine,
+            network_links=tuple(link.name for link in agreed.links if link.kind != "serial"),
         )
 
     @property

@@ -21,7 +21,7 @@ from quorate.core.alerts import content as alerts_content
 from quorate.core.alerts import machine as alerts_machine
 from quorate.core.alerts import questions as alerts_questions
 from quorate.core.alerts import queue as alerts_queue
-from quorate.core.arbitration import arbiter_state, continuity
+from quorate.core.arbitration import arbiter_state, continuity, own_carrier
 from quorate.core.arbitration import machine as arbitration_machine
 from quorate.core.controller import absence, backoff, firing, scheduler_runs, transition
 from quorate.core.controller import machine as controller_machine
@@ -219,6 +219,7 @@ CLASSES: dict[str, type] = {
     "cib-query": protocol.CibQuery,
     "cib-reference": CibReference,
     "clear-history": protocol.ClearHistory,
+    "client-carrier-changed": ev.ClientCarrierChanged,
     "client-gone": ev.ClientGone,
     "cluster-moment": core_parts.ClusterEventContext,
     "cluster-options": reading.ClusterOptions,
@@ -365,6 +366,7 @@ CLASSES: dict[str, type] = {
     "outbox": outbox.Outbox,
     "optional-parts": optional_parts.OptionalParts,
     "outputs": cluster.OutputCollector,
+    "own-carrier": own_carrier.OwnCarrier,
     "own-links": race.LinkFaultTracker,
     "own-promise": own_promise.OwnPromise,
     "owner-notes": log_input.NodeLoadRecorder,

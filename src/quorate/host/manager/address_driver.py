@@ -438,7 +438,7 @@ class AddressDriver:
                 self._outputs.append(partial(self._memory_file.store, effect.memories))
             case ev.AgentExited():
                 self._finish_action(effect)
-            case ev.ServiceStopHint():
+            case ev.ServiceStopHint() | ev.ClientCarrierChanged():
                 self._outputs.append(partial(self._deliver, effect))
             case fx.Report():
                 self._outputs.append(partial(self._log, effect.severity, effect.code, effect.fields))

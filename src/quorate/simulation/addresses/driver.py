@@ -203,7 +203,7 @@ class SimulatedAddressDriver:
                     self._machine.disk.address_memories = dict(effect.memories)
             case ev.AgentExited():
                 self._later(lambda: self._finish_action(effect))
-            case ev.ServiceStopHint():
+            case ev.ServiceStopHint() | ev.ClientCarrierChanged():
                 self._later(lambda: node.deliver(effect))
             case fx.Report():
                 self._cluster.observe(name, effect)
