@@ -34,7 +34,7 @@ class Pair(Observer):
         text = f'cluster = "demo"\nnode = "n1"\ntoken_ms = {token_ms}\n[watchdog]\ndevice = "/dev/watchdog"\n'
         text += "[quorum]\ntwo_node = false\n"
         for name in ("n1", "n2"):
-            text += f'[[nodes]]\nname = "{name}"\nvotes = {node_vote_factor(2, disk_count)}\n'
+            text += f'[[nodes]]\nname = "{name}"\nid = {name[1]}\nvotes = {node_vote_factor(2, disk_count)}\n'
         for number, name in enumerate(LINKS):
             text += f'[[links]]\nname = "{name}"\nkind = "udp"\n'
             text += f'addresses = {{ n1 = "10.0.{number}.1", n2 = "10.0.{number}.2" }}\n'
@@ -93,7 +93,7 @@ def check_split(options, winner, **links_without_carrier):
 def test_the_node_that_still_has_a_network_gets_the_service(options):
     """One link is a direct cable, so n2 loses a carrier too."""
     scenario = partial(check_split, options, "n2", n1=LINKS, n2=LINKS[1:])
-    assert_catches(mock.patch.object(machine, "UNPLUGGED_DELAY_NS", 0), scenario, "wrong winner")
+    assert_catches(mock.patch.object(machine, "UNPLUGGED_MS", 0), scenario, "wrong winner")
 
 
 @both_modes

@@ -5,9 +5,15 @@ A lost node does not acknowledge a poison pill, and a node with neither the disk
 
 from __future__ import annotations
 
+import tomllib
+
+from msgspec import convert
+from msgspec.structs import replace
+
 from quorate.analysis.proof.proof import prove
 from quorate.analysis.proof.verdicts import FaultOutcome
 from quorate.core.arbitration import disk_timing
+from quorate.model.arbiters import Arbiter
 
 from .proved import cib, device, service, settings
 
@@ -46,3 +52,17 @@ def test_without_a_watchdog_the_silence_of_a_lost_node_proves_nothing() -> None:
         seeds_max=1,
     )
     assert {verdict.outcome for verdict in proof.verdicts} == {FaultOutcome.STAYS_DOWN, FaultOutcome.AT_RISK}
+
+
+def test_the_survivor_goes_on_with_two_of_three_disks() -> None:
+    disks = "".join(DISK.replace("qd", name).replace("quorum", name) for name in ("qd1", "qd2", "qd3"))
+    one_disk = settings(more=WATCHDOG + DISK, two_node=False)
+    three_disks = replace(
+        one_disk,
+        nodes=tuple(replace(node, votes=2) for node in one_disk.nodes),
+        arbiters=convert(tomllib.loads(disks)["arbiters"], tuple[Arbiter, ...]),
+    )
+    text = "db1 loses power and qd1 fails"
+    proof = prove(three_disks, cib(EVICT, service("web")), is_selected=lambda fault: fault.text == text, seeds_max=1)
+    run = proof.find_verdict(text).worst_run
+    assert (run.self_fenced_nodes, run.placement["web"]) == ((), ("db2",))

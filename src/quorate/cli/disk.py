@@ -16,20 +16,24 @@ The lock and a poison pill apply to only one boot of a node, which is identified
 from __future__ import annotations
 
 import contextlib
+import copy
 import json
 import os
 import time
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import click
 
-from quorate.core.arbitration import disk_format, disk_timing
+from quorate.core.arbitration import disk_format, disk_majority, disk_timing
 from quorate.core.arbitration.disk_format import NO_SLOT, Fault, Letter, Record
+from quorate.core.arbitration.disk_majority import DiskEvidence
 from quorate.core.arbitration.disk_timing import PoisonPillEviction
 from quorate.host import clock, places
 from quorate.host.disk import setup as disk_setup
 from quorate.host.disk.access import DiskError, QuorumDisk, open_disk
+from quorate.host.disk.parallel import follow_jobs
 from quorate.host.disk.service import arbiter_of, disk_keys
 from quorate.model import settings
 from quorate.model.arbiters import Arbiter
@@ -67,6 +71,18 @@ class _DiskContext:
 
     def open(self, *, writable: bool = False) -> QuorumDisk:
         return open_disk(self.path, self.settings.cluster, self.keys, writable=writable)
+
+    def list_disks(self) -> list[_DiskContext]:
+        """Return a context for each of the cluster's quorum disks."""
+        contexts = []
+        for arbiter in self.settings.arbiters:
+            if arbiter.kind == "disk":
+                contexts.append(context := copy.copy(self))
+                context.arbiter, context.path = arbiter, Path(arbiter.option("device"))
+        return contexts
+
+    def name_disk_in(self, text: str) -> str:
+        return text if text.startswith(f"{self.path}:") else f"{self.path}: {text}"
 
 
 def _common_options(command: Any) -> Any:
@@ -123,13 +139,13 @@ def init(config: str | None, arbiter: str, device: str | None, force: bool, add:
 @disk.command()
 @_common_options
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-def show(config: str | None, arbiter: str, device: str | None, as_json: bool) -> int:
+@click.option("--majority", is_flag=True, help="Of several disks, show any one, and fail unless most can be read.")
+def show(config: str | None, arbiter: str, device: str | None, as_json: bool, majority: bool) -> int:
     """Show the slot of each node, which nodes write, which node has the lock, and poison pills."""
     try:
         context = _DiskContext(config, arbiter, device)
-        quorum_disk = context.open()
-        state = _disk_state(context, quorum_disk)
-        quorum_disk.file.close()
+        disks = context.list_disks() if majority and not (arbiter or device) else []
+        state = _read_majority(disks) if len(disks) > 1 else _read_state(context)
     except (DiskError, places.PlaceError, settings.SettingsError, authkey.AuthKeyError) as error:
         click.echo(str(error), err=True)
         return ExitCode.CONFIG
@@ -139,6 +155,28 @@ def show(config: str | None, arbiter: str, device: str | None, as_json: bool) ->
     for line in [json.dumps(state, indent=2)] if as_json else _format_disk_state(state):
         click.echo(line)
     return 0
+
+
+def _read_state(context: _DiskContext) -> dict[str, Any]:
+    quorum_disk = context.open()
+    with contextlib.closing(quorum_disk.file):
+        return _disk_state(context, quorum_disk)
+
+
+def _read_majority(disks: list[_DiskContext]) -> dict[str, Any]:
+    """Return the state of one disk as soon as most have been read. Raises DiskError if that cannot happen."""
+    needed_count = disk_majority.count_spare_disks(len(disks)) + 1
+    jobs = [map(_read_state, [context]) for context in disks]
+    with contextlib.closing(
+        follow_jobs(jobs, lambda index, cause: {"error": disks[index].name_disk_in(cause)})
+    ) as polls:
+        while True:
+            reports = [report for _, report in sorted(next(polls).items())]
+            states = [report for report in reports if "error" not in report]
+            if len(states) >= needed_count:
+                return states[0]
+            if len(reports) - len(states) > len(disks) - needed_count:
+                raise DiskError("\n".join(report["error"] for report in reports if "error" in report))
 
 
 def _disk_state(context: _DiskContext, quorum_disk: QuorumDisk) -> dict[str, Any]:
@@ -349,10 +387,12 @@ def evict(
 ) -> int:
     """Tell a node, through the disk, to switch itself off.
 
-    The command returns when the node is off for certain. The exit code is 1 if that is not known."""
+    The command returns when the node is off for certain. The exit code is 1 if that is not known. The pill goes to
+    all quorum disks, unless --device names one."""
     try:
         context = _DiskContext(config, arbiter, device)
-        outcome = _evict(context, node, how, letter_wait, boot, cause)
+        disks = [context] if device else context.list_disks() or [context]
+        outcome = _evict(disks, [_send_pill(each, node, how, letter_wait, boot, cause) for each in disks])
     except (DiskError, places.PlaceError, settings.SettingsError, authkey.AuthKeyError) as error:
         click.echo(str(error), err=True)
         return ExitCode.ERROR
@@ -363,21 +403,46 @@ def evict(
     return 0 if outcome[0] else ExitCode.ERROR
 
 
-def _evict(
+def _evict(disks: list[_DiskContext], jobs: list[Iterator[DiskEvidence]]) -> tuple[bool, str]:
+    """Follow the poison pill on each disk until the outcome is known. Return whether the node is off, and a message."""
+    polls = (
+        follow_jobs(jobs, lambda _, cause: DiskEvidence(is_final=True, text=cause))
+        if len(jobs) > 1
+        else ({0: report} for report in jobs[0])
+    )
+    evidence: list[DiskEvidence] = []
+    is_off = None
+    with contextlib.closing(polls):
+        while is_off is None:
+            reports = next(polls)
+            evidence = [reports.get(index, DiskEvidence()) for index in range(len(disks))]
+            is_off = disk_majority.judge_evictions(evidence, clock.now())
+    lines = [
+        context.name_disk_in(shown.text) if len(disks) > 1 else shown.text
+        for context, shown in zip(disks, evidence, strict=True)
+        if shown.text
+    ]
+    needed_count = disk_majority.count_needed_disks(evidence)
+    if not is_off and 0 < sum(shown.is_silent for shown in evidence) < needed_count:
+        lines.append(
+            f"silence counts only on {needed_count} disks; repair the others, or fence the node in another way"
+        )
+    return is_off, "\n".join(lines)
+
+
+def _send_pill(
     context: _DiskContext, node: str, action: str, pill_timeout_ms: int, boot: str, cause: str
-) -> tuple[bool, str]:
-    """Write a poison pill to the node's slot, and poll until the outcome is known. Return whether the node is off, and
-    a message.
-    """
+) -> Iterator[DiskEvidence]:
+    """Write a poison pill to the node's slot on one disk, and yield what each poll shows. Raises DiskError and OSError."""
     node_id = context.settings.id_of(node)
     quorum_disk = context.open(writable=True)
     slot = None if node_id is None else quorum_disk.header.slot_of(node_id)
     if slot is None:
-        return False, f"{context.path}: has no slot for {node}; fence it in another way, or see `quorate disk show`"
+        raise DiskError(f"{context.path}: has no slot for {node}; fence it in another way, or see `quorate disk show`")
     record = quorum_disk.read_records()[slot]
     refusal = PoisonPillEviction.refusal_reason(node, record)
     if refusal is not None or isinstance(record, Fault):
-        return False, f"{context.path}: {in_words(refusal or '')}"
+        raise DiskError(f"{context.path}: {in_words(refusal or '')}")
     poison_pill = Letter(
         boot=disk_format.boot_digest(boot) if boot else record.boot,
         number=int.from_bytes(os.urandom(7), "big") + 1,
@@ -398,14 +463,15 @@ def _evict(
         # the caller has named the target's boot id, so it was not just taken from the disk
         is_boot_named=bool(boot),
     )
-    while True:
-        if eviction.needs_rewrite:
-            quorum_disk.write_letter(slot, poison_pill)
-        started_at = clock.now()
-        outcome = eviction.check(
-            quorum_disk.read_records()[slot], quorum_disk.read_letter(slot), started_at, clock.now()
-        )
-        if outcome is not None:
-            quorum_disk.file.close()
-            return outcome.is_off, outcome.text
-        time.sleep(_POLL_SECONDS)
+    with contextlib.closing(quorum_disk.file):
+        while True:
+            if eviction.needs_rewrite:
+                quorum_disk.write_letter(slot, poison_pill)
+            started_at = clock.now()
+            outcome = eviction.check(
+                quorum_disk.read_records()[slot], quorum_disk.read_letter(slot), started_at, clock.now()
+            )
+            yield eviction.summarize(outcome)
+            if outcome is not None:
+                return
+            time.sleep(_POLL_SECONDS)

@@ -17,7 +17,7 @@ from lxml import etree
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration import disk_timing
+from quorate.core.arbitration import disk_majority, disk_timing
 from quorate.core.doctor.dependencies import device_dependencies
 from quorate.core.doctor.facts import planned_promises
 from quorate.core.quorum.stop_timeouts import longest_stop_ms
@@ -468,7 +468,7 @@ class SimulatedUserCluster(SimulatedCluster):
         machine = self.all_nodes.get(self.machines_by_device.get(device.id, target))
 
         def switch_power() -> None:
-            if machine is None or not self._can_fence(device, machine):
+            if machine is None or not self._can_fence(device, machine, requester):
                 on_exit(1)
                 return
             wrong_target_note = "" if machine.name == target else f", and {target} was meant"
@@ -491,7 +491,7 @@ class SimulatedUserCluster(SimulatedCluster):
         )
         duration_ns, timeout_ns = self.random_between(*duration_range_ns), effect.timeout_ms * MILLISECOND
         if device.agent == DISK_AGENT and machine is not None:
-            duration_ns = self._poison_pill_ns(machine)
+            duration_ns = self._poison_pill_ns(machine, requester)
         self.world.after(
             min(duration_ns, timeout_ns),
             switch_power if duration_ns <= timeout_ns else lambda: on_exit(TIMED_OUT_EXIT_CODE),
@@ -516,18 +516,27 @@ class SimulatedUserCluster(SimulatedCluster):
             for segment in self.network_segments
         )
 
-    def _can_fence(self, device: FenceDevice, machine: SimulatedNode) -> bool:
+    def _can_fence(self, device: FenceDevice, machine: SimulatedNode, requester: str) -> bool:
         """Return whether the device can fence the machine.
 
         Only the quorum disk has conditions. Either the node is alive and reads its poison pill, or it has a watchdog,
-        so that its silence proves that it is off.
+        so that its silence on most disks proves that it is off.
         """
         if device.agent != DISK_AGENT:
             return True
-        can_read_pill = machine in self.active_nodes() and self._can_reach_device(machine.name, device)
-        return can_read_pill or (bool(self.settings.watchdog.device) and not isinstance(machine, SimulatedRemote))
+        has_watchdog = bool(self.settings.watchdog.device) and not isinstance(machine, SimulatedRemote)
+        has_most_disks = self._count_disks(requester) > disk_majority.count_spare_disks(self._count_disks())
+        return self._can_read_pill(machine, requester) or (has_watchdog and has_most_disks)
 
-    def _poison_pill_ns(self, machine: SimulatedNode) -> int:
+    def _count_disks(self, *nodes: str) -> int:
+        """Return the number of quorum disks that all of these nodes reach."""
+        models = self.arbiters.models.values()
+        return sum(model.arbiter.kind == "disk" and model.cut_off_nodes.isdisjoint(nodes) for model in models)
+
+    def _can_read_pill(self, machine: SimulatedNode, requester: str) -> bool:
+        return machine in self.active_nodes() and self._count_disks(machine.name, requester) > 0
+
+    def _poison_pill_ns(self, machine: SimulatedNode, requester: str) -> int:
         """Return the time until a node that was sent a poison pill counts as off.
 
         If the node can read the pill and acknowledge it, that time is short. Otherwise it lasts until the node's
@@ -535,18 +544,17 @@ class SimulatedUserCluster(SimulatedCluster):
         """
         disk = next(model.arbiter for model in self.arbiters.models.values() if model.arbiter.kind == "disk")
         times = disk_timing.times_of(self.settings, disk)
-        if machine in self.active_nodes() and machine.name not in self.arbiters.models[disk.name].cut_off_nodes:
+        if self._can_read_pill(machine, requester):
             return (disk_timing.silence_threshold_ms(times.interval_ms) + 2 * times.interval_ms) * MILLISECOND
         return disk_timing.pill_wait_ms(disk_timing.death_ms(times), times.drift_ppm) * MILLISECOND
 
     def _is_disk_healthy(self, node: SimulatedNode) -> bool:
-        """Return whether a node can read the quorum disk or is in a majority.
+        """Return whether a node can read enough quorum disks or is in a majority.
 
         If neither is true, the node's watchdog is no longer fed.
         """
-        if not any(
-            model.arbiter.kind == "disk" and node.name in model.cut_off_nodes for model in self.arbiters.models.values()
-        ):
+        disk_count = self._count_disks()
+        if disk_count - self._count_disks(node.name) <= disk_majority.count_spare_disks(disk_count):
             return True
         view = node.manager.situation.view if node.manager is not None else None
         votes = {node_settings.id: node_settings.votes for node_settings in self.settings.nodes}

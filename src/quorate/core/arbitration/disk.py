@@ -18,7 +18,7 @@ exactly as it was written.
 The watchdog is fed only while the node is *healthy*. A node is healthy if it has read its mailbox within `watch_ms`. It
 is also healthy while its view has a majority of the nodes' votes, because the nodes outside that view then have no
 quorum and may not fence it. If neither holds, feeding stops. So a node that cannot read a poison pill is still reset in
-time, by its watchdog.
+time, by its watchdog. Several disks count by majority (`disk_majority`).
 
 If another machine writes to this node's slot, whatever its boot id, this node stops writing permanently. Two machines
 with the same node id must not take turns in one slot.
@@ -65,6 +65,7 @@ class Setup(msgspec.Struct, frozen=True, kw_only=True):
     # watchdog is armed.
     death_ms: int = 0
     end_ms: int = 0  # How long this node may take to self-fence after it has read a poison pill.
+    spare_disks: int = 0  # The first value of `DiskNode.spare_disks`.
 
 
 class DiskOpened(msgspec.Struct, frozen=True, kw_only=True):
@@ -102,6 +103,7 @@ class ManagerStatus(msgspec.Struct, frozen=True, kw_only=True):
     armed: bool = False  # This node's watchdog is armed.
     reset_ms: int = 0  # How long after its last feeding that watchdog resets the node; 0 if that is not known.
     wall_ms: int = 0  # The wall clock, for display only.
+    spare_disks: int = 0  # How many of its present disks this node could do without.
 
     def is_majority(self, now: int) -> bool:
         """Return whether the report is still valid and says that this node's view has a majority of the votes."""
@@ -210,6 +212,9 @@ class DiskNode:
         self._mailbox_fault: Sentence | str = ""
         self._pill: Letter | None = None
         self._is_self_fencing = False
+        # How many disks this node may do without if this one is among them. It never exceeds what the slot may state,
+        # and is 0 after a poison pill.
+        self.spare_disks = setup.spare_disks
 
     def is_healthy(self, now: int) -> bool:
         """Return whether the watchdog may be fed; see the module docstring."""
@@ -236,6 +241,7 @@ class DiskNode:
                 return self._on_timer(event.name, now)
             case ManagerStatus():
                 self._manager_status = event
+                self.spare_disks = min(self.spare_disks, event.spare_disks)
                 return []
             case SelfFenceFailed():
                 self._record = msgspec.structs.replace(self._record, end_failed=True)
@@ -274,6 +280,7 @@ class DiskNode:
             interval_ms=self._setup.interval_ms,
             watchdog_ms=self._setup.watchdog_ms + late_ms if is_armed else 0,
             death_ms=self._setup.death_ms + late_ms if is_armed else 0,
+            spare_disks=self._manager_status.spare_disks,
             end_ms=self._setup.end_ms,
             view_bitmap=members_mask,
             complete=self._manager_status.is_majority(now),
@@ -380,6 +387,8 @@ class DiskNode:
             self._lease.interrupted()
             return [self._log("critical", "disk-foreign", cause=self._halt_reason)]
         self._good_copy = 1 - self._good_copy
+        if self._pill is None and not self._mailbox_fault:
+            self.spare_disks = min(written.spare_disks, self._manager_status.spare_disks)
         effects = self._clear_io_error()
         # The acknowledgement of the poison pill is on disk.
         if self._pill is not None and written.answered == self._pill.number:
@@ -518,7 +527,7 @@ class DiskNode:
         """Acknowledge the poison pill in the next heartbeat, and self-fence after that or after `_PILL_ACK_NS`."""
         if self._pill is not None:
             return []
-        self._pill = pill
+        self._pill, self.spare_disks = pill, 0
         self._record = msgspec.structs.replace(self._record, answered=pill.number, ending=True)
         self._beat_at_once = True
         cause = say("disk.letter-by", node=pill.by, cause=pill.cause or say("disk.no-cause"))

@@ -11,7 +11,9 @@ previous copy intact: a torn write counts as no write. A block's contents are in
 atomically; the rest is zero. All numbers are little-endian. The fields and their sizes in bytes are:
 
     magic 8 | version 2 | kind 1 | slot 1 | block bytes 4 | length 2 | zero 2 | sequence 8 | disk 16 | cluster 16 |
-    payload ... | MAC 16 (at 492) | CRC-32 4 (at 508)
+    payload ... | appendix ... | MAC 16 (at 492) | CRC-32 4 (at 508)
+
+The length excludes the appendix, which earlier releases write as zeros and do not read.
 
 The MAC is the first half of HMAC-SHA-256 under the disk's own key, and covers all bytes before it. That key is stored
 in the header, encrypted with the cluster key. A change of the cluster key therefore affects only the header: the slots
@@ -47,6 +49,7 @@ _ENVELOPE = struct.Struct("<8sHBBIHHQ16s16s")
 _CRC = struct.Struct("<I")
 _HEADER = struct.Struct("<HQQ64s32I32s")
 _RECORD = struct.Struct("<I16sQIIIIIBQQB16sQQIQQQQQB16sQQI")
+_RECORD_APPENDIX = struct.Struct("<BI")  # the spare disks, and `death_ms` if there are any
 _PILL = struct.Struct("<16sQBIQ120s")
 
 KIND_HEADER, KIND_RECORD, KIND_PILL = 1, 2, 3
@@ -114,6 +117,7 @@ class Record(msgspec.Struct, frozen=True, kw_only=True):
     interval_ms: int = 0
     watchdog_ms: int = 0  # The watchdog timeout; 0 if no watchdog is armed.
     death_ms: int = 0  # The node's own bound on the time from a poison pill until it is certainly off.
+    spare_disks: int = 0  # That bound needs pills on this many other disks too (see `disk_majority`).
     view_bitmap: int = msgspec.field(
         default=0, name="sees"
     )  # One bit for each slot whose node is in this node's view (membership).
@@ -214,7 +218,7 @@ def encode_record(record: Record, slot: int, header: Header) -> bytes:
         record.wall_ms,
         record.interval_ms,
         record.watchdog_ms,
-        record.death_ms,
+        0 if record.spare_disks else record.death_ms,  # An earlier release would rely on this disk alone.
         record.view_bitmap,
         record.lease_ms,
         flags,
@@ -236,7 +240,8 @@ def encode_record(record: Record, slot: int, header: Header) -> bytes:
         value.lineage,
         record.end_ms,
     )
-    return _sign(header, KIND_RECORD, slot, record.sequence, payload)
+    appendix = _RECORD_APPENDIX.pack(record.spare_disks, record.death_ms) if record.spare_disks else b""
+    return _sign(header, KIND_RECORD, slot, record.sequence, payload, appendix)
 
 
 def encode_letter(pill: Letter, slot: int, header: Header) -> bytes:
@@ -246,7 +251,7 @@ def encode_letter(pill: Letter, slot: int, header: Header) -> bytes:
     return _sign(header, KIND_PILL, slot, pill.number, payload)
 
 
-def _sign(header: Header, kind: int, slot: int, sequence: int, payload: bytes) -> bytes:
+def _sign(header: Header, kind: int, slot: int, sequence: int, payload: bytes, appendix: bytes = b"") -> bytes:
     head = _ENVELOPE.pack(
         MAGIC,
         VERSION,
@@ -259,7 +264,7 @@ def _sign(header: Header, kind: int, slot: int, sequence: int, payload: bytes) -
         header.disk,
         cluster_digest(header.cluster),
     )
-    content = (head + payload).ljust(_MAC_OFFSET, b"\0")
+    content = (head + payload + appendix).ljust(_MAC_OFFSET, b"\0")
     content += hmac.digest(header.key, content, "sha256")[:ID_BYTES]
     return (content + _CRC.pack(zlib.crc32(content))).ljust(header.block_bytes, b"\0")
 
@@ -394,6 +399,7 @@ def _decode_record_copy(data: bytes, slot: int, node_id: int, header: Header) ->
     ) = _RECORD.unpack(envelope.payload)
     if owner != node_id:
         return Fault(what=say("disk.slot-of-other", owner=owner, node=node_id))
+    spare_disks, shared_death_ms = _RECORD_APPENDIX.unpack_from(data, _ENVELOPE.size + _RECORD.size)
     return Record(
         node_id=owner,
         boot=boot,
@@ -401,7 +407,8 @@ def _decode_record_copy(data: bytes, slot: int, node_id: int, header: Header) ->
         wall_ms=wall_ms,
         interval_ms=interval_ms,
         watchdog_ms=watchdog_ms,
-        death_ms=death_ms,
+        death_ms=shared_death_ms if spare_disks else death_ms,
+        spare_disks=spare_disks,
         view_bitmap=members_mask,
         complete=bool(flags & 1),
         manager=bool(flags & 2),

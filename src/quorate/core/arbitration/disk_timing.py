@@ -26,6 +26,7 @@ import msgspec
 
 from quorate.core.arbitration.disk_format import NO_BOOT, Fault, Letter, Record
 from quorate.core.arbitration.disk_lease import drift_adjusted_ms
+from quorate.core.arbitration.disk_majority import DiskEvidence
 from quorate.model.arbiters import Arbiter
 from quorate.model.ids import MILLISECOND
 from quorate.model.sentences import Sentence, say
@@ -183,7 +184,7 @@ def timing_problems(times: DiskTimeouts) -> tuple[TimingProblem, ...]:
 #   ago.
 # - The target stays silent, with the pill in its mailbox, for as long as its watchdog needs to reset it. The target
 #   publishes that time in its slot, and the sender adds the clock drift. Silence proves nothing about a node whose
-#   watchdog is not armed.
+#   watchdog is not armed. With several disks, it must be silent on most of them (`disk_majority`).
 #
 # Anything else is inconclusive, and the fencing eventually fails.
 
@@ -195,6 +196,8 @@ class EvictionResult(msgspec.Struct, frozen=True, kw_only=True):
 
     is_off: bool
     message: Sentence
+    is_by_silence: bool = False  # `is_off` holds only as far as this disk can tell.
+    is_alive: bool = False  # The target still writes.
 
     @property
     def text(self) -> str:
@@ -280,6 +283,22 @@ class PoisonPillEviction:
             return EvictionResult(is_off=True, message=say("disk.answered", node=self._name))
         return self._check_silence(quiet_ms, read_began)
 
+    def summarize(self, result: EvictionResult | None) -> DiskEvidence:
+        """Return what this disk has shown, given the latest result of `check`."""
+        evidence = DiskEvidence(
+            quiet_at=self._changed_at + self._required_quiet_ms * MILLISECOND, spare_disks=self._last_record.spare_disks
+        )
+        if result is None:
+            return evidence
+        return msgspec.structs.replace(
+            evidence,
+            is_final=True,
+            is_off=result.is_off and not result.is_by_silence,
+            is_silent=result.is_by_silence,
+            is_alive=result.is_alive,
+            text=result.text,
+        )
+
     @property
     def _is_self_fencing(self) -> bool:
         return self._is_acknowledged and not self._last_record.end_failed
@@ -291,7 +310,7 @@ class PoisonPillEviction:
     def _result_for_other_boot(self) -> EvictionResult:
         if self._is_boot_confirmed:
             return EvictionResult(is_off=True, message=say("disk.boot-over", node=self._name))
-        return EvictionResult(is_off=False, message=say("disk.another-boot", node=self._name))
+        return EvictionResult(is_off=False, is_alive=True, message=say("disk.another-boot", node=self._name))
 
     def _check_silence(self, quiet_ms: int, now: int) -> EvictionResult | None:
         if not self.wait_ms:
@@ -303,10 +322,12 @@ class PoisonPillEviction:
             # The pill is no longer in the mailbox.
             return EvictionResult(is_off=False, message=say("disk.letter-gone", node=self._name))
         if quiet_ms >= self._required_quiet_ms:
-            return EvictionResult(is_off=True, message=say("disk.silent-long", node=self._name, wait_ms=self.wait_ms))
+            return EvictionResult(
+                is_off=True, is_by_silence=True, message=say("disk.silent-long", node=self._name, wait_ms=self.wait_ms)
+            )
         if (self._changed_at - since) // MILLISECOND < self.wait_ms:
             return None  # The target may have stopped only just now.
-        return EvictionResult(is_off=False, message=say("disk.disobeys", node=self._name))
+        return EvictionResult(is_off=False, is_alive=True, message=say("disk.disobeys", node=self._name))
 
     def _check_without_watchdog(self, quiet_ms: int, now: int) -> EvictionResult | None:
         """Fail after `NO_WATCHDOG_WAIT_MS` without an acknowledgement. After an acknowledgement, the target gets that
@@ -322,7 +343,9 @@ class PoisonPillEviction:
             code = "disk.not-answered-anew"
         else:
             code = "disk.not-answered"
-        return EvictionResult(is_off=False, message=say(code, node=self._name))
+        return EvictionResult(
+            is_off=False, is_alive=quiet_ms < self._required_quiet_ms, message=say(code, node=self._name)
+        )
 
     def _pill_number(self, mailbox: Letter | Fault | None) -> int:
         """Return the number of the poison pill that the target must acknowledge."""

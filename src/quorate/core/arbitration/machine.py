@@ -56,6 +56,7 @@ from quorate.core.quorum.rights import ArbiterAnswers, Electorate
 from quorate.model import entries
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Nature, Operation, Question, Verdict
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.promises import UNPLUGGED_MS
 
 from . import lost_node_waits as waits
 from .arbiter_state import POSITIVE_VERDICTS, ArbiterState, LoggedVerdict, PendingArbiterRequest, carry_over_states
@@ -67,7 +68,6 @@ IDLE_POLL_INTERVALS = 5  # An arbiter whose verdict is not needed now is polled 
 # A partition that does not run most of the services waits this long before it asks for a grant, so that the other
 # partition wins. The delay covers how far apart two healthy nodes notice a split.
 PASSIVE_DELAY_NS = 500 * MILLISECOND
-UNPLUGGED_DELAY_NS = 2 * PASSIVE_DELAY_NS  # A node without a carrier asks a quorum disk this much later.
 RETRY_NS = 200 * MILLISECOND  # The delay before a retry, for example of an entry that the log lost.
 ANSWER_MARGIN_NS = SECOND  # An arbiter counts as silent when its answer is this much later than its timeout.
 
@@ -460,7 +460,7 @@ class Arbitration:
         if is_disk and facts.is_unplugged and (can_hand_over or not state.is_holder):
             # A node that is really alone must get its answer within the grace period, or it would stop its services.
             spare_ns = self.grace_ms * MILLISECOND - 2 * PASSIVE_DELAY_NS
-            state.yields_until = state.next_request_at + min(UNPLUGGED_DELAY_NS, spare_ns)
+            state.yields_until = state.next_request_at + min(UNPLUGGED_MS * MILLISECOND, spare_ns)
 
     def note_quorum(self, now: int, *, quorate: bool) -> None:
         """Note whether the partition has quorum. One that had quorum gets a grace period at its next loss of a member."""

@@ -8,7 +8,7 @@ The process has four jobs. The state machine `DiskNode` (`core/arbitration/disk`
 - It answers requests (`Question`) from the manager, the node's main daemon, on a socket.
 - It self-fences the node when it finds a poison pill (`Letter`), whatever the manager does.
 - While the state machine reports that it is healthy, it updates a liveness timestamp in shared memory. The
-  watchdog process reads that timestamp.
+  watchdog process reads that timestamp, and with it the number of spare disks (`core/arbitration/disk_majority`).
 
 It is a separate process because a thread that hangs in disk I/O keeps its process alive even after SIGKILL, and the
 manager must be able to restart.
@@ -43,6 +43,7 @@ import msgspec
 
 from quorate.base import frames
 from quorate.core.arbitration import disk, disk_format, disk_timing
+from quorate.core.arbitration.disk_majority import count_spare_disks
 from quorate.host import clock, keys, places, realtime, run_reserve, sockets
 from quorate.host.kept_settings import node_settings
 from quorate.host.log import Log
@@ -74,6 +75,12 @@ _TICK_INTERVAL_NS = disk_timing.STAMP_MS * MILLISECOND
 _QUESTION_DECODER = msgspec.msgpack.Decoder(Question)
 _OPEN_JOB, _SELF_FENCE_JOB = -1, -2  # keys of the disk-thread jobs that do not come from the state machine
 _STACK_BYTES = 512 * 1024  # stack size per thread; all of it is locked in memory
+
+
+class DiskList(msgspec.Struct, frozen=True, kw_only=True):
+    """The disks whose processes the watchdog feeder watches. The supervisor publishes it."""
+
+    arbiters: tuple[str, ...]
 
 
 def socket_of(run_dir: Path, arbiter: str) -> Path:
@@ -127,7 +134,13 @@ class DiskService:
         self._manager_liveness = StampReader(paths.liveness_file)
         self._watchdog_liveness = StampReader(watchdog_stamp_of(paths.run))
         self._feeder_state_reader = RecordReader(paths.feeder_state_file, FeederState)
+        self._disk_list_reader = RecordReader(paths.feeder_disks_file, DiskList)
+        # What an earlier process of this boot has stated in the slot holds until this one can write there.
+        previous_stamp = StampReader(stamp_of(paths.run, arbiter.name)).read_all()
+        self._spare_disks = self._count_spare_disks() if previous_stamp is None else previous_stamp[2]
+        self._healthy_at = 0
         self._liveness_writer = StampWriter(stamp_of(paths.run, arbiter.name), 0)
+        self._liveness_writer.write_timestamp(self._healthy_at, self._spare_disks)
         self._next_tick_at = 0
         self._listener = sockets.listen(socket_of(paths.run, arbiter.name), backlog=CLIENTS_MAX)
         self._clients: dict[int, tuple[socket.socket, frames.FrameReader]] = {}
@@ -245,6 +258,7 @@ class DiskService:
                 death_ms=disk_timing.death_ms(timing),
                 # the time allowed for the self-fence command
                 end_ms=COMMAND_MS if self._settings.self_fence_command else 0,
+                spare_disks=self._spare_disks,
             )
         )
         self._tick(clock.now())
@@ -272,7 +286,11 @@ class DiskService:
         """Pass an event to the state machine, and execute the actions (effects) that it returns."""
         if self._machine is None:
             return
-        for effect in self._machine.handle(event, clock.now()):
+        effects = self._machine.handle(event, clock.now())
+        if self._machine.spare_disks != self._spare_disks:
+            self._spare_disks = self._machine.spare_disks
+            self._liveness_writer.write_timestamp(self._healthy_at, self._spare_disks)
+        for effect in effects:
             self._perform(effect)
 
     def _perform(self, effect: disk.Effect) -> None:
@@ -326,13 +344,18 @@ class DiskService:
             self._dispatch(status)
             is_healthy = self._machine.is_healthy(now)
         if is_healthy:
-            self._liveness_writer.write_timestamp(now)
+            self._healthy_at = now
+            self._liveness_writer.write_timestamp(now, self._spare_disks)
+
+    def _count_spare_disks(self) -> int:
+        disk_list = self._disk_list_reader.read()
+        return 0 if disk_list is None else count_spare_disks(len(disk_list.arbiters))
 
     def _manager_status(self, now: int) -> disk.ManagerStatus:
         """Read from shared memory which nodes the manager sees as members, and whether the watchdog is armed."""
         manager_state = self._manager_liveness.read_all()
         if manager_state is None:
-            return disk.ManagerStatus()
+            return disk.ManagerStatus(spare_disks=self._count_spare_disks())
         _, updated_at, member_bitmap = manager_state
         nodes = self._settings.nodes
         members = [node for index, node in enumerate(nodes) if member_bitmap >> index & 1]
@@ -349,6 +372,7 @@ class DiskService:
             armed=is_armed,
             reset_ms=0 if feeder_state is None else feeder_state.report.reset_ms,
             wall_ms=clock.wall() * 1000,
+            spare_disks=self._count_spare_disks(),
         )
 
     def _reload_keys(self) -> None:

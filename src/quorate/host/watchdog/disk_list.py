@@ -1,23 +1,17 @@
 """The list of this node's disk processes, which the supervisor keeps for the watchdog feeder.
 
-The feeder stops feeding while a disk process is unhealthy. A settings change can add or remove a quorum disk, and the
-feeder is not restarted for that. It must not read the settings again either, because a disk may hang.
+The feeder stops feeding while most disk processes are unhealthy. A settings change can add or remove a quorum disk, and
+the feeder is not restarted for that. It must not read the settings again either, because a disk may hang.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
-import msgspec
-
 from quorate.host import places
-from quorate.host.disk.service import stamp_of
+from quorate.host.disk.service import DiskList, stamp_of
 from quorate.host.shared_record import RecordWriter
 from quorate.model.arbiters import COMING
-
-
-class DiskList(msgspec.Struct, frozen=True, kw_only=True):
-    arbiters: tuple[str, ...]
 
 
 class DiskListWriter:

@@ -10,9 +10,9 @@ there, in which the *manager* (the main cluster daemon) says which promise to ke
 `PromiseEnforcer` decides from both whether to feed.
 
 The feeder also stops feeding if a *disk process*, which writes this node's heartbeat to a quorum disk, is unhealthy.
-The feeder has real-time priority and never accesses a disk itself.
+Several disks count by majority. The feeder has real-time priority and never accesses a disk itself.
 
-The watchdog is armed once the manager has published terms and every disk process has written its liveness timestamp,
+The watchdog is armed once the manager has published terms and enough disk processes have written their timestamps,
 because a node that cannot even start runs no services. Only a clean shutdown (SIGTERM from the supervisor, its parent
 process) disarms it. If the feeder is killed, the watchdog stays armed and resets the node. At a reload, the next feeder
 takes over the armed watchdog (`device.take_over_watchdog`).
@@ -31,10 +31,10 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.core.arbitration import disk_timing
+from quorate.core.arbitration import disk_majority, disk_timing
 from quorate.core.promises.feeding import URGENT_CHECK_INTERVAL_NS, FeederAction, PromiseEnforcer
 from quorate.host import clock, places, realtime
-from quorate.host.disk.service import stamp_of
+from quorate.host.disk.service import DiskList, stamp_of
 from quorate.host.kept_settings import node_settings
 from quorate.host.log import Log
 from quorate.host.self_fencing import call_with_short_wait, self_fence
@@ -48,7 +48,6 @@ from quorate.model.words import LANGUAGES, table
 
 from .arming import ManagedWatchdog
 from .device import HANDOVER_SIGNAL, ORPHANED_SIGNAL, Watchdog, take_over_watchdog
-from .disk_list import DiskList
 
 EXIT_CONFIGURATION = 78
 # Stale timestamps are not logged for this long, because the machine may just have resumed from a pause.
@@ -66,6 +65,7 @@ class WatchedProcess(msgspec.Struct):
     max_age_ns: int  # The process counts as hung if its timestamp is older than this.
     updated_at: int = 0
     is_starting: bool = False  # It was added to a running node, and has not created its timestamp file yet.
+    spare_disks: int = 0  # How many processes may be silent if this one is among them.
 
     def is_alive(self, now: int) -> bool:
         """Return whether the timestamp is fresh. A process that has never written one is not alive.
@@ -73,9 +73,9 @@ class WatchedProcess(msgspec.Struct):
         The exception is one that is still starting. It creates the file before it opens its disk, so until then no node
         can rely on a poison pill for it.
         """
-        entry = self.liveness.read()
+        entry = self.liveness.read_all()
         if entry is not None:
-            self.updated_at, self.is_starting = entry[1], False
+            self.updated_at, self.spare_disks, self.is_starting = entry[1], entry[2], False
         return self.is_starting or (bool(self.updated_at) and now - self.updated_at <= self.max_age_ns)
 
 
@@ -207,7 +207,8 @@ class Feeder:
 
     def _are_disk_processes_alive(self, now: int) -> bool:
         self._follow_disk_list()
-        silent_names = ", ".join(process.name for process in self._watched_processes if not process.is_alive(now))
+        silent = {process.name: process.spare_disks for process in self._watched_processes if not process.is_alive(now)}
+        silent_names = ", ".join(disk_majority.fatal_disks(silent, len(self._watched_processes)))
         self._silent_since = (self._silent_since or now) if silent_names else 0
         if (
             self.is_armed

@@ -10,7 +10,6 @@ Source: sbd(8) for the variables and options, and sbd's `sbd.h` for the layout o
 from __future__ import annotations
 
 import getopt
-import itertools
 import json
 import struct
 from collections.abc import Iterator, Sequence
@@ -143,11 +142,10 @@ def convert_sbd_configuration(pacemaker_cib: Cib, settings: Settings, arbiters: 
         old_parameters = resolved(cib).resource(device).parameters()
         kept_parameters = {name: value for name, value in sorted(old_parameters.items()) if name in _KEPT_PARAMETERS}
         _clear_device(cib, device)
-        for arbiter in arbiters:
-            device_id = device.get("id", "") if arbiter == arbiters[0] else _add_device(cib, device, arbiter)
-            parameters = {"arbiter": arbiter, "pcmk_reboot_timeout": timeout, "pcmk_off_timeout": timeout}
-            for name, value in (parameters | kept_parameters).items():
-                apply(cib, set_pair(cib, resource_location(cib, device_id, "instance_attributes"), name, value))
+        parameters = {"arbiter": arbiters[0]} if len(arbiters) == 1 else {}
+        parameters |= {"pcmk_reboot_timeout": timeout, "pcmk_off_timeout": timeout}
+        for name, value in (parameters | kept_parameters).items():
+            apply(cib, set_pair(cib, resource_location(cib, device.get("id", ""), "instance_attributes"), name, value))
     cib.invalidate_caches()
     return cib
 
@@ -167,18 +165,6 @@ def _clear_device(cib: Cib, device: Element) -> None:
     for element in (*device.findall("instance_attributes"), *histories):
         detach(element)
     cib.invalidate_caches()
-
-
-def _add_device(cib: Cib, first_device: Element, arbiter: str) -> str:
-    """Add a fence device for a further disk, and return its id."""
-    stem = f"{first_device.get('id')}-{arbiter}"
-    candidates = itertools.chain([stem], (f"{stem}-{number}" for number in itertools.count(2)))
-    device_id = next(candidate for candidate in candidates if cib.find_id(candidate) is None)
-    resources = cib.section("resources")
-    assert resources is not None
-    resources.append(resources.makeelement("primitive", {"id": device_id, "class": "stonith", "type": DISK_AGENT}))
-    cib.invalidate_caches()
-    return device_id
 
 
 def sbd_differences(pacemaker_cib: Cib, sbd: SbdSettings | None, settings: Settings) -> Iterator[BehaviourDifference]:
@@ -205,7 +191,7 @@ def sbd_differences(pacemaker_cib: Cib, sbd: SbdSettings | None, settings: Setti
 def _disk_differences(pacemaker_cib: Cib, disks: Sequence[str]) -> Iterator[BehaviourDifference]:
     for disk, arbiter in zip(disks, arbiter_names(len(disks)), strict=True):
         yield BehaviourDifference(place=disk, consequence=say("migration.sbd-disk", arbiter=arbiter))
-    if len(disks) > 1:
+    if len(disks) == 2:
         yield BehaviourDifference(place="SBD_DEVICE", consequence=say("migration.sbd-disks"))
     for device in _sbd_devices(pacemaker_cib):
         device_id = device.get("id", "")

@@ -348,13 +348,15 @@ def _check_sbd_is_replaced(facts: DoctorFacts, pacemaker_cib: Cib | None) -> Non
 
 def _check_fence_devices_have_disks(facts: DoctorFacts) -> None:
     """Check that each converted fence device has its arbiter, or gets it from this node. Raises CommandFailed."""
-    arbiters = {arbiter.name for arbiter in facts.settings.arbiters}
+    arbiters = {arbiter.name for arbiter in facts.settings.arbiters if arbiter.kind == "disk"}
     arbiters |= {disk.arbiter for disk in load_saved_disks(facts.settings)}
     for device in read_devices(facts.cib) if facts.cib is not None else ():
-        if device.agent == DISK_AGENT and (name := device.parameters.get("arbiter")) and name not in arbiters:
+        name = device.parameters.get("arbiter")
+        if device.agent == DISK_AGENT and not (name in arbiters if name else arbiters):
+            missing = f"the arbiter {name}" if name else "an arbiter"
             raise CommandFailed(
                 Exit.UNSAFE,
-                f"{device.id} cannot fence without the arbiter {name}, whose disk the import has not saved on this "
+                f"{device.id} cannot fence without {missing}, whose disk the import has not saved on this "
                 "node; run this on another node, or use --force",
             )
 

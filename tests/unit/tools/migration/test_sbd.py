@@ -154,19 +154,16 @@ def test_sbd_without_a_watchdog_is_not_converted(node):
 
 
 @pytest.mark.parametrize(
-    ("agent", "arbiters_by_device"),
-    [("fence_sbd", {"fence": "sbd"}), ("external/sbd", {"fence": "sbd1", "fence-sbd2": "sbd2", "fence-sbd3": "sbd3"})],
+    ("agent", "disk_count", "parameters"), [("fence_sbd", 1, {"arbiter": "sbd"}), ("external/sbd", 3, {})]
 )
-def test_each_disk_gets_a_fence_device_with_enough_time(node, agent, arbiters_by_device):
-    node.set_up(disk_count=len(arbiters_by_device), agent=agent, stonith_timeout="12s")
+def test_the_disks_get_one_fence_device_with_enough_time(node, agent, disk_count, parameters):
+    node.set_up(disk_count=disk_count, agent=agent, stonith_timeout="12s")
     output = node.run().output
     assert "devices and pcmk_delay_max are left out" in output and "To be fixed" not in output
     settings = node.settings()
     assert settings.watchdog.timeout_ms == 20_000 and not settings.arbiters
     devices = [device for device in read_devices(node.first_cib()) if device.agent == "fence_quorate_disk"]
-    assert {device.id: device.parameters for device in devices} == {
-        name: {"arbiter": arbiter} for name, arbiter in arbiters_by_device.items()
-    }
+    assert {device.id: device.parameters for device in devices} == {"fence": parameters}
     for device in devices:
         assert set(device.hosts) == {"n1", "n2"} and not device.has_delay
         times = disk_timing.DiskTimeouts(

@@ -78,8 +78,8 @@ SENTENCES: Mapping[str, str] = {
     "sbd-two-nodes": "使用 two_node 时看门狗不能用于隔离；请在 `switch` 之前配置 quorate.toml 末尾所列的锁服务，并删除 two_node",
     "sbd-disk": "`manage` 会覆盖它，并把它添加为仲裁器 {arbiter}；`manage --undo` 会将其还原",
     "sbd-disks": (
-        "sbd 只需要多数磁盘，而此处节点在失去多数节点的同时只要失去任何一块磁盘就会被重启；"
-        "如果某块磁盘可能与节点同时故障，请在 `manage` 之后删除它的仲裁器和隔离设备"
+        "恰好一半的节点只有同时获得两块磁盘才有法定票数，因此双节点之一在失去对端和一块磁盘时会停止服务；"
+        "请在迁移前添加第三块磁盘"
     ),
     "sbd-remote": (
         "如果那里运行着 sbd，迁移可能使它重启这个远程节点；请在 `hold` 之前迁走其服务、停止其连接资源，"
@@ -87,6 +87,6 @@ SENTENCES: Mapping[str, str] = {
     ),
     "sbd-votes": "每个节点的票数变为原来的 {factor} 倍，使各有一票的磁盘只在平局时起作用",
     "not-with-disk": "不再保留，因为它不能与参与投票的磁盘同时使用",
-    "sbd-device": "改为 stonith:fence_quorate_disk；其余每块磁盘各有一个隔离设备，它们不属于任何隔离级别",
+    "sbd-device": "改为 stonith:fence_quorate_disk，它使用所有磁盘",
     "sbd-dropped": "{names:several} 不再保留，因为由仲裁器指定磁盘并决定谁可以执行隔离",
 }

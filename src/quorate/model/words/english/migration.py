@@ -107,8 +107,8 @@ SENTENCES: Mapping[str, str] = {
     ),
     "sbd-disk": "`manage` overwrites it, and adds it as the arbiter {arbiter}; `manage --undo` restores it",
     "sbd-disks": (
-        "sbd needs most of its disks, but here a node is reset if it loses any one of them together with the majority "
-        "of the nodes; if a disk can fail together with a node, remove its arbiter and its fence device after `manage`"
+        "exactly half of the nodes have quorum only with both disks, so one of two nodes stops its services if it "
+        "loses its peer and a disk; add a third disk before the migration"
     ),
     "sbd-remote": (
         "if sbd runs there, the migration can make it reset this remote node; before `hold`, move its services away, "
@@ -116,6 +116,6 @@ SENTENCES: Mapping[str, str] = {
     ),
     "sbd-votes": "each node gets {factor} times its votes, so that the disks, with one vote each, only break a tie",
     "not-with-disk": "is left out, because it excludes a disk that votes",
-    "sbd-device": "becomes a stonith:fence_quorate_disk; each further disk gets a fence device of its own, in no level",
+    "sbd-device": "becomes a stonith:fence_quorate_disk, which uses all disks",
     "sbd-dropped": "{names:several} {names:is|are} left out, because the arbiter names the disk and decides who may fence",
 }
