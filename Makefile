@@ -99,6 +99,7 @@ help-all:
 	@echo "make booth       booth between two clusters: a site is lost and comes back, with both loss policies"
 	@echo "make soak-store  PostgreSQL with Patroni on two nodes: ROUNDS=5 power cuts and as many cable cuts, with the store and with etcd (WITH=\"--modes sync\")"
 	@echo "make soak-gone   live nodes that stay away: a forced removal, and the reboot of a last survivor"
+	@echo "make soak-disks  a pair with quorum disks: pulled cables, and one of three disks lost together with a node"
 	@echo "make soak-links  live nodes behind a small MTU, and nodes whose addresses are configured late"
 	@echo "make soak-claims the store on live nodes: 10,000 claims at once, long histories under faults, each refusal, an upgrade and the way back"
 	@echo "make soak-access a read-only user and a restricted operator send random requests to a live cluster, for HOURS=1 or MINUTES=... (SEED=1)"
@@ -373,6 +374,10 @@ soak: .venv/.ready packages
 .PHONY: soak-gone
 soak-gone: .venv/.ready packages
 	@$(BIN)/pytest -m soak tests/cluster/test_gone_nodes.py $(patsubst %,tests/simulation/test_%.py,forced_removal last_survivor overlap_changes)
+
+.PHONY: soak-disks
+soak-disks: .venv/.ready packages
+	@$(BIN)/pytest -s -m soak tests/cluster/test_disk_faults.py
 
 soak-links: .venv/.ready packages
 	@$(BIN)/pytest -m soak tests/cluster/test_links.py

@@ -1,4 +1,4 @@
-"""Two nodes with quorum disks and watchdogs lose their cables, or a disk and a node (`make test-disk-faults`)."""
+"""Two nodes with quorum disks and watchdogs lose their cables, or a disk and a node (`make soak-disks`)."""
 
 import dataclasses
 import os
@@ -21,7 +21,9 @@ SETTINGS = "/etc/quorate/quorate.toml"
 def start_pair(disks, *options):
     """Yield the lab, the active node and the standby. At the end, only the standby may be left, and it must serve."""
     stack = QuorateStack()
-    plan = stack.plan(NODES, heartbeat_networks=("net1",), observe=[VIRTUAL_IP], files=web_server_files(), two_node=True)
+    plan = stack.plan(
+        NODES, heartbeat_networks=("net1",), observe=[VIRTUAL_IP], files=web_server_files(), two_node=True
+    )
     text, mode = plan.files[SETTINGS]
     files = {**plan.files, SETTINGS: (text + '[watchdog]\ndevice = "/dev/watchdog"\ntimeout_ms = 5000\n', mode)}
     sbin = {**plan.sbin, "fence_quorate_disk": AGENT}

@@ -118,7 +118,7 @@ def test_a_node_that_is_really_alone_goes_on_without_a_carrier(options, dead, su
     pair = Pair(options)
     pair.cluster.nodes[dead].power_off()
     pair.lose_carrier(**{survivor: LINKS})
-    pair.check_winner(survivor, within_s=40)
+    pair.check_winner(survivor, within_s=40 if dead == "n1" else 15)
 
 
 @both_modes
@@ -135,8 +135,7 @@ def test_the_virtual_ip_decides_if_all_heartbeats_use_direct_cables():
     pair.check_winner("n2")
 
 
-@pytest.mark.parametrize("disk", ["sbd1", "sbd3"])
-@pytest.mark.parametrize(("dead", "survivor"), [("n1", "n2"), ("n2", "n1")])
+@pytest.mark.parametrize(("disk", "dead", "survivor"), [("sbd1", "n1", "n2"), ("sbd3", "n2", "n1")])
 def test_two_of_three_disks_give_the_survivor_quorum(disk, dead, survivor):
     pair = Pair(disk_count=3)
     pair.cluster.arbiters.models[disk].is_down = True

@@ -530,6 +530,7 @@ complete -c quorate -n '__quorate_at "quorate disk show"' -l device -r -F -d 'Us
 complete -c quorate -n '__quorate_at "quorate disk show"' -l arbiter -r -f -d 'The name of the arbiter, if there are several of the kind disk'
 complete -c quorate -n '__quorate_at "quorate disk show"' -l config -r -F -d 'This node\'s quorate.toml'
 complete -c quorate -n '__quorate_at "quorate disk show"' -l json -d 'Print JSON'
+complete -c quorate -n '__quorate_at "quorate disk show"' -l majority -d 'Of several disks, show any one, and fail unless most can be read'
 complete -c quorate -n '__quorate_at "quorate disk show"' -s h -l help -d 'Show this message and exit'
 complete -c quorate -n '__quorate_at "quorate store" 0 0' -a accept-loss -d 'Open the store with the values of this node, although NODE may have had newer ones.'
 complete -c quorate -n '__quorate_at "quorate store" 0 0' -a backup -d 'Write the values of the store into FILE ("-": standard output), as JSON.'

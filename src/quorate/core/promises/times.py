@@ -74,7 +74,9 @@ def derive_times(timing: PromiseTiming, *, stop_ms: int = 0, watchdog_wait_ms: i
     view_ms = fresh_ms + (token_ms * 11 // 5 if is_corosync else token_ms)
     voters = [arbiter for arbiter in timing.arbiters if arbiter.nature is Nature.VOTE]
     grant_ms = max((GRANT_MS + arbiter.timeout_ms for arbiter in voters), default=0)
-    grant_ms += UNPLUGGED_MS if any(arbiter.kind == "disk" and not arbiter.always_holds_grant for arbiter in voters) else 0
+    grant_ms += (
+        UNPLUGGED_MS if any(arbiter.kind == "disk" and not arbiter.always_holds_grant for arbiter in voters) else 0
+    )
     handover_ms = max((arbiter.handover_ms(timing.node_count, token_ms) for arbiter in voters), default=0)
     # A lease is meant to bridge a silence of its arbiter, such as the path failover of a disk.
     silence_ms = max((arbiter.lease_ms - arbiter.interval_ms + MARGIN_MS for arbiter in voters), default=0)

@@ -197,6 +197,16 @@ def test_the_feeder_follows_disks_that_are_added_and_removed(node):
     assert node.fed[5:] == [108, 109]
 
 
+@pytest.mark.parametrize(("silent", "spare_disks", "is_fed"), [("a", 1, True), ("a", 0, False), ("ab", 1, False)])
+def test_three_disks_count_by_majority(node, silent, spare_disks, is_fed):
+    DiskListWriter(node.where, [f"disk-{name}" for name in "abc"])
+    for name in "abc":
+        stamp = StampWriter(stamp_of(node.where.run, name), 0)
+        stamp.write_timestamp((101 if name in silent else 104) * SECOND, spare_disks)
+    node.run(4)
+    assert node.fed == ([101, 102, 103, 104] if is_fed else [101, 102])
+
+
 def test_a_feeder_without_a_watchdog_watches_no_disk(node):
     DiskListWriter(node.where, ["disk-qd"])
     StampWriter(stamp_of(node.where.run, "qd"), SECOND)
