@@ -36,7 +36,7 @@ STANDSTILL_NS = 3 * SECOND
 
 def needed_leaving_nodes(cluster: ClusterKnowledge) -> tuple[str, ...]:
     """Return the members that the DC has let go, if the other members have no quorum by their own votes."""
-    if not cluster.configuration.can_self_fence:
+    if not cluster.promises.records or not cluster.configuration.can_self_fence:
         return ()
     leaving_nodes = tuple(name for name in _members(cluster) if cluster.state.record(name).leaving)
     return leaving_nodes if leaving_nodes and not has_quorum_without(cluster, leaving_nodes, 0) else ()
