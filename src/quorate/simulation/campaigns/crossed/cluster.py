@@ -17,9 +17,11 @@ from quorate.simulation.campaigns.daily.checkers import (
 )
 from quorate.simulation.campaigns.daily.configuration import REMOTE_NODE_NAME, format_cib, format_fence_device
 from quorate.simulation.campaigns.daily.run import Shell
-from quorate.simulation.campaigns.random_faults.cluster import ENGINES
 from quorate.simulation.campaigns.random_faults.promise_checkers import PromiseChecker
 from quorate.simulation.cluster import LINKS, SimulatedCluster
+from quorate.simulation.engines import EnginesFactory
+from quorate.simulation.engines.heartbeat import HeartbeatEngines
+from quorate.simulation.engines.views_node import ViewsEngines
 from quorate.simulation.standstill import StallChecker
 from quorate.simulation.world import World
 
@@ -28,6 +30,22 @@ from .resets import ResetCauseChecker
 from .workloads import WORKLOADS
 
 POLL_NS = 500 * MILLISECOND
+
+
+class _PunctualViews(ViewsEngines):
+    """The fast model, except that the token timeout of a stalled node does not begin again when the node is reset.
+
+    With a long token that delay would cost healthy nodes their renewals. The other campaigns' seeds depend on it.
+    """
+
+    def on_exited(self, node: int, *, is_clean: bool = False) -> None:
+        silent_since = self._engines[node].down_since
+        super().on_exited(node, is_clean=is_clean)
+        if silent_since is not None:
+            self._engines[node].down_since = silent_since
+
+
+ENGINES: dict[str, EnginesFactory] = {"views": _PunctualViews, "heartbeat": HeartbeatEngines}
 
 
 class CrossedPlan(msgspec.Struct, frozen=True, kw_only=True):

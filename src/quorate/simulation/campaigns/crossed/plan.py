@@ -6,7 +6,7 @@ import itertools
 import random
 from collections.abc import Collection
 
-from .cluster import CrossedPlan
+from .cluster import ENGINES, CrossedPlan
 from .commands import COMMANDS
 from .faults import FAULTS
 from .protections import FAILOVER_TIMES, FENCINGS, TOKENS_MS, VOTERS
@@ -21,7 +21,7 @@ DIMENSIONS: dict[str, tuple[str, ...]] = {
     "fencing": tuple(FENCINGS),
     "token": tuple(TOKENS_MS),
     "failover_time": tuple(FAILOVER_TIMES),
-    "engine": ("views", "heartbeat"),
+    "engine": tuple(ENGINES),
     "moment": ("at-rest", MOVING),
     "command": tuple(COMMANDS),
     "fault": (NO_FAULT, *FAULTS),
