@@ -147,7 +147,8 @@ def test_a_node_that_was_lost_in_maintenance_is_never_assumed_to_be_off():
         pair.set_option(active, "maintenance-mode", "true")
         pair.lab.cut(active)
         pair.until(
-            "the loss is noticed", lambda: f"OFFLINE: [ {active} ]" in pair.lab.run(standby, ["crm_mon", "-1"]).stdout
+            "the loss is noticed",
+            lambda: f"{active}: UNCLEAN (offline)" in pair.lab.run(standby, ["crm_mon", "-1"]).stdout,
         )
         pair.until(
             "the standby has quorum alone",
