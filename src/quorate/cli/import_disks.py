@@ -20,7 +20,7 @@ from quorate.host.disk import setup as disk_setup
 from quorate.host.disk.access import BUFFER_BYTES, DiskError, DiskFile, open_disk
 from quorate.host.disk.service import disk_keys
 from quorate.model.files.authkey import AuthKeyError
-from quorate.model.migration.sbd import SbdSettings, arbiter_names, parse_sbd_header
+from quorate.model.migration.sbd import SbdSettings, arbiter_names, arbiter_options, parse_sbd_header
 from quorate.model.settings import Settings, SettingsError, changes
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.raw import SettingsChangeError
@@ -82,7 +82,9 @@ def with_disk_arbiters(agreed: AgreedSettings, disks: Sequence[SbdDisk]) -> Agre
     for disk in disks:
         if not _arbiters_on(agreed, disk):
             with _reporting_errors(disk.device):
-                agreed = changes.add_arbiter(agreed, disk.arbiter, "disk", {"device": disk.device})
+                agreed = changes.add_arbiter(
+                    agreed, disk.arbiter, "disk", arbiter_options(disk.device, disk.watchdog_seconds)
+                )
     return agreed
 
 

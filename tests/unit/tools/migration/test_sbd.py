@@ -16,7 +16,7 @@ from quorate.model.cib import Cib
 from quorate.model.cib.document import parse_fragment
 from quorate.model.cib.options import options_at
 from quorate.model.fencing.configuration import read_devices
-from quorate.model.migration.sbd import node_vote_factor, parse_sbd_settings
+from quorate.model.migration.sbd import arbiter_options, node_vote_factor, parse_sbd_settings
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.corosync import needs_two_node
 from quorate.model.state.files import decode_generation
@@ -350,3 +350,8 @@ def test_manage_refuses_if_the_fence_device_would_have_no_disk(node, monkeypatch
         (node.directory / "n1/state/imported-sbd-disks").unlink()
     with pytest.raises(CommandFailed, match="cannot fence"):
         steps.check_safe_to_manage(facts, steps.imported_cib(node.settings()))
+
+
+@pytest.mark.parametrize(("seconds", "lease_ms"), [(5, None), (60, "63000"), (900, "600000")])
+def test_the_lease_bridges_the_stall_that_sbd_bore(seconds, lease_ms):
+    assert arbiter_options("/dev/sdb", seconds).get("lease_ms") == lease_ms
