@@ -26,10 +26,10 @@ NEW_AND_UPGRADED = pytest.mark.parametrize("failover_time", ["auto", ""], ids=["
     [
         ("lock-lapse", 2, "heartbeat", 11),
         ("lock-feeder", 2, "heartbeat", 11),
-        ("disk-lapse", 2, "heartbeat", 28),  # The promise outlasts the lease of a dead holder.
+        ("disk-lapse", 2, "heartbeat", 30),  # The promise outlasts the lease of a dead holder.
         ("majority-lapse", 3, "heartbeat", 11),
         ("majority-lapse", 3, "corosync", 14),
-        ("four-lock", 4, "views", 21),
+        ("four-lock", 4, "views", 23),
     ],
 )
 def test_a_new_cluster_fails_over_in_the_promised_time_although_the_stop_hangs(

@@ -8,6 +8,7 @@ import pytest
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.fencing import machine as fencing
 from quorate.core.fencing.watchdog_fencing import SelfFenceWaits
+from quorate.core.manager import leave_consent
 from quorate.core.manager.feeder_terms import FeederLink
 from quorate.core.manager.watchdog_waits import WatchdogWaits
 from quorate.core.messaging.rounds import ViewChangeProtocol
@@ -124,9 +125,7 @@ def lose_the_holder(size, settings):
     site = WatchdogCluster(size, settings=settings)
     for name in site.nodes:
         site.set_result(name, "stop", seconds=15)
-        site.crm(f"-F configure primitive on-{name} ocf:simulated:Service meta target-role=Stopped")
-        site.crm(f"configure location at-{name} on-{name} 50: {name}")
-        site.crm(f"resource start on-{name}")
+        site.add_service(f"on-{name}", name)
     if size == 4:
         site.nodes["n4"].power_off()
     site.wait(20)
@@ -165,3 +164,45 @@ def test_a_short_failover_time_does_not_shorten_the_watchdog(token_ms, settings)
         return msgspec.structs.replace(times, shortest_off_ms=times.lowest_off_ms, watchdog_ms=2_000)
 
     assert_catches(mock.patch.object(choice, "derive_times", derive_tight_times), scenario, "a healthy node was reset")
+
+
+def test_a_failed_stop_during_the_stop_of_all_nodes_resets_only_its_node():
+    def scenario():
+        site = WatchdogCluster()
+        site.add_service("web", "n2")
+        site.set_result("n2", "stop", seconds=12)
+        site.set_result("n1", "stop", rc=1, seconds=1)
+        site.nodes["n1"].boot = lambda: None
+        for node in site.nodes.values():
+            node.ask_to_stop()
+        site.wait(30)
+        assert site.reset == ["n1"], "a healthy node was reset"
+        assert site.nodes["n2"].has_departed and site.nodes["n3"].has_departed
+
+    assert_catches(mock.patch.object(leave_consent, "get_attribute", lambda *_: None), scenario, "a healthy node")
+
+
+def test_other_services_fail_over_while_a_remote_node_is_waited_for():
+    site = WatchdogCluster(options={"stonith-enabled": "false"})
+    far = site.cluster.add_remote("far")
+    far.boot()
+    site.crm("-F configure primitive far ocf:pacemaker:remote op monitor interval=2s timeout=2s op start timeout=2s")
+    site.wait(3)
+    site.add_service("web", "far")
+    far.power_off()
+    site.wait(20)
+    site.nodes["n1"].power_off()
+    site.wait(15)
+    assert site.owners("db") and not site.owners("web")
+    far.boot()
+    site.wait(5)
+    site.crm("resource cleanup far")
+    site.wait(10)
+    assert site.owners("web")
+
+
+def test_a_replaced_configuration_keeps_the_watchdog_as_its_device(tmp_path):
+    site = WatchdogCluster()
+    (tmp_path / "new").write_text("primitive db ocf:simulated:Service\n")
+    output = site.crm(f"-F configure load replace {tmp_path}/new")
+    assert "no fence device" not in output

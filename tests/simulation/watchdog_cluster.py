@@ -73,6 +73,12 @@ class WatchdogCluster(Observer):
         assert result[0] == 0, result
         return result[1]
 
+    def add_service(self, name, node):
+        self.crm(f"-F configure primitive {name} ocf:simulated:Service meta target-role=Stopped")
+        self.crm(f"configure location at-{name} {name} 50: {node}")
+        self.crm(f"resource start {name}")
+        self.wait(1)
+
     def cut(self, name):
         others = sorted(node.id for other, node in self.nodes.items() if other != name)
         self.cluster.network.partition([self.nodes[name].id], others)

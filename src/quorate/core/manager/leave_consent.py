@@ -43,7 +43,15 @@ def needed_leaving_nodes(cluster: ClusterKnowledge) -> tuple[str, ...]:
 
 
 def has_quorum_without(cluster: ClusterKnowledge, leaving_nodes: Collection[str], arbiter_votes: int) -> bool:
-    """Return whether the other members have quorum if arbiters grant them this many votes."""
+    """Return whether the other members have quorum if arbiters grant them this many votes.
+
+    They have none to count on while all of them shut down: each may leave, or be fenced for a failed stop.
+    """
+    if all(
+        get_attribute(cluster.state.cib, name, "shutdown") not in (None, "0") or name in leaving_nodes
+        for name in _members(cluster)
+    ):
+        return False
     facts = QuorumFacts(
         presences={name: Presence.ONLINE for name in _members(cluster) if name not in leaving_nodes},
         has_seen_all_nodes=True,

@@ -15,7 +15,9 @@ _DEFAULT_SET_ID = "cib-bootstrap-options"
 def watchdog_option_xml(cluster: ClusterKnowledge) -> bytes | None:
     """Return the change of `crm_config` that sets the option, or None if no change is needed."""
     cib = cluster.state.cib
-    if cluster.options.have_watchdog or not counts_on_watchdogs(cib, cluster.options, cluster.timing):
+    if cluster.options.have_watchdog or not counts_on_watchdogs(
+        cib, cluster.options, cluster.timing, cluster.electorate.names
+    ):
         return None
     section = etree.Element("crm_config")
     for property_set in cib.configuration.iterfind("crm_config/cluster_property_set"):

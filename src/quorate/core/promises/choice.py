@@ -10,11 +10,14 @@ weaker one. The doctor (the cluster's health check) and `quorate prove` also use
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 import msgspec
 
 from quorate.core.quorum.stop_timeouts import clean_stop_ms, longest_configured_stop_ms
 from quorate.model.cib import Cib
 from quorate.model.cib.remotes import remote_names
+from quorate.model.fencing.advice import ways_to_fence
 from quorate.model.fencing.configuration import node_attributes, read_devices
 from quorate.model.options import ClusterOptions
 from quorate.model.promises import AUTO, GRANT_MS, Promise, has_feeder, off_ms_within
@@ -38,7 +41,7 @@ def limit_of(promise: Promise, options: ClusterOptions, timing: PromiseTiming) -
     return times_for(options, timing).limit if promise.reason in (AUTO, "too-short") else ""
 
 
-def counts_on_watchdogs(cib: Cib, options: ClusterOptions, timing: PromiseTiming) -> bool:
+def counts_on_watchdogs(cib: Cib, options: ClusterOptions, timing: PromiseTiming, members: Iterable[str]) -> bool:
     """Return whether the scheduler must know that watchdogs protect this cluster.
 
     With fencing, it starts nothing unless it knows of a fence device. Without, it would assume that a lost remote node
@@ -48,7 +51,9 @@ def counts_on_watchdogs(cib: Cib, options: ClusterOptions, timing: PromiseTiming
         return False
     if not options.stonith_enabled:
         return bool(remote_names(cib))
-    return options.stonith_watchdog_timeout_ms <= 0 and not _has_fence_device(cib)
+    if options.stonith_watchdog_timeout_ms > 0:
+        return False
+    return not _has_fence_device(cib) or any(not ways_to_fence(cib, node, read_devices(cib)) for node in members)
 
 
 def no_promise_reason(cib: Cib, options: ClusterOptions, timing: PromiseTiming, node: str) -> str:

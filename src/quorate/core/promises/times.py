@@ -92,7 +92,10 @@ def derive_times(timing: PromiseTiming, *, stop_ms: int = 0, watchdog_wait_ms: i
         watchdog_ms=watchdog_ms,
         shortest_off_ms=shortest_off_ms,
         limit=limit if shortest_off_ms > usual_off_ms else "",
-        automatic_off_ms=max(shortest_off_ms, usual_off_ms + handover_ms),
+        # The loser of a split awaits a handover and one more answer, and must then still have the usual time to stop.
+        automatic_off_ms=max(
+            shortest_off_ms, usual_off_ms + (handover_ms + timing.arbiter_wait_ms // 2 if handover_ms else 0)
+        ),
         clean_stop_off_ms=max(
             shortest_off_ms,
             fresh_ms + stop_ms + timing.watchdog_ms,

@@ -41,7 +41,7 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         default="false",
         summary="Whether every node has a watchdog",
         description="It makes the watchdog the fence device of a node that has no other. The cluster sets it if "
-        "quorate.toml names a watchdog and there is no fence device. With stonith-watchdog-timeout, set it yourself: "
+        "quorate.toml names a watchdog and some node has no device. With stonith-watchdog-timeout, set it yourself: "
         "that option has no effect without it.",
     ),
     # quorum and membership

@@ -70,7 +70,7 @@ def _property_notes(element: Element, names_in_line: Collection[str]) -> Iterato
             )
         if name in ("stonith-enabled", "fencing-enabled", "stonith_enabled") and boolean(value) is False:
             yield (
-                "without fencing a node that does not answer is assumed to be dead while it may still write: data can be "
+                "without fencing or watchdogs a node that does not answer is assumed to be dead while it may still write: data can be "
                 "lost. Configure a fence device before there is data"
             )
 

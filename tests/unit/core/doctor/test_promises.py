@@ -130,7 +130,7 @@ def test_the_promise_is_shown_with_its_time_and_price() -> None:
     assert has_message(
         in_words(finding("self-fencing", fenced(settings=held, failover_time="auto")).problem),
         "doctor.self-fencing",
-        seconds="28",
+        seconds="30",
     )
 
 

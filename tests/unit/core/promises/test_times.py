@@ -24,7 +24,7 @@ HELD = Arbiter(name="office", kind="lock", always_holds_grant=True)
         ({"token_ms": 3_000}, 8_000, 13, "token"),
         ({"token_ms": 6_000}, 11_500, 20, "token"),
         ({"watchdog_ms": 30_000}, 32_000, 35, "watchdog"),
-        ({"arbiters": (HELD,)}, 17_160, 20, "lease"),
+        ({"arbiters": (HELD,)}, 19_160, 22, "lease"),
         ({"arbiters": (Arbiter(name="san", kind="disk", lease_ms=62_000),)}, 61_000, 65, "lease"),
     ],
 )

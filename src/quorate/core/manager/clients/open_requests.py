@@ -303,7 +303,7 @@ class LoggedRequests:
     def _close_applied(self, key: str, open_request: OpenRequest, rc: int, message: LocalizedText) -> ManagerOutput:
         """Reply with the outcome of the entry, unless a node that had to receive it was lost meanwhile."""
         if not rc and open_request.forbids_overlap:
-            if nodes := find_unconfirmed_nodes(self._cluster.state, self._cluster.electorate):
+            if nodes := find_unconfirmed_nodes(self._cluster.state, self._cluster.electorate, self._cluster.wall_time):
                 rc, message = RC_INDETERMINATE, say("refusals.overlap-missed", node=nodes[0])
         return self._open_requests.close(key, rc=rc, message=message)
 

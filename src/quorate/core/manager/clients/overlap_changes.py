@@ -35,7 +35,7 @@ def judge_overlap_change(cluster: ClusterKnowledge, change: entries.Change) -> b
     withdrawn_ids = exempt_ids - _find_exempt_ids(cluster, after)
     if not withdrawn_ids:
         return False
-    nodes = find_unconfirmed_nodes(state, cluster.electorate)
+    nodes = find_unconfirmed_nodes(state, cluster.electorate, cluster.wall_time)
     is_deletion = all(resolved(after).find(resource) is None for resource in withdrawn_ids)
     if is_deletion:  # The service could be created again without the attribute, beside a copy that has never stopped.
         nodes = [name for name in nodes if state.presence(name) not in (Presence.DOWN, Presence.LEFT)]

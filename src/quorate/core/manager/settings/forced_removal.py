@@ -20,7 +20,7 @@ def forced_removal_refusal(
     """Return why this partition may not make the change without quorum, or "" if it may."""
     if not _removes_nodes(current, proposed):
         return say("refusals.settings-no-quorum")
-    if nodes := find_unconfirmed_nodes(cluster.state, cluster.electorate):
+    if nodes := find_unconfirmed_nodes(cluster.state, cluster.electorate, cluster.wall_time):
         return say("refusals.removal-unconfirmed", nodes=tuple(nodes), node=nodes[0])
     return "" if is_forced else say("refusals.removal-needs-force")
 

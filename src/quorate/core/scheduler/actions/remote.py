@@ -9,6 +9,7 @@ import enum
 from quorate.model.sentences import say
 
 from ..constraints.orders import add_ordering
+from ..facts.activity import is_awaited_remote
 from ..facts.fencing import fence_node
 from ..facts.nodes import is_quorate_cib
 from ..working_set import Action, Node, Resource, Role, WorkingSet
@@ -111,7 +112,7 @@ def order_connection_actions(ws: WorkingSet) -> None:
                     add_ordering(ws, connection, op_key(connection.id, "start"), None, rsc, None, other_action, ORDERED)
         if connection.container is not None:
             _order_guest_action(ws, action, node, connection, connection.container)
-        else:
+        elif not is_awaited_remote(ws, node):
             _order_remote_action(ws, action, node, connection)
 
 

@@ -104,6 +104,11 @@ def departed_node_running(ws: WorkingSet, rsc: Resource) -> Node | None:
     return next((node for node in rsc.running_on if node.index in ws.stage_cache.get("holding", ())), None)
 
 
+def is_awaited_remote(ws: WorkingSet, node: Node | None) -> bool:
+    """Return whether this is a lost remote node that keeps its services. Nothing is planned there until it is back."""
+    return node is not None and node.is_remote and node.index in ws.stage_cache.get("holding", ())
+
+
 def is_left_running(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
     """Return whether the node is offline and this transition assumes that the resource keeps running there."""
     is_not_fenced = node.index in ws.stage_cache.get("awaited", ()) or not node.unclean

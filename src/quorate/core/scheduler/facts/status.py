@@ -291,6 +291,8 @@ def _unpack_history(ws: WorkingSet, node: Node, element: etree._Element) -> None
         _handle_remote_attributes(ws, node)
         node.remote_maintenance = parse_score_integer(element.get("node_in_maintenance") or "0") > 0
     history.unpack_node_history(ws, node, element)
+    if node.is_remote and not node.running_resources:
+        ws.stage_cache.get("holding", set()).discard(node.index)
     node.is_history_unpacked = True
 
 

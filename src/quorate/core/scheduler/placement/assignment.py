@@ -12,7 +12,7 @@ import functools
 from quorate.model.values import INFINITY, format_score
 
 from ..constraints.colocations import this_with_colocations, with_this_colocations
-from ..facts.activity import set_next_role
+from ..facts.activity import is_awaited_remote, set_next_role
 from ..facts.overlaps import needs_no_fence_device
 from ..working_set import Colocation, Node, QuorumPolicy, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.parts import VARIANT_METHODS, current_node
@@ -193,7 +193,7 @@ def assign_primitive(ws: WorkingSet, rsc: Resource, preferred_node: Node | None,
     else:
         _assign_best_node(ws, rsc, preferred_node, stop_if_fail)
     rsc.is_being_assigned = False
-    if rsc.is_remote_connection:
+    if rsc.is_remote_connection and not is_awaited_remote(ws, ws.node_by_name.get(rsc.id)):
         _on_connection_assigned(ws, rsc)
     return rsc.assigned_node
 

@@ -48,7 +48,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "corosync-unchanged": ("Corosync is not using the current settings: {error}",),
     "not-safe-yet": (
         "Not safe yet: {what}. {remedy}. This node has no configuration yet, so that may be done already, or be needless "
-        "because all services have overlap=harmless; `quorate doctor` says more",
+        "because watchdogs fence or all services have overlap=harmless; `quorate doctor` says more",
     ),
     # "facts" are the previous manager's saved state
     "facts-unreadable": ("The state saved by this node's previous manager cannot be read ({text}): it is rebuilt",),

@@ -17,6 +17,7 @@ from ..language.kinds import RESOURCE_TAGS, ConfigObject, Element, assign_ids, i
 from ..language.lexer import LanguageError
 from ..session import Session
 from ..structure import did_you_mean, erase, erase_nodes, find_object, require_object
+from ..watchdog_option import keep_watchdog_option
 from . import Command
 
 _OPERATION_ATTRIBUTES = (
@@ -149,7 +150,7 @@ def _erase(session: Session, args: list[str]) -> int:
         return 1
     # every new cluster starts with `failover-time=auto`, so `erase` keeps that option
     was_auto = failover_time.has_auto_failover_time(session.staged.cib)
-    with session.staged.transaction():
+    with session.staged.transaction(), keep_watchdog_option(session):
         (erase_nodes if args else erase)(session.staged.configuration)
         if was_auto:
             failover_time.restore_auto_failover_time(session.staged.cib)
