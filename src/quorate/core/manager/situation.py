@@ -84,7 +84,9 @@ def current_situation(
     expiries = watchdog_waits.expiries(granted_rights, now)
     unproven_nodes = watchdog_waits.unproven_nodes(expiries)
     leaving_nodes = (
-        needed_leaving_nodes(cluster) if granted_rights.quorate or granted_rights.is_decision_pending else ()
+        needed_leaving_nodes(cluster)
+        if cluster.promises.records and (granted_rights.quorate or granted_rights.is_decision_pending)
+        else ()
     )
     return ev.ClusterSituation(
         view=replica.view,
