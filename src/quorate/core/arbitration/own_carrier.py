@@ -8,7 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from quorate.core.fencing.race import LINK_FAULT_DURATION_NS
+from quorate.model.ids import SECOND
+
+# A link counts as faulty for this long after a send error. A lasting error is reported again every 10 s.
+LINK_FAULT_DURATION_NS = 15 * SECOND
 
 
 class OwnCarrier:

@@ -22,6 +22,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration import lost_node_waits as waits
+from quorate.core.arbitration.own_carrier import LINK_FAULT_DURATION_NS
 from quorate.core.quorum.conditions import blocks_failover, is_present
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
@@ -43,8 +44,6 @@ from .last_owners import NodeLoad, SharedLoadTracker, load_of_node
 
 FAULTY_LINKS_ATTRIBUTE = "#faulty-links"  # A private attribute of the node that has the faulty links.
 TIMER = "fencing-links"
-# A link counts as faulty for this long after a send error. A lasting error is reported again every 10 s.
-LINK_FAULT_DURATION_NS = 15 * SECOND
 RESUBMIT_NS = 2 * SECOND  # The delay before resubmitting an update that the log may have lost.
 WITHDRAWAL_HOLD_TOKENS = (
     5  # After withdrawing a report, the node counts as faulty for at least this many token timeouts.
