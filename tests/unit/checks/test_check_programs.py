@@ -39,6 +39,7 @@ NO_CHECKS = {
     "starts quorate's own processes, or its engine": (
         "console/live/workers.py",
         "console/metrics/routes.py",
+        "host/disk/parallel.py",
         "host/engine/corosync_process.py",
         "supervisor/handover.py",
         "supervisor/supervisor.py",

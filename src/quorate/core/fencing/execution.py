@@ -70,7 +70,7 @@ from .race_times import DETECTION_SKEW_TOKENS
 from .turns import AgentRun, Turns
 from .unfencing import is_followed_by_off, must_stay_fenced, unfencing_obstacle
 from .wall import WallTime
-from .watchdog_fencing import SelfFenceWaits, has_only_promise, self_fence_waits
+from .watchdog_fencing import RESET_ORDER, SelfFenceWaits, self_fence_waits
 
 CONTROLLER_CLIENT = "quorate-controller"  # The client name in the DC's own requests.
 STATUS_OFF = 2  # The exit code of a fence agent's `status` action if the target is off.
@@ -540,7 +540,7 @@ class FenceExecution:
             return
         self_fencing = self._self_fence_waits(job.request.target, state)
         wait_ms = self_fencing.wait_ms(step.device)
-        if not job.was_absent and has_only_promise(job.request.devices):
+        if not job.was_absent and job.request.devices == RESET_ORDER:
             wait_ms = wait_ms or self_fencing.ordered_wait_ms
         if not wait_ms:
             self._fail_level(job, say("reasons.device-gone", device=step.device.id), now, state)

@@ -74,7 +74,7 @@ from .race import LateFenceCommands, LinkFaultTracker, busy_executors, late_comm
 from .race_delays import begin_turns, request_start
 from .race_times import RaceTimes, read_race_times
 from .wall import WallTime
-from .watchdog_fencing import relies_on_self_fencing, self_fence_waits
+from .watchdog_fencing import relies_on_self_fencing, request_device_ids, self_fence_waits
 
 LOST_RETRY_NS = 200 * MILLISECOND  # The delay before resubmitting an entry that the log lost.
 EXPIRY_MARGIN_NS = 30 * SECOND  # A request's outcome counts as unknown this long after its own timeout.
@@ -880,7 +880,7 @@ class Fencer(ManagerPart):
             origin=self.node,
             client=due_request.client,
             executor=executor,
-            devices=tuple(dict.fromkeys(device.id for level in levels for device in level.devices)),
+            devices=request_device_ids([device for level in levels for device in level.devices]),
             timeout_ms=total_timeout_ms(
                 levels,
                 due_request.action,

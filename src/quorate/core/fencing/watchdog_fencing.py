@@ -29,6 +29,9 @@ from quorate.model.ids import MILLISECOND
 from quorate.model.options import ClusterOptions
 
 WATCHDOG_DEVICE = "watchdog"  # The device name that Pacemaker's fencing topology uses.
+# The devices of a request that orders a member to reset. A target of any release obeys the first.
+RESET_ORDER = (WATCHDOG_DEVICE, SELF_FENCING_DEVICE)
+_ORDER_OPTION = "orders-reset"
 DISK_AGENT = "fence_quorate_disk"
 # The transient attribute of a node whose watchdog could not be armed. It is used for nodes that state no promise of
 # their own.
@@ -55,7 +58,10 @@ class SelfFenceWaits(msgspec.Struct, frozen=True, kw_only=True):
         return virtual_device(SELF_FENCING_DEVICE, self.promise_wait_ms) if self.promise_wait_ms else None
 
     def ordered_reset_device(self) -> FenceDevice | None:
-        return virtual_device(SELF_FENCING_DEVICE, self.ordered_wait_ms) if self.ordered_wait_ms else None
+        if not self.ordered_wait_ms:
+            return None
+        device = virtual_device(SELF_FENCING_DEVICE, self.ordered_wait_ms)
+        return msgspec.structs.replace(device, options={_ORDER_OPTION: "true"})
 
     def wait_ms(self, device: FenceDevice) -> int:
         """Return the current wait of a virtual device, or 0 if the device cannot be relied on."""
@@ -90,17 +96,17 @@ def usable_devices_by_id(devices: Mapping[str, FenceDevice], waits: SelfFenceWai
     return usable_devices
 
 
-def has_only_promise(devices: Sequence[str]) -> bool:
-    """Return whether a request with these devices can only succeed through the expiry of its target's promise."""
-    return tuple(devices) == (SELF_FENCING_DEVICE,)
+def request_device_ids(devices: Sequence[FenceDevice]) -> tuple[str, ...]:
+    """Return the names that a request lists for these devices."""
+    if any(device.id == SELF_FENCING_DEVICE and _ORDER_OPTION in device.options for device in devices):
+        return RESET_ORDER
+    return tuple(dict.fromkeys(device.id for device in devices))
 
 
 def relies_on_self_fencing(cib: Cib, devices: Sequence[str]) -> bool:
     """Return whether one of these devices relies on the target to self-fence, by its watchdog or by a poison pill on
     the quorum disk.
     """
-    if has_only_promise(devices):
-        return True
     self_fencing_ids = {device.id for device in read_devices(cib) if device.agent in (WATCHDOG_AGENT, DISK_AGENT)}
     return any(name == WATCHDOG_DEVICE or name in self_fencing_ids for name in devices)
 

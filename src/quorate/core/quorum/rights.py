@@ -168,7 +168,7 @@ class Electorate(msgspec.Struct, frozen=True, kw_only=True):
     def count_votes(self, names: Mapping[str, Presence] | tuple[str, ...]) -> int:
         """Return the total votes of those of `names` that currently vote."""
         voters = self.voters
-        return sum(self.votes.get(name, 0) for name in names if voters is None or name in voters)
+        return sum([self.votes.get(name, 0) for name in names if voters is None or name in voters])
 
     def denies_others_quorum(self, names: tuple[str, ...]) -> bool:
         """Return whether no partition without `names` can have quorum, whatever the arbiters grant it.

@@ -78,7 +78,7 @@ def test_when_the_holder_dies_the_other_gets_it_after_the_lease() -> None:
     assert nodes.holder == "n1" == nodes.managers["n1"].situation.dc
     nodes.words = {("n1", "lock"): None}
     nodes.views((1,), (2,))
-    assert not nodes.rights("n2").may_keep_services
+    assert nodes.rights("n2").may_keep_services and not nodes.rights("n2").may_fence
     nodes.later(HELD.lease_ms + HELD.interval_ms)
     assert nodes.rights("n2").may_fence and nodes.holder == "n2"
     assert not nodes.rights("n1").may_keep_services, "its own clock has told it before"
