@@ -55,7 +55,15 @@ def replay(seed: int) -> str:
 
 
 def test_the_watchdog_may_fire_early_after_a_frozen_feeder_has_missed_its_last_turns() -> None:
-    assert_catches(regressions.expect_a_frozen_feeder_to_feed(), lambda: replay(600016), "early-reset")
+    def scenario() -> None:
+        schedule = Schedule("majority-lapse", 3, engine="views", failover_time="20s")
+        schedule.cluster.agent_faults.stop_ns = 60 * SECOND
+        schedule.isolate("n1")
+        schedule.cluster.nodes["n1"].pause(4 * SECOND, with_watchdog=False)
+        schedule.wait_for_failover()
+        assert schedule.reset == ["n1"]
+
+    assert_catches(regressions.expect_a_frozen_feeder_to_feed(), scenario, "early-reset")
 
 
 def test_a_node_whose_full_disk_has_missed_the_epoch_of_a_majority_is_not_taken_for_off() -> None:
