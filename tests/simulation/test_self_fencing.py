@@ -10,7 +10,7 @@ from quorate.simulation.campaigns.random_faults.campaign import find_failing_see
 from quorate.simulation.campaigns.random_faults.command import main
 from quorate.simulation.campaigns.random_faults.mutants import MUTANTS
 from quorate.simulation.campaigns.random_faults.plan import SELF_FENCING_RECIPES
-from quorate.simulation.faults.nodes import PowerCut, WatchdogMissing
+from quorate.simulation.faults.nodes import MachinePause, PowerCut, WatchdogMissing
 
 from . import regressions
 from .regressions import assert_catches
@@ -56,10 +56,10 @@ def replay(seed: int) -> str:
 
 def test_the_watchdog_may_fire_early_after_a_frozen_feeder_has_missed_its_last_turns() -> None:
     def scenario() -> None:
-        schedule = Schedule("majority-lapse", 3, engine="views", failover_time="20s")
+        schedule = Schedule("majority-lapse", 3, engine="views", failover_time="26s")
         schedule.cluster.agent_faults.stop_ns = 60 * SECOND
         schedule.isolate("n1")
-        schedule.cluster.nodes["n1"].pause(4 * SECOND, with_watchdog=False)
+        MachinePause(node="n1", duration_ns=10 * SECOND).inject(schedule.cluster)
         schedule.wait_for_failover()
         assert schedule.reset == ["n1"]
 
