@@ -77,7 +77,7 @@ class Pair(Observer):
         self.cluster.on_network_changed()
         self.lose_carrier(**links_without_carrier)
 
-    def check_winner(self, node, within_s=20):
+    def check_winner(self, node, within_s=24):  # With a held grant, a failover takes 22 s and a carrier 1 s.
         self.wait(within_s)
         assert self.cluster.owners("web") == [node], "wrong winner"
         assert self.starts == sorted({"n1", node}) and node not in self.reset, "the winner was disturbed"
