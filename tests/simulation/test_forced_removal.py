@@ -72,7 +72,7 @@ def test_nodes_that_have_only_left_may_be_back_behind_a_cut() -> None:
         assert len(outage.owners) == 1, "two owners"
 
     mutant = mock.patch.object(
-        confirmations, "_is_confirmed_off", lambda state, node: has_stopped_writing(state.presence(node))
+        confirmations, "_is_confirmed_off", lambda state, node, _: has_stopped_writing(state.presence(node))
     )
     assert_catches(mutant, scenario, "two owners")
 
@@ -102,3 +102,13 @@ def test_removed_nodes_act_again_only_with_their_old_majority() -> None:
     outage.reboot("n3")
     outage.wait(60)
     assert len(outage.owners) == 2
+
+
+def test_an_old_confirmation_must_be_repeated() -> None:
+    outage = Outage(3)
+    outage.power_off("n2", "n3")
+    outage.confirm("n2", "n3")
+    outage.wait(confirmations.CONFIRMATION_AGE_S_MAX + 5)
+    assert outage.change(remove_node, "n2") == "refusals.removal-unconfirmed"
+    outage.confirm("n2", "n3")
+    assert outage.change(remove_node, "n2") == ""

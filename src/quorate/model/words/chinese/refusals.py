@@ -83,7 +83,7 @@ SENTENCES: Mapping[str, str] = {
     "not-joined-wait": "本节点尚未加入集群，请稍后重试",
     "settings-no-quorum": "集群的这一侧没有达到法定票数，不能更改设置",
     "removal-unconfirmed": (
-        "集群的这一侧没有达到法定票数，而且无人确认这些节点已断电：{nodes:row}。如果它们不会再恢复，"
+        "集群的这一侧没有达到法定票数，而且最近无人确认这些节点已断电：{nodes:row}。如果它们不会再恢复，"
         "请逐个确认（`stonith_admin --confirm {node}`），然后加上 --force 重新执行命令"
     ),
     "removal-needs-force": "集群的这一侧没有达到法定票数；如果离线的节点会一直保持断电，请加上 --force 重新执行命令",

@@ -142,7 +142,7 @@ SENTENCES: Mapping[str, str] = {
     "not-joined-wait": "this node has not joined the cluster yet; try again in a moment",
     "settings-no-quorum": "this partition may not change the settings: it has no quorum",
     "removal-unconfirmed": (
-        "this partition has no quorum, and nobody has confirmed that these nodes are off: {nodes:row}. If they are gone for "
+        "this partition has no quorum, and nobody has just confirmed that these nodes are off: {nodes:row}. If they are gone for "
         "good, confirm each (`stonith_admin --confirm {node}`), and repeat the command with --force"
     ),
     "removal-needs-force": "this partition has no quorum; if the absent nodes will stay off, repeat the command with --force",
