@@ -107,6 +107,7 @@ def dead_device(cluster: CrossedCluster, node: str) -> list[Fault]:
 
 
 def remote_cut(cluster: CrossedCluster, node: str) -> list[Fault]:
+    cluster.must_fail_over &= cluster.fencing.has_device or not cluster.remotes  # Otherwise it must be waited for.
     return [surroundings.RemoteNodeCut(node=name) for name in cluster.remotes]
 
 
