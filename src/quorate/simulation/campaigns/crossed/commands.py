@@ -57,6 +57,8 @@ def maintenance_mode(cluster: CrossedCluster) -> bool:
 
 def set_failover_time(cluster: CrossedCluster) -> bool:
     value = cluster.rng.choice([value for value in FAILOVER_TIMES.values() if value])
+    if value == "10s" and cluster.token_ns > 3 * SECOND:
+        value = "15s"  # Less is refused with the longest token. This is accepted, but still too short.
     return cluster.crm(_set_property(f"failover-time={value}"))
 
 
