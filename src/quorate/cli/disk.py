@@ -392,7 +392,7 @@ def evict(
     try:
         context = _DiskContext(config, arbiter, device)
         disks = [context] if device else context.list_disks() or [context]
-        outcome = _evict(disks, [_send_pill(each, node, how, letter_wait, boot, cause) for each in disks])
+        outcome = _evict(disks, [_send_pill(disk, node, how, letter_wait, boot, cause) for disk in disks])
     except (DiskError, places.PlaceError, settings.SettingsError, authkey.AuthKeyError) as error:
         click.echo(str(error), err=True)
         return ExitCode.ERROR
