@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import fcntl
+import itertools
 import os
 import signal
 import socket
@@ -17,6 +18,7 @@ import pytest
 
 from quorate.core.slowness import diagnose_wait
 from quorate.host.agents.sampling import SampleTarget, decode_sample, sampler_argv
+from quorate.host.slowness import look, tasks
 from quorate.model.agents.waits import WaitSample
 from quorate.model.words import in_words
 from tests.waiting import until
@@ -131,6 +133,22 @@ def test_a_server_that_is_stopped(tmp_path: Path) -> None:
             )
             os.kill(server_process.pid, signal.SIGSTOP)
             says(process.pid, "stopped", "curl (PID", f"PID {server_process.pid}", "SIGSTOP")
+
+
+def test_a_client_that_is_awake_at_the_last_sample_still_waits(monkeypatch, capsys) -> None:
+    sample_process, numbers = tasks.sample_process, itertools.count(1)
+
+    def sample_with_wakeup(pid):
+        is_awake = pid == process.pid and next(numbers) == look.SAMPLE_COUNT
+        return tasks.ThreadSample(pid, "R") if is_awake else sample_process(pid)
+
+    with server(answers=False) as port, operation(f"read </dev/tcp/127.0.0.1/{port}") as process:
+        until(lambda: "tcp_recvmsg" in _stacks(process.pid))
+        monkeypatch.setattr(tasks, "sample_process", sample_with_wakeup)
+        monkeypatch.setattr(os, "_exit", sys.exit)
+        with pytest.raises(SystemExit):
+            look.main([str(process.pid), "", "", "200", ""])
+    assert diagnose_wait(decode_sample(capsys.readouterr().out.encode())).code == "no-answer"
 
 
 THREADED_SERVER = """

@@ -100,6 +100,14 @@ class WaitSampler:
         for pid, process in self._processes.items():
             process.states += "" if pid in sampled_pids else "-"
 
+    def has_interrupted_wait(self) -> bool:
+        """Return whether the last sample found a process of the operation outside the wait that it was in before."""
+        return any(
+            process.wait_details and process.samples[-1].wait_key != process.described_wait_key
+            for process in self._processes.values()
+            if process.pid in self._operation_pids and "-" not in process.states
+        )
+
     def _sample_process(self, pid: int) -> bool:
         """Take one sample of a process. Return False if the process no longer exists."""
         sample, reaped_cpu_ms = tasks.sample_process(pid), tasks.reaped_cpu_ms(pid)
@@ -128,7 +136,7 @@ class WaitSampler:
             )
         elif (is_same_wait or sample.call in _SLEEP_CALLS) and (
             process.described_wait_key != sample.wait_key
-            or self._sample_count == SAMPLE_COUNT - 1
+            or self._sample_count >= SAMPLE_COUNT - 1
             and "sockets" in process.wait_details
         ):
             process.described_wait_key, process.wait_details = sample.wait_key, self._wait_details(pid, sample)
@@ -379,6 +387,9 @@ def main(arguments: list[str]) -> None:
     interval_s = int(window_ms_text) / 1000 / (SAMPLE_COUNT - 1)
     for number in range(SAMPLE_COUNT):
         time.sleep(max(0.0, started_at + number * interval_s - tasks.now_s()))
+        sampler.take_sample()
+    if sampler.has_interrupted_wait():  # A client such as curl wakes up once a second, and then waits on.
+        time.sleep(interval_s)
         sampler.take_sample()
     elapsed_ms = int((tasks.now_s() - started_at) * 1000)
     print(json.dumps(sampler.facts(elapsed_ms, counters_before)), flush=True)
