@@ -1,5 +1,7 @@
 """The campaign `quorate simulate --crossed`: its draws, its report, its rule about resets, and its mutants."""
 
+import contextlib
+
 import pytest
 
 from quorate.analysis.shell import run_crm
@@ -71,6 +73,19 @@ def test_a_fault_of_n1_excuses_only_the_reset_that_it_can_cause(fault, allowed, 
         cluster.nodes[allowed].self_fence("a test")
     with pytest.raises(Violation, match=code):
         cluster.nodes[forbidden].self_fence("a test")
+
+
+@pytest.mark.parametrize("is_stop_hidden", [False, True])
+def test_only_a_node_that_could_not_hear_of_a_planned_stop_may_fence_the_stopped_node(is_stop_hidden):
+    cluster = form_cluster("primitive", "stonith-disabled")
+    if is_stop_hidden:
+        cluster.nodes["n1"].power_off()
+        cluster.wait(10 * SECOND)
+    cluster.nodes["n2"].ask_to_stop()
+    cluster.wait(20 * SECOND)
+    assert cluster.nodes["n2"].has_departed
+    with contextlib.nullcontext() if is_stop_hidden else pytest.raises(Violation, match="needless-reset"):
+        cluster.resets.on_fence_power_off("n1", "n2", cluster.world.now)
 
 
 @pytest.mark.soak

@@ -50,6 +50,8 @@ class _BootFacts(msgspec.Struct):
     was_viable: bool = False
     is_fencing_ordered: bool = False
     stall: _Outage = msgspec.field(default_factory=_Outage)
+    # The nodes from which a fault has hidden its planned stop, or None while it has not stopped.
+    unaware_nodes: frozenset[str] | None = None
 
 
 class ResetCauseChecker(Observer):
@@ -105,7 +107,9 @@ class ResetCauseChecker(Observer):
         self._check_reset(node, cause, is_by_device=False)
 
     def on_fence_power_off(self, requester: str, target: str, requested_at: int) -> None:
-        if self._cluster.all_nodes[target].machine.is_on:
+        self._update()
+        # To a node that could not hear the farewell, a stopped node looks like one that is cut off and still serves.
+        if self._cluster.all_nodes[target].machine.is_on and requester not in (self._boots[target].unaware_nodes or ()):
             self._check_reset(target, f"{requester} fences it", is_by_device=True)
 
     def _check_reset(self, node: str, cause: str, *, is_by_device: bool) -> None:
@@ -147,10 +151,25 @@ class ResetCauseChecker(Observer):
             loss.update(not is_secure and (is_fault_new or loss.since is not None), now, harmless_ns)
             if node.has_departed:  # The fault is no longer the only reason for which a node is missing.
                 self._spared_groups = []
+            if node.has_departed == (boot.unaware_nodes is None):
+                boot.unaware_nodes = self._nodes_that_cannot_hear(node) if node.has_departed else None
         for name, remote in cluster.remotes.items():
             is_lost = not remote.machine.is_on or not remote.is_network_connected
             has_lost_host = any(self._losses[member].since is not None for member in cluster.nodes)
             self._losses[name].update(is_lost or has_lost_host, now, 0)
+
+    def _nodes_that_cannot_hear(self, sender: SimulatedNode) -> frozenset[str]:
+        cluster = self._cluster
+        return frozenset(
+            name
+            for name, node in cluster.nodes.items()
+            if not node.has_departed
+            and (
+                not _is_working(node, cluster.world.now)
+                or cluster.network.unreachable_since(sender.id, node.id) is not None
+                or cluster.network.unreachable_since(node.id, sender.id) is not None
+            )
+        )
 
     def _nodes_with_arbiter(self) -> frozenset[str]:
         """Return the nodes to which the arbiter could give its vote now."""
