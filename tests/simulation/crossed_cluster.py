@@ -1,4 +1,4 @@
-"""A formed pair of `quorate simulate --crossed` with all its checkers, for tests that have their own schedule."""
+"""A formed cluster of `quorate simulate --crossed` with all its checkers, for tests that have their own schedule."""
 
 from quorate.analysis.shell import run_crm
 from quorate.model.ids import SECOND
@@ -6,8 +6,8 @@ from quorate.simulation.campaigns.crossed.cluster import CrossedCluster
 from quorate.simulation.campaigns.crossed.plan import draw_plan
 
 
-def form_cluster(workload, fencing):
-    plan = draw_plan(1, (workload, fencing, "pair-lock", "token-1s", "time-auto", "views"))
+def form_cluster(workload, fencing, nodes="pair-lock"):
+    plan = draw_plan(1, (workload, fencing, nodes, "token-1s", "time-auto", "views"))
     cluster = CrossedCluster(1, plan, run_crm)
     cluster.agents.duration_override = lambda node, effect: SECOND // 20
     for node in cluster.all_nodes.values():

@@ -40,7 +40,7 @@ from quorate.model.words import in_words
 
 from .apply import drop_pending_actions, increment_num_updates, mark_lost_again, mark_stopped, write_node_state
 from .membership import sync_nodes_with_settings
-from .notices import on_node_lost
+from .notices import find_unreported_operations, on_node_lost
 from .refuted import own_fencing_report, presumed_device, refute_fencing
 from .remotes import reprobe_node, reprobe_remotes_of
 from .state import ReplicatedState, entry_for_rules, fence_result_for_rules
@@ -385,7 +385,11 @@ def _admit_member(
         drop_pending_actions(state, hello.node, kept_keys=())
     elif hello.node in plan.members_with_own_history and hello.status is not None:
         status.replace_node_state(state.cib, hello.status)
+        unreported_operations = find_unreported_operations(state.pending_actions.values(), hello.node, hello.running)
         drop_pending_actions(state, hello.node, kept_keys=hello.running)
+        if plan.rules_version >= entries.WATCHDOGS:
+            for request in unreported_operations:  # The probe's result opens the notice.
+                reprobe_node(state, request.node, request.resource)
         if plan.rules_version >= entries.TRUE_HISTORIES:
             reprobe_remotes_of(state, hello.node)  # its history shows which remote connections it had
         if plan.rules_version >= entries.RETURNS_ALIVE and stop_evidence(record.presence) is not None:

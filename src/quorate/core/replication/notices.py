@@ -17,7 +17,7 @@ about A.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, MutableMapping
+from collections.abc import Collection, Iterable, MutableMapping
 
 import msgspec
 
@@ -211,6 +211,7 @@ def _synthetic_promote(request: ActionRequest, instance: CloneInstanceKey) -> Ac
 # - Instances are lost with their node. The transition that fences the node notifies the others. If the DC fails before
 #   that, or replans, the next transition knows nothing of the lost instances.
 # - The node's cluster process crashes during a promotion or demotion. A later probe finds the new role.
+# - A promotion or demotion ends while its node is cut off. It is probed when the node returns.
 # - A lost node returns. Its instances may still replicate from an instance that is no longer promoted.
 #
 # So the state keeps the live instances of each clone with `notify=true`, and the request that showed each to be alive.
@@ -290,6 +291,20 @@ def _on_instance_found(live_instances: LiveInstances, owed_notices: OwedNotices,
         else:
             request = notice.request
         owed_notices[promoted_instance] = OwedNotice(request, tuple(sorted(recipients)))
+
+
+def find_unreported_operations(
+    pending_requests: Iterable[ActionRequest], executor: str, running_keys: Collection[str]
+) -> list[ActionRequest]:
+    """Return the starts and role changes of notifying clones whose results a returning member will no longer send."""
+    return [
+        request
+        for request in pending_requests
+        if request.executor == executor
+        and request.key not in running_keys
+        and request.operation in ("start", "promote", "demote")
+        and request.meta.get("notify") == "true"
+    ]
 
 
 def on_node_lost(live_instances: LiveInstances, owed_notices: OwedNotices, node: str) -> None:

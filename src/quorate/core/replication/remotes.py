@@ -91,9 +91,9 @@ def _has_working_connection(state: ReplicatedState, member: str, remote: str) ->
     )
 
 
-def reprobe_node(state: ReplicatedState, name: str) -> None:
-    """Clear the node's resource history, but not its fail counts, so that the scheduler probes it again."""
-    clear_history(state.cib, HistoryCleared(request_id="", node=name, resource=None, failcounts=False))
+def reprobe_node(state: ReplicatedState, name: str, resource: str | None = None) -> None:
+    """Clear the node's history of one resource or of all, but no fail count, so that the scheduler probes again."""
+    clear_history(state.cib, HistoryCleared(request_id="", node=name, resource=resource, failcounts=False))
 
 
 def record_disconnect(state: ReplicatedState, result: ActionResult, *, keeps_shutdown_request: bool) -> None:
