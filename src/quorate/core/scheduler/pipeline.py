@@ -224,7 +224,7 @@ def _sort_resources(ws: WorkingSet) -> None:
 
 def schedule_actions(ws: WorkingSet) -> None:
     run_deferred_parameter_checks(ws)
-    if ws.enable_startup_probes:
+    if ws.enable_startup_probes or "doubted" in ws.stage_cache:
         schedule_probes(ws)
     if ws.stop_removed_resources:
         clear_removed_fail_counts(ws)

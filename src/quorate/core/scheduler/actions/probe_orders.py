@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from ..facts.activity import is_refreshed_on
 from ..facts.nodes import is_quorate_cib
 from ..placement.instances import find_compatible_instance
 from ..working_set import Action, Resource, WorkingSet
@@ -36,14 +37,13 @@ def order_probes(ws: WorkingSet) -> None:
     _order_probes_like_stops(ws)
     # "doubted" lists the resources that may be running although their history was cleared
     if is_quorate_cib(ws) and "doubted" in ws.stage_cache:
-        _order_refresh_probes(ws, ws.stage_cache["doubted"])
+        _order_refresh_probes(ws)
 
 
-def _order_refresh_probes(ws: WorkingSet, refreshed_histories: set[tuple[int, str]]) -> None:
+def _order_refresh_probes(ws: WorkingSet) -> None:
     """Order the probe of a refreshed resource before the stops of its dependents, even if the probe has already begun.
 
-    A refresh clears the history, so the resource's state is unknown although it may be running. `refreshed_histories`
-    holds (node index, history name) pairs.
+    A refresh clears the history, so the resource's state is unknown although it may be running.
     """
     probes = [
         action
@@ -52,7 +52,7 @@ def _order_refresh_probes(ws: WorkingSet, refreshed_histories: set[tuple[int, st
         and action.node is not None
         and action.rsc is not None
         and not action.flags & OPTIONAL
-        and (action.node.index, _name_in_histories(action.rsc)) in refreshed_histories
+        and is_refreshed_on(ws, action.rsc, action.node)
     ]
     if not probes:
         return
@@ -161,10 +161,6 @@ def _actions_before_reconnect(probe_action: Action) -> set[int]:
             visited_ids.add(action.id)
             stack += [relation.action for relation in action.before]
     return visited_ids
-
-
-def _name_in_histories(rsc: Resource) -> str:
-    return rsc.history_id if rsc.top.unique else rsc.history_id.partition(":")[0]
 
 
 def _order_probes_like_stops(ws: WorkingSet) -> None:

@@ -9,7 +9,7 @@ from quorate.model.values import is_true
 
 from ..constraints.new_actions import new_action
 from ..constraints.orders import add_ordering, order_tasks
-from ..facts.activity import needs_removed_resource_probe
+from ..facts.activity import is_refreshed_on, needs_removed_resource_probe
 from ..facts.fencing import fence_node
 from ..facts.nodes import is_guest_being_probed, is_quorate_cib
 from ..working_set import Discovery, Node, Resource, Role, WorkingSet
@@ -30,15 +30,16 @@ def schedule_probes(ws: WorkingSet) -> None:
             ):
                 fence_node(ws, node, say("reasons.connection-lost"))
             continue
-        if node.unclean or not node.discovery_enabled:
+        if node.unclean:
             continue
         probe_complete = node.attributes.get("probe_complete")
-        if probe_complete is not None and not is_true(probe_complete):
+        if probe_complete is not None and node.discovery_enabled and not is_true(probe_complete):
             action = cluster_action(ws, f"probe_complete-{node.id}", "probe_complete", node, False)
             action.meta["op_no_wait"] = "true"
             continue
         for rsc in ws.resources:
-            schedule_resource_probes(ws, rsc, node)
+            if (ws.enable_startup_probes and node.discovery_enabled) or is_refreshed_on(ws, rsc, node):
+                schedule_resource_probes(ws, rsc, node)
 
 
 def is_known_on(rsc: Resource, node: Node) -> bool:
@@ -63,7 +64,8 @@ def probe_clone(ws: WorkingSet, clone: Resource, node: Node) -> bool:
     if clone.exclusive_discovery:
         if node.index not in clone.allowed_node_scores or clone.discovery.get(node.index) is not Discovery.EXCLUSIVE:
             clone.allowed_node_scores.pop(node.index, None)
-            return False
+            if not is_refreshed_on(ws, clone, node):
+                return False
     clone.children.sort(key=lambda child: child.instance_number)
     if clone.unique:
         return any([schedule_resource_probes(ws, child, node) for child in clone.children])
@@ -90,7 +92,7 @@ def probe_clone(ws: WorkingSet, clone: Resource, node: Node) -> bool:
 def _should_probe(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
     if needs_removed_resource_probe(ws, rsc, node):  # a removed resource that may still run on the node
         return True
-    if rsc.removed or node.index in rsc.known_on or not ws.enable_startup_probes:
+    if rsc.removed or node.index in rsc.known_on:
         return False
     if node.is_remote_or_guest:
         if node.remote_resource is not None and node.remote_resource.removed and is_quorate_cib(ws):
@@ -103,16 +105,22 @@ def _should_probe(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
             return False
     if rsc.container is not None and not rsc.is_remote_connection and not rsc.is_bundled:
         return False
-    # An `exclusive` node is a bundle's guest node. By default, only the bundle's own resource is probed there.
-    discovery = rsc.discovery.get(node.index, Discovery.NEVER if node.exclusive else Discovery.ALWAYS)
-    if rsc.exclusive_discovery or rsc.top.exclusive_discovery:
-        if node.index not in rsc.allowed_node_scores or discovery is not Discovery.EXCLUSIVE:
-            return False
-    if discovery is Discovery.NEVER:
+    # Options that turn probes off say that the resource cannot be there. They do not apply where it has just run.
+    if not _is_discoverable(ws, rsc, node) and not is_refreshed_on(ws, rsc, node):
         return False
     if node.is_guest:
         return _check_guest_probe(ws, rsc, node)
     return True
+
+
+def _is_discoverable(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
+    if not ws.enable_startup_probes or not node.discovery_enabled:
+        return False
+    # An `exclusive` node is a bundle's guest node. By default, only the bundle's own resource is probed there.
+    discovery = rsc.discovery.get(node.index, Discovery.NEVER if node.exclusive else Discovery.ALWAYS)
+    if rsc.exclusive_discovery or rsc.top.exclusive_discovery:
+        return node.index in rsc.allowed_node_scores and discovery is Discovery.EXCLUSIVE
+    return discovery is not Discovery.NEVER
 
 
 def _check_guest_probe(ws: WorkingSet, rsc: Resource, node: Node) -> bool:

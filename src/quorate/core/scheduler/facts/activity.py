@@ -282,3 +282,13 @@ def needs_removed_resource_probe(ws: WorkingSet, rsc: Resource, node: Node) -> b
     there.
     """
     return (rsc.index, node.index) in ws.stage_cache.get("sought", ())
+
+
+def is_refreshed_on(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
+    """Return whether the resource, or a part of it, may run on the node although its history there was cleared."""
+    if "doubted" not in ws.stage_cache:
+        return False
+    if rsc.children:
+        return any(is_refreshed_on(ws, child, node) for child in rsc.children)
+    name = rsc.history_id if rsc.top.unique else rsc.history_id.partition(":")[0]
+    return (node.index, name) in ws.stage_cache["doubted"]
