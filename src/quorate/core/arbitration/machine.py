@@ -430,9 +430,8 @@ class Arbitration:
         previous_facts, self.facts = self.facts, facts
         if facts.synced and self._is_new_view:
             self._is_new_view = False
-            # The members that are present have forgotten the grants of the previous view.
             for state in self._states.values():
-                if set(state.counting_members) - {*facts.members, *facts.joining}:
+                if set(state.counting_members) - _nodes_without_old_grants(facts):
                     state.lost_member_counts_until = min(state.counted_until, now + 2 * self._token_ns)
                 state.counting_members = ()
         if facts.synced:
@@ -1123,3 +1122,8 @@ class Arbitration:
     def _take_effects(self) -> list[fx.Effect]:
         effects, self._effects = self._effects, []
         return effects
+
+
+def _nodes_without_old_grants(facts: ArbitrationFacts) -> set[str]:
+    """Return the nodes that count no grant of the previous view, because they are in the new one or have stopped."""
+    return {*facts.members, *facts.joining, *facts.known_stopped}
