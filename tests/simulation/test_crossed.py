@@ -11,6 +11,7 @@ from quorate.simulation.campaigns.crossed.coverage import PairCoverage
 from quorate.simulation.campaigns.crossed.faults import FAULTS
 from quorate.simulation.campaigns.crossed.mutants import BUGS
 from quorate.simulation.campaigns.crossed.plan import NO_FAULT, VALUES, draw_plan
+from quorate.simulation.faults.surroundings import RemoteNodeCut
 from quorate.simulation.world import Violation
 from tests.simulation import hash_seeds
 from tests.simulation.crossed_cluster import form_cluster
@@ -86,6 +87,16 @@ def test_only_a_node_that_could_not_hear_of_a_planned_stop_may_fence_the_stopped
     assert cluster.nodes["n2"].has_departed
     with contextlib.nullcontext() if is_stop_hidden else pytest.raises(Violation, match="needless-reset"):
         cluster.resets.on_fence_power_off("n1", "n2", cluster.world.now)
+
+
+def test_a_short_cut_of_a_remote_node_loses_no_request():
+    cluster = form_cluster("remote", "device")
+    service = cluster.workload.service
+    (remote,) = cluster.owners(service)
+    RemoteNodeCut(node=remote, duration_ns=SECOND).inject(cluster)
+    assert cluster.crm(f"resource stop {service}")
+    cluster.wait(2 * SECOND)
+    assert not cluster.owners(service)
 
 
 @pytest.mark.soak

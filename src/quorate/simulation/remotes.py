@@ -11,7 +11,7 @@ connection a "call".
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Protocol
 
 import msgspec
@@ -29,6 +29,7 @@ from .ground_truth import PROCESS_START_NS, SimulatedMachine, SimulatedProcess
 from .node import NodeEnvironment, SimulatedNode
 
 MESSAGE_DELAY_NS = 200_000
+RETRANSMISSION_NS = SECOND // 5
 CONNECT_RETRY_NS = SECOND  # the time after which the kernel retries a connection attempt
 CONNECT_TIMEOUT_NS, SILENCE_TIMEOUT_NS = 2 * SECOND, 5 * SECOND  # as in `host/remote/link`
 RESTART_DELAY_NS = SECOND  # the restart delay of systemd
@@ -200,6 +201,7 @@ class RemoteConnection(msgspec.Struct, eq=False):
     daemon_run: int  # the same for the remote daemon
     is_session: bool = False  # this is the connection over which the remote node is controlled
     is_closed: bool = msgspec.field(default=False, name="is_over")
+    undelivered: list[Callable[[], None]] = []
 
 
 class RemoteConnections:
@@ -225,12 +227,21 @@ class RemoteConnections:
             case _:
                 pass
 
-    def _schedule(self, connection: RemoteConnection, action: object) -> None:
-        def run() -> None:
-            if not connection.is_closed and connection.remote_node.is_network_connected and callable(action):
-                action()
+    def _schedule(self, connection: RemoteConnection, delivery: Callable[[], None]) -> None:
+        def arrive() -> None:
+            connection.undelivered.append(delivery)
+            if len(connection.undelivered) == 1:
+                self._transmit(connection)
 
-        self._cluster.world.after(MESSAGE_DELAY_NS, run)
+        self._cluster.world.after(MESSAGE_DELAY_NS, arrive)
+
+    def _transmit(self, connection: RemoteConnection) -> None:
+        """Deliver the waiting messages in order. As with TCP, a connection that outlasts a cut loses none."""
+        while connection.undelivered and not connection.is_closed:
+            if not connection.remote_node.is_network_connected:
+                self._cluster.world.after(RETRANSMISSION_NS, lambda: self._transmit(connection))
+                return
+            connection.undelivered.pop(0)()
 
     def _connect(self, caller: SimulatedNode, effect: fx.CallRemote, retry_run: int | None = None) -> None:
         """Open a connection.
