@@ -28,7 +28,7 @@ from quorate.core.replication.outbox import QUEUE_FULL_CAUSE
 from quorate.core.scheduler.outcome import filter_unmanaged
 from quorate.model import entries
 from quorate.model.engine import group
-from quorate.model.ids import MILLISECOND
+from quorate.model.ids import MILLISECOND, SECOND
 
 from .arbitration_inputs import ArbitrationInputs
 from .cluster import ClusterKnowledge, OutputCollector
@@ -38,6 +38,8 @@ from .own_promise import OwnPromise
 from .restart_facts import RestartFacts
 
 DEPARTURE_TIMER = "node-departure"
+REJOIN_TIMER = "node-departure-rejoin"
+REJOIN_WAIT_NS = 5 * SECOND  # how long a restarted manager that is asked to stop waits for its first view
 
 
 class NodeDeparture(ManagerPart):
@@ -54,7 +56,10 @@ class NodeDeparture(ManagerPart):
         group.ViewChanged,
         group.EngineDied,
     )
-    TIMERS = (DEPARTURE_TIMER, CONSENT_TIMER)
+    TIMERS = (DEPARTURE_TIMER, CONSENT_TIMER, REJOIN_TIMER)
+
+    # These defaults are for recordings of earlier releases.
+    _expects_first_view = _awaits_rejoin = False
 
     def __init__(
         self,
@@ -81,6 +86,8 @@ class NodeDeparture(ManagerPart):
         self._awaits_release = False  # the shutdown request waits for the release from the promise
         self._is_let_go = False  # the DC has let this node go in this view
         self._has_reported_wait = False
+        self._expects_first_view = True
+        self._awaits_rejoin = False  # the stop waits for this manager's first view
         self._signal: entries.StopSignal | None = None  # the signal that asked for the stop
         # `is_stop_requested`: this manager was asked to stop. `has_left`: it was let go and has left.
         self.is_stop_requested = self.has_left = False
@@ -92,15 +99,19 @@ class NodeDeparture(ManagerPart):
             case ev.EntryApplied() | ev.EntryLost():
                 self._on_log_event(event, moment.now)
             case group.ViewChanged() | group.EngineDied():
-                self._is_let_go = False
+                self._is_let_go = self._expects_first_view = False
                 self._consent.forget_view()
             case ev.LeaveGranted():
                 self._on_leave_granted(moment.now)
             # `QueueDrained` means that the manager has no other work left
+            case ev.QueueDrained() if self._awaits_rejoin and self._cluster.log.view is not None:
+                self._begin_shutdown(moment.now)
             case ev.QueueDrained() if self._has_requested_leave or self._cluster.situation.needed_leaving_nodes:
                 self._advance(moment.now)
             case ev.TimerFired() if event.name == DEPARTURE_TIMER:
                 self._on_escalation_timeout(moment.now)
+            case ev.TimerFired() if event.name == REJOIN_TIMER and self._awaits_rejoin:
+                self._begin_shutdown(moment.now)
         return ()
 
     def _advance(self, now: int) -> None:
@@ -125,6 +136,20 @@ class NodeDeparture(ManagerPart):
             return
         self.is_stop_requested, self._signal = True, event.signal
         self._outputs.enqueue(self._attributes.flush())
+        if self._is_rejoining():
+            # The supervisor repeats the signal as soon as it has restarted the manager. If this node left alone now,
+            # it would be fenced, or take away a vote that keeps another node from being reset.
+            self._awaits_rejoin = True
+            self._outputs.emit(fx.SetTimer(name=REJOIN_TIMER, at=now + REJOIN_WAIT_NS))
+        else:
+            self._begin_shutdown(now)
+
+    def _is_rejoining(self) -> bool:
+        """Return whether an earlier manager of this boot had a view, and this one has had none yet."""
+        return self._expects_first_view and self._cluster.log.view is None and any(self._arbitration_inputs.ring_id)
+
+    def _begin_shutdown(self, now: int) -> None:
+        self._awaits_rejoin = False
         if self._cluster.log.view is None or self._is_without_a_dc():
             self._leave_alone(now)
             return
