@@ -139,6 +139,8 @@ def test_the_cluster_level_needs_one_that_runs_and_says_who_does_what_it_does_no
         assert code == 1 and "running cluster" in err
     assert "quorate init" in place.crm("cluster", "init")[2]
     assert "run `crm cluster start`" in place.crm("cluster", "start", "node2")[2]
+    code, _, err = place.crm("cluster", "start", "--all")
+    assert code == 1 and "nothing was started" in err and "`crm cluster start` on each node" in err
 
 
 def test_site_grants_and_shows_tickets(place: Place) -> None:

@@ -97,6 +97,8 @@ def test_a_script_that_stops_one_node_is_asked_nothing(manager: Manager) -> None
 
 def test_all_nodes_cost_the_services(manager: Manager, monkeypatch: pytest.MonkeyPatch) -> None:
     code, _, err = run(manager, "crm", "cluster", "stop", "--all")
+    assert "to stop anyway: crm cluster stop --all --force" in err
+    assert "crm cluster stop node1 node2 --force" in run(manager, "crm", "cluster", "stop", "node1", "node2")[2]
     assert code == 1 and "after this no node is left: web stops" in err and "--force" in err
     answer_with(monkeypatch, "n")
     assert run(manager, "crm", "cluster", "stop", "node1", "node2", answer="n")[0] == 1

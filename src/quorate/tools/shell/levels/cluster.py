@@ -9,6 +9,7 @@ The manager is the cluster daemon on a node, and the settings are the contents o
 from __future__ import annotations
 
 import os
+import shlex
 import subprocess
 import sys
 import time
@@ -130,6 +131,11 @@ def _check_failed_actions(session: Session) -> tuple[str, bool, str]:
 
 def _start(session: Session, args: list[str]) -> int:
     """Start the cluster on this node through systemd. For another node, tell the user to start it there."""
+    if "--all" in args:
+        return session.error(
+            "nothing was started: quorate does not use ssh, so --all cannot reach a stopped node; "
+            "run `crm cluster start` on each node"
+        )
     if args:
         return session.error(
             f"{', '.join(args)} cannot be reached until quorate runs there; "
@@ -173,7 +179,7 @@ def _stop(session: Session, args: list[str]) -> int:
             return session.error(f"{name} is not a node of the cluster{did_you_mean(name, node_names)}")
     running_nodes = [node.name for node in status.nodes if node.has_manager]
     if not _confirm_stop(session, status, [name for name in requested_nodes if name in running_nodes], force):
-        return session.error("nothing was done; to stop anyway: crm cluster stop --force")
+        return session.error(f"nothing was done; to stop anyway: crm cluster stop {shlex.join([*args, '--force'])}")
     exit_code = 0
     for node in (node for node in status.nodes if node.name in requested_nodes and not node.has_manager):
         if node.presence in ("down", "left", "lapsed"):
