@@ -269,6 +269,8 @@ def _pending_start_message(cluster: ClusterStates, rsc: Resource) -> LocalizedTe
     """
     if cluster.needs.exempt_ids and any(wait.code == "takeover" for wait in cluster.reply.wait_reasons):
         return ""  # The failover is postponed. The status does not show that, so the plan would be wrong.
+    if cluster.ws.fencing_enabled and any(node.is_remote and node.unclean for node in cluster.ws.ordered_nodes):
+        return ""  # The plan assumes that the remote node gets fenced.
     parts = [
         cluster.planned_working_set.resource_by_id.get(part.id) for part in primitives_of(rsc) if not part.running_on
     ]

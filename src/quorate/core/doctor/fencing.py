@@ -139,11 +139,16 @@ def _check_no_device(facts: DoctorFacts, protection: SplitBrainProtection) -> It
             lines = (*WATCHDOG_SETTINGS_LINES, *lines)
     elif not protection.has_promises:
         remedy, lines = say("harmless.or-without-device", remedy=remedy), (*lines, *_lines_without_device(facts))
-    names = _services_beside_harmless(facts)
+    if facts.options.have_watchdog:
+        problem = say("doctor.no-fencing-by-watchdog")
+    elif names := _services_beside_harmless(facts):
+        problem = say("harmless.no-fencing", names=names)
+    else:
+        problem = say("doctor.no-fencing")
     yield Finding(
         code="no-fencing",
         severity=Severity.UNSAFE,
-        problem=say("harmless.no-fencing", names=names) if names else say("doctor.no-fencing"),
+        problem=problem,
         location=CONFIGURATION_LOCATION,
         remedy=remedy,
         remedy_lines=lines,

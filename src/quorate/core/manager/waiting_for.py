@@ -32,12 +32,14 @@ from quorate.core.quorum.conditions import Presence, stop_evidence
 from quorate.core.quorum.file_comparison import describe_conflict
 from quorate.core.quorum.rights import Electorate
 from quorate.core.replication.apply import SELF_FENCING_DEVICE
+from quorate.core.replication.remotes import unreachable_remotes
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.arbiters import Verdict
 from quorate.model.cib.failures import describe_failure, failed_resource
 from quorate.model.cib.fencing_needs import FencingNeeds, fencing_needs
-from quorate.model.cib.holdings import possibly_active_resources
+from quorate.model.cib.holdings import connection_host, possibly_active_resources
 from quorate.model.cib.private import get_any_attribute
+from quorate.model.cib.remotes import is_connected, remote_names
 from quorate.model.ids import SECOND
 from quorate.model.messages.protocol import WaitReason
 from quorate.model.promises import describe_promise
@@ -247,6 +249,27 @@ class WaitReporter(ManagerPart):
             *self._left_with_services_waits(),
             *self._unjoined_node_waits(),
         )
+
+    def lost_remote_waits(self) -> Iterator[ClusterWait]:
+        """Yield a wait for each lost remote node that no device fences.
+
+        These waits are only for the status, because no `SituationChanged` marks their beginning or their end.
+        """
+        state, situation, options = self._cluster.state, self._cluster.situation, self._cluster.options
+        if not remote_names(state.cib) or not situation.synced or lacks_votes(situation):
+            return
+        for name in unreachable_remotes(state):
+            if stop_evidence(state.presences.get(name, Presence.UNSEEN)) is not None:
+                continue
+            services = possibly_active_resources(state.cib, name)
+            if options.stonith_enabled:
+                is_awaited = (services or connection_host(state.cib, name)) and self._fencer.last_failure(name, state)
+                if is_awaited:
+                    yield lost_node_wait(state, situation.online, self._fencer, name, None)
+            elif options.have_watchdog and services and not is_connected(state.cib, name):
+                command, names = f"{CONFIRM_COMMAND} {name}", format_with_spaces(services, LISTED_SERVICES_MAX)
+                message = say("manager.unfenced", node=name, services=names, look="", command=command)
+                yield ClusterWait(code="fencing", localized_message=message, command=command)
 
     @property
     def reported_keys(self) -> Collection[str]:

@@ -808,3 +808,12 @@ def test_the_advised_grace_period_is_longer_than_a_long_token_timeout() -> None:
     slow = facts(SETTINGS.replace('node = "n1"', 'node = "n1"\ntoken_ms = 11000', 1))
     (finding,) = (candidate for candidate in examine_cluster(slow).findings if candidate.code == "grace-short")
     assert finding.remedy_lines == ("manager_grace_ms = 22000",) and "22000" in in_words(finding.remedy)
+
+
+def test_a_pair_that_still_counts_on_watchdogs_is_not_said_to_start_nothing() -> None:
+    (finding,) = (
+        finding
+        for finding in diagnosed(facts(configuration=pair_cib(WEB, have_watchdog="true"))).findings
+        if finding.code == "no-fencing"
+    )
+    assert finding.severity == U and "Services are started" in in_words(finding.problem)

@@ -20,10 +20,12 @@ from collections.abc import Iterator
 
 from lxml import etree
 
-from quorate.core.promises.choice import limit_of, times_for
+from quorate.core.promises.choice import limit_of, no_promise_reason, times_for
 from quorate.core.scheduler.constraints.defence import ACCEPTED
 from quorate.model.cib import CibError, effective_option_name, parse_fragment
 from quorate.model.entries import PROMISES
+from quorate.model.fencing.advice import ways_to_fence
+from quorate.model.fencing.configuration import read_devices
 from quorate.model.messages import protocol
 from quorate.model.promises import COMPATIBLE, failover_ms
 from quorate.model.sentences import LocalizedText, Sentence, say
@@ -52,6 +54,7 @@ def node_promises(cluster: ClusterKnowledge) -> tuple[protocol.NodePromise, ...]
             limit=limit_of(record.promise, cluster.options, timing),
         )
         for name, record in sorted(cluster.promises.records.items())
+        if name in cluster.electorate.names
     )
 
 
@@ -67,6 +70,21 @@ def fencing_off_banner(cluster: ClusterKnowledge) -> Sentence:
     )
     waits_for_promises = configuration.can_self_fence and not cluster.electorate.allows_dual_quorum and not is_accepted
     return say("promise.fencing-off" if waits_for_promises else "manager.fencing-off")
+
+
+def unfenceable_banner(cluster: ClusterKnowledge) -> Sentence | None:
+    """Return a warning if the scheduler counts on watchdogs that no longer fence, and some node has no other device.
+
+    The cluster does not clear `have-watchdog` then, because the scheduler could no longer recover any service.
+    """
+    cib, options, names = cluster.state.cib, cluster.options, cluster.electorate.names
+    if not options.have_watchdog or not options.stonith_enabled or len(names) < 2:
+        return None
+    reason = no_promise_reason(cib, options, cluster.timing, cluster.node)
+    if reason in ("", "maintenance"):  # Maintenance is temporary. The other reasons apply to all nodes.
+        return None
+    nodes = tuple(name for name in names if not ways_to_fence(cib, name, read_devices(cib)))
+    return say("promise.unfenceable", nodes=nodes, why=say(f"promise.why-{reason}")) if nodes else None
 
 
 def promise_banners(cluster: ClusterKnowledge) -> Iterator[Sentence]:

@@ -51,7 +51,7 @@ from ..safety import SplitBrainGuard
 from ..settings import SettingsTracker
 from ..updating import RollingUpdateCoordinator
 from ..waiting_for import ClusterWait, WaitReporter
-from .promise_status import fencing_off_banner, node_promises, promise_banners
+from .promise_status import fencing_off_banner, node_promises, promise_banners, unfenceable_banner
 from .questions import WallTimeConverter, open_questions
 
 _KEEP_RUNNING_POLICIES = ("ignore", "freeze")  # values of `no-quorum-policy` that stop nothing when quorum is lost
@@ -197,7 +197,7 @@ class StatusReplyBuilder:
         backoff_waits = [
             ClusterWait(code="slowed-down", localized_message=message) for message in self._controller.delay_messages()
         ]
-        waits = (*self._waiting_for.current_waits(now), *backoff_waits)
+        waits = (*self._waiting_for.current_waits(now), *self._waiting_for.lost_remote_waits(), *backoff_waits)
         # The warnings about fencing and quorum do not concern harmless services.
         needs_protection = not fencing_needs(cluster.state.cib).are_all_exempt
         quorum_warning = quorum_at_risk_banner(cluster, self._arbitration, now) if needs_protection else None
@@ -388,6 +388,8 @@ class StatusReplyBuilder:
             yield say("manager.vetoed")
         if needs_protection and (safety_banner := self._safety.banner(is_fencing_enabled=options.stonith_enabled)):
             yield safety_banner
+        if needs_protection and (fencing_banner := unfenceable_banner(cluster)):
+            yield fencing_banner
         if options.stonith_enabled:
             yield from untrusted_device_banners(cluster.state)
         yield from arbiter_status.arbiter_banners(self._arbitration)

@@ -28,6 +28,8 @@ SENTENCES: Mapping[str, str] = {
     "place-on-node": "{node}，{place}",
     "nodes": "{nodes:listed}",
     "no-fencing": "没有配置隔离设备。没有响应的节点无法被关闭，因此没有人知道它是否仍在写入；所以不会启动任何服务，也不会接管任何服务",
+    "no-fencing-by-watchdog": "没有配置隔离设备；虽然 have-watchdog 为 true，看门狗在此集群中也无法隔离节点。"
+    "服务会启动，但需要隔离的服务不会故障转移",
     "configure-devices": _KINDS,
     "configure-devices-later": "集群运行之后，" + _KINDS,
     "or-without-device": "。您的仲裁器和看门狗可以不需要设备：如果这样，请用 `crm configure property stonith-enabled=false` 说明",

@@ -35,6 +35,10 @@ SENTENCES: Mapping[str, str] = {
     "view-over": "下达启动命令之后，成员关系已经改变",
     "not-renewed": "最近没有多数票应答此节点",
     "unproven": "{node} 失联，等待并不能证明它的服务已经停止：它{promise}。在它恢复之前不会进行故障转移。\n如果确定它已断电：`{command}`",
+    "unfenceable": (
+        "无法隔离 {nodes:listed}，因此这类节点上的服务不会故障转移：它没有隔离设备，也不会自我隔离（{why}）。"
+        "\n请配置隔离设备，或运行 `quorate doctor` 查看其他办法"
+    ),
     "too-short": "{name} 太短，可能导致健康节点被重启，因此没有隔离设备时故障转移需要 {failover_ms:seconds}。"
     "\n请增大 {name}，或减小 token_ms、看门狗的 timeout_ms 或仲裁器的 lease_ms",
     "slow-watchdog": (

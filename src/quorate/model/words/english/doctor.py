@@ -37,6 +37,10 @@ SENTENCES: Mapping[str, str] = {
         "No fence device is configured. An unresponsive node cannot be powered off, so it may still be writing; "
         "therefore no service is started, and none would fail over"
     ),
+    "no-fencing-by-watchdog": (
+        "No fence device is configured, and watchdogs cannot fence in this cluster although have-watchdog is true. "
+        "Services are started, but those that need fencing would not fail over"
+    ),
     "configure-devices": (
         "Configure a device for each node. `crm ra list stonith` lists the fence agents, `crm ra info "
         "stonith:KIND` their parameters{instead}"

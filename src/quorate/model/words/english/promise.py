@@ -51,6 +51,10 @@ SENTENCES: Mapping[str, str] = {
         "{node} was lost, and waiting does not prove that its services have stopped: it {promise}. Nothing fails "
         "over until it is back. \nIf it is definitely powered off: {command}"
     ),
+    "unfenceable": (
+        "Nothing can fence {nodes:listed}, so the services of such a node do not fail over: it has no fence device and "
+        "does not self-fence ({why}). \nConfigure a fence device, or see `quorate doctor` for other ways"
+    ),
     "too-short": (
         "{name} is so short that healthy nodes could be reset, so a failover without a fence device takes {failover_ms:seconds}. "
         "\nRaise {name}, or lower token_ms, the watchdog's timeout_ms or the arbiter's lease_ms"
