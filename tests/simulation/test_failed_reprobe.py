@@ -3,9 +3,11 @@
 from unittest import mock
 
 import pytest
+from msgspec.structs import replace
 
 from quorate.core.replication import sought
 from quorate.core.scheduler.placement import promotable
+from quorate.model.cib.holdings import RC_NOT_INSTALLED
 from quorate.model.ids import SECOND
 from quorate.simulation.faults.nodes import ActionsFail
 from tests.simulation.crossed_cluster import form_cluster, promoted_nodes
@@ -44,3 +46,21 @@ def test_no_other_instance_is_promoted_until_it_answers(in_maintenance):
 
     mutant = mock.patch.object(promotable, "_may_stay_promoted_unseen", lambda _: False)
     assert_catches(mutant, scenario, "two-promoted")
+
+
+def test_a_node_that_loses_the_agent_of_a_started_service_is_fenced():
+    def scenario():
+        cluster = form_cluster("promotable", "device")
+        (node,) = promoted_nodes(cluster)
+        outcome = cluster.agents.outcome
+
+        def outcome_without_agent(name, effect, service):
+            result = outcome(name, effect, service)
+            is_refused = name == node and effect.resource == "db" and service is not None
+            return replace(result, rc=RC_NOT_INSTALLED) if is_refused else result
+
+        cluster.agents.outcome = outcome_without_agent
+        assert cluster.crm(f"configure location away ms role=Promoted -inf: {node}")
+        assert cluster.wait_until(lambda: set(promoted_nodes(cluster)) - {node}, 20 * SECOND)
+
+    assert_catches(mock.patch.object(sought, "has_erased_start", lambda *_: False), scenario, "two-promoted")

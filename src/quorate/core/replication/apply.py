@@ -412,7 +412,12 @@ def _apply_action_result(state: ReplicatedState, entry: entries.ActionResult, ru
     is_never_started_stop = is_stop_of_never_started(state.cib, entry.node, entry.resource, entry.operation)
     marks = _history_marks(state, entry, rules)
     changed = status.record_result(state.cib, entry, rules.feature_set)
-    if is_sought:
+    if is_sought or (
+        entry.rc
+        and entry.operation != "monitor"
+        and rules.version >= entries.WATCHDOGS
+        and sought.has_erased_start(state.cib, entry)
+    ):
         sought.update_sought_marks(state.cib, entry)
     elif is_never_started_stop:
         mark_never_started(state.cib, entry.node, entry.resource)

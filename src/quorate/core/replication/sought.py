@@ -1,16 +1,20 @@
 """Remembers that a resource may run on a node, for as long as the probes and stops that look for it fail.
 
 A refresh or a new manager reduces the history of a running resource to the mark "sought", and the probe's record
-replaces that mark. If the probe fails, the history would look like that of a resource that was never started.
+replaces that mark. If the probe fails, the history would look like that of a resource that was never started. The same
+holds if the record of a refused promote, demote or reload replaces that of the start.
 """
 
 from __future__ import annotations
 
 from quorate.model.cib import Cib, status
+from quorate.model.cib.holdings import is_stop_of_never_started
 from quorate.model.cib.status_marks import STILL_SOUGHT_ATTRIBUTE, is_awaiting_probe
 from quorate.model.entries import ActionRequest, ActionResult
 
 from .unseen import is_definite_result
+
+_OPERATIONS_AFTER_START = ("promote", "demote", "reload", "reload-agent")
 
 
 def is_sought(cib: Cib, entry: ActionRequest | ActionResult) -> bool:
@@ -21,12 +25,31 @@ def is_sought(cib: Cib, entry: ActionRequest | ActionResult) -> bool:
     )
 
 
+def has_erased_start(cib: Cib, result: ActionResult) -> bool:
+    """Return whether the result, which was just recorded, has replaced the last sign that its resource runs."""
+    return result.operation in _OPERATIONS_AFTER_START and is_stop_of_never_started(
+        cib, result.node, result.resource, "stop"
+    )
+
+
 def update_sought_marks(cib: Cib, entry: ActionRequest | ActionResult) -> None:
     """Mark the records of a sought resource, or clear the marks if the entry has shown its state."""
     history = status.find_history(cib, entry.node, entry.resource)
-    is_known = isinstance(entry, ActionResult) and entry.operation != "notify" and is_definite_result(entry)
+    is_known = isinstance(entry, ActionResult) and _shows_state(entry)
     for record in history if history is not None else ():
         if is_known:
             record.attrib.pop(STILL_SOUGHT_ATTRIBUTE, "")
         else:
             record.set(STILL_SOUGHT_ATTRIBUTE, "true")
+
+
+def _shows_state(result: ActionResult) -> bool:
+    """Return whether the result settles the resource's state.
+
+    Only a probe does so with an unexpected exit code. From another action, "not installed" does not mean "stopped", and
+    the next failure replaces its record.
+    """
+    if result.operation == "monitor" and not result.interval_ms:
+        return is_definite_result(result)
+    is_expected = result.status == status.COMPLETE and not status.is_failed_result(result.rc, result.status, result.key)
+    return is_expected and result.operation != "notify"
