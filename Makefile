@@ -91,6 +91,7 @@ help-all:
 	@echo "make soak-migration  virtual machines go from Pacemaker to quorate and back (ONLY=\"postgres nfs diskless disk three-disks\")"
 	@echo "make soak-storage  the same ROUNDS=20 times, also with NFS and lost disks, and an hour of changes among faults (CASES=aged: one case)"
 	@echo "make soak-watchdog  no fence device, virtual machines with softdog: ROUNDS=20 power cuts and cable cuts, then MINUTES=60 of load (ONLY=\"three lock disk\")"
+	@echo "make soak-formats  every earlier release reads the lock store, quorum disk and restart facts of the working tree"
 	@echo "make soak-watchdog-upgrade  a pair with watchdogs and a lock service is upgraded under a client, and goes back"
 	@echo "make watchdog-drivers  CUTS=5 cuts of a QEMU machine with each emulated watchdog: its reset must come first (ONLY=\"i6300esb tco ipmi\" JOBS=3)"
 	@echo "make recipe-no-fence-device  run that recipe and its two variants from the manual, in namespaces"
@@ -209,6 +210,10 @@ recipe-no-fence-device: .venv/.ready packages
 
 soak-watchdog: .venv/.ready
 	@$(PYTHON) -m tests.machines.watchdog --rounds $(or $(ROUNDS),20) --busy-minutes $(or $(MINUTES),60) $(ONLY)
+
+.PHONY: soak-formats
+soak-formats: .venv/.ready packages
+	@$(BIN)/pytest -m "soak or not soak" tests/contract/stored_formats
 
 .PHONY: soak-watchdog-upgrade watchdog-drivers
 soak-watchdog-upgrade: .venv/.ready packages

@@ -3,6 +3,7 @@ etcd's members has it.
 
 The keys under the configured prefix are:
 - `instance`: the id of the current *run* (one start of the service's process), written at startup.
+- `format`: the number of the format (`store.FORMAT`).
 - `token`: the last fencing token, updated by every write.
 - `unsettled`: why the store may lack leases that are still valid (`store.Doubt`).
 - `longest_lease_ms`: the longest lease that was ever granted.
@@ -37,7 +38,7 @@ from quorate.model.files.saved_text import NotText, secret_in
 from quorate.model.untrusted import decode_json
 
 from .config import EtcdConfig
-from .store import RunMarker, StoreContents, StoreError, WriteBatch
+from .store import FORMAT, RunMarker, StoreContents, StoreError, WriteBatch
 
 # Requests to etcd 3 through its JSON gateway. The current endpoint is used until it fails, and then the next one.
 # If a user is configured, each request needs an authentication token. etcd invalidates such tokens after five idle
@@ -274,7 +275,10 @@ class EtcdStore:
                 is_fatal=True,
             ) from None
         doubt = self._run_marker.assess_store(previous_run.decode(), self._revision, stored_doubt)
-        self._write_transaction({"unsettled": b"%d" % doubt}, last_token)
+        # A release with format 1 grants leases without recording the longest.
+        self._longest_lease_ms = max([self._longest_lease_ms, *(lock.lease_ms for lock in locks_by_namespace["lock"])])
+        numbers = {"format": FORMAT, "unsettled": doubt, "longest_lease_ms": self._longest_lease_ms}
+        self._write_transaction({name: b"%d" % number for name, number in numbers.items()}, last_token)
         self._run_marker.write(self._revision)
         return StoreContents(
             locks=tuple(locks_by_namespace["lock"]),

@@ -23,10 +23,10 @@ from quorate.base import atomic_file, directories
 from quorate.core.locks import Lock
 from quorate.host import clock
 
-from .store import Doubt, RunMarker, StoreContents, StoreError, WriteBatch
+from .store import FORMAT, Doubt, RunMarker, StoreContents, StoreError, WriteBatch
 
 FILE_NAME = "locks.sqlite"
-SCHEMA_VERSION = 1
+SCHEMA_VERSION = 1  # A release refuses a higher number, so a compatible change raises only `FORMAT`.
 FREE_BYTES_MIN = 64 << 20  # warn if less disk space is free
 _SCHEMA = """
 CREATE TABLE IF NOT EXISTS lock (
@@ -95,10 +95,13 @@ class SqliteStore:
         doubt = self._run_marker.assess_store(
             stored_counters.get("run", ""), self._batch_count, stored_counters.get("unsettled")
         )
+        # A release with format 1 grants leases without recording the longest.
+        (held_lease_ms,) = execute("SELECT max(lease_ms) FROM lock WHERE space = ?", (_JSON_SPACE,)).fetchone()
         counters = {
+            "format": FORMAT,
             "token": max(stored_counters.get("token", 0), time.time_ns() // 1_000_000),
             "unsettled": int(Doubt.NONE if is_created else doubt),
-            "longest_lease_ms": stored_counters.get("longest_lease_ms", 0),
+            "longest_lease_ms": max(stored_counters.get("longest_lease_ms", 0), held_lease_ms or 0),
             "run": clock.boot_id() if is_created else self._run_marker.run_id,
             "batches": self._batch_count,
         }

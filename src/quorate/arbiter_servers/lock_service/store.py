@@ -19,6 +19,10 @@ import msgspec
 from quorate.core.locks import Lock
 from quorate.host import clock
 
+# The format of the store (docs/operate/upgrade.md). Format 2 only adds to format 1, so the number is stored
+# where earlier releases ignore it.
+FORMAT = 2
+
 
 class StoreError(Exception):
     """A batch was not written, or may not have been. The text is one sentence.

@@ -13,7 +13,7 @@ atomically; the rest is zero. All numbers are little-endian. The fields and thei
     magic 8 | version 2 | kind 1 | slot 1 | block bytes 4 | length 2 | zero 2 | sequence 8 | disk 16 | cluster 16 |
     payload ... | appendix ... | MAC 16 (at 492) | CRC-32 4 (at 508)
 
-The length excludes the appendix, which earlier releases write as zeros and do not read.
+Only a slot has an appendix. The length excludes it: releases with format 1 write it as zeros and do not read it.
 
 The MAC is the first half of HMAC-SHA-256 under the disk's own key, and covers all bytes before it. That key is stored
 in the header, encrypted with the cluster key. A change of the cluster key therefore affects only the header: the slots
@@ -35,7 +35,8 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
 
 MAGIC = b"QUORDISK"
-VERSION = 1
+VERSION = 1  # A release refuses any other number, so a compatible change raises only `FORMAT`.
+FORMAT = 2  # docs/operate/upgrade.md, "What is stored"
 SLOTS_MAX = 32
 BLOCK_SIZES = (512, 4096)
 ID_BYTES = 16
@@ -49,7 +50,7 @@ _ENVELOPE = struct.Struct("<8sHBBIHHQ16s16s")
 _CRC = struct.Struct("<I")
 _HEADER = struct.Struct("<HQQ64s32I32s")
 _RECORD = struct.Struct("<I16sQIIIIIBQQB16sQQIQQQQQB16sQQI")
-_RECORD_APPENDIX = struct.Struct("<BI")  # the spare disks, and `death_ms` if there are any
+_RECORD_APPENDIX = struct.Struct("<BIB")  # the spare disks, `death_ms` for use with them, and `FORMAT`
 _PILL = struct.Struct("<16sQBIQ120s")
 
 KIND_HEADER, KIND_RECORD, KIND_PILL = 1, 2, 3
@@ -240,7 +241,7 @@ def encode_record(record: Record, slot: int, header: Header) -> bytes:
         value.lineage,
         record.end_ms,
     )
-    appendix = _RECORD_APPENDIX.pack(record.spare_disks, record.death_ms) if record.spare_disks else b""
+    appendix = _RECORD_APPENDIX.pack(record.spare_disks, record.death_ms, FORMAT)
     return _sign(header, KIND_RECORD, slot, record.sequence, payload, appendix)
 
 
@@ -399,7 +400,7 @@ def _decode_record_copy(data: bytes, slot: int, node_id: int, header: Header) ->
     ) = _RECORD.unpack(envelope.payload)
     if owner != node_id:
         return Fault(what=say("disk.slot-of-other", owner=owner, node=node_id))
-    spare_disks, shared_death_ms = _RECORD_APPENDIX.unpack_from(data, _ENVELOPE.size + _RECORD.size)
+    spare_disks, shared_death_ms, _ = _RECORD_APPENDIX.unpack_from(data, _ENVELOPE.size + _RECORD.size)
     return Record(
         node_id=owner,
         boot=boot,

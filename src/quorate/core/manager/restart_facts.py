@@ -49,6 +49,7 @@ from .losses import NodeLossHistory
 from .promise_records import PromiseRecords
 from .watchdog_waits import WatchdogWaits
 
+FACTS_FORMAT = 2  # docs/operate/upgrade.md, "What is stored". Every release ignores the fields that it does not know.
 FACTS_TIMER = "node-facts"
 FACTS_DELAY_NS = 100 * MILLISECOND  # changes of the running services within this time are saved in one write
 LEASE_STEP_NS = 2 * SECOND  # a lease's expiry is saved with this precision, so not every renewal is written
@@ -99,6 +100,7 @@ class _Facts(msgspec.Struct, frozen=True, kw_only=True):
     left_at: dict[int, int] = {}  # by node id: when the node left the view
     race: RaceFacts | None = None
     arriving_services: tuple[str, ...] = ()  # as in `FeederLink`
+    format: int = 1
 
 
 def restore_configuration(state: ReplicatedState, stored: ev.StoredState, outputs: OutputCollector) -> None:
@@ -319,6 +321,7 @@ class RestartFacts(ManagerPart):
         }
         return msgspec.msgpack.encode(
             _Facts(
+                format=FACTS_FORMAT,
                 boot_id=cluster.boot_id,
                 seen_all=replica.has_seen_all_nodes and not is_exiting,
                 absent_nodes={} if is_exiting else absent_nodes,

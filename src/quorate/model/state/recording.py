@@ -21,8 +21,9 @@ from quorate.model.words import LocalizedError
 
 DIRECTORY = "recording"  # in the state directory
 FILE_NAME = lazy_pattern(r"(\d{8})\.rec")
-FORMAT = 2
-READABLE_FORMATS = (1, FORMAT)  # They differ only in how a checkpoint names classes and fields.
+FORMAT = 3
+# Format 1 names classes and fields differently. Format 3 has classes and events that a reader of format 2 may not know.
+READABLE_FORMATS = (1, 2, FORMAT)
 FRAME_BYTES_MAX = 256 * 1024 * 1024  # after decompression
 _MAGIC = b"quorate recording "
 _FRAME_HEADER = struct.Struct(">II")  # payload length, payload checksum

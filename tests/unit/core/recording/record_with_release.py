@@ -1,7 +1,9 @@
 """Write the fixture `recordings-COMMIT.xz` with the code of a release: a short recording for each kind of arbiter.
 
     mkdir /tmp/old && git archive COMMIT src tests/simulation/taped.py | tar -x -C /tmp/old
-    PYTHONPATH=/tmp/old/src:/tmp/old/tests/simulation python -P record_with_release.py recordings-COMMIT.xz
+    PYTHONPATH=/tmp/old/src:/tmp/old/tests/simulation python -P record_with_release.py recordings-COMMIT.xz [KIND...]
+
+For a release before cea87e147, take this script from cea87e147.
 
 The release's simulator partitions two nodes and then cuts the power of one. Each recording begins while a node is lost. The fixture maps
 the name of a case to the file, and to the log position and the members that the release had at its end.
@@ -21,17 +23,9 @@ from quorate.core.recording import moments, restoring
 from quorate.model.arbiters import Arbiter
 from quorate.model.ids import SECOND
 from quorate.model.state import recording
-
-try:
-    from quorate.simulation.random_faults.campaign import play
-    from quorate.simulation.random_faults.cluster import PlannedCluster
-    from quorate.simulation.random_faults.plan import RECIPES, Recipe, SeedPlan
-except ImportError:  # the names in 8512d10f
-    from quorate.simulation.plan import Plan as SeedPlan
-    from quorate.simulation.play import play
-    from quorate.simulation.recipes import RECIPES, Recipe
-
-    from quorate.simulation.cluster import SimulatedCluster as PlannedCluster
+from quorate.simulation.campaigns.random_faults.campaign import run_plan
+from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
+from quorate.simulation.campaigns.random_faults.plan import RECIPES, DefenceRecipe, SeedPlan
 
 OPTIONS = {
     "none": {},
@@ -52,27 +46,27 @@ def simulate(kind: str, has_watchdog: bool) -> Tapes:
     arbiters = () if kind == "none" else (Arbiter(name=kind, kind=kind, options=OPTIONS[kind]),)
     two_node = kind not in VOTING
     stonith = two_node or not has_watchdog
-    RECIPES["case"] = Recipe(
+    RECIPES["case"] = DefenceRecipe(
         name="case",
-        text="",
+        description="",
         arbiters=arbiters,
         two_node=two_node,
         wait_for_all=two_node,
         stonith=stonith,
-        watchdog=has_watchdog,
+        has_watchdog=has_watchdog,
     )
     plan = SeedPlan(
-        size=2,
-        trouble_ns=70 * SECOND,
-        kinds=("partition", "power-cut"),
-        in_order=True,
+        node_count=2,
+        fault_phase_ns=70 * SECOND,
+        fault_kinds=("partition", "power-cut"),
+        injects_in_order=True,
         two_node=two_node,
-        policy="stop",
+        no_quorum_policy="stop",
         stonith=stonith,
         recipe="case",
     )
     tapes = Tapes(every=10)
-    play(PlannedCluster(1, plan, make_manager=tapes.make))
+    run_plan(PlannedCluster(1, plan, make_manager=tapes.make))
     return tapes
 
 
@@ -80,14 +74,14 @@ def record(tapes: Tapes) -> tuple[bytes, tuple[int, int], tuple[int, ...]]:
     """Return the longest recording that begins on a node that has just lost its peer, and the state at its end."""
     candidates = []
     for tape in tapes.all:
-        views = [restoring.restore(start).situation.view for start, _ in tape.pieces]
+        views = [restoring.restore_manager(start).situation.view for start, _ in tape.pieces]
         sizes = [len(view.members) if view is not None else 0 for view in views]
         if 2 in sizes and 1 in sizes[sizes.index(2) :]:
             first = sizes.index(1, sizes.index(2))
             candidates.append((tape, first, [event for _, heard in tape.pieces[first:] for event in heard][:EVENTS]))
     tape, first, heard = max(candidates, key=lambda candidate: len(candidate[2]))
     start, began = tape.pieces[first][0], tape.began[first]
-    manager = restoring.restore(start)
+    manager = restoring.restore_manager(start)
     for at, event, _effects in heard:
         manager.handle(event, at)
     opening = recording.RecordingHeader(
@@ -95,12 +89,12 @@ def record(tapes: Tapes) -> tuple[bytes, tuple[int, int], tuple[int, ...]]:
         cluster="simulated",
         node=tape.configuration.node,
         boot_id="",
-        at=began,
+        boottime_ns=began,
         wall_ns=WALL_NS,
         checkpoint=start,
     )
     frames, position, view = recording.FrameEncoder(), manager.state.position, manager.situation.view
-    data = frames.begin(opening) + frames.encode_frame(moments.encode(heard))
+    data = frames.encode_header(opening) + frames.encode_frame(moments.encode_events(heard))
     return data, msgspec.structs.astuple(position), view.members if view is not None else ()
 
 
@@ -108,7 +102,7 @@ def main() -> None:
     recording._COMPRESSION_LEVEL = 0  # The files are similar, and compress far better together.
     cases = {
         kind + ("-watchdog" if has_watchdog else ""): record(simulate(kind, has_watchdog))
-        for kind in OPTIONS
+        for kind in sys.argv[2:] or OPTIONS
         for has_watchdog in (False, True)
     }
     Path(sys.argv[1]).write_bytes(lzma.compress(msgspec.msgpack.encode(cases), preset=9))

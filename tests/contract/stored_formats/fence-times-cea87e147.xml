@@ -1,0 +1,1 @@
+<crm_config><cluster_property_set id="quorate-fence-times"><nvpair id="quorate-fence-times-fence-time-fence_apc" name="fence-time-fence_apc" value="9000 refuted"/><nvpair id="quorate-fence-times-fence-time-fence_ipmilan" name="fence-time-fence_ipmilan" value="1200 4f53cda18c2b"/></cluster_property_set></crm_config>

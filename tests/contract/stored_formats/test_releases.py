@@ -1,0 +1,136 @@
+"""This release reads the lock stores, quorum disks and restart facts of earlier ones, and they read its own.
+
+Each fixture was written by the commit that it is named for (see `samples.py`).
+"""
+
+import lzma
+import os
+import shutil
+import sqlite3
+import subprocess
+import sys
+from contextlib import closing
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from quorate.arbiter_servers.lock_service.store import Doubt
+from quorate.core import effects as fx
+from quorate.core import events as ev
+from quorate.core.manager import Manager, ManagerConfiguration
+from quorate.model.entries import Position
+from quorate.model.ids import SECOND
+from tests.contract.late_imports_helpers import modules_of
+from tests.contract.test_lock_etcd import EtcdProcess
+
+from . import samples
+
+LAST_WITHOUT_NUMBERS = "d358d9ee"
+COMMITS = (
+    *("b1b848a", "8512d10f", "f90bde2e", "cea87e147"),
+    "8c925eb5",  # the last with format 1 of the restart facts
+    "d73fefda",  # the last with format 1 of the lock store
+    "d96ebfdb",  # the last with format 1 of the quorum disk
+    LAST_WITHOUT_NUMBERS,
+)
+RETIRED_FACTS = {"keepless_since", "quorum"}  # The promises to self-fence have replaced them.
+LOCKS = {"locks": [samples.LOCK], "plain_locks": [samples.PLAIN_LOCK], "last_token": samples.LAST_TOKEN}
+
+
+@pytest.fixture(scope="module")
+def etcd_url(tmp_path_factory):
+    if shutil.which("etcd") is None:
+        pytest.skip("etcd is not installed: apt-get install etcd-server")
+    server = EtcdProcess(tmp_path_factory.mktemp("etcd"))
+    server.start()
+    yield server.url
+    server.stop()
+
+
+def written_by(commit):
+    return msgspec.msgpack.decode(lzma.decompress(Path(__file__).with_name(f"{commit}.xz").read_bytes()))
+
+
+def assert_contains(whole, part):
+    """Assert that two values are stored alike, except for fields that only `whole` has."""
+    whole, part = msgspec.msgpack.decode(msgspec.msgpack.encode([whole, part]))
+    if isinstance(part, dict):
+        for name, value in part.items():
+            assert_contains(whole[name], value)
+    elif isinstance(part, list):
+        for index, value in enumerate(part):
+            assert_contains(whole[index], value)
+    else:
+        assert whole == part
+
+
+def start_manager(data):
+    facts = samples.read_facts(data)
+    nodes = (("n1", 1, 1), ("n2", 2, 1))
+    manager = Manager(ManagerConfiguration(cluster="c", node=facts.activities[0].node, nodes=nodes))
+    stored = ev.StoredState(promised_epoch=0, position=Position(0, 0), cib=None)
+    manager.handle(ev.ManagerStarted(boot_id=facts.boot_id, incarnation=8, stored=stored, wall_time=1, facts=data), 0)
+    return manager
+
+
+@pytest.mark.parametrize("kind", ["sqlite", "etcd"])
+@pytest.mark.parametrize("commit", COMMITS)
+def test_a_lock_store_is_migrated(commit, kind, tmp_path, etcd_url):
+    place = samples.lock_stores(tmp_path, etcd_url)[kind]
+    contents = samples.read_locks(place, written_by(commit)[kind])
+    assert_contains(contents, LOCKS | {"doubt": Doubt.BOOTED, "longest_lease_ms": 30_000})
+    if kind == "etcd":
+        assert_contains(place.dump(), {b"format": b"2", b"longest_lease_ms": b"30000"})
+    else:
+        with closing(sqlite3.connect(place.directory / "locks.sqlite")) as connection:
+            assert_contains(
+                dict(connection.execute("SELECT * FROM counter")), {"format": 2, "longest_lease_ms": 30_000}
+            )
+
+
+@pytest.mark.parametrize("commit", COMMITS)
+def test_a_quorum_disk_is_read_whole(commit):
+    blocks = written_by(commit)["disk"]
+    assert_contains(samples.read_disk(blocks), [samples.SLOT | {"spare_disks": 0}, samples.PILL])
+    assert blocks[0] == samples.write_disk()[0]
+
+
+@pytest.mark.parametrize("commit", COMMITS)
+def test_restart_facts_are_read_whole(commit):
+    data = written_by(commit)["facts"]
+    facts = {name: value for name, value in msgspec.msgpack.decode(data).items() if name not in RETIRED_FACTS}
+    assert_contains(samples.read_facts(data), facts)
+    manager = start_manager(data)
+    assert_contains(manager.executor.activating_requests(), facts["activities"])
+    for name, (presence, *_) in facts["absent"].items():
+        assert manager.state.presence(name).value == presence
+
+
+@pytest.mark.parametrize(
+    "commit", [pytest.param(commit, marks=[] if commit == "cea87e147" else pytest.mark.soak) for commit in COMMITS]
+)
+def test_an_earlier_release_reads_what_this_one_writes(commit, tmp_path, etcd_url):
+    manager = start_manager(written_by(LAST_WITHOUT_NUMBERS)["facts"])
+    effects = manager.handle(ev.TimerFired(name="node-facts"), SECOND)
+    facts = next(effect.data for effect in effects if isinstance(effect, fx.SaveRestartFacts))
+    assert samples.read_facts(facts).format == 2 and samples.read_facts(facts).race is not None
+    written = {"facts": facts, "disks": [samples.write_disk(), samples.write_disk(spare_disks=1)]}
+    for kind, place in samples.lock_stores(tmp_path, etcd_url).items():
+        assert samples.read_locks(place, written_by(commit)[kind]).doubt is Doubt.BOOTED
+        written[kind] = place.dump()
+
+    output = subprocess.check_output(
+        [sys.executable, "-BP", samples.__file__, "read", etcd_url],
+        input=msgspec.msgpack.encode(written),
+        env=os.environ | {"PYTHONPATH": modules_of(commit, tmp_path)},
+    )
+
+    read = msgspec.msgpack.decode(lzma.decompress(output))
+    assert_contains(read, {"sqlite": LOCKS, "etcd": LOCKS})
+    # A release that knows no spare disks must not rely on the watchdog of a node that has some.
+    with_spares = samples.SLOT | ({"spare_disks": 1} if commit == LAST_WITHOUT_NUMBERS else {"death_ms": 0})
+    assert_contains(read["disks"], [[samples.SLOT, samples.PILL], [with_spares, samples.PILL]])
+    assert read["facts"]["absent"] and read["facts"]["activities"] and "format" not in read["facts"]
+    known_facts = {name: value for name, value in read["facts"].items() if name not in RETIRED_FACTS}
+    assert_contains(samples.read_facts(facts), known_facts)
