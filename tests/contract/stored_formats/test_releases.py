@@ -26,7 +26,7 @@ from tests.contract.test_lock_etcd import EtcdProcess
 
 from . import samples
 
-LAST_WITHOUT_NUMBERS = "d358d9ee"
+LAST_WITHOUT_NUMBERS = "2e400485"
 COMMITS = (
     *("b1b848a", "8512d10f", "f90bde2e", "cea87e147"),
     "8c925eb5",  # the last with format 1 of the restart facts
