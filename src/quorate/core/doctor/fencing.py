@@ -25,7 +25,7 @@ from quorate.model.fencing.configuration import is_device_starting, node_attribu
 from quorate.model.fencing.devices import FenceDevice
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings import Settings
-from quorate.model.state.fencings import MANUAL_DEVICE, FencingAttempts, merge_attempts
+from quorate.model.state.fencings import MANUAL_DEVICE, NEW_BOOT_DEVICE, FencingAttempts, merge_attempts
 from quorate.model.values import is_true
 
 from .facts import DoctorFacts, SplitBrainProtection
@@ -37,7 +37,7 @@ from .quorum import LOCK_ARBITER_EXAMPLE_LINES, SET_POLICY_STOP_COMMAND
 
 FENCING_TEST_AGE_DAYS_MAX = 180
 # Names in the fencing history that stand for no real fence device.
-_PSEUDO_DEVICES = (MANUAL_DEVICE, WATCHDOG_DEVICE, SELF_FENCING_DEVICE)
+_PSEUDO_DEVICES = (MANUAL_DEVICE, WATCHDOG_DEVICE, SELF_FENCING_DEVICE, NEW_BOOT_DEVICE)
 # A fencing is recorded both in a node's file and in the cluster's history, by different clocks. Records that are at
 # most this far apart are the same event.
 _SAME_EVENT_S = 60

@@ -46,6 +46,7 @@ from quorate.model.fencing.devices import (
 from quorate.model.fencing.stored_times import StoredFenceTime
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import LocalizedText, say
+from quorate.model.state.fencings import NEW_BOOT_DEVICE
 from quorate.model.words import in_words
 
 from . import shared_devices
@@ -70,7 +71,7 @@ from .race_times import DETECTION_SKEW_TOKENS
 from .turns import AgentRun, Turns
 from .unfencing import is_followed_by_off, must_stay_fenced, unfencing_obstacle
 from .wall import WallTime
-from .watchdog_fencing import RESET_ORDER, SelfFenceWaits, self_fence_waits
+from .watchdog_fencing import RESET_ORDER, SelfFenceWaits, no_reset_reason, relies_on_self_fencing, self_fence_waits
 
 CONTROLLER_CLIENT = "quorate-controller"  # The client name in the DC's own requests.
 STATUS_OFF = 2  # The exit code of a fence agent's `status` action if the target is off.
@@ -428,7 +429,7 @@ class FenceExecution:
         job.level_index += 1
         if job.level_index >= len(job.levels):
             self._fail_job(
-                job, now, reason=join_reasons(job.level_failure_reasons) or no_device_reason(state, job.request.target)
+                job, now, reason=join_reasons(job.level_failure_reasons) or self._no_level_reason(job.request, state)
             )
             return
         request = job.request
@@ -444,6 +445,14 @@ class FenceExecution:
         job.step_index, job.step_tries, job.virtual_wait_until, job.step_began_at = 0, 0, 0, 0
         job.begins_try, job.power_off_watch = True, PowerOffWatch()
         self._run_step(job, now, state)
+
+    def _no_level_reason(self, request: entries.FenceRequest, state: ReplicatedState) -> LocalizedText:
+        """Return why there was nothing to try for the request."""
+        options = options_at(state.cib, self._wall.local_time)
+        has_only_watchdogs = options.have_watchdog and options.stonith_enabled and not read_devices(state.cib)
+        if has_only_watchdogs and request.action != "on" and node_id(state, request.target):
+            return no_reset_reason(state.presence(request.target), request.target)
+        return no_device_reason(state, request.target)
 
     def _may_retry_in_turn(self, job: FenceJob, now: int, state: ReplicatedState) -> bool:
         """Return whether this turn has room to repeat the failed step, and for the next level if it fails again."""
@@ -930,6 +939,10 @@ class FenceExecution:
                 return False
             case "settled":
                 self._drop_job(job)
+            case "booted" if _awaits_ordered_reset(job, state):
+                reason = say("reasons.booted-since", node=job.request.target)
+                self._submit_result(job, now, confirmed=True, device=NEW_BOOT_DEVICE, reason=reason)
+                self._drop_job(job)
             case "booted":
                 self._fail_job(job, now, reason=say("reasons.booted-since", node=job.request.target), is_obsolete=True)
             case "back":
@@ -995,6 +1008,12 @@ class FenceExecution:
     def _drain_effects(self) -> list[fx.Effect]:
         effects, self._effects = self._effects, []
         return effects
+
+
+def _awaits_ordered_reset(job: FenceJob, state: ReplicatedState) -> bool:
+    """Return whether the job only waits for a member that its request has ordered to reset."""
+    is_waiting = bool(job.steps) and all(step.device.self_fence_wait_ms for step in job.steps)
+    return is_waiting and not job.was_absent and relies_on_self_fencing(state.cib, job.request.devices)
 
 
 def _may_use(request: entries.FenceRequest, device: FenceDevice) -> bool:

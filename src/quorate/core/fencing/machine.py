@@ -48,6 +48,7 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.model.options import ClusterOptions
 from quorate.model.sentences import LocalizedText, say
+from quorate.model.state.fencings import NEW_BOOT_DEVICE
 from quorate.model.words import in_words
 
 from . import anchors, race
@@ -225,6 +226,11 @@ class Fencer(ManagerPart):
         required_state = required_state_of(target, action, True)
         if required_state in self._due_requests or self._find_open_fence(required_state, state) is not None:
             return True
+        for key, due_request in self._operator_requests.items():
+            fence = state.fences.get(key)
+            if fence is not None and fence.is_open and due_request.satisfies(required_state):
+                if relies_on_self_fencing(state.cib, fence.request.devices):
+                    return True  # If the target has rebooted, that may be the success of this request.
         boot_id = state.boot_ids.get(target, "")
         requests = (*self._submitted_requests.values(), *self._operator_requests.values())
         return any(
@@ -394,15 +400,15 @@ class Fencer(ManagerPart):
 
     def _on_request_committed(self, request: entries.FenceRequest, now: int, state: ReplicatedState) -> None:
         self._effects += self._metadata_loads.request_missing(self._agents, self._agent_capabilities, now)
-        if request.executor == self.node:
-            deadlines = self._metadata_loads.deadlines(self._agents, now)
-            self._effects += self._execution.start_job(request, now, state, deadlines)
-        elif (
+        is_ordered_to_reset = (
             request.target == self.node
             and request.action != "on"
             and relies_on_self_fencing(state.cib, request.devices)
-            and not race.yields_to_earlier_request(request, state)
-        ):
+        )
+        if request.executor == self.node and not is_ordered_to_reset:
+            deadlines = self._metadata_loads.deadlines(self._agents, now)
+            self._effects += self._execution.start_job(request, now, state, deadlines)
+        elif is_ordered_to_reset and not race.yields_to_earlier_request(request, state):
             # The other nodes rely on this node to self-fence.
             if request.boot_id == state.boot_ids.get(self.node, ""):
                 self._report("critical", "self-fencing", cause=request.cause, by=request.executor)
@@ -440,6 +446,7 @@ class Fencer(ManagerPart):
             result.confirmed
             and not result.by_hand
             and result.action != "on"
+            and result.device != NEW_BOOT_DEVICE
             and result.boot_id != state.boot_ids.get(result.target, "")
         ):
             self._late_commands.on_command_succeeded(result.target, began_at, now)
@@ -763,6 +770,8 @@ class Fencer(ManagerPart):
             # The only possible executor is about to be fenced itself, so wait for that.
             self._schedule_retry(due_request, now + SECOND)
             return
+        if executor is None and situation.rights.may_fence and self._must_reset_itself(due_request, levels, state):
+            executor = self.node
         if executor is None and due_request.by_operator:
             # Submit it anyway. It fails on this node, so the operator gets a reply and the history gets an entry.
             executor, levels = self.node, ()
@@ -781,6 +790,20 @@ class Fencer(ManagerPart):
         if delay_ms and delay_ms != due_request.delay_ms:
             self._report("notice", "fencing-head-start", target=due_request.target, delay_ms=str(delay_ms))
         self._submit(msgspec.structs.replace(due_request, delay_ms=delay_ms), executor, levels, attempt, now)
+
+    def _must_reset_itself(
+        self, due_request: PendingFenceRequest, levels: Sequence[FenceLevel], state: ReplicatedState
+    ) -> bool:
+        """Return whether this node is the target, has its watchdog as a device, and is the only member.
+
+        Such a request is never confirmed. Any other node waits for the promise, as after a crash.
+        """
+        members = [name for name, record in state.nodes.items() if record.id and is_present(record.presence)]
+        return (
+            due_request.action != "on"
+            and members == [due_request.target] == [self.node]
+            and any(device.self_fence_wait_ms for level in levels for device in level.devices)
+        )
 
     def race_times(self, state: ReplicatedState) -> RaceTimes:
         """Return the times of a fence race: those from before the split, if this manager has seen one."""

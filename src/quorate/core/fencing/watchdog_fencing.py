@@ -20,13 +20,14 @@ import msgspec
 
 from quorate.core import events as ev
 from quorate.core.promises.choice import WATCHDOG_AGENT as WATCHDOG_AGENT
-from quorate.core.quorum.conditions import Presence, is_present
+from quorate.core.quorum.conditions import Presence, is_present, stop_evidence
 from quorate.core.replication.apply import SELF_FENCING_DEVICE
 from quorate.model.cib import Cib, status
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.fencing.devices import FenceDevice
 from quorate.model.ids import MILLISECOND
 from quorate.model.options import ClusterOptions
+from quorate.model.sentences import Sentence, say
 
 WATCHDOG_DEVICE = "watchdog"  # The device name that Pacemaker's fencing topology uses.
 # The devices of a request that orders a member to reset. A target of any release obeys the first.
@@ -109,6 +110,13 @@ def relies_on_self_fencing(cib: Cib, devices: Sequence[str]) -> bool:
     """
     self_fencing_ids = {device.id for device in read_devices(cib) if device.agent in (WATCHDOG_AGENT, DISK_AGENT)}
     return any(name == WATCHDOG_DEVICE or name in self_fencing_ids for name in devices)
+
+
+def no_reset_reason(presence: Presence, target: str) -> Sentence:
+    """Return why the watchdog cannot fence a node that has no other device, and what to do."""
+    if stop_evidence(presence) is not None:
+        return say("reasons.no-reset-stopped", node=target)
+    return say("reasons.no-reset-member" if is_present(presence) else "reasons.no-reset-absent", node=target)
 
 
 def may_be_armed(cib: Cib, node: str) -> bool:

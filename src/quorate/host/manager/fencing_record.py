@@ -16,6 +16,7 @@ from quorate.core.replication.refuted import STILL_RUNNING_REASON
 from quorate.model.state.fencings import (
     FILE_NAME,
     MANUAL_DEVICE,
+    NEW_BOOT_DEVICE,
     FencingAttempts,
     encode_record,
     parse_record,
@@ -24,7 +25,7 @@ from quorate.model.state.fencings import (
 from quorate.model.values import parse_digits
 
 # the "device" names for a manual confirmation, the watchdog and an expired self-fencing wait
-_PSEUDO_DEVICES = frozenset({MANUAL_DEVICE, WATCHDOG_DEVICE, SELF_FENCING_DEVICE})
+_PSEUDO_DEVICES = frozenset({MANUAL_DEVICE, WATCHDOG_DEVICE, SELF_FENCING_DEVICE, NEW_BOOT_DEVICE})
 
 
 class FencingRecordFile:

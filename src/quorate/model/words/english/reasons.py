@@ -140,6 +140,12 @@ SENTENCES: Mapping[str, str] = {
     "agent-alive": "the agent could not be ended",
     "said-code": "{why} (exit code {code})",  # the agent's message, with its exit code
     "no-device-for": "no fencing device can fence {node}",
+    "no-reset-stopped": "{node} is not in the cluster, so it cannot be ordered to reset. It already counts as stopped. "
+    "If it must be off, power it off by hand",
+    "no-reset-absent": "{node} is not in the cluster, and its watchdog may not have reset it. "
+    "Power it off by hand, then run `crm node clearstate {node}`",
+    "no-reset-member": "the watchdog of {node} is not in force, for example because of maintenance mode. "
+    "Remove the cause that `crm status` shows, or reset the node by hand",
     "device-gone": "{device}: cannot be counted on any more",  # the device is no longer usable
     "unfencing-needs-metadata": "{device} cannot unfence without the metadata of its agent: {error}",
     "unfencing-on-target": "{device} can unfence {node} only on {node} itself, which must be online",
