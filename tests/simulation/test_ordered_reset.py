@@ -6,8 +6,7 @@ import pytest
 
 from quorate.analysis.shell import run_crm
 from quorate.core.fencing import Fencer, execution
-from quorate.model.ids import SECOND
-from quorate.model.state.fencings import SELF_FENCING_DEVICE
+from quorate.model.ids import SECOND, SELF_FENCING_DEVICE
 from quorate.model.words.reports import format_report
 from tests.simulation.regressions import assert_catches
 from tests.simulation.watchdog_cluster import LOCK, WatchdogCluster

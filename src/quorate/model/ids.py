@@ -17,6 +17,10 @@ WallSeconds = NewType("WallSeconds", int)
 MILLISECOND = 1_000_000
 SECOND = 1_000_000_000
 
+# The device name that is recorded when the cluster waited for the node to self-fence. The node is then known to have
+# stopped its services, but not to be off.
+SELF_FENCING_DEVICE = "(lapse)"
+
 
 class ViewId(msgspec.Struct, frozen=True, array_like=True, order=True):
     """The ID of a view (one agreed membership). It grows at every node, and one ID never stands for two member lists."""

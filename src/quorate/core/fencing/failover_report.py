@@ -20,8 +20,7 @@ from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.fencing.configuration import started_resources
-from quorate.model.ids import SECOND
-from quorate.model.state.fencings import SELF_FENCING_DEVICE
+from quorate.model.ids import SECOND, SELF_FENCING_DEVICE
 
 FAILOVER_TIMER = "fencing-takeover:"
 # Counted from power-off. After it, the report is sent and lists the resources that are missing.

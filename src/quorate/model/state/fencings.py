@@ -16,9 +16,6 @@ from quorate.model.decoding import decoded
 FILE_NAME = "fencing-tried"
 NODES_MAX = 256
 MANUAL_DEVICE = "manual"  # the device name for a fencing that an operator confirmed
-# The device name that is recorded when the cluster waited for the node to self-fence. The node is then known to have
-# stopped its services, but not to be off.
-SELF_FENCING_DEVICE = "(lapse)"
 # The device name that is recorded when a node obeyed an order to reset, and is back already. Under the name of a wait,
 # the result would make nodes of every release record that the promise of the new boot has expired.
 NEW_BOOT_DEVICE = "self-reset"

@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from quorate.model.escaping import escape_one_line
+from quorate.model.ids import SELF_FENCING_DEVICE
 from quorate.model.sentences import LocalizedText
-from quorate.model.state.fencings import SELF_FENCING_DEVICE
 from quorate.model.words import in_words
 from quorate.model.words.english.reports import SENTENCES
 
@@ -22,7 +22,9 @@ def format_report(code: str, fields: Mapping[str, LocalizedText], *, with_unused
     An empty field counts as absent when a template is chosen, unless no template fits otherwise. If
     `with_unused_fields` is set, the fields that the template does not use are appended.
     """
-    texts = {name: in_words(value).replace(SELF_FENCING_DEVICE, "self-fencing") for name, value in fields.items()}
+    texts = {name: in_words(value) for name, value in fields.items()}
+    for name in texts.keys() & {"device", "devices"}:
+        texts[name] = texts[name].replace(SELF_FENCING_DEVICE, "self-fencing")
     non_empty_texts = {name: value for name, value in texts.items() if value}
     for candidate_fields in (non_empty_texts, texts):
         for template in SENTENCES.get(code, ()):

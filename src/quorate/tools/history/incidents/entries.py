@@ -22,11 +22,10 @@ from quorate.model.addresses.trouble_messages import format_trouble
 from quorate.model.cib import CibError
 from quorate.model.cib.document import parse_fragment
 from quorate.model.cib.status import COMPLETE, TIMEOUT, effective_rc, is_failed_result
-from quorate.model.ids import MILLISECOND
+from quorate.model.ids import MILLISECOND, SELF_FENCING_DEVICE
 from quorate.model.masked_urls import mask_urls
 from quorate.model.options import CLUSTER_OPTIONS_BY_NAME
 from quorate.model.sentences import LocalizedText, say
-from quorate.model.state.fencings import SELF_FENCING_DEVICE
 from quorate.model.words import in_words, message_or_fallback
 from quorate.tools.monitor.formatting import RC_TEXT, result_message
 
