@@ -54,9 +54,9 @@ from quorate.model.cib.private import (
 from quorate.model.cib.remotes import mark_disconnected, remote_names
 from quorate.model.cib.shutdown_locks import keeping_locks, release_locks, update_lock
 from quorate.model.entries import Position
+from quorate.model.ids import SELF_FENCING_DEVICE as SELF_FENCING_DEVICE
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings.agreed import is_configured_node
-from quorate.model.state.fencings import SELF_FENCING_DEVICE as SELF_FENCING_DEVICE
 from quorate.model.values import expand_score
 from quorate.model.words import in_words
 
