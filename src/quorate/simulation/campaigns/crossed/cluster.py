@@ -150,4 +150,5 @@ class CrossedCluster(SimulatedCluster):
         code, output = self._shell(self, node, arguments)
         if code:
             self.world.note("admin", f"it ends with {code}: {output.strip()[:200]}")
-        return code == 0
+        # As in Pacemaker, a move to the node that has the service is refused. That is no failure of the cluster.
+        return code == 0 or "is already active on" in output
