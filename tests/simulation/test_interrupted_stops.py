@@ -4,6 +4,8 @@ from unittest import mock
 
 from quorate.core.manager.departure import NodeDeparture
 from quorate.model.ids import SECOND
+from quorate.simulation.faults.nodes import KillEngine
+from tests.simulation.crossed_cluster import form_cluster
 from tests.simulation.regressions import assert_catches
 from tests.simulation.watchdog_cluster import WatchdogCluster
 
@@ -52,3 +54,15 @@ def test_a_restarted_manager_that_gets_no_view_leaves_alone():
     assert not node.has_departed
     site.wait(2)
     assert node.has_departed
+
+
+def test_a_stop_waits_for_an_engine_that_is_restarting():
+    def scenario():
+        cluster = form_cluster("primitive", "device", "three")
+        KillEngine(node="n3").inject(cluster)
+        cluster.wait(SECOND // 100)
+        cluster.nodes["n3"].ask_to_stop()
+        cluster.wait(20 * SECOND)
+        assert cluster.nodes["n3"].has_departed, "it was fenced"
+
+    assert_catches(mock.patch.object(NodeDeparture, "_is_rejoining", lambda _: False), scenario, "fence")

@@ -39,7 +39,7 @@ from .restart_facts import RestartFacts
 
 DEPARTURE_TIMER = "node-departure"
 REJOIN_TIMER = "node-departure-rejoin"
-REJOIN_WAIT_NS = 5 * SECOND  # how long a restarted manager that is asked to stop waits for its first view
+REJOIN_WAIT_NS = 5 * SECOND  # how long a stop waits for a view after a restart of the manager or the engine
 
 
 class NodeDeparture(ManagerPart):
@@ -58,8 +58,7 @@ class NodeDeparture(ManagerPart):
     )
     TIMERS = (DEPARTURE_TIMER, CONSENT_TIMER, REJOIN_TIMER)
 
-    # These defaults are for recordings of earlier releases.
-    _expects_first_view = _awaits_rejoin = False
+    _awaits_rejoin = False  # This default is for recordings of earlier releases.
 
     def __init__(
         self,
@@ -86,8 +85,7 @@ class NodeDeparture(ManagerPart):
         self._awaits_release = False  # the shutdown request waits for the release from the promise
         self._is_let_go = False  # the DC has let this node go in this view
         self._has_reported_wait = False
-        self._expects_first_view = True
-        self._awaits_rejoin = False  # the stop waits for this manager's first view
+        self._awaits_rejoin = False  # the stop waits for the next view
         self._signal: entries.StopSignal | None = None  # the signal that asked for the stop
         # `is_stop_requested`: this manager was asked to stop. `has_left`: it was let go and has left.
         self.is_stop_requested = self.has_left = False
@@ -99,7 +97,7 @@ class NodeDeparture(ManagerPart):
             case ev.EntryApplied() | ev.EntryLost():
                 self._on_log_event(event, moment.now)
             case group.ViewChanged() | group.EngineDied():
-                self._is_let_go = self._expects_first_view = False
+                self._is_let_go = False
                 self._consent.forget_view()
             case ev.LeaveGranted():
                 self._on_leave_granted(moment.now)
@@ -145,8 +143,8 @@ class NodeDeparture(ManagerPart):
             self._begin_shutdown(now)
 
     def _is_rejoining(self) -> bool:
-        """Return whether an earlier manager of this boot had a view, and this one has had none yet."""
-        return self._expects_first_view and self._cluster.log.view is None and any(self._arbitration_inputs.ring_id)
+        """Return whether this node had a view before its manager or engine was restarted, and has no new one yet."""
+        return self._cluster.log.view is None and any(self._arbitration_inputs.ring_id)
 
     def _begin_shutdown(self, now: int) -> None:
         self._awaits_rejoin = False

@@ -6,6 +6,7 @@ from typing import Any
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.manager.departure import REJOIN_TIMER
 from quorate.core.quorum.conditions import Presence
 from quorate.model.engine import group
 from quorate.model.graph import Graph
@@ -94,6 +95,7 @@ def test_a_node_that_has_left_is_not_relied_on_to_self_fence_when_it_starts_agai
     nodes.views((1,), (2,))
     nodes.give("n1", ev.FromEngine(event=group.EngineDied(cause="stopped")))
     nodes.give("n1", ev.StopRequested())
+    nodes.give("n1", ev.TimerFired(name=REJOIN_TIMER))
     facts = [effect.data for effect in nodes.effects["n1"] if isinstance(effect, fx.SaveRestartFacts)][-1]
     assert any(isinstance(effect, fx.StopNode) and effect.mode == "left" for effect in nodes.effects["n1"])
     nodes.boot("n1", "b-n1", incarnation=8, facts=facts)
