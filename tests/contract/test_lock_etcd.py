@@ -5,7 +5,6 @@ from __future__ import annotations
 import http.server
 import shutil
 import socket
-import subprocess
 import threading
 import time
 import urllib.error
@@ -20,8 +19,9 @@ from quorate.arbiter_servers.lock_service.etcd_store import EtcdStore
 from quorate.arbiter_servers.lock_service.store import Doubt, StoreContents, StoreError, WriteBatch
 from quorate.core.locks import Lock
 from tests.ports import free_port
-from tests.waiting import PATIENCE_SECONDS, until
+from tests.waiting import PATIENCE_SECONDS
 
+from .etcd_process import EtcdProcess
 from .lock_history import double_belief, first_impossible
 from .lock_service import LockServiceProcess
 from .lock_service_helpers import record
@@ -29,28 +29,6 @@ from .lock_service_helpers import record
 pytestmark = pytest.mark.skipif(
     shutil.which("etcd") is None, reason="etcd is not installed: apt-get install etcd-server"
 )
-
-
-class EtcdProcess:
-    """A one-member etcd on the loopback interface."""
-
-    def __init__(self, directory: Path) -> None:
-        self.directory = directory
-        self.data = directory / "data"
-        self.url, self._peer = (f"http://127.0.0.1:{free_port()}" for _ in range(2))
-
-    def start(self) -> None:
-        """Start etcd, and wait until it answers."""
-        argv = ["etcd", "--name", "one", "--data-dir", str(self.data), "--listen-client-urls", self.url]
-        argv += ["--advertise-client-urls", self.url, "--listen-peer-urls", self._peer]
-        argv += ["--initial-advertise-peer-urls", self._peer, "--initial-cluster", f"one={self._peer}"]
-        with open(self.directory / "log", "ab") as log:
-            self._process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        until(lambda: _answers(self.url), lambda: (self.directory / "log").read_text()[-2000:], pause=0.1)
-
-    def stop(self) -> None:
-        self._process.kill()
-        self._process.wait()
 
 
 @pytest.fixture(scope="module")
@@ -64,17 +42,6 @@ def process(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProcess]:
 @pytest.fixture
 def etcd(process: EtcdProcess) -> str:
     return process.url
-
-
-def _answers(url: str) -> bool:
-    store = EtcdStore(EtcdConfig(endpoints=(url,), prefix="/probe"))
-    try:
-        store.load()
-    except StoreError:
-        return False
-    finally:
-        store.close()
-    return True
 
 
 def contents(url: str, prefix: str, run: Path | None = None) -> StoreContents:

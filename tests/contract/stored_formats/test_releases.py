@@ -21,8 +21,8 @@ from quorate.core import events as ev
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.model.entries import Position
 from quorate.model.ids import SECOND
+from tests.contract.etcd_process import EtcdProcess
 from tests.contract.late_imports_helpers import modules_of
-from tests.contract.test_lock_etcd import EtcdProcess
 
 from . import samples
 
