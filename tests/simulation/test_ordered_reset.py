@@ -75,3 +75,22 @@ def test_the_log_calls_the_wait_self_fencing():
     site.crm("-F node fence n1")
     assert any("device self-fencing" in line for line in log)
     assert not any(SELF_FENCING_DEVICE in line for line in log)
+
+
+@pytest.mark.parametrize(("action", "resets"), [("reboot", ["n1"]), ("off", [])])
+def test_a_broken_service_does_not_keep_the_last_node_down(action, resets):
+    site = WatchdogCluster(2, settings=LOCK, options={"stonith-action": action})
+    site.nodes["n2"].power_off()
+    site.wait(15)
+    site.cluster.agents.failing_actions |= {("n1", "web", "start"), ("n1", "web", "stop")}
+    site.crm("-F configure primitive web ocf:simulated:Service", "n1")
+    site.wait(70)
+    assert (site.reset, site.owners("db")) == (resets, ["n1"])
+
+
+def test_an_order_that_ends_quorum_is_reported_as_unconfirmed():
+    site = WatchdogCluster()
+    site.nodes["n3"].ask_to_stop()
+    site.wait(3)
+    code, output = run_crm(site.cluster, "n2", "-F node fence n1")
+    assert code == 1 and "n1 was ordered to reset" in output

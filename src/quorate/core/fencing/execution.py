@@ -951,6 +951,8 @@ class FenceExecution:
                 self._fail_job(job, now, reason=say("reasons.postponed", node=job.request.target), is_obsolete=True)
             case "fenced":
                 self._fail_job(job, now, reason=say("reasons.stays-fenced", node=job.request.target))
+            case "no-right" if _awaits_ordered_reset(job, state):
+                self._fail_job(job, now, reason=say("reasons.reset-unconfirmed", node=job.request.target))
             case "no-right":
                 self._fail_job(job, now, reason=say("reasons.right-lost"))
             case _:

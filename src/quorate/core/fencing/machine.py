@@ -126,6 +126,8 @@ class Fencer(ManagerPart):
     )
     TIMERS = ("fencing-",)
 
+    _has_met_a_peer = False
+
     def __init__(self, node: str, *, token_ms: int = 1_000) -> None:
         self.node = node
         self.token_ms = token_ms
@@ -302,6 +304,8 @@ class Fencer(ManagerPart):
 
     def _on_situation(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> None:
         self._situation = situation
+        if situation.online[1:]:
+            self._has_met_a_peer = True
         self._incarnation = situation.incarnation
         self._effects += self._execution.on_situation(situation, now, state)
         if not situation.synced:
@@ -796,11 +800,13 @@ class Fencer(ManagerPart):
     ) -> bool:
         """Return whether this node is the target, has its watchdog as a device, and is the only member.
 
-        Such a request is never confirmed. Any other node waits for the promise, as after a crash.
+        Such a request is never confirmed. Any other node waits for the promise, as after a crash. The cluster
+        orders it only once, because a boot forgets the failure, and another reset would stop the healthy services too.
         """
         members = [name for name, record in state.nodes.items() if record.id and is_present(record.presence)]
         return (
             due_request.action != "on"
+            and (due_request.by_operator or (due_request.action == "reboot" and self._has_met_a_peer))
             and members == [due_request.target] == [self.node]
             and any(device.self_fence_wait_ms for level in levels for device in level.devices)
         )

@@ -139,6 +139,7 @@ SENTENCES: Mapping[str, str] = {
     "member-again": "{node} 又成为成员，没有对它执行操作",
     "replanned": "配置已更改，因此重新规划隔离",
     "postponed": "对 {node} 的接管已推迟",
+    "reset-unconfirmed": "已命令 {node} 重启，但此分区失去了法定票数，无法确认结果",
     "right-lost": "此分区失去了隔离的权利",
     "time-used": "允许的时间已用完",
     "executor-gone": "应执行隔离的 {node} 已失联",

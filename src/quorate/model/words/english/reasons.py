@@ -161,6 +161,7 @@ SENTENCES: Mapping[str, str] = {
     "member-again": "{node} is a member again and was not touched",
     "replanned": "the configuration has changed, so the fencing is planned again",
     "postponed": "the takeover from {node} is postponed",
+    "reset-unconfirmed": "{node} was ordered to reset, but this partition has lost quorum and cannot confirm it",
     "right-lost": "this partition lost the right to fence",
     "time-used": "the time allowed is used up",
     "executor-gone": "{node}, which should do it, is gone",
