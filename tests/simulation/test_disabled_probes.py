@@ -4,6 +4,7 @@ from unittest import mock
 
 import pytest
 
+from quorate.core.replication import establish, sought
 from quorate.core.scheduler.actions import probes
 from quorate.model.cib.status import find_history
 from quorate.model.ids import SECOND
@@ -50,3 +51,33 @@ def test_a_node_where_the_agent_never_worked_is_left_alone():
     assert cluster.crm("resource cleanup")
     cluster.wait(3 * SECOND)
     assert find_history(cluster.nodes[node].manager.state.cib, node, "one") is None
+
+
+def test_it_is_found_although_no_manager_has_kept_its_history():
+    def scenario():
+        cluster = form_cluster("primitive", "device")
+        (owner,) = cluster.owners("one")
+        assert cluster.crm(f"configure location here one resource-discovery=never 10: {owner}")
+        (other,) = cluster.nodes.keys() - {owner}
+        assert cluster.crm(f"configure location there one 90: {other}")
+        for node in cluster.nodes.values():
+            node.kill_manager()
+        cluster.wait(8 * SECOND)
+        assert cluster.owners("one") == [owner]
+
+    assert_catches(mock.patch.object(establish, "seek_unrecorded_services", lambda *_: None), scenario, "two-owners")
+
+
+def test_a_ban_and_a_cleanup_end_the_search_where_the_agent_has_broken():
+    def scenario():
+        cluster = form_cluster("primitive", "stonith-disabled")
+        (owner,) = cluster.owners("one")
+        ActionsFail(node=owner, resource="one", operations=("monitor", "stop")).inject(cluster)
+        assert cluster.crm(f"configure location never one resource-discovery=never -inf: {owner}")
+        cluster.wait(3 * SECOND)
+        del cluster.nodes[owner].machine.services["one"]
+        assert cluster.crm("resource cleanup") and cluster.crm("resource refresh")
+        cluster.wait(3 * SECOND)
+        assert cluster.owners("one"), "still blocked"
+
+    assert_catches(mock.patch.object(sought, "mark_dismissed", lambda _: None), scenario, "still blocked")

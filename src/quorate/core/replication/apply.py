@@ -137,9 +137,11 @@ def _dispatch(state: ReplicatedState, entry: entries.Entry, rules: ApplyContext)
             version_before = state.cib.version
             has_locks = rules.version >= entries.SHUTDOWN_LOCKS
             _increment_if_changed(state, has_locks and release_locks(state.cib, entry))
+            dismissed = sought.find_dismissed_histories(state.cib, entry) if rules.version >= entries.WATCHDOGS else []
             with keeping_locks(state.cib, entry.node, is_enabled=has_locks):
                 for cleanup in _split_cleanup_for_absent_nodes(state, entry, rules):
                     _increment_if_changed(state, clear_history(state.cib, cleanup))
+            sought.mark_dismissed(dismissed)
             probe_unconfirmed_arrivals(state.cib)
             _forget_monitors(state, entry)
             state.record_request_outcome(entry.request_id, RC_OK, "")

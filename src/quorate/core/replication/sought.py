@@ -7,11 +7,30 @@ holds if the record of a refused promote, demote or reload replaces that of the 
 
 from __future__ import annotations
 
-from quorate.model.cib import Cib, status
-from quorate.model.cib.holdings import is_stop_of_never_started
-from quorate.model.cib.status_marks import STILL_SOUGHT_ATTRIBUTE, is_awaiting_probe
-from quorate.model.entries import ActionRequest, ActionResult
+from collections.abc import Iterable
 
+from lxml import etree
+
+from quorate.model.cib import Cib, status
+from quorate.model.cib.clearing import affected_elements
+from quorate.model.cib.document import Element
+from quorate.model.cib.holdings import (
+    is_probe_that_found_active,
+    is_stop_of_never_started,
+    newest_record,
+    numeric_attribute,
+)
+from quorate.model.cib.resolved import resolved
+from quorate.model.cib.status_marks import (
+    DISMISSED,
+    SOUGHT_ATTRIBUTE,
+    STILL_SOUGHT_ATTRIBUTE,
+    is_awaiting_probe,
+    mark_awaiting_probe,
+)
+from quorate.model.entries import ActionRequest, ActionResult, HistoryCleared
+
+from .notices import base_resource_id
 from .unseen import is_definite_result
 
 _OPERATIONS_AFTER_START = ("promote", "demote", "reload", "reload-agent")
@@ -53,3 +72,40 @@ def _shows_state(result: ActionResult) -> bool:
         return is_definite_result(result)
     is_expected = result.status == status.COMPLETE and not status.is_failed_result(result.rc, result.status, result.key)
     return is_expected and result.operation != "notify"
+
+
+def seek_unrecorded_services(cib: Cib, node: str, active_resources: Iterable[str]) -> None:
+    """Mark the services that a new manager has inherited, if no member has kept their history."""
+    for name in active_resources:
+        resource = (
+            None if status.find_history(cib, node, name) is not None else resolved(cib).find(base_resource_id(name))
+        )
+        if resource is not None and not resource.is_fence_device and not resource.is_remote_connection:
+            agent = {key: value for key in ("type", "class", "provider") if (value := resource.agent_xml.get(key))}
+            mark_awaiting_probe(status.put_history(cib, node, etree.Element("lrm_resource", {"id": name, **agent})))
+
+
+def find_dismissed_histories(cib: Cib, cleanup: HistoryCleared) -> list[Element]:
+    """Return the histories whose failed probe or stop an administrator clears. Call this before they are cleared."""
+    is_by_administrator = cleanup.request_id and not cleanup.exact  # The cluster names exact ids, or no request.
+    return [
+        history
+        for history in (affected_elements(cib, cleanup) if is_by_administrator else ())
+        if history.get(SOUGHT_ATTRIBUTE) == DISMISSED or _ends_without_answer(history)
+    ]
+
+
+def mark_dismissed(histories: Iterable[Element]) -> None:
+    """Let `resource-discovery=never` apply again. That is the way out if the agent no longer works on the node."""
+    for history in filter(is_awaiting_probe, histories):
+        history.set(SOUGHT_ATTRIBUTE, DISMISSED)
+
+
+def _ends_without_answer(history: Element) -> bool:
+    record = newest_record(history)
+    return (
+        record is not None
+        and (record.get("operation"), record.get("interval", "0")) in (("stop", "0"), ("monitor", "0"))
+        and not is_probe_that_found_active(record)
+        and all(numeric_attribute(operation, "op-status") != status.PENDING for operation in history)
+    )

@@ -75,6 +75,7 @@ def is_running_elsewhere(history: Element) -> bool:
 # (`core/scheduler/actions/probes`).
 
 SOUGHT_ATTRIBUTE = "sought"  # An attribute of an `lrm_resource`: it may run there, and nothing else is known.
+DISMISSED = "dismissed"  # Its value if an administrator has cleaned up a failed probe or stop there. Else it is "true".
 # An attribute of the records of a sought resource, until an agent shows its state (`core/replication/sought`).
 STILL_SOUGHT_ATTRIBUTE = "still-sought"
 _IDENTITY_ATTRIBUTES = frozenset({"id", "class", "provider", "type", "container"})

@@ -15,7 +15,7 @@ from __future__ import annotations
 from quorate.model.sentences import say
 from quorate.model.values import INFINITY, add_scores
 
-from ..working_set import MultipleActive, Node, OnFail, Requires, Resource, ResourceVariant, Role, WorkingSet
+from ..working_set import Discovery, MultipleActive, Node, OnFail, Requires, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.reasons import Cause, Reason
 from .fencing import fence_node
 from .nodes import is_guest_being_probed
@@ -291,4 +291,6 @@ def is_refreshed_on(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
     if rsc.children:
         return any(is_refreshed_on(ws, child, node) for child in rsc.children)
     name = rsc.history_id if rsc.top.unique else rsc.history_id.partition(":")[0]
+    if (node.index, name) in ws.stage_cache.get("dismissed", ()) and rsc.discovery.get(node.index) is Discovery.NEVER:
+        return False  # The administrator has cleaned up a failed probe or stop, and says that it cannot be there.
     return (node.index, name) in ws.stage_cache["doubted"]

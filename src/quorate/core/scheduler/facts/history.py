@@ -172,6 +172,8 @@ def _unpack_resource_history(
         # probe for that reason.
         if status_marks.is_awaiting_probe(element):
             ws.stage_cache.setdefault("doubted", set()).add((node.index, identifier))
+            if element.get(status_marks.SOUGHT_ATTRIBUTE) == status_marks.DISMISSED:
+                ws.stage_cache.setdefault("dismissed", set()).add((node.index, identifier))
             request_removed_probe(ws, node, element)
             # "holding" nodes left the cluster while resources were running there
             if node.index in ws.stage_cache.get("holding", ()):
