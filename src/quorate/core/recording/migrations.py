@@ -34,7 +34,7 @@ REMOVED_ATTRIBUTES: dict[str, tuple[str, ...]] = {
     "arbiter-line": ("renewals_due", "renewals_until"),
     "arbitration-inputs": ("_effective_token", "_stop_at", "_stop_ms", "keepless_since", "unmoved"),
     "boot-facts": ("keepless_since", "quorum"),
-    "departure": ("_leave_deadline",),
+    "departure": ("_expects_first_view", "_leave_deadline"),
     "fencer": ("_measurements", "_metadata_asked", "_metadata_requested", "_races"),
     "promise-records": ("_leaving_members",),
     "situation": ("unrivalled",),

@@ -297,7 +297,7 @@ def probes_not_awaited() -> list[Any]:
     """Let new transitions and their stops proceed without waiting for probes."""
     return [
         mock.patch.object(Transition, "has_probes", False),
-        mock.patch.object(probe_orders, "_order_refresh_probes", lambda ws, doubted: None),
+        mock.patch.object(probe_orders, "_order_refresh_probes", lambda ws: None),
     ]
 
 
