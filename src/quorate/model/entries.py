@@ -98,8 +98,9 @@ FABRIC_FENCES = 14  # A node that keeps running refutes no fabric device, whatev
 CONFIGURED_TURNS = 15  # The turns of a fence race follow from the configuration, and each covers a whole topology.
 # A failed probe does not make a sought resource count as never started.
 WATCHDOGS = 16  # A leaving node stays until the members that self-fence can do without its vote.
+PATIENCE = 17  # Waits no longer grow with multiples of the token, and a member may lack a usable state disk.
 # The newest rule version that this release supports. Each shared setting has a rule version too.
-RULES = max(WATCHDOGS, *(key.rules for key in SHARED_KEYS.values()))
+RULES = max(PATIENCE, *(key.rules for key in SHARED_KEYS.values()))
 
 
 class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
