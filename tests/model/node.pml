@@ -27,10 +27,10 @@ hidden byte no_confirmation, no_present_view, no_settled_first, no_trusted, no_m
 hidden byte no_retry, no_retry_holder, no_retry_bound, no_retry_one_arbiter, no_adopted_trust, no_table_before_trust;
 hidden byte no_holder_after_release, no_acquire_in_turn, no_renew_in_turn;
 hidden byte no_unsettle, no_every_token, no_own_token, no_wait_restart, no_short_gap, no_token_check, no_idle_release;
-hidden byte no_bound_target, no_bound_to_end, no_end_of_renewals;
+hidden byte no_bound_target, no_bound_to_end, no_end_of_renewals, no_all_silent, no_migration_ends_silence, no_arm_when_fresh;
 /* What may happen in a case, and what is checked besides "no two owners". */
 hidden byte promises, move, interruptions, fencing, leave, release, long_lease, watchdog_pauses, clock_pauses;
-hidden byte bounded, liveness, no_self_fencing, hurry, migration, orders;
+hidden byte bounded, liveness, no_self_fencing, hurry, migration, orders, silence;
 /* The violations. Each has a variable so that Spin's output names it. */
 hidden byte two_owners, overlap_too_long, no_failover, endless_fencing, locked_out, needless_wait;
 hidden byte k, m, round, ok;
@@ -75,11 +75,14 @@ inline read_case() {
     no_adopted_trust = WITHOUT("adopted-trust"); no_table_before_trust = WITHOUT("table-before-trust");
     no_holder_after_release = WITHOUT("holder-after-release");
     no_bound_target = WITHOUT("bound-target"); no_bound_to_end = WITHOUT("bound-to-end"); no_end_of_renewals = WITHOUT("end-of-renewals");
+    no_all_silent = WITHOUT("all-silent"); no_migration_ends_silence = WITHOUT("migration-ends-silence");
+    no_arm_when_fresh = WITHOUT("arm-when-fresh");
 
     promises = WITH("promises"); move = WITH("move"); interruptions = WITH("interruptions"); fencing = WITH("fencing");
     leave = WITH("leave"); release = WITH("release"); long_lease = WITH("long-lease"); watchdog_pauses = WITH("watchdog-pauses");
     clock_pauses = WITH("clock-pauses"); bounded = WITH("bounded"); liveness = WITH("liveness");
     no_self_fencing = WITH("no-self-fencing"); hurry = WITH("hurry"); migration = WITH("migration"); orders = WITH("orders");
+    silence = WITH("silence");
   }
 }
 
@@ -114,12 +117,14 @@ inline tick_overlap() {
 #define STEPS_OF_ANY_NODE(i) \
   :: d_step { up[i] -> printf("n%d loses power\n", i + 1); crash(i) } \
   :: d_step { !up[i] -> up[i] = 1; printf("n%d boots\n", i + 1) } \
-  :: d_step { ACTIVE(i) && service[i] && !(i == 0 && unaware) -> service[i] = 0; overdue[i] = 0; overlap = 0; printf("n%d has stopped the service\n", i + 1) } \
+  :: d_step { ACTIVE(i) && service[i] && !(i == 0 && unaware) -> \
+       service[i] = 0; overdue[i] = (BOUND(i) -> overdue[i] : 0); overlap = 0; printf("n%d has stopped the service\n", i + 1) } \
   :: d_step { ACTIVE(i) && service[i] == ORDERED -> service[i] = RUNNING; printf("n%d executes its start late\n", i + 1); check_owners() }
 
 /* The including file defines RECORDED: a majority of the votes has recorded n1's latest promise. */
 #define STEPS_OF_N1 \
-  :: d_step { promises && ACTIVE(0) && armed > SHORT -> armed--; printf("n1 arms promise %d\n", armed) } \
+  :: d_step { promises && ACTIVE(0) && armed > SHORT && (!silence || fresh[0] || !BOUND(0) || no_arm_when_fresh) -> \
+       armed--; printf("n1 arms promise %d\n", armed) } \
   :: d_step { ACTIVE(0) && armed < table[0] && (no_acknowledgement || RECORDED) -> armed = table[0]; printf("n1 loosens to %d\n", armed) } \
   :: d_step { no_own_promise && ACTIVE(1) && table[1] != SHORT -> table[1] = SHORT; printf("n2 writes a promise for n1\n") } \
   :: d_step { no_arm_at_boot && !up[0] -> up[0] = 1; armed = NONE; printf("n1 boots without its watchdog\n") } \

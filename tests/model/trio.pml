@@ -11,6 +11,7 @@ byte settled[3];       /* the nodes that this one regards as off */
 byte marked;           /* the nodes that have on disk that this boot of n1 was regarded as off */
 bit  migrating;        /* n2 is sending the service to this boot of n1 */
 byte ordered;          /* 0, or 1 + the ticks since n1 was ordered to reset. To obey is a crash, and may never happen. */
+byte silent[3];        /* ticks since each node last heard n1 in a common view, or since it booted */
 hidden byte rank[3], heard;
 
 #define MEMBER(i) ((members & (1 << (i))) && ACTIVE(i))
@@ -24,7 +25,7 @@ hidden byte rank[3], heard;
 #define SERVED ((formed & 1) && service[0] || (formed & 2) && service[1] || (formed & 4) && service[2])
 
 inline crash(i) {
-  power_off(i); settled[i] = 0; members = members & ~(1 << i);
+  power_off(i); settled[i] = 0; silent[i] = 0; members = members & ~(1 << i);
   migrating = migrating && i == 2; ordered = (i == 0 -> 0 : ordered);
   marked = (i == 0 -> 0 : marked & ~(no_mark_on_disk << i))
 }
@@ -33,6 +34,7 @@ inline tick() {
   printf("-- tick\n"); tick_overlap();
   if :: formed != 7 && waited < T(formed == 6) -> waited++ :: else fi;   /* Only n1 can have promised LONG. */
   if :: ordered && ordered <= T(LONG) -> ordered++ :: else fi;
+  for (k : 1 .. 2) { if :: silence && up[k] && silent[k] < T(LONG) -> silent[k]++ :: else fi }
   for (k : 0 .. 2) { tick_node(k) }
   skip
 }
@@ -78,10 +80,13 @@ inline clear() { for (k : 0 .. 2) { crash(k); table[k] = 0; serial[k] = 0 } form
   :: d_step { MAY_ANNOUNCE(p) -> table[0] = p; serial[0] = 3; rerank(); printf("n1 stores promise %d with its next serial\n", p) }
 
 #define NODE(i) STEPS_OF_ANY_NODE(i) \
-  :: d_step { ACTIVE(i) && (MEMBER(i) || no_deaf) && (MEMBER((i + 1) % 3) || MEMBER((i + 2) % 3)) && fresh[i] < F -> \
+  :: d_step { ACTIVE(i) && (MEMBER(i) || no_deaf) && (MEMBER((i + 1) % 3) || MEMBER((i + 2) % 3)) && fresh[i] < F && (i || !silence) -> \
        fresh[i] = F; overdue[i] = 0; printf("n%d is renewed\n", i + 1) } \
   :: d_step { MEMBER(0) && MEMBER(i) && serial[i] < serial[0] -> merge_tables((1 | (1 << i))) } \
   :: d_step { INTACT && MEMBER(i) && fresh[i] && NOBODY_LOST && !SERVED -> start(i) }
+
+/* With "silence", it matters which node renews n1. */
+#define HEAR(i) :: d_step { silence && MEMBER(0) && MEMBER(i) -> fresh[0] = F; overdue[0] = 0; silent[i] = 0; printf("n%d renews n1\n", i + 1) }
 
 #define VIEW(s) :: d_step { ALL_ACTIVE(s) -> form_view(s) }
 
@@ -101,9 +106,13 @@ active proctype cluster() {
   VIEW(3) VIEW(5) VIEW(6) VIEW(7)
   :: d_step { paused != 2 -> tick() }
   :: d_step { INTACT && !NOBODY_LOST && SELF_FENCED(DC, ABSENT, waited) -> settle() }
+  HEAR(1) HEAR(2)
+  :: d_step { silence && formed == 6 && INTACT && !NOBODY_LOST && SELF_FENCED(1, 0, silent[1]) &&
+       (no_all_silent || SELF_FENCED(1, 0, silent[2])) -> settle() }
   :: d_step { fencing && INTACT && !NOBODY_LOST -> m = ABSENT; printf("n%d is fenced\n", m + 1); crash(m); settle() }
   :: d_step { migration && INTACT && MEMBER(0) && MEMBER(1) && service[1] == RUNNING && !migrating ->
-       migrating = 1; announced = !no_bound_target; printf("n2 begins a migration to n1\n") }
+       migrating = 1; silent[1] = (no_migration_ends_silence -> silent[1] : 0);
+       announced = !no_bound_target; printf("n2 begins a migration to n1\n") }
   :: d_step { migrating && service[1] == RUNNING ->
        migrating = 0; service[1] = 0; overdue[1] = 0; service[0] = RUNNING; unaware = 1; printf("the service arrives on n1\n") }
   :: d_step { migrating -> migrating = 0; printf("the migration fails\n") }

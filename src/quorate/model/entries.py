@@ -595,6 +595,16 @@ class LeaveConsented(msgspec.Struct, frozen=True, kw_only=True, tag="leave-conse
     index: int
 
 
+class SilenceStated(msgspec.Struct, frozen=True, kw_only=True, tag="silence"):
+    """A member says for how long it has not heard each node outside the view, by node id.
+
+    It is sent only if all members support the rule version `PATIENCE`.
+    """
+
+    node_id: int
+    silences_ms: tuple[tuple[int, int], ...]
+
+
 class IdleWaitRequested(msgspec.Struct, frozen=True, kw_only=True, tag="idle"):
     """A client waits until the cluster is idle. This entry changes nothing.
 
@@ -633,6 +643,7 @@ Entry = Union[
     PromisesStored,
     LineageOpened,
     LeaveConsented,
+    SilenceStated,
 ]
 ENTRY_TYPES = (
     Change,
@@ -655,6 +666,7 @@ ENTRY_TYPES = (
     PromisesStored,
     LineageOpened,
     LeaveConsented,
+    SilenceStated,
 )
 _VIEW_BOUND_TYPES = (
     ActionRequest,
@@ -668,6 +680,7 @@ _VIEW_BOUND_TYPES = (
     PromisesStored,
     LineageOpened,
     LeaveConsented,
+    SilenceStated,
 )
 Message = Union[
     Hello,
@@ -696,6 +709,7 @@ Message = Union[
     PromisesStored,
     LineageOpened,
     LeaveConsented,
+    SilenceStated,
 ]
 
 

@@ -111,13 +111,6 @@ def off_ms_within(longest_wait_ms: int, drift_ppm: int = DRIFT_PPM) -> int:
     return max(0, longest_wait_ms - MARGIN_MS) * 1_000_000 // (1_000_000 + drift_ppm)
 
 
-def failover_ms(off_ms: int, token_ms: int, drift_ppm: int = DRIFT_PPM) -> int:
-    """Return the time from the loss of a node until its services may start elsewhere. This excludes any wait for a
-    lease to expire.
-    """
-    return token_ms + GRANT_MS + wait_ms(off_ms, drift_ppm)
-
-
 class PromiseRecord(msgspec.Struct, frozen=True, kw_only=True):
     """The last known promise of one node."""
 

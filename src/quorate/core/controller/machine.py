@@ -341,7 +341,11 @@ class Controller(ManagerPart):
                     ABORT_AT_ONCE,
                 )
             case (
-                entries.PromiseStated() | entries.PromisesStored() | entries.LineageOpened() | entries.LeaveConsented()
+                entries.PromiseStated()
+                | entries.PromisesStored()
+                | entries.LineageOpened()
+                | entries.LeaveConsented()
+                | entries.SilenceStated()
             ):
                 pass  # bookkeeping for self-fencing and arbiters, which does not affect the schedule
             case (

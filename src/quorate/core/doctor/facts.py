@@ -22,7 +22,7 @@ from quorate.model.fencing.devices import FenceDevice
 from quorate.model.messages import protocol
 from quorate.model.messages.peer_requests import MachineProblem as MachineProblem
 from quorate.model.options import DEFAULT_CLUSTER_OPTIONS, ClusterOptions
-from quorate.model.promises import COMPATIBLE, failover_ms, has_feeder
+from quorate.model.promises import COMPATIBLE, has_feeder
 from quorate.model.settings import Settings
 from quorate.model.state.drills import DrillRecord
 from quorate.model.state.durations import DurationsByAction
@@ -134,7 +134,7 @@ def planned_promises(settings: Settings, cib: Cib, options: ClusterOptions) -> t
         protocol.NodePromise(
             node=name,
             promise=promise,
-            failover_ms=failover_ms(promise.off_ms, timing.token_ms, timing.drift_ppm) if promise.off_ms else 0,
+            failover_ms=timing.failover_ms(promise.off_ms, is_assumed=is_assumed) if promise.off_ms else 0,
             is_assumed=is_assumed,
             limit=limit_of(promise, options, timing),
         )

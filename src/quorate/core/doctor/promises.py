@@ -21,7 +21,7 @@ from quorate.model.cib import Cib, effective_option_name
 from quorate.model.cib.options import literal_option_values
 from quorate.model.messages.protocol import NodePromise
 from quorate.model.promise_summary import summarize_promises
-from quorate.model.promises import CLEAN_STOP, FAILOVER_TIME, GRANT_MS, failover_ms, off_ms_within, wait_ms
+from quorate.model.promises import CLEAN_STOP, FAILOVER_TIME, wait_ms
 from quorate.model.sentences import say
 from quorate.model.watchdog_driver import SOFTDOG, whole_seconds
 
@@ -108,7 +108,7 @@ def _failover_s(facts: DoctorFacts, off_ms: int) -> int:
         for arbiter in settings.arbiters
         if arbiter.always_holds_grant
     ]
-    return whole_seconds(failover_ms(off_ms, timing.token_ms, timing.drift_ppm) + max(leases, default=0))
+    return whole_seconds(timing.failover_ms(off_ms) + max(leases, default=0))
 
 
 def _check_unused_watchdog_wait(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
@@ -143,7 +143,7 @@ def _check_minimum_failover_time(facts: DoctorFacts, cib: Cib, promises: Sequenc
         code, name, minimum_ms = (
             "failover-time-short",
             FAILOVER_TIME,
-            failover_ms(off_ms, timing.token_ms, timing.drift_ppm),
+            timing.failover_ms(off_ms),
         )
     else:
         code, name = "watchdog-wait-short", effective_option_name(cib, "stonith-watchdog-timeout")
@@ -221,7 +221,7 @@ def _check_late_renewals(facts: DoctorFacts, promises: Sequence[NodePromise]) ->
                 location=node_promise.node,
                 remedy=say("doctor.find-gap"),
                 remedy_lines=(
-                    f"crm configure property failover-time={whole_seconds(failover_ms(3 * gap_ms, timing.token_ms, timing.drift_ppm))}s",
+                    f"crm configure property failover-time={whole_seconds(timing.failover_ms(3 * gap_ms))}s",
                 ),
             )
 
@@ -258,10 +258,8 @@ def _check_slow_failover(
     if not slow_promises or is_explicit or (has_device and not nodes_with_only_bmcs(facts, protection)):
         return
     timing = timing_of(facts.settings)
-    shortest_failover_s = whole_seconds(
-        failover_ms(times_for(facts.options, timing).automatic_off_ms, timing.token_ms, timing.drift_ppm)
-    )
-    off_ms = off_ms_within(shortest_failover_s * 1000 - timing.token_ms - GRANT_MS, timing.drift_ppm)
+    shortest_failover_s = whole_seconds(timing.failover_ms(times_for(facts.options, timing).automatic_off_ms))
+    off_ms = timing.off_ms_for(shortest_failover_s * 1000)
     if off_ms < _longest_ms(slow_promises):
         yield Finding(
             code="failover-slow",

@@ -157,6 +157,7 @@ _LOAD_NEUTRAL_ENTRIES = (  # Entries that do not change what any node runs.
     entries.PromisesStored,
     entries.LineageOpened,
     entries.LeaveConsented,
+    entries.SilenceStated,
 )
 
 

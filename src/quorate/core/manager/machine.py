@@ -71,6 +71,7 @@ from .router import receivers
 from .safety import SplitBrainGuard
 from .settings import SettingsTracker
 from .signs_of_life import SignsOfLife
+from .silences import SilenceTracker
 from .situation import OptionChangeTimer, current_situation
 from .split_risk import SplitRiskReporter
 from .updating import RollingUpdateCoordinator
@@ -124,8 +125,9 @@ class Manager:
         )
         self.own_promise = OwnPromise(cluster, self.promise_records, arbitration, self.settings)
         self.feeder_link = FeederLink(cluster, self.own_promise, arbitration, self.executor, self.settings)
+        self.silences = SilenceTracker(cluster)  # when the members last heard each absent node
         # computes the time by which a lost node must have self-fenced
-        self.watchdog_waits = WatchdogWaits(cluster, self.promise_records, arbitration)
+        self.watchdog_waits = WatchdogWaits(cluster, self.promise_records, arbitration, self.silences)
         # what the cluster is waiting for, for the status
         self.waiting_for = WaitReporter(cluster, arbitration, engine_restarts, self.fencer, signs)
         self.last_survivor = LastSurvivor(cluster, self.fencer, signs)
@@ -509,6 +511,7 @@ class Manager:
             cluster.options,
             self.arbitration_inputs.version,
             self.promise_records.version,
+            self.silences.version,
             awaits_engine,
         )
 

@@ -38,6 +38,7 @@ from .promise_records import PromiseRecords
 from .restart_facts import RestartFacts
 from .safety import SplitBrainGuard
 from .settings import SettingsTracker
+from .silences import SilenceTracker
 from .situation import OptionChangeTimer
 from .split_risk import SplitRiskReporter
 from .updating import RollingUpdateCoordinator
@@ -48,6 +49,7 @@ PARTS: Mapping[str, type[ManagerPart]] = {  # the keys are attribute names of `M
     "link_facts": EngineLinkReports,
     "requests": ClientRequestHandler,
     "arbitration_inputs": ArbitrationInputs,
+    "silences": SilenceTracker,
     "watchdog_waits": WatchdogWaits,
     "promise_records": PromiseRecords,
     "own_promise": OwnPromise,  # after `promise_records`, on which it depends

@@ -31,6 +31,7 @@ from quorate.model.promises import Promise, wait_ms
 from .cluster import ClusterKnowledge
 from .promise_records import PromiseRecords
 from .safety import relies_on_fencing
+from .silences import SilenceTracker
 
 
 class PromiseExpiry(msgspec.Struct, frozen=True):
@@ -48,7 +49,14 @@ class WatchdogWaits(ManagerPart):
 
     EVENTS = (group.ViewChanged,)
 
-    def __init__(self, cluster: ClusterKnowledge, promise_records: PromiseRecords, arbitration: Arbitration) -> None:
+    def __init__(
+        self,
+        cluster: ClusterKnowledge,
+        promise_records: PromiseRecords,
+        arbitration: Arbitration,
+        silences: SilenceTracker,
+    ) -> None:
+        self._silences = silences
         self._cluster = cluster
         self._promise_records = promise_records
         self._arbitration = arbitration
@@ -86,7 +94,7 @@ class WatchdogWaits(ManagerPart):
             is_enforced = promise.off_ms > 0 and (promise.has_watchdog or not cluster.options.stonith_enabled)
             if not is_enforced or lost_at is None or not blocks_failover(cluster.state.presence(lost_node.name)):
                 continue
-            if (renewed_until := self._last_possible_renewal_at(lost_node.name, promise, lost_at)) is not None:
+            if (renewed_until := self._last_possible_renewal_at(lost_node.name, promise, lost_at, now)) is not None:
                 duration_ms = wait_ms(promise.off_ms, cluster.timing.drift_ppm)
                 expiries.append(
                     PromiseExpiry(
@@ -180,7 +188,7 @@ class WatchdogWaits(ManagerPart):
         )
         return not cluster.electorate.allows_dual_quorum and check_quorum(cluster.electorate, facts)[0]
 
-    def _last_possible_renewal_at(self, node: str, promise: Promise, lost_at: int) -> int | None:
+    def _last_possible_renewal_at(self, node: str, promise: Promise, lost_at: int, now: int) -> int | None:
         """Return the last moment at which this partition can have renewed a lost node's promise, or None while it still
         renews it.
         """
@@ -188,5 +196,9 @@ class WatchdogWaits(ManagerPart):
         if view is None or node_id in view.members:
             return None
         if node_id not in view.nodes:
-            return max(lost_at, self.left_at.get(node_id, 0))
+            left_at = max(lost_at, self.left_at.get(node_id, 0))
+            record = self._cluster.promises.records.get(node)
+            if record is None or record.is_assumed:  # A release without promises does not count from renewals.
+                return left_at
+            return min(left_at, self._silences.silent_since(node_id, now))
         return max(lost_at, self.left_at.get(node_id, lost_at) + promise.grace_ms * MILLISECOND)

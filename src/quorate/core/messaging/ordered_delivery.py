@@ -93,6 +93,7 @@ class OrderedDelivery:
         self._reassembly: dict[int, tuple[int, list[bytes]]] = {}
         self.manager_incarnation = 0  # the incarnation of the local manager, or 0 if there is none
         self._answered_rounds: list[wire.ViewKey] = []  # rounds answered since the view began
+        self._beat_arrived_at: dict[int, int] = {}  # by peer, also over links that have been removed since
         self.echoed_at: dict[int, int] = {}  # by peer: when the last heartbeat that it echoed was sent (renewals.py)
         self.member_since = 0  # the counter of the view in which this node joined its current fellow members
         # The peers whose heartbeats count as proof that this node is still a member and need not self-fence
@@ -399,7 +400,11 @@ class OrderedDelivery:
                     transitional=tuple(node for node in members if node in transitional_nodes),
                 ),
                 last_contacts=tuple(
-                    (node, max((link.heard_at for link in peer.links.values()), default=0), self.echoed_at.get(node, 0))
+                    (
+                        node,
+                        max([self._beat_arrived_at.get(node, 0), *(link.heard_at for link in peer.links.values())]),
+                        self.echoed_at.get(node, 0),
+                    )
                     for node, peer in self._detector.peers.items()
                     if node not in view.nodes
                 ),
@@ -440,6 +445,7 @@ class OrderedDelivery:
             self._send_blocks(peer, self.log, packet.missing_ranges)
 
     def on_beat(self, peer: NodeId, beat: wire.Heartbeat, now: int) -> None:
+        self._beat_arrived_at[peer] = now
         if self.is_frozen or beat.view != self.view_key:
             return
         if self.sequencer is not None:

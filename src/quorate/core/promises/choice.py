@@ -20,7 +20,7 @@ from quorate.model.cib.remotes import remote_names
 from quorate.model.fencing.advice import ways_to_fence
 from quorate.model.fencing.configuration import node_attributes, read_devices
 from quorate.model.options import ClusterOptions
-from quorate.model.promises import AUTO, GRANT_MS, Promise, has_feeder, off_ms_within
+from quorate.model.promises import AUTO, Promise, has_feeder, off_ms_within
 from quorate.model.values import is_true
 
 from .times import RENEWAL_FRESH_MS_MIN, WATCHDOG_MS_MIN, PromiseTiming, SelfFenceTimes, derive_times
@@ -83,9 +83,7 @@ def desired_promise(cib: Cib, options: ClusterOptions, timing: PromiseTiming, no
         return Promise(reason=reason)
     times = times_for(options, timing)
     if isinstance(options.failover_time_ms, int):
-        # `GRANT_MS`: a standby node asks an arbiter for its grant this much later than the active node
-        off_ms = off_ms_within(options.failover_time_ms - timing.token_ms - GRANT_MS, timing.drift_ppm)
-        reason = "failover-time"
+        off_ms, reason = timing.off_ms_for(options.failover_time_ms), "failover-time"
     elif _fences_by_watchdog(options, timing):
         off_ms, reason = off_ms_within(options.watchdog_wait_ms, timing.drift_ppm), "watchdog-timeout"
     elif options.failover_time_ms == AUTO and not (options.stonith_enabled and _has_fence_device(cib)):

@@ -9,15 +9,28 @@ from __future__ import annotations
 import msgspec
 
 from quorate.model.arbiters import Arbiter, Nature
-from quorate.model.promises import DRIFT_PPM, GRANT_MS, MARGIN_MS, UNPLUGGED_MS, USUAL_WATCHDOG_MS
+from quorate.model.ids import MILLISECOND
+from quorate.model.promises import (
+    DRIFT_PPM,
+    GRANT_MS,
+    MARGIN_MS,
+    UNPLUGGED_MS,
+    USUAL_WATCHDOG_MS,
+    off_ms_within,
+    wait_ms,
+)
 from quorate.model.settings.parts import WatchdogSettings
 from quorate.model.watchdog_driver import whole_seconds
+
+from .feeding import CHECK_INTERVAL_NS
 
 RENEWAL_FRESH_MS_MIN = 2_000  # An arbiter's grant is renewed once a second, regardless of the token timeout.
 WATCHDOG_MS_MIN = 2_000  # No release has promised less time for the watchdog.
 _DEFAULT_WATCHDOG_MS = WatchdogSettings().timeout_ms
 _PING_FRESH_MS = 4_000  # With Corosync, renewals are the managers' messages, which are less punctual than heartbeats.
 _HEARTBEAT_SLACK_MS = 1_500  # An echoed heartbeat is up to half a token old. This covers lost and late ones.
+SHORT_TOKEN_MS = 1_000  # Up to this token, the wait simply counts from the view change.
+_FEED_INTERVAL_MS = CHECK_INTERVAL_NS // MILLISECOND
 
 
 class PromiseTiming(msgspec.Struct, frozen=True, kw_only=True):
@@ -44,6 +57,28 @@ class PromiseTiming(msgspec.Struct, frozen=True, kw_only=True):
             (arbiter.timeout_ms for arbiter in self.arbiters if arbiter.nature is not Nature.POSTPONE), default=0
         )
 
+    @property
+    def counts_from_silence(self) -> bool:
+        """Whether the wait for a lost node counts from its last heartbeat (`manager/silences`).
+
+        Corosync does not tell when that was, and an arbiter may renew a node that no other node hears.
+        """
+        return (
+            self.token_ms > SHORT_TOKEN_MS
+            and self.engine != "corosync"
+            and all(arbiter.nature is Nature.POSTPONE for arbiter in self.arbiters)
+        )
+
+    def failover_ms(self, off_ms: int, *, is_assumed: bool = False) -> int:
+        """Return the time from the loss of a node until its services may start elsewhere, without a wait for a lease."""
+        start_ms = 0 if self.counts_from_silence and not is_assumed else self.token_ms + GRANT_MS
+        return start_ms + wait_ms(off_ms, self.drift_ppm)
+
+    def off_ms_for(self, failover_ms: int) -> int:
+        """Return the longest promise that allows a failover within this time."""
+        start_ms = self.failover_ms(0) - wait_ms(0)
+        return off_ms_within(failover_ms - start_ms, self.drift_ppm)
+
 
 class SelfFenceTimes(msgspec.Struct, frozen=True, kw_only=True):
     """The times of one node, in milliseconds."""
@@ -66,7 +101,7 @@ def derive_times(timing: PromiseTiming, *, stop_ms: int = 0, watchdog_wait_ms: i
 
     # The default timeout is only an upper limit. The watchdog must outlast any pause that the token allows.
     is_chosen = timing.watchdog_ms not in (0, _DEFAULT_WATCHDOG_MS) or 0 < timing.watchdog_ms < watchdog_wait_ms
-    pause_ms = min(_DEFAULT_WATCHDOG_MS, max(USUAL_WATCHDOG_MS, token_ms + MARGIN_MS))
+    pause_ms = min(_DEFAULT_WATCHDOG_MS, max(USUAL_WATCHDOG_MS, token_ms + _FEED_INTERVAL_MS))
     watchdog_ms = whole_seconds(timing.watchdog_ms if is_chosen else pause_ms) * 1_000
 
     # When other nodes fail, renewals pause until there is a new view, and a grant if that view needs one.

@@ -160,7 +160,13 @@ def _dispatch(state: ReplicatedState, entry: entries.Entry, rules: ApplyContext)
             for name in entry.no_longer_known_stopped if rules.version >= entries.PROMISES else ():
                 mark_lost_again(state, name)
             return EntryOutcome()  # the grant is not stored: each node times its expiry by its own clock
-        case entries.PromiseStated() | entries.PromisesStored() | entries.LineageOpened() | entries.LeaveConsented():
+        case (
+            entries.PromiseStated()
+            | entries.PromisesStored()
+            | entries.LineageOpened()
+            | entries.LeaveConsented()
+            | entries.SilenceStated()
+        ):
             return EntryOutcome()  # other modules handle these; they do not change the replicated state
         case entries.FailoverDecisionMade():  # an operator's decision about the failover from a lost node
             return _apply_failover_decision(state, entry)

@@ -12,7 +12,7 @@ from quorate.core.doctor.facts import planned_promises, timing_of
 from quorate.core.doctor.quorum import LOCK_ARBITER_EXAMPLE_LINES
 from quorate.core.manager.configuration import ManagerConfiguration
 from quorate.model.messages.protocol import NodePromise
-from quorate.model.promises import Promise, failover_ms
+from quorate.model.promises import Promise, wait_ms
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.model.words import LANGUAGES, in_words
@@ -42,7 +42,7 @@ def fenced(
 def stated(of_n2: Promise = AUTOMATIC, peer: PeerFacts | None = None, **changes: object) -> DoctorFacts:
     """Return the facts of a running cluster whose nodes have stated their promises."""
     entries = tuple(
-        NodePromise(node=node, promise=promise, failover_ms=failover_ms(promise.off_ms, 1_000), is_assumed=False)
+        NodePromise(node=node, promise=promise, failover_ms=1_500 + wait_ms(promise.off_ms), is_assumed=False)
         for node, promise in (("n1", AUTOMATIC), ("n2", of_n2))
     )
     running = RunningClusterFacts(status=status(promises=entries, **changes), peers={"n2": peer} if peer else {})

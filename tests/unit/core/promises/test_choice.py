@@ -6,7 +6,7 @@ import pytest
 from quorate.core.promises.choice import assumed_promise, desired_promise
 from quorate.core.promises.table import PromiseTable, decode_table
 from quorate.model.options.reading import read_options
-from quorate.model.promises import Promise, PromiseRecord, failover_ms, wait_ms
+from quorate.model.promises import Promise, PromiseRecord, wait_ms
 from tests import build
 
 from .timings import TIMING
@@ -22,15 +22,13 @@ def promise_for(resources=SLOW_STOP, timing=TIMING, choose=desired_promise, **op
 def test_a_new_cluster_fails_over_in_under_ten_seconds():
     promise = promise_for(failover_time="auto")
     assert (promise.off_ms, promise.has_watchdog) == (7_000, True)
-    assert failover_ms(promise.off_ms, TIMING.token_ms) < 10_000
+    assert TIMING.failover_ms(promise.off_ms) < 10_000
 
 
 @pytest.mark.parametrize("seconds", [10, 30, 600])
 def test_the_failover_time_is_kept(seconds):
     assert (
-        seconds * 1_000 - 10
-        <= failover_ms(promise_for(failover_time=f"{seconds}s").off_ms, TIMING.token_ms)
-        <= seconds * 1_000
+        seconds * 1_000 - 10 <= TIMING.failover_ms(promise_for(failover_time=f"{seconds}s").off_ms) <= seconds * 1_000
     )
 
 

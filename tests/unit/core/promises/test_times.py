@@ -8,7 +8,7 @@ import pytest
 from quorate.core.promises.feeding import watchdog_timeout_ms
 from quorate.core.promises.times import derive_times
 from quorate.model.arbiters import Arbiter
-from quorate.model.promises import FeederTerms, Promise, failover_ms
+from quorate.model.promises import FeederTerms, Promise
 from quorate.model.watchdog_driver import whole_seconds
 
 from .timings import TIMING
@@ -21,8 +21,9 @@ HELD = Arbiter(name="office", kind="lock", always_holds_grant=True)
     [
         ({}, 7_000, 10, ""),
         ({"arbiters": (Arbiter(name="office", kind="lock"),)}, 7_000, 10, ""),
-        ({"token_ms": 3_000}, 8_000, 13, "token"),
-        ({"token_ms": 6_000}, 11_500, 20, "token"),
+        ({"token_ms": 3_000}, 8_000, 10, "token"),
+        ({"token_ms": 6_500}, 11_750, 13, "token"),
+        ({"token_ms": 6_500, "arbiters": (Arbiter(name="office", kind="lock"),)}, 13_750, 22, "token"),
         ({"watchdog_ms": 30_000}, 32_000, 35, "watchdog"),
         ({"arbiters": (HELD,)}, 19_160, 22, "lease"),
         ({"arbiters": (Arbiter(name="san", kind="disk", lease_ms=62_000),)}, 61_000, 65, "lease"),
@@ -32,7 +33,7 @@ def test_the_automatic_times_are_those_of_the_manual(settings, off_ms, failover_
     timing = msgspec.structs.replace(TIMING, **settings)
     times = derive_times(timing)
     assert (times.automatic_off_ms, times.limit) == (off_ms, limit)
-    assert whole_seconds(failover_ms(off_ms, timing.token_ms)) == failover_s
+    assert whole_seconds(timing.failover_ms(off_ms)) == failover_s
 
 
 def test_the_shortest_promise_leaves_the_watchdog_its_time():

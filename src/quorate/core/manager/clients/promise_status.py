@@ -18,16 +18,18 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+import msgspec
 from lxml import etree
 
 from quorate.core.promises.choice import limit_of, no_promise_reason, times_for
+from quorate.core.promises.times import SHORT_TOKEN_MS
 from quorate.core.scheduler.constraints.defence import ACCEPTED
 from quorate.model.cib import CibError, effective_option_name, parse_fragment
 from quorate.model.entries import PROMISES
 from quorate.model.fencing.advice import ways_to_fence
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.messages import protocol
-from quorate.model.promises import COMPATIBLE, failover_ms
+from quorate.model.promises import COMPATIBLE
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.time import parse_interval_ms
 from quorate.model.watchdog_driver import whole_seconds
@@ -47,7 +49,7 @@ def node_promises(cluster: ClusterKnowledge) -> tuple[protocol.NodePromise, ...]
         protocol.NodePromise(
             node=name,
             promise=record.promise,
-            failover_ms=failover_ms(record.promise.off_ms, timing.token_ms, timing.drift_ppm)
+            failover_ms=timing.failover_ms(record.promise.off_ms, is_assumed=record.is_assumed)
             if record.promise.off_ms
             else 0,
             is_assumed=record.is_assumed,
@@ -131,11 +133,11 @@ def failover_time_refusal(cluster: ClusterKnowledge, xml: bytes | None) -> Local
     except (CibError, etree.XMLSyntaxError, ValueError):
         return ""  # the change is refused with a better message when it is applied
     timing = cluster.timing
-    times = times_for(cluster.options, timing)
-    accepted_ms, least_ms = (
-        whole_seconds(failover_ms(off_ms, timing.token_ms, timing.drift_ppm)) * 1_000
-        for off_ms in (times.lowest_off_ms, times.shortest_off_ms)
-    )
+    least_ms = whole_seconds(timing.failover_ms(times_for(cluster.options, timing).shortest_off_ms)) * 1_000
+    # A script that was written for the former default token must keep working. The status then shows the real time.
+    quick_timing = msgspec.structs.replace(timing, token_ms=min(timing.token_ms, SHORT_TOKEN_MS))
+    lowest_off_ms = times_for(cluster.options, quick_timing).lowest_off_ms
+    accepted_ms = whole_seconds(quick_timing.failover_ms(lowest_off_ms)) * 1_000
     for value in values:
         time_ms = parse_interval_ms(value)
         if time_ms is not None and time_ms < accepted_ms and time_ms != cluster.options.failover_time_ms:
