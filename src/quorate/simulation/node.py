@@ -55,6 +55,7 @@ WALL_EPOCH = 1_700_000_000  # the wall clock time at which the simulation begins
 REBOOT_NS = 8 * SECOND
 DiskWrite = fx.SaveState | fx.SavePromisedEpoch | fx.SaveSelfFencePromises | fx.AppendJournal
 AGENT_CLIENT = 2  # the client id of the connection over which agents talk to their manager
+SCHEDULER_RUN_RANGE_NS = (5 * MILLISECOND, 60 * MILLISECOND)
 
 
 class NodeEnvironment(SupervisorEnvironment, Protocol):
@@ -471,7 +472,7 @@ class SimulatedNode(SimulatedSupervisor):
             self.edit_scheduler_input(root)
         graph = scheduler.schedule(root, self.wall_time).graph
         self.deliver_later(
-            self.environment.random_between(5 * MILLISECOND, 60 * MILLISECOND),
+            self.environment.random_between(*SCHEDULER_RUN_RANGE_NS),
             ev.SchedulerFinished(key=effect.key, graph=graph),
         )
 

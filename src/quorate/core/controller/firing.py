@@ -384,8 +384,11 @@ def _may_precede_lapse(action: Action) -> bool:
 
 
 def _has_operations_in_flight(node: str, state: ReplicatedState) -> bool:
-    """Return whether non-recurring operations are in flight on the node, regardless of who requested them."""
-    return any(request.executor == node and not request.interval_ms for request in state.pending_actions.values())
+    """Return whether non-recurring operations are in flight on the node, or a migration to it, whoever requested them."""
+    return any(
+        node in (request.executor, request.migrates_to) and not request.interval_ms
+        for request in state.pending_actions.values()
+    )
 
 
 def lapse_key(node: str) -> str:

@@ -391,7 +391,10 @@ class Controller(ManagerPart):
                 self.transition.remove_external(entry.key)
             if entry.operation == "notify":
                 return  # its result says nothing about the resource
-            if self._is_scheduler_running and is_expected and not entry.interval_ms:
+            if self._is_scheduler_running and entry.operation == "migrate_to":
+                # The graph being computed may let the target leave, because nothing had arrived there yet.
+                self._request_schedule(f"{entry.resource} may have arrived on {entry.migrate_target}", ABORT_AT_ONCE)
+            elif self._is_scheduler_running and is_expected and not entry.interval_ms:
                 self._completed_keys.add(entry.key)  # the graph being computed has it as in flight
                 self._check_remote_connection(entry)
             elif entry.status != status.CANCELLED:

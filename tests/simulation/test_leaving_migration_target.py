@@ -1,0 +1,24 @@
+"""A node that is stopped while a guest is on its way there must not leave the guest behind."""
+
+import pytest
+
+from quorate.model.ids import MILLISECOND, SECOND
+from quorate.simulation import node as simulated_node
+from tests.simulation.crossed_cluster import form_cluster
+
+
+@pytest.mark.parametrize("scheduler_ms", [10, 2_500], ids=["after the new plan", "during the scheduler run"])
+@pytest.mark.parametrize("fencing", ["device", "stonith-disabled"])
+def test_the_target_leaves_only_after_the_migration(monkeypatch, fencing, scheduler_ms):
+    cluster = form_cluster("guest", fencing, "three")
+    cluster.agents.duration_override = lambda node, effect: (
+        SECOND * 2 if effect.operation == "migrate_to" else SECOND // 20
+    )
+    assert cluster.owners("vm") in (["n1"], ["n2"])
+    assert cluster.crm("resource move vm n3")
+    cluster.wait(100 * MILLISECOND)
+    monkeypatch.setattr(simulated_node, "SCHEDULER_RUN_RANGE_NS", (scheduler_ms * MILLISECOND,) * 2)
+    cluster.nodes["n3"].ask_to_stop()
+    cluster.wait(20 * SECOND)
+    assert cluster.nodes["n3"].manager is None
+    assert cluster.owners("vm") in (["n1"], ["n2"])
