@@ -459,7 +459,8 @@ simulate-store: .venv/.ready
 # Each seed is a separate test. They run on 2, 3, 5 and 8 nodes, on both engines, and during settings changes.
 groups: .venv/.ready
 	@QUORATE_GROUP_SEEDS=$(SEEDS) $(BIN)/pytest -n $(shell nproc) tests/simulation/test_group.py tests/simulation/test_group_changes.py \
-		tests/simulation/test_corosync.py tests/simulation/test_mtu.py -k "invariants_hold or loses_nobody or nobody_who_stays or until_it_heals"
+		tests/simulation/test_corosync.py tests/simulation/test_mtu.py tests/simulation/test_patience.py \
+		-k "invariants_hold or loses_nobody or nobody_who_stays or until_it_heals"
 
 planted: .venv/.ready
 	@$(BIN)/quorate simulate --mutants --seeds 60

@@ -38,7 +38,7 @@ def test_a_node_that_missed_a_change_of_the_token_comes_back() -> None:
     cluster.run(15)
     assert cluster.is_change_complete() and cluster.has_common_view()
     assert all(
-        node.engine is not None and node.engine.configuration.heartbeat_interval_ns == SECOND
+        node.engine is not None and node.engine.configuration.least_patience_ns == 10 * SECOND
         for node in cluster.nodes.values()
     )
 

@@ -70,6 +70,7 @@ from .last_owners import SharedLoadTracker
 from .metadata import MetadataLoads
 from .observations import times_to_store
 from .plan import FenceLevel, choose_executor, levels_for, may_self_fence, total_timeout_ms
+from .power_evidence import EvidenceContext, PowerEvidence
 from .race import TIMER as LINKS_TIMER
 from .race import LateFenceCommands, LinkFaultTracker, busy_executors, late_command_deadline
 from .race_delays import begin_turns, request_start
@@ -123,6 +124,8 @@ class Fencer(ManagerPart):
         group.ViewChanged,
         group.LinkChanged,
         group.Diagnosis,
+        group.EngineStatus,
+        group.EngineDied,
     )
     TIMERS = ("fencing-",)
 
@@ -166,6 +169,7 @@ class Fencer(ManagerPart):
         # The CIB's `configuration_changes` when the devices' agents were last read.
         self._configuration_changes = -1
         self._agents: frozenset[str] = frozenset()  # The devices' agents as of `_configuration_changes`.
+        self._power_evidence = PowerEvidence()
         self._last_contacts: anchors.LastContacts = {}
         self._effects: list[fx.Effect] = []
 
@@ -298,6 +302,10 @@ class Fencer(ManagerPart):
                 self._effects += self._link_faults.publish_faults(self._situation, now, state)
             case _:
                 pass
+        if self._power_evidence.is_active or type(event) is group.EngineStatus:
+            context = EvidenceContext(moment, self._situation, self._execution, self._agent_capabilities, self._wall)
+            # These effects come first, so that a query is killed before a fence agent starts.
+            self._effects[:0] = self._power_evidence.handle(event, context)
         self._effects += self.failover_reporter.handle(event, now, state)
         effects, self._effects = self._effects, []
         return effects

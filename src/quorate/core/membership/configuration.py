@@ -1,8 +1,8 @@
 """The configuration of the embedded engine (quorate's own membership and messaging layer), validated on construction.
 
-It is derived from the settings that the cluster has agreed on. Every duration in the protocol is derived from
-`token_ms`, the failure detection timeout (as with Corosync's token), so that one number scales both detection speed and
-stability.
+It is derived from the settings that the cluster has agreed on. Every duration in the protocol is derived from one of
+two times. `token_ms`, the failure detection timeout, is the *patience*: it sets each wait that can cost a member its
+place. The *pace* is the token, but at most a second. It sets heartbeats, retries and probation (decision 0770).
 
 Terms:
 - view: an agreed member list. To form one, a node sends a proposal, and then an install packet with the result. Members
@@ -17,6 +17,7 @@ Terms:
 from __future__ import annotations
 
 from enum import Enum
+from functools import cached_property
 
 import msgspec
 
@@ -28,6 +29,8 @@ from quorate.model.settings.options import SETTABLE_KEY_NAMES
 
 TOKEN_MS_MIN = 200
 TOKEN_MS_MAX = 30_000
+PACE_MS_MAX = 1000
+FULL_PACE_BAUD = 115_200  # A slower serial line cannot carry the packets of that pace.
 NODES_MAX = 32
 LARGE_BLOCK_BYTES = 7800  # the payload of a large block; including headers, it fits into wire.PACKET_BYTES_MAX
 
@@ -87,7 +90,7 @@ class LinkConfiguration(msgspec.Struct, frozen=True, kw_only=True):
         return peers
 
 
-class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
+class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     """The engine's configuration: the `agreed` settings, with their `nodes` and `links` as seen from this node.
 
     All durations are derived in nanoseconds. The defaults were measured with a token of 1000 ms.
@@ -197,20 +200,31 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
         """The shortest failure detection timeout: the shortest silence after which a node may be declared lost."""
         return self.token_min_ms or self.token_ms
 
-    @property
-    def pace_ns(self) -> int:
-        """The token from which the heartbeat intervals are derived (see `pace_ms`)."""
+    @cached_property
+    def least_patience_ns(self) -> int:
+        """The shortest silence after which any node may declare this one lost (see `pace_ms`)."""
         return (self.pace_ms or self.shortest_token_ms) * MILLISECOND
+
+    @cached_property
+    def pace_ns(self) -> int:
+        """The time from which the intervals of the protocol are derived. It is the same on all nodes."""
+        bauds = [link.baud for link in self.agreed.links if isinstance(link, settings.SerialLink)]
+        return min(self.token_ms, PACE_MS_MAX * FULL_PACE_BAUD // min([FULL_PACE_BAUD, *bauds])) * MILLISECOND
+
+    @cached_property
+    def is_patient(self) -> bool:
+        """Whether the token is longer than the pace, so that a peer can be silent for long without being lost."""
+        return self.token_ns > self.pace_ns
 
     @property
     def heartbeat_interval_ns(self) -> int:
         """The heartbeat interval at the full rate."""
-        return self.pace_ns // 10
+        return min(self.pace_ns, self.least_patience_ns) // 10
 
     @property
     def calm_heartbeat_interval_ns(self) -> int:
         """The longest heartbeat interval while all is well (pacing.py)."""
-        return self.token_ns // 4
+        return self.pace_ns // 4
 
     @property
     def heartbeat_overdue_ns(self) -> int:
@@ -220,7 +234,18 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def heartbeat_request_interval_ns(self) -> int:
         """The interval of the requests for an overdue heartbeat."""
-        return self.token_ns // 16
+        return self.pace_ns // 16
+
+    @property
+    def last_request_lead_ns(self) -> int:
+        """A peer is asked for a heartbeat once more this long before it would be lost."""
+        return self.pace_ns // 125
+
+    @cached_property
+    def silent_after_ns(self) -> int:
+        """A peer counts as silent after this time without a packet. One lost heartbeat is not enough for that."""
+        interval_ns = self.calm_heartbeat_interval_ns if len(self.nodes) > 2 else self.heartbeat_interval_ns
+        return max(self.pace_ns // 4, interval_ns + 2 * self.heartbeat_request_interval_ns)
 
     @property
     def allows_calm_heartbeats(self) -> bool:
@@ -236,36 +261,28 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
         )
 
     @property
-    def padded_heartbeat_period(self) -> int:
-        """Heartbeats whose number is a multiple of this are padded to a full packet, about one every five seconds.
-
-        At the calm rate, the heartbeat halfway between two of them is padded too.
-        """
-        return max(4, 50 * SECOND // self.token_ns)
-
-    @property
     def fast_heartbeat_interval_ns(self) -> int:
         """The heartbeat interval while the engine has had no view since it started."""
-        return self.pace_ns // 40
+        return min(self.pace_ns, self.least_patience_ns) // 40
 
     @property
     def extra_beat_gap_ns(self) -> int:
         """The minimum delay after a heartbeat before an extra one is sent to announce that a link went up or down."""
-        return self.token_ns // 500
+        return self.pace_ns // 500
 
     @property
     def hold_down_ns(self) -> int:
         """The hold-down time: how long a membership change is delayed, so that further changes can be handled with it.
         There is no delay if all remaining nodes already agree.
         """
-        return self.token_ns * 15 // 100
+        return self.pace_ns * 15 // 100
 
     @property
     def retry_ns(self) -> int:
         """The retransmission interval for the packets that form a view: proposals, installs, and fetches of missing
         blocks.
         """
-        return self.token_ns // 40
+        return self.pace_ns // 40
 
     @property
     def resend_ns(self) -> int:
@@ -274,14 +291,7 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
         At this interval, a member sends its submissions again. The node that orders the blocks sends the highest block
         number to members that lag behind, so that they can request what they lack.
         """
-        return self.token_ns // 50
-
-    @property
-    def link_probation_ns(self) -> int:
-        """How long heartbeats must arrive before a link that was down counts as up again. It doubles for a flapping
-        link.
-        """
-        return self.token_ns
+        return self.pace_ns // 50
 
     @property
     def link_probation_ns_max(self) -> int:
@@ -290,6 +300,11 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def answer_timeout_ns(self) -> int:
         """A member that does not answer a proposal within this time is left out of the next one."""
+        return self.token_ns if self.is_patient else self.token_ns // 2
+
+    @property
+    def install_timeout_ns(self) -> int:
+        """A view change is repeated if a member has not installed its view within this time."""
         return self.token_ns // 2
 
     @property
@@ -305,6 +320,14 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
         that it still hears.
         """
         return 3 * self.token_ns
+
+
+def padded_heartbeat_period(pace_ns: int) -> int:
+    """Return n if a node with this pace pads every nth heartbeat to a full packet, about one every five seconds.
+
+    At the calm rate, the heartbeat halfway between two of them is padded too.
+    """
+    return max(4, 50 * SECOND // pace_ns)
 
 
 # The functions below derive the engine's configuration from the agreed settings. A node identifies itself by its ID. It

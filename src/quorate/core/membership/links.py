@@ -7,7 +7,10 @@ packet, the token is the failure detection timeout, and a run is one incarnation
 * A link to a peer is up after three beats. It goes down after `token_ns` of silence, on a good-bye packet, or when the
   peer restarts. A peer is heard while any link to it is up.
 * After a link was lost, it is on probation: beats must arrive without interruption for `probation_ns` before it is up
-  again. That time doubles (up to 32 s) with each loss of a link that was up for less than sixty token timeouts.
+  again. That time doubles (up to 32 s) with each loss of a link that was up for less than sixty times the
+  *pace*, which is the token but at most a second.
+* If the token is longer than the pace, a link without a packet for one pace is *quiet*: it stays up, but both ends
+  avoid it. A peer whose beats are overdue on all links is *silent* until it is heard or lost (silence.py).
 * The probation is not doubled while it keeps apart two nodes that both report a risk of split brain. Each beat carries
   its sender's report, so both ends of a link reach the same conclusion.
 * A loss counts against the link only if the peer comes back with the same run. A new run means that the peer restarted
@@ -38,10 +41,11 @@ from .steadiness import CALM_AFTER_INSTABILITY_NS, CALM_NS, AdaptiveTimeout
 
 PROBATION_BEATS = 3
 SUSPECT_BEATS = 3  # a link that is silent for this many heartbeat intervals is suspect
-# a link that was up for this many token timeouts is stable, so its loss restarts the flap count
-STABLE_AFTER_TOKENS = 60
+# a link that was up for this many paces is stable, so its loss restarts the flap count
+STABLE_AFTER_PACES = 60
 NO_CARRIER_BEATS = 2
 CAUSE_REMOVED = "not in the settings any more"
+CAUSE_UNRESPONSIVE = "heard, but messages do not get through"
 CAUSE_RENAMED = "it has another name"
 
 
@@ -61,6 +65,7 @@ class PeerLink(msgspec.Struct):
     address: str
     up: bool = False
     is_suspect: bool = False  # silent for a few beats, so other links are preferred
+    is_quiet: bool = False  # silent for a whole pace, so the peer is told to prefer other links too
     heard_at: int = 0
     probation_since: int = msgspec.field(
         default=0, name="proving_since"
@@ -107,6 +112,13 @@ class Peer(msgspec.Struct):
     goodbye_run: int = 0  # the run that sent a good-bye
     is_heard: bool = False
     has_split_risk: bool = False  # its last beat said that it may run the same services as an absent node
+    is_paced_by_token: bool = False  # its release derives all intervals from the token, however long that is
+    is_silent: bool = False  # it still counts as heard, but its beats are overdue on all links
+
+    @property
+    def heard_at(self) -> int:
+        """When its last packet arrived on any link."""
+        return max((link.heard_at for link in self.links.values()), default=0)
 
 
 class FailureDetector:
@@ -199,12 +211,22 @@ class FailureDetector:
                 changes.append(LinkChange(node, link_name, True, "beats heard"))
                 self._update_heard_peers(peer)
         link.heard_at = now
-        link.is_suspect = False
+        link.is_suspect = link.is_quiet = peer.is_silent = False
         return changes
+
+    def pace_ns_of(self, peer: Peer) -> int:
+        return self._configuration.token_ns if peer.is_paced_by_token else self._configuration.pace_ns
+
+    @property
+    def slowest_pace_ns(self) -> int:
+        """The pace for the waits that must end together on all nodes, including those of an older release."""
+        if self._configuration.is_patient and any(peer.is_paced_by_token for peer in self.peers.values()):
+            return self._configuration.token_ns
+        return self._configuration.pace_ns
 
     def _count_probation_beat(self, peer: Peer, link: PeerLink, now: int) -> bool:
         """Count a beat on a link that is down, and return whether the link has passed its probation."""
-        if link.probation_beats and now - link.heard_at > self._configuration.token_ns // 2:
+        if link.probation_beats and now - link.heard_at > self.pace_ns_of(peer) // 2:
             link.probation_beats = 0
             if link.probation_since != -1:
                 link.probation_since = now
@@ -227,7 +249,7 @@ class FailureDetector:
     def probation_ns(self, link: PeerLink) -> int:
         """Return the length of the link's probation, which doubles with each flap unless it is shortened."""
         doublings = 0 if link.is_probation_shortened else min(max(link.flaps - 1, 0), 10)
-        doubled_ns = self._configuration.link_probation_ns << doublings
+        doubled_ns = self.slowest_pace_ns << doublings
         return min(doubled_ns, self._configuration.link_probation_ns_max)
 
     def remaining_probation_ns(self, link: PeerLink, now: int) -> int:
@@ -251,8 +273,13 @@ class FailureDetector:
         changes: list[LinkChange] = []
         timeout_ns = self.silence_timeout_ns
         for peer in self.peers.values():
+            pace_ns = self.pace_ns_of(peer)
+            peer.is_silent = self._configuration.is_patient
+            silent_after_ns = self._configuration.silent_after_ns * pace_ns // self._configuration.pace_ns
             for link in peer.links.values():
-                link.is_suspect = now - link.heard_at > SUSPECT_BEATS * self._configuration.token_ns // 10
+                link.is_suspect = now - link.heard_at > SUSPECT_BEATS * pace_ns // 10
+                link.is_quiet = now - link.heard_at >= pace_ns
+                peer.is_silent &= now - link.heard_at >= silent_after_ns
                 if link.up and now - link.heard_at >= self._configuration.token_ns:
                     changes.append(self._record_loss(peer, link, "no heartbeat within the token time-out", now))
             if self._is_silent(peer, timeout_ns, now):
@@ -266,21 +293,15 @@ class FailureDetector:
                 peer.token_ms = 0
         return changes
 
-    def declare_peer_lost(self, node: NodeId, now: int) -> list[LinkChange]:
-        """Take down all links to a peer that is heard but receives no messages. The links go on probation, as after a
-        loss.
-        """
+    def declare_peer_lost(self, node: NodeId, cause: str, now: int) -> list[LinkChange]:
+        """Take down all links to a peer before they time out. They go on probation, as after any loss."""
         peer = self.peers[node]
-        changes = [
-            self._record_loss(peer, link, "heard, but messages do not get through", now)
-            for link in peer.links.values()
-            if link.up
-        ]
+        changes = [self._record_loss(peer, link, cause, now) for link in peer.links.values() if link.up]
         self._update_heard_peers(peer)
         return changes
 
     def _record_loss(self, peer: Peer, link: PeerLink, cause: str, now: int) -> LinkChange:
-        was_stable = now - link.up_since >= STABLE_AFTER_TOKENS * self._configuration.token_ns
+        was_stable = now - link.up_since >= STABLE_AFTER_PACES * self.slowest_pace_ns
         link.flaps_before_last_loss = 0 if was_stable else link.flaps
         link.flaps = link.flaps_before_last_loss + 1
         self._take_down(link, now)
@@ -416,14 +437,20 @@ class FailureDetector:
             return (best,)
         if not self.peers[node].is_heard:
             return (best,)
-        return (best, *(name for name, link in links.items() if name != best and not link.up))
+        is_any_link_heard = not all(link.is_quiet for link in links.values())
+        unheard_links = (name for name, link in links.items() if not link.up or (link.is_quiet and is_any_link_heard))
+        return (best, *(name for name in unheard_links if name != best))
 
     def is_slow(self, node: NodeId) -> bool:
         """Return whether packets for the peer may have to use a slow link."""
         return any(self.peers[node].links[name].link.is_slow for name in self.send_links(node))
 
     def peers_heard_on(self, link_name: str) -> tuple[NodeId, ...]:
-        return tuple(node for node, peer in self.peers.items() if link_name in peer.links and peer.links[link_name].up)
+        return tuple(
+            node
+            for node, peer in self.peers.items()
+            if link_name in peer.links and peer.links[link_name].up and not peer.links[link_name].is_quiet
+        )
 
     def _take_all_links_down(self, peer: Peer, cause: str, now: int) -> list[LinkChange]:
         """Take down all links to a peer for a reason that lies with the peer. This does not count as a flap of the
@@ -447,6 +474,7 @@ class FailureDetector:
 
     def _update_heard_peers(self, peer: Peer) -> None:
         is_heard = any(link.up for link in peer.links.values())
+        peer.is_silent &= is_heard
         if is_heard != peer.is_heard:
             peer.is_heard = is_heard
             self.version += 1

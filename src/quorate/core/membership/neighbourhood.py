@@ -106,6 +106,11 @@ class Neighbourhood:
         report = self._direct_reports.get(peer)
         return report.beat.flags if report else 0
 
+    def is_heard_by(self, node: NodeId, peer: NodeId) -> bool:
+        """Return whether the peer's last beat says that it hears the node."""
+        report = self._direct_reports.get(peer)
+        return report is not None and node in report.connectivity.heard_nodes
+
     def shun(self, peer: int, until: int) -> None:
         """Leave a peer out of the choice of members until the time `until`."""
         self._shunned_until[peer] = until

@@ -12,7 +12,7 @@ Terms:
 - beat: a heartbeat packet. A large beat is padded to a full packet, to test the path's MTU.
 - calm: all is well, so fewer beats are sent, and an overdue one is requested (membership/pacing.py).
 - view: an agreed member list. Its coordinator is the node that numbers the messages.
-- token: the failure detection timeout.
+- token: the failure detection timeout. The pace is the token, but at most a second.
 - run: one incarnation of an engine.
 - changeover: the period in which both the old and the new settings are in use. Settings are numbered by their epoch.
 
@@ -28,8 +28,15 @@ from typing import assert_never
 
 import msgspec
 
-from quorate.core.membership.configuration import EngineConfiguration, LinkConfiguration, next_configuration
-from quorate.core.membership.links import FailureDetector, LinkChange, Peer, PeerLink
+from quorate.core.membership import silence
+from quorate.core.membership.configuration import (
+    PACE_MS_MAX,
+    EngineConfiguration,
+    LinkConfiguration,
+    next_configuration,
+    padded_heartbeat_period,
+)
+from quorate.core.membership.links import CAUSE_UNRESPONSIVE, FailureDetector, LinkChange, Peer, PeerLink
 from quorate.core.membership.neighbourhood import Neighbourhood
 from quorate.core.membership.pacing import HeartbeatPacing
 from quorate.core.messaging import mtu_probes
@@ -102,6 +109,8 @@ class HeartbeatEngine:
         self._needs_view_check = False
         self._announced_view = wire.NO_VIEW_KEY
         self._reported_timeout_ns = 0
+        self._has_silent_peer = False
+        self._silent_members: tuple[group.SilentPeer, ...] = ()  # as last reported to the manager
         # when each diagnosis was last reported, by (code, peer, link)
         self._diagnosed_at: dict[tuple[str, NodeId | None, str | None], int] = {}
         self._send_faults = 0
@@ -134,6 +143,8 @@ class HeartbeatEngine:
                 self._detect_stall(now)
             self._dispatch(event, now)
         if self._started and not self._stopped:
+            if self._has_silent_peer:
+                self._check_silent_peers(now)
             if self._needs_view_check:
                 self._needs_view_check = False
                 self._view_changes.check_view_change(now)
@@ -143,6 +154,29 @@ class HeartbeatEngine:
             for peer in self._outbox.take_lossy_peers():
                 self._probes.on_large_packet_lost(peer, now)
         return self._outbox.take_effects(now)
+
+    def _check_silent_peers(self, now: int) -> None:
+        """Give up the silent members that another member has lost, and report the others to the manager."""
+        view, peers = self._delivery.view, self.detector.peers
+        members = [node for node in view.nodes if node in peers] if view is not None else []
+        for node in members:
+            if peers[node].is_silent and silence.is_lost_elsewhere(
+                node, self._own_id, self._delivery.view_key, self.detector, self._neighbourhood
+            ):
+                self._on_link_changes(self.detector.declare_peer_lost(node, silence.CAUSE_LOST_ELSEWHERE, now), now)
+        self._has_silent_peer = any(peer.is_silent for peer in peers.values())
+        silent_members = silence.removable_members(
+            members, self._delivery.echoed_at, self.detector, self._neighbourhood
+        )
+        if silent_members != self._silent_members:
+            self._silent_members = silent_members
+            if self._delivery.manager_incarnation:
+                self._outbox.to_manager(self._status())
+
+    def _on_peer_off(self, request: group.PeerOffRequest, now: int) -> None:
+        is_removable = any(member.peer == request.peer for member in self._silent_members)
+        if is_removable and self.detector.peers[request.peer].heard_at == request.heard_at:
+            self._on_link_changes(self.detector.declare_peer_lost(request.peer, silence.CAUSE_REPORTED_OFF, now), now)
 
     def _send_extra_beats(self, now: int) -> None:
         """Send unscheduled beats to announce a change.
@@ -199,7 +233,7 @@ class HeartbeatEngine:
                 self._report_diagnosis_throttled("send-error", None, link, {"cause": cause}, now)
             case CarrierChanged(link=link, has_carrier=has_carrier):
                 self.detector.on_carrier_changed(link, has_carrier, now)
-                self._set_detection_timer(now)
+                self._prepare_for_timeout(now)
             case PacketRefused(code="version"):
                 self._on_unsupported_version(event, now)
             case PacketRefused() if _may_be_settings_mismatch(event) and not self._is_persistent(event, now):
@@ -239,11 +273,11 @@ class HeartbeatEngine:
         self._end_calm(now)
         self.detector.awake_since = now
         self.detector.check_timeouts_after = now + configuration.heartbeat_interval_ns
-        if gap <= configuration.pace_ns // 2:
-            return
-        self._view_changes.on_stall(gap, now)
-        if gap > configuration.pace_ns:
+        if gap > configuration.least_patience_ns // 2:
+            self._view_changes.on_stall(gap, now)
+        if gap > configuration.least_patience_ns:
             self.detector.restart_timeouts(now)
+        if gap > min(configuration.pace_ns, configuration.least_patience_ns):
             self._needs_extra_beat = True
             self._outbox.report("paused", gap_ms=gap // MILLISECOND)
             self._report_diagnosis("paused", None, None, {"gap_ms": str(gap // MILLISECOND)})
@@ -254,7 +288,7 @@ class HeartbeatEngine:
             self._run_periodic_tasks(now)
         elif name in ("detect", "overdue"):
             self._check_timeouts(now)
-            self._set_detection_timer(now)
+            self._prepare_for_timeout(now)
         elif name == "round":
             self._view_changes.on_round_timer(now)
         elif name == "resend":
@@ -269,7 +303,7 @@ class HeartbeatEngine:
         if not self.pacing.is_calm:
             return configuration.heartbeat_interval_ns
         # The coordinator is a little early, so that the others can follow it (`_follow_coordinator`).
-        lead_ns = configuration.token_ns // 100 if self._delivery.is_coordinator else 0
+        lead_ns = configuration.pace_ns // 100 if self._delivery.is_coordinator else 0
         return configuration.calm_heartbeat_interval_ns - lead_ns
 
     def _follow_coordinator(self, now: int) -> None:
@@ -298,16 +332,18 @@ class HeartbeatEngine:
         self._send_beats(now)
         self._outbox.set_timer("beat", now + self._beat_interval)
         self._check_timeouts(now)
-        self._set_detection_timer(now)
+        self._prepare_for_timeout(now)
         self._diagnose_links(now)
         for peer in self._delivery.check_unresponsive(now):
-            self._on_link_changes(self.detector.declare_peer_lost(peer, now), now)
+            self._on_link_changes(self.detector.declare_peer_lost(peer, CAUSE_UNRESPONSIVE, now), now)
         self._report_timeout()
         self._delivery.uses_slow_link = self._uses_slow_link()
         self._view_changes.check_view_change(now)
 
     def _check_timeouts(self, now: int) -> None:
         changes = self.detector.check_timeouts(now)
+        for peer in self.detector.peers.values():
+            self._has_silent_peer |= peer.is_silent
         if changes:
             self._on_link_changes(changes, now)
 
@@ -321,10 +357,16 @@ class HeartbeatEngine:
                 token_ms=self.configuration.token_ms,
             )
 
-    def _set_detection_timer(self, now: int) -> None:
-        """Set a separate detection timer only if a timeout would expire before the next beat."""
+    def _prepare_for_timeout(self, now: int) -> None:
+        """Send the last requests that are due. Set a timer if another, or a timeout, comes before the next beat."""
         deadline = self.detector.deadline()
-        if deadline is not None and deadline < now + self._beat_interval:
+        if deadline is None or deadline - self.configuration.last_request_lead_ns >= now + self._beat_interval:
+            return
+        paths, request_at = self.pacing.take_last_requests(now)
+        for peer, link_name in paths:
+            self._send_unnumbered_beat(peer, link_name, wire.FLAG_ANSWER_REQUESTED, now)
+        deadline = min(deadline, request_at or deadline)
+        if deadline < now + self._beat_interval:
             self._outbox.set_timer("detect", max(deadline, now + MILLISECOND))
 
     def _uses_slow_link(self) -> bool:
@@ -352,7 +394,7 @@ class HeartbeatEngine:
         flags = wire.FLAG_FOLLOWS_LARGE if self._calm_large_beats.get(link.number) == number - 1 else 0
         flags |= wire.FLAG_CALM if self.pacing.is_calm else 0
         beat = self._build_beat(link, flags, self._peers_to_echo(number), now)
-        period = self.configuration.padded_heartbeat_period
+        period = padded_heartbeat_period(self.configuration.pace_ns)
         if self.pacing.is_calm and number % period == period // 2:
             self._calm_large_beats[link.number] = number
         if (number % period == 0 and not link.is_slow) or self._calm_large_beats.get(link.number) == number:
@@ -418,6 +460,8 @@ class HeartbeatEngine:
             | (wire.FLAG_FROZEN if delivery.is_frozen else 0)  # this node is in the middle of a view change
             | (wire.FLAG_SPLIT_RISK if self.detector.has_split_risk else 0)
             | (wire.FLAG_SENDS_REQUESTS if self.pacing.sends_requests else 0)
+            | (wire.FLAG_PATIENT if self.configuration.is_patient else 0)
+            | (wire.FLAG_HAS_SILENT_PEER if self._has_silent_peer else 0)
         )
 
     def _peers_to_echo(self, beat_number: int) -> Iterable[NodeId]:
@@ -434,8 +478,8 @@ class HeartbeatEngine:
         self-fence. A link may work in one direction only. So if a peer is silent on this link, its timestamp is taken
         from another link.
         """
-        token_ns = self.configuration.token_ns
-        fresh_since = now - (self.configuration.heartbeat_overdue_ns if self.pacing.sends_requests else token_ns // 5)
+        token_ns, pace_ns = self.configuration.token_ns, self.configuration.pace_ns
+        fresh_since = now - (self.configuration.heartbeat_overdue_ns if self.pacing.sends_requests else pace_ns // 5)
         echoes = []
         for node in peers:
             links = self.detector.peers[node].links
@@ -535,6 +579,7 @@ class HeartbeatEngine:
             beat.settings_epoch,
             beat.token_ms,
         )
+        peer_state.is_paced_by_token = not (beat.flags & wire.FLAG_PATIENT or 0 < beat.token_ms <= PACE_MS_MAX)
         peer_state.has_split_risk = bool(beat.flags & wire.FLAG_SPLIT_RISK)
         if beat.token_ms and beat.settings_epoch < self._changeover.target.epoch:
             self._send_settings(peer, now)
@@ -566,7 +611,7 @@ class HeartbeatEngine:
 
         A missing or late small beat resets the count, because it indicates ordinary packet loss.
         """
-        number, period = beat.number, self.configuration.padded_heartbeat_period
+        number, period = beat.number, padded_heartbeat_period(self.detector.pace_ns_of(self.detector.peers[peer]))
         missing_count = number - link.beat_number - 1
         if missing_count == 1 and ((number - 1) % period == 0 or beat.flags & wire.FLAG_FOLLOWS_LARGE):
             link.large_beats_lost += 1
@@ -619,6 +664,8 @@ class HeartbeatEngine:
                 self._reconfigure(agreed, now)
             case group.SplitRiskRequest(has_split_risk=has_split_risk):
                 self.detector.has_split_risk = has_split_risk
+            case group.PeerOffRequest():
+                self._on_peer_off(request, now)
             case _:
                 assert_never(request)
 
@@ -645,6 +692,7 @@ class HeartbeatEngine:
             counters=counters,
             epoch=self._changeover.target.epoch,
             has_split_risk=self.detector.has_split_risk,
+            silent_peers=self._silent_members,
         )
 
     @staticmethod
@@ -754,7 +802,7 @@ class HeartbeatEngine:
             self._on_link_changes(changes, now)
 
     def _diagnose_links(self, now: int) -> None:
-        limit = 2 * self.configuration.token_ns
+        limit = 2 * self.detector.slowest_pace_ns
         for node, peer in self.detector.peers.items():
             for name, link in peer.links.items():
                 if (remaining_ns := self.detector.remaining_probation_ns(link, now)) > limit:
@@ -768,7 +816,7 @@ class HeartbeatEngine:
                     fields = {"limit": str(link.mtu.limit_bytes)} if parts_fit else {"bytes": str(link.link.mtu_bytes)}
                     self._report_diagnosis_throttled("small-mtu", node, name, fields, now)
                 self._probes.check_path(link, now)
-                if not link.up or link.is_heard_by_peer:
+                if not link.up or link.is_quiet or link.is_heard_by_peer:
                     link.one_way_since = now
                 elif now - link.one_way_since >= limit:
                     self._report_diagnosis_throttled(

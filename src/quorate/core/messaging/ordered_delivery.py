@@ -46,9 +46,7 @@ SLOW_LINK_SUBMIT_BLOCKS = 8
 REPAIR_BLOCKS_MAX = 48  # the most blocks that are resent for one request
 OUT_OF_ORDER_BLOCKS_MAX = 256  # the most blocks beyond a gap that a state packet lists
 ANSWERED_ROUNDS_MAX = 16
-SMALL_BLOCKS_AFTER_LOSS_TOKENS = (
-    10  # for this many token timeouts after a loss, large messages are split into small blocks
-)
+SMALL_BLOCKS_AFTER_LOSS_PACES = 10  # for this many paces after a loss, large messages are split into small blocks
 UNRESPONSIVE_TOKENS = 2  # a member that acknowledges nothing for this long, despite retransmissions, is unreachable
 UNRESPONSIVE_SLOW_TOKENS = 10  # the same if a slow line carries the messages
 # The coordinator may seem unresponsive only because it is waiting for a third member. It then gets a longer timeout,
@@ -151,7 +149,7 @@ class OrderedDelivery:
         """
         is_free_of_recent_loss = (
             self._last_loss_at is None
-            or now >= self._last_loss_at + SMALL_BLOCKS_AFTER_LOSS_TOKENS * self._configuration.token_ns
+            or now >= self._last_loss_at + SMALL_BLOCKS_AFTER_LOSS_PACES * self._configuration.pace_ns
         )
         is_allowed = (
             self.log.version >= wire.LARGE_BLOCKS_MIN_VERSION and is_free_of_recent_loss and not self.uses_slow_link
@@ -399,7 +397,7 @@ class OrderedDelivery:
                     transitional=tuple(node for node in members if node in transitional_nodes),
                 ),
                 last_contacts=tuple(
-                    (node, max((link.heard_at for link in peer.links.values()), default=0), self.echoed_at.get(node, 0))
+                    (node, peer.heard_at, self.echoed_at.get(node, 0))
                     for node, peer in self._detector.peers.items()
                     if node not in view.nodes
                 ),

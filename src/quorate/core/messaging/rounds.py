@@ -18,6 +18,7 @@ These rules handle competing rounds and unresponsive nodes:
   directions.
 * A change is delayed by `hold_down_ns` so that further changes can join it, unless all remaining nodes report that they
   hear exactly each other.
+* A member that is still heard is not dropped while the reports that speak against it are in doubt (silence.py).
 * A member that does not answer within `answer_timeout_ns` is left out of the next round, and so is a candidate that
   does not propose within `proposer_timeout_ns`. Both are *shunned* (excluded) only temporarily. If several candidates
   in a row fail to propose, they are shunned together. Otherwise the first one's shunning would expire while this node
@@ -33,6 +34,7 @@ from __future__ import annotations
 
 import msgspec
 
+from quorate.core.membership import silence
 from quorate.core.membership.conclusion import conclude_round
 from quorate.core.membership.configuration import EngineConfiguration
 from quorate.core.membership.links import FailureDetector
@@ -99,6 +101,7 @@ class ViewChangeProtocol:
         self._desired_since = 0
         self._waiting_since = 0  # since when this node has waited for the candidate's proposal
         self._next_proposal_at = 0
+        self._reports_doubted_at = 0
         self._should_skip_hold_down = False  # propose without waiting for `hold_down_ns`
         # after a pause: until this time, no member that is still heard may be dropped
         self._keep_members_after_pause_until = 0
@@ -190,9 +193,11 @@ class ViewChangeProtocol:
             self._out_of_step_since.pop(node, None)
             return False
         since = self._out_of_step_since.setdefault(node, now)
+        if self._neighbourhood.view_of(node) > self._delivery.view_key:
+            return now - since >= self._configuration.pace_ns // 2  # It is not slow: a competing round has won.
         return (
             is_same_view and bool(flags & wire.FLAG_NEW_ROUND_REQUESTED)
-        ) or now - since >= self._configuration.answer_timeout_ns
+        ) or now - since >= self._configuration.install_timeout_ns
 
     def _lead_round(self, now: int) -> None:
         proposal = self._own_proposal
@@ -201,7 +206,7 @@ class ViewChangeProtocol:
                 self._exclude_silent_members(proposal, now)
             return
         if self._delivery.pending_install is not None and self.promised_round[1] == self._own_id:
-            if now - self._desired_since < self._configuration.answer_timeout_ns:
+            if now - self._desired_since < self._configuration.install_timeout_ns:
                 return  # this node's `InstallView` is pending while missing blocks are fetched
         due_at = self._proposal_due_at(now)
         if due_at is None:
@@ -221,7 +226,9 @@ class ViewChangeProtocol:
         if self._wrongly_dropped_members(self._desired_members, now):
             return None
         is_agreed = self._neighbourhood.do_members_agree(self._desired_members)
-        hold_until = self._desired_since + configuration.hold_down_ns + self._detection_skew_ns()
+        pace_ns = self._detector.slowest_pace_ns
+        hold_ns = (configuration.hold_down_ns + self._detection_skew_ns()) * pace_ns // configuration.pace_ns
+        hold_until = self._desired_since + hold_ns
         if view is None and len(self._desired_members) < len(configuration.nodes):
             others_in_view = any(
                 self._neighbourhood.view_of(NodeId(node)) != wire.NO_VIEW_KEY
@@ -229,10 +236,31 @@ class ViewChangeProtocol:
                 if node != self._own_id
             )
             if not others_in_view:
-                hold_until = max(hold_until, self._started_at + configuration.token_ns)
+                hold_until = max(hold_until, self._started_at + pace_ns)
                 is_agreed = False
         due_at = now if is_agreed or self._should_skip_hold_down else hold_until
-        return max(due_at, self._next_proposal_at)
+        return max(due_at, self._next_proposal_at, self._reports_trusted_at(now))
+
+    def _reports_trusted_at(self, now: int) -> int:
+        """Return when the desired view may drop a member that is in contact with this node, or 0 if it drops none.
+
+        The reports must have been free of doubt for one pace. The wait ends after a token at the latest.
+        """
+        view, configuration = self._delivery.view, self._configuration
+        if view is None or not configuration.is_patient:
+            return 0
+        if not any(
+            self._detector.hears(node)
+            and self._neighbourhood.is_heard_by(self._own_id, node)
+            and self._neighbourhood.view_of(node) <= self.promised_round
+            for node in view.nodes
+            if node not in self._desired_members
+        ):
+            return 0
+        if silence.are_reports_in_doubt(self._detector, self._neighbourhood):
+            self._reports_doubted_at = now
+        trusted_at = max(self._desired_since, self._reports_doubted_at) + configuration.pace_ns
+        return min(trusted_at, self._desired_since + configuration.token_ns)
 
     def _detection_skew_ns(self) -> int:
         """Return how much longer to wait before a member that is still heard is dropped.
@@ -382,9 +410,10 @@ class ViewChangeProtocol:
         if packet.round == self._delivery.view_key:
             self._delivery.confirm_view_installed()
             return
-        unheard_members = self._unheard_members(packet.members) + self._wrongly_dropped_members(
-            tuple(node for node, _ in packet.members), now
-        )
+        dropped_members = self._wrongly_dropped_members(tuple(node for node, _ in packet.members), now)
+        if dropped_members and all(self._may_be_lost(NodeId(node), now) for node in dropped_members):
+            return  # A refusal would get this node shunned. The proposal is repeated.
+        unheard_members = self._unheard_members(packet.members) + dropped_members
         is_past = (
             packet.round < max(self.promised_round, self._delivery.view_key) or packet.round <= self._obsolete_round
         )
@@ -399,6 +428,12 @@ class ViewChangeProtocol:
             self._delivery.freeze()
         if self._delivery.pending_install is None:
             self._outbox.send_control((peer,), self._delivery.state_packet(packet.round))
+
+    def _may_be_lost(self, node: NodeId, now: int) -> bool:
+        """Return whether a peer is silent, or may seem alive only by packets that have waited during a local stall."""
+        peer, configuration = self._detector.peers[node], self._configuration
+        is_just_awake = now < self._detector.awake_since + configuration.pace_ns
+        return peer.is_silent or (configuration.is_patient and is_just_awake)
 
     def _unheard_members(self, members: tuple[tuple[int, int], ...]) -> tuple[int, ...]:
         """Return the proposed members that this node does not hear, or knows under a different run (engine

@@ -169,6 +169,7 @@ ENGINE = Listener(
         "SubmitRequest": Rule("send a message to the managers", _ROOT),
         "EngineStatusRequest": Rule("see the state of the links", _ROOT),
         "ReconfigureRequest": Rule("change the nodes and links", _ROOT),
+        "PeerOffRequest": Rule("report a silent node as off", _ROOT),
         "SplitRiskRequest": Rule("report a risk of split brain", _ROOT),
         "KeyStatusRequest": Rule("see which keys the nodes use", _ROOT),
         "ReloadKeysRequest": Rule("read the key file again", _ROOT),

@@ -18,6 +18,7 @@ membership. The contract, tested by one suite for all engines:
   itself: only nodes that are added or removed change the view, as if they joined or left. Nodes may be reconfigured at
   different times and in any order.
 * A `SplitRiskRequest` may be sent only to an engine whose `EngineStatus.has_split_risk` is not None. It has no reply.
+* A `PeerOffRequest` may be sent only for one of `EngineStatus.silent_peers`. It has no reply.
 """
 
 from __future__ import annotations
@@ -118,6 +119,14 @@ class LinkStatus(msgspec.Struct, frozen=True, kw_only=True):
     rtt_us: int | None
 
 
+class SilentPeer(msgspec.Struct, frozen=True, kw_only=True):
+    """A node of the view whose heartbeats are overdue. The times are in BOOTTIME ns."""
+
+    peer: NodeId
+    heard_at: int  # When its last packet arrived.
+    timeout_at: int  # The earliest time at which the token runs out, here or on that node.
+
+
 class EngineStatus(msgspec.Struct, frozen=True, kw_only=True, tag="status"):
     """The reply to `EngineStatusRequest`, with the facts for crm_mon and for output like that of corosync-cfgtool."""
 
@@ -132,6 +141,8 @@ class EngineStatus(msgspec.Struct, frozen=True, kw_only=True, tag="status"):
     epoch: int = -1
     # What the last `SplitRiskRequest` said. It is None for Corosync and for an old engine, which need no such request.
     has_split_risk: bool | None = None
+    # The nodes that a `PeerOffRequest` can remove early. The engine sends its status unasked when they change.
+    silent_peers: tuple[SilentPeer, ...] = ()
 
 
 class KeyState(msgspec.Struct, frozen=True, kw_only=True, tag="keys"):
@@ -231,8 +242,18 @@ class SplitRiskRequest(msgspec.Struct, frozen=True, kw_only=True, tag="split-ris
     has_split_risk: bool
 
 
+class PeerOffRequest(msgspec.Struct, frozen=True, kw_only=True, tag="peer-off"):
+    """Says that a fence device reports a silent peer as off, so that the engine need not wait for the token.
+
+    It is void if a packet of the peer has arrived after `heard_at`.
+    """
+
+    peer: NodeId
+    heard_at: int
+
+
 EngineRequest = Union[
-    JoinRequest, LeaveRequest, SubmitRequest, EngineStatusRequest, ReconfigureRequest, SplitRiskRequest
+    JoinRequest, LeaveRequest, SubmitRequest, EngineStatusRequest, ReconfigureRequest, SplitRiskRequest, PeerOffRequest
 ]
 
 _encoder = msgspec.msgpack.Encoder()

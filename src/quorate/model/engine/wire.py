@@ -136,7 +136,7 @@ class Heartbeat(_Packet, frozen=True, array_like=True, gc=False, tag=1):
     counter: int  # The highest view counter that the sender has seen.
     flags: int  # The FLAG_* bits, and the link's transport (see `METHOD_SHIFT`).
     heard_peers: tuple[int, ...] = msgspec.field(name="hears")  # The peers that are up on any link.
-    # The peers that are up on this link; None if the same as `heard_peers`.
+    # The peers that are up and not quiet on this link; None if the same as `heard_peers`.
     heard_peers_on_link: tuple[int, ...] | None = msgspec.field(name="hears_here")
     # A heartbeat also relays the state of each heard peer. To save space, peers whose state equals the sender's are
     # only listed here: same view, same heard nodes, and not rejoining. None means all heard peers.
@@ -185,14 +185,18 @@ METHOD_SHIFT: Final = 4  # Three bits: 0 if unspecified, else the position in `L
 FLAG_LARGE_LOST: Final = 128  # The sender does not receive the large heartbeats of some peer on this link.
 # The sender may be running the same services as a node that is absent. Earlier releases ignore this bit.
 FLAG_SPLIT_RISK: Final = 256
-# The sender asks for heartbeats that are overdue, so its peers may send fewer (core/membership/pacing.py). The four
-# flags after this one are only sent to nodes that have set it.
+# The sender asks for heartbeats that are overdue, so its peers may send fewer (core/membership/pacing.py). A release
+# without it ignores the next four flags, and takes a request for a repeated heartbeat.
 FLAG_SENDS_REQUESTS: Final = 512
 # This heartbeat is a request or an answer for one peer. It repeats the last `number`, so that no other peer misses one.
 FLAG_UNNUMBERED: Final = 1024
 FLAG_ANSWER_REQUESTED: Final = 2048  # The receiver should answer with a heartbeat at once.
 FLAG_FOLLOWS_LARGE: Final = 4096  # The previous heartbeat was padded, although its `number` does not say so.
 FLAG_CALM: Final = 8192  # This is a numbered heartbeat at the calm rate.
+# The sender's pace is shorter than its token, and it follows core/membership/silence.py. Earlier releases ignore this
+# flag and the next.
+FLAG_PATIENT: Final = 16384
+FLAG_HAS_SILENT_PEER: Final = 32768  # One of the sender's `heard_peers` is silent, and may turn out to be lost.
 LINK_METHODS: Final = ("udp", "multicast", "broadcast", "serial")
 
 

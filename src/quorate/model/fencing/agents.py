@@ -67,6 +67,11 @@ def is_fabric_device(device: FenceDevice) -> bool:
     return device.provides_unfencing or device.agent in _FABRIC_AGENTS
 
 
+def is_power_device(device: FenceDevice) -> bool:
+    """Return whether the device switches a node's power. A poison pill is only an order to self-fence."""
+    return not (device.agent == "fence_quorate_disk" or is_fabric_device(device) or agent_limitation(device.agent))
+
+
 def device_limitation(device: FenceDevice, cib: Cib, node: str) -> AgentLimitation | None:
     """Return why the device alone does not stop the node, or None if it does.
 

@@ -29,7 +29,7 @@ HEADER_BYTES = 24
 
 
 class ReducedHeartbeatConfiguration(EngineConfiguration, frozen=True):
-    """An engine configuration that sends four heartbeats per token timeout instead of ten. This saves time, because
+    """An engine configuration that sends four heartbeats per pace instead of ten. This saves time, because
     heartbeats take a third of a simulated run's CPU time.
 
     The full rate is still used if the token timeout is adaptive (`token_min_ms`). The simulation that tests the engine
@@ -38,11 +38,11 @@ class ReducedHeartbeatConfiguration(EngineConfiguration, frozen=True):
 
     @property
     def heartbeat_interval_ns(self) -> int:
-        return super().heartbeat_interval_ns if self.token_min_ms else self.token_ns // 4
+        return super().heartbeat_interval_ns if self.token_min_ms else self.pace_ns // 4
 
     @property
     def fast_heartbeat_interval_ns(self) -> int:
-        return self.token_ns // 10
+        return self.pace_ns // 10
 
 
 class Datagram:

@@ -23,6 +23,7 @@ from typing import Any
 import msgspec
 
 from quorate.core.membership import conclusion, neighbourhood
+from quorate.core.membership.configuration import EngineConfiguration
 from quorate.core.membership.links import FailureDetector
 from quorate.core.membership.pacing import HeartbeatPacing, Path
 from quorate.core.membership.steadiness import AdaptiveTimeout
@@ -569,6 +570,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
         Changeover,
         "_recompute_current",
         _slow_heartbeats_early(Changeover._recompute_current),
+        extra_patches=((EngineConfiguration, "pace_ns", EngineConfiguration.token_ns),),  # as with a slow serial line
         needs_settings_change=True,
     ),
     GroupMutant(
@@ -609,6 +611,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
         HeartbeatPacing,
         "take_overdue_paths",
         _request_nothing,
+        extra_patches=((HeartbeatPacing, "take_last_requests", lambda self, now: ([], None)),),
         needs_calm=True,
     ),
     GroupMutant(

@@ -21,6 +21,8 @@ from quorate.simulation.world import Violation
 
 from .cluster import RELEASE_MIXES, EngineFactory, EngineNode, GroupCluster
 
+LONG_TOKEN_MS = 6500  # the token of a new cluster
+
 
 class GroupSeedResult(msgspec.Struct):
     """The result of one seed. `violation` is None if all invariants held."""
@@ -259,6 +261,8 @@ def run_group_seed(
     """
     rng = random.Random(f"{seed}/run")
     token_ms = rng.choice((200, 1000))
+    if seed % 25 >= 20:
+        token_ms = LONG_TOKEN_MS
     links = (
         rng.choice((("lan",), ("lan", "ring"), ("lan", "serial0")))
         if node_count <= 3

@@ -71,6 +71,8 @@ def plan_for(
     policy = rng.choice(policies if size == 2 else (*policies, "suicide", "suicide"))
     stonith = rng.random() < 0.9
     token_ms = rng.choice((1000, 2000, 3000))
+    if token_ms == 3000 and engine == "heartbeat" and random.Random(f"patience/{seed}").random() < 0.7:
+        token_ms = 6500
     recipe = _recipe_for(seed, size, engine)
     if recipes is not None:
         recipe = RECIPES[recipes[seed % len(recipes)]] if recipes else None

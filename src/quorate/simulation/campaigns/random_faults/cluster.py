@@ -15,6 +15,7 @@ from collections.abc import Callable
 import msgspec
 
 from quorate.core import effects as fx
+from quorate.core.fencing.power_evidence import QUERY_KEY_PREFIX
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.model.cib import Cib, Operation, apply
 from quorate.model.cib.patchset import create_patchset
@@ -48,6 +49,7 @@ from .promise_checkers import PromiseChecker, ResetChecker, ServingNodeChecker
 FORMATION_TIMEOUT_NS = 40 * SECOND
 OPEN_FENCING_PREFIX = "idle, but fencing is still pending for"
 POLL_NS = SECOND
+WRONG_OFF_PROBABILITY = 0.1  # how often a device says "off" of a silent node that runs
 ENGINES: dict[str, EnginesFactory] = {"heartbeat": HeartbeatEngines, "corosync": CorosyncEngines, "views": ViewsEngines}
 # the ids that the configurations in `plan` use
 _OPTION_IDS = {"stonith-enabled": "o-stonith", "no-quorum-policy": "o-policy"}
@@ -91,6 +93,7 @@ class PlannedCluster(SimulatedCluster):
         )
         self.plan = plan
         self.rng = self.world.random_stream("faults")
+        self._status_rng = self.world.random_stream("power status")
         self.agents = SimpleAgents(self.random_between)
         for node in self.nodes.values():
             node.make_manager = make_manager
@@ -168,6 +171,8 @@ class PlannedCluster(SimulatedCluster):
         )
         if action in ("monitor", "status", "list", "metadata"):
             is_off = action == "status" and target in self.nodes and not self.nodes[target].machine.is_on
+            if effect.key.startswith(QUERY_KEY_PREFIX):
+                is_off |= self._status_rng.random() < WRONG_OFF_PROBABILITY
             self.world.after(20 * MILLISECOND, lambda: on_exit(2 if is_off else 0))
             return
         self.notify(lambda observer: observer.on_fence_requested(requester, effect, target))

@@ -1,0 +1,198 @@
+"""A power device that reports a silent node as off ends the wait for the token, and nothing else."""
+
+from __future__ import annotations
+
+from unittest import mock
+
+import pytest
+
+from quorate.core import effects as fx
+from quorate.core.fencing import power_evidence
+from quorate.core.fencing.power_evidence import EvidenceContext, PowerEvidence
+from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.messages import protocol
+from quorate.simulation.campaigns.daily.configuration import format_primitive
+from quorate.simulation.cluster import FenceDevice, SimulatedCluster
+from quorate.simulation.engines.heartbeat import HeartbeatEngines
+from quorate.simulation.world import World
+from tests.build import cib_xml, device, settings
+
+from .regressions import assert_catches
+
+HOSTS = "n1 n2 n3"
+POWER = device("power", pcmk_host_list=HOSTS)
+SPARE = device("spare", pcmk_host_list=HOSTS)
+ON, ERROR, OFF, HANGS = 0, 1, 2, None
+
+
+class Cluster:
+    """A patient cluster whose service runs on n1. `answers` overrules what the devices say to a query."""
+
+    def __init__(self, nodes=3, devices=POWER, **more):
+        home = '<rsc_location id="home" rsc="web" node="n1" score="50"/>'
+        cib = cib_xml(devices + format_primitive("web", "Service"), home, nodes=nodes, **more)
+        head = "token_ms = 6500\n" + ("[quorum]\ntwo_node = true\n" if nodes == 2 else "")
+        self.simulated = SimulatedCluster.from_settings(
+            World(1), settings(head, nodes=nodes), cib.encode(), HeartbeatEngines
+        )
+        self.nodes, self.world = self.simulated.nodes, self.simulated.world
+        self.answers, self.queries, self.commands, self.hanging_keys = {}, [], [], set()
+        self.simulated.devices["power"] = FenceDevice(duration_range_ns=(50 * MILLISECOND, 50 * MILLISECOND))
+        self._run_agent, self.simulated.fence = self.simulated.fence, self._on_agent
+        self._observe, self.simulated.observe = self.simulated.observe, self._on_effect
+        for node in self.nodes.values():
+            node.boot()
+        self.wait(5)
+        assert self.simulated.owners("web") == ["n1"]
+
+    def _on_agent(self, node, effect, on_exit):
+        if effect.action in ("off", "reboot"):
+            assert not self.hanging_keys, "a query occupies the device"
+            self.commands.append(effect.target)
+        is_query = effect.key.startswith(power_evidence.QUERY_KEY_PREFIX)
+        if is_query:
+            self.queries.append((node, effect.device))
+        if not is_query or effect.device not in self.answers:
+            self._run_agent(node, effect, on_exit)
+        elif self.answers[effect.device] is HANGS:
+            self.hanging_keys.add((node, effect.key))
+        else:
+            self.world.after(20 * MILLISECOND, lambda: on_exit(self.answers[effect.device]))
+
+    def _on_effect(self, node, effect):
+        if isinstance(effect, fx.KillAgent):
+            self.hanging_keys.discard((node, effect.key))
+        self._observe(node, effect)
+
+    def wait(self, seconds):
+        for _ in range(round(seconds * 20)):
+            self.world.run_until(self.world.now + SECOND // 20)
+            assert len(self.simulated.owners("web")) <= 1, "two owners"
+
+    def isolate(self, seconds):
+        self.simulated.network.partition([1], range(2, len(self.nodes) + 1))
+        self.wait(seconds)
+        self.simulated.network.heal()
+        self.wait(0.5)
+
+    def fence(self, target):
+        self.nodes["n2"].ask(1, protocol.FenceNodeRequest(serial=1, request="fence", target=target, action="reboot"))
+
+    def assert_failover_within(self, seconds):
+        self.wait(seconds)
+        assert self.simulated.owners("web") in (["n2"], ["n3"]), "no failover"
+        assert self.commands == ["n1"]
+
+
+@pytest.mark.parametrize("nodes", [2, 3])
+def test_a_power_cut_is_followed_by_one_query_a_fencing_and_a_failover(nodes):
+    cluster = Cluster(nodes)
+    cluster.nodes["n1"].power_off()
+    cluster.assert_failover_within(1.5)
+    assert len(cluster.queries) == 1
+
+
+def test_a_blackout_costs_a_few_queries_by_one_node_and_nothing_else():
+    cluster = Cluster()
+    cluster.isolate(6.2)
+    assert len(cluster.queries) == 3 and len(set(cluster.queries)) == 1
+    assert cluster.simulated.owners("web") == ["n1"] and not cluster.commands
+
+
+def test_a_stuttering_node_does_not_flood_its_device():
+    def scenario():
+        cluster = Cluster()
+        for _ in range(20):
+            cluster.isolate(0.8)
+        assert 12 <= len(cluster.queries) <= 12 + 26 // 5, "flooded"
+
+    assert_catches(mock.patch.object(PowerEvidence, "_query_allowed_at", 0), scenario, "flooded")
+
+
+@pytest.mark.parametrize("nodes", [2, 3])
+def test_a_wrong_off_leads_to_one_fencing_and_no_second_owner(nodes):
+    cluster = Cluster(nodes)
+    cluster.answers["power"] = OFF
+    cluster.isolate(3)
+    assert len(cluster.commands) == len(cluster.simulated.owners("web")) == 1
+
+
+def test_all_supplies_must_be_off():
+    level = (
+        '<fencing-topology><fencing-level id="both" target="n1" index="1" devices="power,spare"/></fencing-topology>'
+    )
+    cluster = Cluster(devices=POWER + SPARE, sections=level)
+    cluster.answers = {"power": OFF, "spare": ON}
+    cluster.isolate(3)
+    assert not cluster.commands
+    cluster.answers["spare"] = OFF
+    cluster.isolate(1)
+    assert cluster.commands
+
+
+def test_the_next_level_is_asked_after_an_error():
+    cluster = Cluster(devices=POWER + SPARE)
+    cluster.answers["power"] = ERROR
+    cluster.nodes["n1"].power_off()
+    cluster.assert_failover_within(2.5)
+
+
+@pytest.mark.parametrize(
+    "configuration",
+    [
+        {"devices": device("power", "fence_brocade", pcmk_host_list=HOSTS)},
+        {"devices": device("power", "fence_kdump", pcmk_host_list=HOSTS) + device("disk", "fence_scsi")},
+        {"devices": device("power", pcmk_host_list=HOSTS, pcmk_status_action="monitor")},
+        {"devices": device("power", "fence_quorate_witness", pcmk_host_list=HOSTS)},
+        {"devices": device("power", plug="7")},
+        {"options": {"stonith-enabled": "false"}},
+    ],
+    ids=["fabric", "kdump-and-disk", "other-action", "witness", "foreign-plug", "no-fencing"],
+)
+def test_a_device_whose_answer_would_prove_nothing_is_not_asked(configuration):
+    cluster = Cluster(**configuration)
+    cluster.isolate(1)
+    assert not cluster.queries
+
+
+def test_a_refuted_device_is_not_asked():
+    cluster = Cluster()
+    with mock.patch.object(power_evidence, "refuted_devices", lambda _: {"power": "n3"}):
+        cluster.isolate(1)
+    assert not cluster.queries
+
+
+def test_a_hanging_query_ends_before_the_rival_of_a_pair_fences():
+    def scenario():
+        cluster = Cluster(2)
+        cluster.answers["power"] = HANGS
+        cluster.simulated.network.cut(2, 1)
+        cluster.wait(4)
+        cluster.isolate(3)
+        assert len(cluster.queries) == 2 and cluster.commands == ["n2"]
+
+    own_timeout = property(lambda inquiry: inquiry.silence.heard_at + 6 * SECOND)
+    assert_catches(mock.patch.object(power_evidence.Inquiry, "ends_at", own_timeout), scenario, "occupies")
+
+
+def test_a_hanging_query_makes_way_for_a_fencing():
+    def scenario():
+        cluster = Cluster()
+        cluster.answers["power"] = HANGS
+        cluster.nodes["n3"].power_off()
+        cluster.wait(1)
+        assert cluster.hanging_keys
+        cluster.fence("n3")
+        cluster.wait(1)
+        assert not cluster.hanging_keys, "a query occupies the device"
+
+    assert_catches(mock.patch.object(EvidenceContext, "is_fencing", False), scenario, "occupies")
+
+
+def test_a_fenced_member_is_not_waited_for():
+    def scenario():
+        cluster = Cluster()
+        cluster.fence("n1")
+        cluster.assert_failover_within(2.2)
+
+    assert_catches(mock.patch.object(power_evidence, "_is_fenced", lambda *_: False), scenario, "no failover")
