@@ -429,6 +429,7 @@ simulate: .venv/.ready
 
 .PHONY: simulate-races soak-races
 simulate-races: .venv/.ready
+	@$(BIN)/pytest -m soak tests/simulation/test_fence_races.py
 	@$(PYTHON) -m tests.simulation.fence_races --seeds $(SEEDS) --first $(or $(SEED),0)
 
 soak-races: .venv/.ready packages

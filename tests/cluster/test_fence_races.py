@@ -1,6 +1,6 @@
 """Split live pairs whose fence devices are slow, fail or are repaired. Exactly one node must survive each split.
 
-`make soak-races` runs ten pairs, each with five splits.
+`make soak-races` runs ten pairs with a short and a long token timeout, each with seven splits.
 """
 
 import dataclasses
@@ -63,7 +63,7 @@ class Pair:
             if all(map(self.lab.is_on, NODES)):
                 self.lab.run(PEERS[target], f"crm resource param {names[-1]} set switch {SWITCH}".split(), check=False)
 
-    def split(self, title, broken=(), after_s=0.0, remedy=None):
+    def split(self, title, broken=(), after_s=0.0, remedy=None, one_way=None):
         lab = self.lab
         for node in NODES:
             if not lab.is_on(node):
@@ -76,6 +76,10 @@ class Pair:
         def events(kind):
             return [event for event in lab.events() if event["event"] == kind and event["t"] >= split_at]
 
+        if one_way:
+            sender, seconds = one_way
+            lab.drop_frames([(sender, PEERS[sender], "net1")])
+            time.sleep(seconds)
         lab.drop_frames([(node, PEERS[node], "net1") for node in NODES])
         if remedy:
             time.sleep(after_s)
@@ -104,12 +108,15 @@ class Pair:
         (0.3, (2, 2), ""),
     ],
 )
-def test_one_node_survives_each_split(device_s, level_counts, delay):
+@pytest.mark.parametrize("token_ms", [1_000, 6_500])
+def test_one_node_survives_each_split(device_s, level_counts, delay, token_ms):
     stack = QuorateStack()
-    plan = stack.plan(NODES, heartbeat_networks=("net1",), two_node=True)
+    plan = stack.plan(NODES, heartbeat_networks=("net1",), two_node=True, token_ms=token_ms)
     with Laboratory(dataclasses.replace(plan, switch_delay_s=device_s)) as lab:
         pair = Pair(lab, stack, device_s, level_counts, delay)
         pair.split("all devices work")
+        for node in NODES:
+            pair.split(f"the packets of {node} are lost first", one_way=(node, 0.8 * token_ms / 1_000))
         pair.split("only the last level works", [name for names in pair.levels.values() for name in names[:-1]])
         for seconds in (3.5, 14):
             pair.split(f"all fail for {seconds} s", pair.devices, seconds, lambda: pair.connect(pair.devices))

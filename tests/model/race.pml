@@ -1,12 +1,19 @@
 /* Two nodes that have lost each other and may both fence. Each has a topology of two levels.
 
-   A tick is half a token timeout. Time 0 is the anchor of the active node, and the standby's is `skew` ticks later. Each
+   A tick is half the pace. Time 0 is the anchor of the active node, and the standby's is `skew` ticks later. Each
    node may be late for any time, before it decides and before its agent starts. Any command may fail, and any level may be
-   tried again. A command that works cannot be revoked. A repair may give a node a device that is slower than all others. */
+   tried again. A command that works cannot be revoked. A repair may give a node a device that is slower than all others.
 
-#define SKEW 4                 /* two tokens */
-#define GUARD (no_guard -> 2 : 3)
-#define SKEW_MAX 3             /* a token, and two heartbeat intervals */
+   With a long token, the standby's anchor may be 2.25 tokens later. Without anchors, either node may be a token ahead. */
+
+#define EXTRA (long_token -> 11 : 0)   /* the patience beyond the pace: a token of 6.5 s */
+#define FIRST_EXTRA (unanchored && !no_first_patience -> EXTRA : 0)
+#define LATER_EXTRA (no_later_patience -> 2 * EXTRA : 5 * EXTRA / 2)
+#define SKEW (4 + LATER_EXTRA)
+#define GUARD(i) ((no_guard -> 2 : 3) + (turn[i] -> LATER_EXTRA : FIRST_EXTRA))
+#define NOTICE_SKEW (3 + EXTRA)        /* a token, and two heartbeat intervals */
+#define SKEW_MIN (unanchored -> -NOTICE_SKEW : 0)
+#define SKEW_MAX (long_token && !unanchored -> 30 : NOTICE_SKEW)
 #define RETRIES 6
 #define SLOW 130               /* the device that a long turn has room for */
 #define CYCLE 4                /* turns, of which the last two are long; the code has 16 */
@@ -20,6 +27,7 @@ c_decl {
 \#define WITH(word) (getenv("WITH") && strstr(getenv("WITH"), " " word " "))
 }
 hidden byte no_deadline, no_guard, no_device_time, no_shared_schedule, no_long_turns, slow_devices;
+hidden byte no_first_patience, no_later_patience, long_token, unanchored;
 hidden byte both_off, no_turn;
 
 byte device[4];        /* ticks until the power is off: two levels for each node */
@@ -31,7 +39,7 @@ bit  expired[2];       /* the last moment for that start has passed */
 byte command[2];       /* ticks until its working command has switched the other node off, at the latest */
 
 #define LENGTH(i) (turn[i] >= CYCLE - 1 && !no_long_turns -> MAX(length[i], SKEW + SLOW + RETRIES) : length[i])
-#define FITS(i, time) (turn[i] % 2 == i && left[i] >= (no_device_time -> device[2 * i] : time) + GUARD)
+#define FITS(i, time) (turn[i] % 2 == i && left[i] >= (no_device_time -> device[2 * i] : time) + GUARD(i))
 #define MAY_ORDER(i, time) (!decided[i] && !command[i] && FITS(i, time))
 
 inline choose(time) {
@@ -73,22 +81,30 @@ inline tick(i) {
 }
 
 active proctype race() {
-  byte skew;
+  short skew;
   c_code {
     no_deadline = WITHOUT("start-deadline");
     no_guard = WITHOUT("guard");
     no_device_time = WITHOUT("device-time");
     no_shared_schedule = WITHOUT("shared-schedule");
     no_long_turns = WITHOUT("long-turns");
+    no_first_patience = WITHOUT("first-patience");
+    no_later_patience = WITHOUT("later-patience");
+    long_token = WITH("long-token");
+    unanchored = WITH("unanchored");
     slow_devices = WITH("slow-devices");
   };
   atomic {
     choose(device[0]); choose(device[1]); choose(device[2]); choose(device[3]);
-    select(skew : 0 .. SKEW_MAX);
+    skew = SKEW_MIN;
+    do
+    :: break
+    :: skew < SKEW_MAX -> skew++
+    od;
     length[0] = SKEW + MAX(SPAN(0), SPAN(1));
     length[1] = length[0];
-    left[0] = SKEW + SPAN(0);
-    left[1] = left[0] + skew
+    left[0] = 4 + FIRST_EXTRA + SPAN(0);
+    left[1] = MAX(1, left[0] + skew)
   };
   do   /* It ends when a command has taken effect: one node is off, and sends nothing more. */
   :: atomic { act(0) }

@@ -1,7 +1,8 @@
 """Splits simulated pairs with random fence devices, and checks that exactly one node survives each split.
 
-A seed draws each node's levels, devices of 0.3 to 60 s, their own delays, failures, repairs, a one-way cut, a pause
-and crashes of daemons. Every device keeps to the time that its configuration, or an earlier test, gives it.
+A seed draws the token timeout, the engine, each node's levels, devices of 0.3 to 60 s, their own delays, failures,
+repairs, one-way cuts, a pause and crashes of daemons. Every device keeps to the time that its configuration, or an
+earlier test, gives it.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ import random
 import sys
 from collections import Counter
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 
 from quorate.model.ids import SECOND
@@ -18,12 +20,16 @@ from quorate.model.messages import protocol
 from quorate.model.settings import Settings
 from quorate.simulation.campaigns.daily.configuration import format_primitive
 from quorate.simulation.cluster import SimulatedCluster
+from quorate.simulation.engines.corosync_node import CorosyncEngines
 from quorate.simulation.engines.heartbeat import HeartbeatEngines
+from quorate.simulation.engines.views_node import ViewsEngines
 from quorate.simulation.world import World
 from tests.build import cib_xml, device
 from tests.simulation.pair_race import NODES, boot_ids, split, survivors
 from tests.unit.tools.served_cluster import format_settings, status
 
+ENGINES = {"views": ViewsEngines, "heartbeat": HeartbeatEngines, "corosync": CorosyncEngines}
+LONG_TOKEN_MS = 6_500
 PASSWORD = "right"
 PAUSE_S_MAX = 14  # This is long enough for the supervisor to restart the manager.
 CRASH_SHARE = 0.25
@@ -45,20 +51,21 @@ class Device:
 class Pair:
     """A pair whose service runs on n1. Unlike the simulator's usual devices, these obey `delay` and `password`."""
 
-    def __init__(self, devices, options=None, *, seed=1, real_engine=False):
+    def __init__(self, devices, options=None, *, seed=1, engine="views", token_ms=1_000):
         self.devices = dict(devices)
         self.commands = []  # The seconds after the split, the sender and the device of each command that works.
         self.split_at = self.former_boot_ids = None
         self._request_count = 0
+        self._settling_s = 4 + token_ms / 1_000
         configuration = cib_xml(
             "".join(map(self._device_xml, devices)) + format_primitive("web", "Service"),
             '<rsc_location id="home" rsc="web" node="n1" score="50"/>',
             options={"stonith-timeout": "200s", **(options or {})},
             sections=self._topology_xml(devices),
         )
-        settings = Settings.parse(format_settings(Path("/unused"), NODES), "quorate.toml")
-        engines = (HeartbeatEngines,) if real_engine else ()
-        self.cluster = SimulatedCluster.from_settings(World(seed), settings, configuration.encode(), *engines)
+        text = f"token_ms = {token_ms}\n" + 'engine = "corosync"\n' * (engine == "corosync")
+        settings = Settings.parse(text + format_settings(Path("/unused"), NODES), "quorate.toml")
+        self.cluster = SimulatedCluster.from_settings(World(seed), settings, configuration.encode(), ENGINES[engine])
         self._answer_query, self.cluster.fence = self.cluster.fence, self._run_agent
         for node in self.cluster.nodes.values():
             node.boot()
@@ -68,7 +75,7 @@ class Pair:
         nodes = self.cluster.nodes
         self.wait_until(lambda: nodes["n1"].machine.services and all(node.manager for node in nodes.values()))
         self.wait_until(lambda: all(node.synced for node in status(self.cluster).nodes))
-        self.wait(5)
+        self.wait(self._settling_s)
 
     def _device_xml(self, name):
         level = self.devices[name]
@@ -135,7 +142,7 @@ class Pair:
         node = self.cluster.nodes[target]
         self._ask_peer_of(target, protocol.FenceNodeRequest, target=target, action="reboot")
         self.wait_until(lambda: not node.machine.is_on)
-        self.wait(5)
+        self.wait(self._settling_s)
         node.boot()
         self._await_service()
 
@@ -147,6 +154,14 @@ class Pair:
             ("fencing-topology", self._topology_xml([name])),
         ):
             self._ask_peer_of(level.target, protocol.CibChange, kind="modify", section=section, xml=xml.encode())
+
+    def cut_one_way(self, sender, seconds):
+        """Lose only this node's packets, and let some time pass."""
+        nodes, network = self.cluster.nodes, self.cluster.network
+        sender_id, receiver_id = nodes[sender].id, nodes[NODES[sender == "n1"]].id
+        network.restore(receiver_id, sender_id)
+        network.cut(sender_id, receiver_id)
+        self.wait(seconds)
 
     def split(self):
         self.split_at, self.former_boot_ids = self.cluster.world.now, boot_ids(self.cluster)
@@ -174,6 +189,9 @@ def simulate_split(seed):
     rng = random.Random(seed)
     trouble = rng.choice(("none", "outage", "outage", "first-level", "password", "new-device"))
     kinds = {kind for kind in ("kdump", "observed", "set-delay", "pause", "one-way") if rng.random() < 0.15}
+    token_ms = rng.choice((1_000, LONG_TOKEN_MS, LONG_TOKEN_MS))
+    if token_ms == LONG_TOKEN_MS:
+        kinds |= {"long-token", *(kind for kind in ("corosync", "pause", "one-way") if rng.random() < 0.25)}
     devices = {}
     for target in NODES:
         if "kdump" in kinds and (target == "n1" or rng.random() < 0.7):
@@ -202,17 +220,21 @@ def simulate_split(seed):
     options = {"priority-fencing-delay": f"{int(slowest_s) + 6}s"} if "set-delay" in kinds else {}
     if "set-delay" in kinds and slowest_s < 9:
         kinds.discard("pause")  # A short delay that is set by hand leaves no room for a late node.
-    pair = Pair(devices, options, seed=seed, real_engine="one-way" in kinds)
+    engine = "corosync" if "corosync" in kinds else "heartbeat" if "one-way" in kinds else "views"
+    pair = Pair(devices, options, seed=seed, engine=engine, token_ms=token_ms)
     for target in NODES if "observed" in kinds else ():
         pair.fence_for_trial(target)
     prediction = status(pair.cluster).fence_race
+    is_staggered = {"one-way", "long-token"} <= kinds  # The favored node may then notice the loss too late to win.
     if "one-way" in kinds:
-        pair.cluster.network.cut(*rng.sample([node.id for node in pair.cluster.nodes.values()], 2))
-        pair.wait(rng.uniform(0, 0.7))
+        for sender in rng.sample(NODES, rng.choice((1, 2)) if is_staggered and engine == "heartbeat" else 1):
+            pair.cut_one_way(sender, rng.uniform(0, token_ms / 1_000 - 0.3))
     pair.split()
     if "pause" in kinds:
         node = pair.cluster.nodes[rng.choice(NODES)]
-        node.stop_process(rng.choice(("manager", "both")), round(rng.uniform(1, PAUSE_S_MAX) * SECOND))
+        pause_s = rng.uniform(1, token_ms / 1_000 if engine == "corosync" else PAUSE_S_MAX)  # Corosync has no anchors.
+        pause = partial(node.stop_process, rng.choice(("manager", "both")), round(pause_s * SECOND))
+        pair.after(rng.choice((0, rng.uniform(0, token_ms / 1_000))), pause)
     for name, level in repairs.items():
         pair.after(15 + recovers_at + rng.uniform(0, 5), lambda name=name, level=level: pair.repair(name, level))
     if rng.random() < CRASH_SHARE:
@@ -222,7 +244,7 @@ def simulate_split(seed):
             pair.after(rng.uniform(0, rng.choice((2, recovers_at))), crash)
     left = pair.survivors()
     assert len(left) == 1, f"both nodes are off: {pair.commands}"
-    if trouble == "none" and not kinds & {"pause", "crash"}:
+    if trouble == "none" and not kinds & {"pause", "crash"} and not is_staggered:
         assert left == [prediction.first], f"the status named the wrong winner: {prediction}, {pair.commands}"
     return {trouble, *kinds}
 

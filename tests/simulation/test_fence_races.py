@@ -1,17 +1,19 @@
 """Exactly one node of a split pair survives. Each rule of the turns has a schedule in which its mutant loses both."""
 
+import msgspec
 import pytest
 
 from quorate.analysis.shell import run_crm
 from quorate.core.controller import firing
-from quorate.core.fencing import device_times, race_times, shared_devices, turns
+from quorate.core.fencing import device_times, machine, race_delays, race_times, shared_devices, turns
 from quorate.core.fencing.last_owners import SharedLoadTracker
 from quorate.core.fencing.machine import Fencer
+from quorate.model import entries
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.tools.overview import format_status
 from tests import REPO_ROOT
-from tests.simulation.fence_races import Device, Pair, simulate_split
+from tests.simulation.fence_races import LONG_TOKEN_MS, Device, Pair, simulate_split
 from tests.simulation.pair_race import NODES
 from tests.unit.tools.served_cluster import status
 
@@ -79,7 +81,7 @@ def restart_before_the_loss_is_noticed():
 
 
 def restart_of_manager_and_engine():
-    pair = Pair(for_both("bmc", 9.9), real_engine=True)
+    pair = Pair(for_both("bmc", 9.9), engine="heartbeat")
     pair.split()
     pair.after(11, pair.cluster.nodes["n1"].kill_engine)
     pair.after(11, pair.cluster.nodes["n1"].kill_manager)
@@ -101,6 +103,48 @@ def fail_until_both_try(pair):
     return pair
 
 
+def patient_pair(power_off=9.9, parameters=None, options=None, engine="heartbeat"):
+    return Pair(for_both("bmc", power_off, parameters), options, engine=engine, token_ms=LONG_TOKEN_MS)
+
+
+def staggered_cut_with_tight_delay():
+    """The active node notices the loss 5 s after the standby, and neither has an anchor."""
+    pair = patient_pair(2, options={"priority-fencing-delay": "4s"})
+    pair.devices["bmc-n1"].power_off = 3
+    pair.cut_one_way("n1", 5)
+    pair.split()
+    return pair
+
+
+def crossed_cuts_and_late_devices():
+    """The standby's anchor is 11 s later. Its device works again late in its turn, and the other one just after."""
+    pair = patient_pair()
+    pair.cut_one_way("n1", 5.5)
+    pair.cut_one_way("n2", 5.5)
+    pair.split()
+    for level in pair.devices.values():
+        level.works_from = 23
+    return pair
+
+
+def paused_node_on_corosync():
+    pair = patient_pair(engine="corosync")
+    pair.split()
+    pair.after(6, lambda: pair.cluster.nodes["n1"].stop_process("both", 5 * SECOND))
+    return pair
+
+
+def token_that_only_one_node_has_changed():
+    pair = Pair(for_both("bmc", 9.9, works_from=8))
+    pair.cluster.nodes["n1"].manager.fencer.set_token_timeout(LONG_TOKEN_MS)
+    pair.split()
+    return pair
+
+
+def forget_agreed_token(times, *arguments, **keywords):
+    return race_delays.begin_turns(msgspec.structs.replace(times, token_ms=0), *arguments, **keywords)
+
+
 def read_current_times(self, state):
     return race_times.read_race_times(state.cib, self._options(state), self.token_ms, state.nodes)
 
@@ -110,6 +154,10 @@ def ignore_device_time(self, needed_ms, earliest, command_window=turns.Turns.com
 
 
 MUTANTS = {
+    staggered_cut_with_tight_delay: (race_times.RaceSchedule, "first_patience_ms", 0),
+    crossed_cuts_and_late_devices: (race_times, "LATER_TURN_PATIENCES", 1),
+    paused_node_on_corosync: (race_delays, "extra_patience_ms", lambda token_ms: 0),
+    token_that_only_one_node_has_changed: (machine, "begin_turns", forget_agreed_token),
     slow_second_level: (turns.Turns, "command_window", ignore_device_time),
     delayed_agent: (device_times, "_parameter_ms", lambda device, name: 0),
     observed_slow_device: (device_times, "longest_stored_ms", lambda cib, device: 0),
@@ -156,10 +204,67 @@ def test_one_node_survives_a_random_split(seed):
     ],
 )
 def test_when_the_standby_fences_a_node_that_hangs(devices, options, command_s):
-    pair = split_pair(devices, options)
+    assert hang_active_node(Pair(devices, options)) == pytest.approx(command_s, abs=1)
+
+
+def hang_active_node(pair):
+    """Return the seconds until the standby's command."""
+    pair.split()
     pair.cluster.fence = lambda sender, *arguments: sender == "n2" and pair._run_agent(sender, *arguments)
     assert pair.survivors() == ["n2"]
-    assert pair.commands[0][0] == pytest.approx(command_s, abs=1)
+    return pair.commands[0][0]
+
+
+@pytest.mark.parametrize(
+    ("parameters", "options", "engine", "command_s"),
+    [
+        ({}, {}, "heartbeat", 21.5),
+        ({}, {"priority-fencing-delay": "5s"}, "views", 11.5),
+        ({}, {"priority-fencing-delay": "15s"}, "views", 21.5),
+        ({"pcmk_delay_base": "n1:15s"}, {}, "views", 21.5),
+        ({}, {}, "corosync", 27.5),
+    ],
+)
+def test_a_long_token_lengthens_the_delay_only_without_anchors(parameters, options, engine, command_s):
+    assert command_s - 1 < hang_active_node(patient_pair(2, parameters, options, engine)) < command_s + 0.1
+
+
+def test_the_delay_counts_two_whole_tokens_until_both_nodes_are_upgraded(monkeypatch):
+    monkeypatch.setattr(entries, "PATIENCE", entries.RULES + 1)
+    pair = patient_pair(engine="views")
+    assert status(pair.cluster).fence_race.second_after_ms == 26_000
+    assert hang_active_node(pair) == pytest.approx(32.5, abs=0.1)
+
+
+def test_a_standby_whose_engine_restarts_does_not_begin_early():
+    pair = patient_pair()
+    pair.after(0.01, pair.cluster.nodes["n2"].kill_engine)
+    assert hang_active_node(pair) > 20
+
+
+@pytest.mark.parametrize("sender", NODES)
+def test_the_active_node_wins_if_only_one_direction_fails(sender):
+    pair = patient_pair()
+    pair.cut_one_way(sender, 10)
+    pair.split()
+    assert pair.survivors() == ["n1"]
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("engine", ["heartbeat", "corosync"])
+@pytest.mark.parametrize("name", ["priority-fencing-delay", "pcmk_delay_base", "delay"])
+@pytest.mark.parametrize(("delay_s", "power_off"), [(5, 3), (10, 5), (15, 9.9)])
+@pytest.mark.parametrize("node", NODES)
+@pytest.mark.parametrize(("one_way_s", "pause_s"), [(1, 0), (3, 0), (6, 0), (0, 3), (0, 6), (3, 5)])
+def test_one_node_survives_with_the_delays_of_guides(engine, name, delay_s, power_off, node, one_way_s, pause_s):
+    devices, options = for_both("bmc", power_off), {}
+    (options if name == "priority-fencing-delay" else devices["bmc-n1"].parameters)[name] = str(delay_s)
+    pair = Pair(devices, options, engine=engine, token_ms=LONG_TOKEN_MS)
+    pair.cut_one_way(node, one_way_s)
+    pair.split()
+    if pause_s:
+        pair.after(6 - one_way_s, lambda: pair.cluster.nodes[node].stop_process("both", pause_s * SECOND))
+    assert len(pair.survivors()) == 1
 
 
 @pytest.mark.parametrize("options", [{}, {"priority-fencing-delay": "30s"}])
@@ -186,7 +291,7 @@ def test_the_active_node_outlasts_a_busy_device(options, busy_s):
 
 def split_with_one_session(login_s):
     """Split a pair whose only PDU refuses a second session. The standby's query gets there first."""
-    pair = Pair(for_both("pdu", login_s + 1, {"ip": "pdu"}), real_engine=True)
+    pair = Pair(for_both("pdu", login_s + 1, {"ip": "pdu"}), engine="heartbeat")
     busy_until = 0
 
     def connect(sender, effect, on_exit):

@@ -16,7 +16,7 @@ call it `late_order` here, and `late_command` in `fencing/race`.
 | engine change   | all nodes begin to switch to another engine       | 18 s plus one token timeout (*)             |
 | failover delay  | the node is lost, and such a delay is configured  | `takeover_ms`, or until an operator decides |
 | never seen      | the DC's manager starts, and the node is missing  | `dc-deadtime`; 5 s for harmless services    |
-| quorum regained | this partition regains permission to fence        | two token timeouts                          |
+| quorum regained | this partition regains permission to fence        | one token timeout plus the pace             |
 | rejoin          | a node that left with services is to be fenced    | `dc-deadtime`                               |
 | stale request   | a request to fence its earlier boot is still open | until it ends or counts as hung (>= 15 s)   |
 | second boot     | a stale request has powered off the new boot      | as long as the request took, plus 5 s       |
@@ -58,6 +58,7 @@ from collections.abc import Collection, Iterable
 from quorate.core.quorum.conditions import Presence
 from quorate.model.arbiters import Arbiter
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.patience import pace_ms
 
 NEVER = 1 << 62  # The end time of a wait that never times out.
 
@@ -158,16 +159,13 @@ def meeting_until(started_at: int) -> int:
     return started_at + MEETING_NS
 
 
-# Links that recover together are all confirmed within this many token timeouts of each other.
-REGAINED_TOKEN_TIMEOUTS = 2
-
-
 def quorum_regained_until(regained_at: int, token_ms: int) -> int:
     """Return when the wait ends that follows the return of quorum.
 
     When a network split heals, some links recover a moment later than others. Their nodes must not be fenced for that.
+    They get a token timeout to be heard, and the time for a link's probation.
     """
-    return regained_at + REGAINED_TOKEN_TIMEOUTS * token_ms * MILLISECOND
+    return regained_at + (token_ms + pace_ms(token_ms)) * MILLISECOND
 
 
 def rejoin_until(planned_at: int, dc_deadtime_ms: int) -> int:
@@ -194,14 +192,14 @@ def late_order_until(begun_at: int, device_ms: int, delay_ms: int) -> int:
     return begun_at + (max(HUNG_MIN_MS, HUNG_FACTOR * device_ms) + max(0, delay_ms)) * MILLISECOND
 
 
-# The loss of a node is noticed within this many token timeouts plus this fixed time.
-LOSS_NOTICE_TOKEN_TIMEOUTS, LOSS_NOTICE_NS = 3, 2 * SECOND
+# The loss of a node is noticed within a token timeout, this many times the pace, and this fixed time.
+LOSS_NOTICE_PACES, LOSS_NOTICE_NS = 2, 2 * SECOND
 BOOT_RESERVE_NS = 5 * SECOND  # Extra time for a node to boot after a stale request has powered it off.
 
 
-def late_order_notice_ns(token_ms: int) -> int:
-    """Return for how long after the end of a stale request a loss of its target is attributed to that request."""
-    return LOSS_NOTICE_NS + LOSS_NOTICE_TOKEN_TIMEOUTS * token_ms * MILLISECOND
+def loss_notice_ns(token_ms: int) -> int:
+    """Return how long it may take to notice a loss. For that long after a stale request, a loss is attributed to it."""
+    return LOSS_NOTICE_NS + (token_ms + LOSS_NOTICE_PACES * pace_ms(token_ms)) * MILLISECOND
 
 
 def late_order_boot_until(begun_at: int, ended_at: int) -> int:

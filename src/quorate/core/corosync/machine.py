@@ -67,6 +67,7 @@ from quorate.core.corosync.interface import (
 from quorate.core.corosync.send_queue import SendQueue
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, NO_VIEW, NodeId, ViewId
+from quorate.model.patience import pace_ms
 
 SEND_BUFFER_BYTES = 32 * 1024 * 1024
 # the successive pauses before a multicast that Corosync did not accept is retried
@@ -115,8 +116,9 @@ class CorosyncGroup:
         self._forget_manager()
 
     def _set_timeouts(self, token_ms: int) -> None:
-        self._pause_hold_ns = 3 * token_ms * MILLISECOND  # how far a pause sets `_pause_hold_until` ahead
-        self._silence_limit_ns = max(2 * token_ms, 1000) * MILLISECOND
+        # A pause sets `_pause_hold_until` this far ahead: Corosync may form a ring of its own first, and then merge it.
+        self._pause_hold_ns = (token_ms + 2 * pace_ms(token_ms)) * MILLISECOND
+        self._silence_limit_ns = max(token_ms + pace_ms(token_ms), 1000) * MILLISECOND
 
     def _forget_group(self) -> None:
         """Reset the group state for a new handle. Nothing from the previous stream is valid."""

@@ -36,13 +36,15 @@ def contacts_at_loss(known_contacts: LastContacts, event: group.ViewChanged) -> 
 def can_use_anchors(cib: Cib) -> bool:
     """Return whether the cluster has two nodes that can both be expected to ask for a fencing promptly.
 
-    An arbiter may hold a request back, so it rules that out.
+    An arbiter may hold a request back, so it rules that out. Corosync does not report its last heartbeats.
     """
     try:
         settings = agreed_settings(cib)
     except AgreedSettingsError:
         return False  # The manager reports such settings itself.
     if settings is None or len(settings.nodes) != 2 or settings.arbiters or settings.previous_settings is not None:
+        return False
+    if settings.engine == "corosync":
         return False
     return next(islice(cib.configuration.iter("primitive"), PRIMITIVES_MAX, None), None) is None
 

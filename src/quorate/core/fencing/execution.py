@@ -45,6 +45,7 @@ from quorate.model.fencing.devices import (
 )
 from quorate.model.fencing.stored_times import StoredFenceTime
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.patience import pace_ms
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.state.fencings import NEW_BOOT_DEVICE
 from quorate.model.words import in_words
@@ -67,7 +68,6 @@ from .plan import (
 )
 from .race import node_id, yields_to_earlier_request
 from .race_delays import AnyTurns, first_active_devices, has_room_for_retry, order_after_failure
-from .race_times import DETECTION_SKEW_TOKENS
 from .turns import AgentRun, Turns
 from .unfencing import is_followed_by_off, must_stay_fenced, unfencing_obstacle
 from .wall import WallTime
@@ -151,8 +151,7 @@ class FenceExecution:
         self, node: str, agent_capabilities: Mapping[str, AgentCapabilities], wall: WallTime, token_ms: int
     ) -> None:
         self.node = node
-        self._leave_view_ns = LEAVE_VIEW_NS + LEAVE_VIEW_TOKENS * token_ms * MILLISECOND
-        self._notice_ns = DETECTION_SKEW_TOKENS * token_ms * MILLISECOND
+        self.set_token_timeout(token_ms)
         self.jobs: dict[str, FenceJob] = {}
         self.unapplied_results: dict[str, entries.FenceResult] = {}
         # For the successes among `unapplied_results`: how long the devices took, also if the target was off already.
@@ -169,6 +168,10 @@ class FenceExecution:
         self._without_host_list: dict[str, FenceDevice] = {}
         self._situation: ev.ClusterSituation | None = None  # None until the first one arrives.
         self._effects: list[fx.Effect] = []
+
+    def set_token_timeout(self, token_ms: int) -> None:
+        self._leave_view_ns = LEAVE_VIEW_NS + LEAVE_VIEW_TOKENS * token_ms * MILLISECOND
+        self._notice_ns = (token_ms + pace_ms(token_ms)) * MILLISECOND  # From a power-off until the next view.
 
     def unfinished_requests(self) -> tuple[str, ...]:
         """Return the ids of the requests that this node has accepted and whose result is not in the log yet."""

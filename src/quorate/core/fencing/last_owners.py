@@ -105,6 +105,7 @@ class RaceFacts(msgspec.Struct, frozen=True, kw_only=True):
     has_older_version: bool
     shares_fence_times: bool
     has_former_turns: bool
+    has_paced_turns: bool = False
 
 
 class _LoadCounter:
@@ -206,6 +207,7 @@ class SharedLoadTracker:
         # `entries.STORED_FENCE_TIMES`.
         self.shares_fence_times = False
         self.has_former_turns = False  # The last shared view had a member that lacks `entries.CONFIGURED_TURNS`.
+        self.has_paced_turns = True  # The last shared view had no member that lacks `entries.PATIENCE`.
         self.begun_turns: dict[str, Turns] = {}  # By target: this partition's turns since the loss.
         self.has_unsaved_facts = False  # The result of `facts` may have changed.
         self._members: frozenset[int] = frozenset()
@@ -230,6 +232,7 @@ class SharedLoadTracker:
             has_older_version=self.has_older_version,
             shares_fence_times=self.shares_fence_times,
             has_former_turns=self.has_former_turns,
+            has_paced_turns=self.has_paced_turns,
         )
 
     def restore(self, facts: RaceFacts) -> None:
@@ -239,7 +242,7 @@ class SharedLoadTracker:
         self.shared_loads, self.shared_race_times = facts.shared_loads, facts.shared_race_times
         self.begun_turns = dict(facts.begun_turns)
         self.has_older_version, self.has_former_turns = facts.has_older_version, facts.has_former_turns
-        self.shares_fence_times = facts.shares_fence_times
+        self.shares_fence_times, self.has_paced_turns = facts.shares_fence_times, facts.has_paced_turns
 
     def on_turns_begun(self, target: str, turns: Turns) -> None:
         self.begun_turns[target] = turns

@@ -167,7 +167,14 @@ class Fencer(ManagerPart):
         self._configuration_changes = -1
         self._agents: frozenset[str] = frozenset()  # The devices' agents as of `_configuration_changes`.
         self._last_contacts: anchors.LastContacts = {}
+        self._view_changed_at = 0
+        self._late_until = 0  # A view change before this time may have been delayed by a pause of this node.
         self._effects: list[fx.Effect] = []
+
+    def set_token_timeout(self, token_ms: int) -> None:
+        self.token_ms = token_ms
+        for part in (self._execution, self._late_commands, self._link_faults):
+            part.set_token_timeout(token_ms)
 
     def unfinished_requests(self) -> tuple[str, ...]:
         """Return the ids of the requests that this node has accepted and whose result is not in the log yet."""
@@ -287,6 +294,7 @@ class Fencer(ManagerPart):
                 self._on_timer(event.name, now, state)
             case group.ViewChanged():
                 self._last_contacts = anchors.contacts_at_loss(self._last_contacts, event)
+                self._view_changed_at = now
             case group.LinkChanged():
                 self.failover_reporter.on_link_changed(moment.name_of(event.peer), event.link, event.up, now)
                 if event.up:
@@ -295,6 +303,8 @@ class Fencer(ManagerPart):
             case group.Diagnosis():
                 if event.code == "send-error" and event.link is not None:
                     self._link_faults.on_send_error(event.link, now)
+                elif event.code == "paused":
+                    self._late_until = now + waits.loss_notice_ns(self.token_ms)
                 self._effects += self._link_faults.publish_faults(self._situation, now, state)
             case _:
                 pass
@@ -814,7 +824,7 @@ class Fencer(ManagerPart):
     def race_times(self, state: ReplicatedState) -> RaceTimes:
         """Return the times of a fence race: those from before the split, if this manager has seen one."""
         return self.load_tracker.shared_race_times or read_race_times(
-            state.cib, self._options(state), self.token_ms, state.nodes
+            state.cib, self._options(state), self.token_ms, state.nodes, is_paced=self.load_tracker.has_paced_turns
         )
 
     def _fencing_delay_ms(
@@ -852,7 +862,14 @@ class Fencer(ManagerPart):
             if times.configured_delay_ms == 0:
                 return due_request.delay_ms
             turns = begin_turns(
-                times, partitions, boot_id, now, contact=contact, token_ms=self.token_ms, is_first_attempt=attempt == 1
+                times,
+                partitions,
+                boot_id,
+                now,
+                contact=contact,
+                token_ms=self.token_ms,
+                is_first_attempt=attempt == 1,
+                was_paused=self._view_changed_at < self._late_until,
             )
             self.load_tracker.on_turns_begun(target, turns)
         elif partitions.is_target_unseen or (partitions.is_faulty and not turns.schedule.is_set_by_devices):

@@ -59,11 +59,14 @@ class LinkFaultTracker:
 
     def __init__(self, node: str, token_ms: int) -> None:
         self._node = node
-        self._withdrawal_hold_ns = max(LINK_FAULT_DURATION_NS, WITHDRAWAL_HOLD_TOKENS * token_ms * MILLISECOND)
+        self.set_token_timeout(token_ms)
         self._last_error_at: dict[str, int] = {}  # Link -> time of its last send error, in ns.
         self._faulty_until = 0
         self._submitted_at = -RESUBMIT_NS
         self._update_count = 0
+
+    def set_token_timeout(self, token_ms: int) -> None:
+        self._withdrawal_hold_ns = max(LINK_FAULT_DURATION_NS, WITHDRAWAL_HOLD_TOKENS * token_ms * MILLISECOND)
 
     def on_send_error(self, link: str, now: int) -> None:
         self._last_error_at[link] = now
@@ -252,8 +255,11 @@ class LateFenceCommands:
     """Remembers the last successful late command for each target."""
 
     def __init__(self, token_ms: int) -> None:
-        self._notice_ns = waits.late_order_notice_ns(token_ms)
+        self.set_token_timeout(token_ms)
         self._command_by_target: dict[str, _LateCommand] = {}
+
+    def set_token_timeout(self, token_ms: int) -> None:
+        self._notice_ns = waits.loss_notice_ns(token_ms)
 
     def on_command_succeeded(self, target: str, began_at: int, now: int) -> None:
         """Record that a command for an earlier boot of the target has succeeded."""

@@ -8,6 +8,7 @@ from quorate.model.cib import Cib
 from quorate.model.fencing.devices import FenceDevice
 from quorate.model.ids import MILLISECOND
 from quorate.model.options import ClusterOptions
+from quorate.model.patience import extra_patience_ms
 
 from . import anchors
 from .device_times import PowerOffTime, agent_delay_ms, is_passive
@@ -15,7 +16,7 @@ from .former.turns import FenceRaceTurns
 from .plan import FenceLevel
 from .race import RacePartitions
 from .race_times import RaceTimes, decisive_lead_ms, schedule_race, step_times
-from .turns import AgentRun, Turns, is_delay_tight
+from .turns import AgentRun, Turns
 
 AnyTurns = Turns | FenceRaceTurns
 
@@ -29,8 +30,10 @@ def begin_turns(
     contact: tuple[int, int] | None = None,
     token_ms: int = 0,
     is_first_attempt: bool = True,
+    was_paused: bool = False,
 ) -> Turns:
     """Return this partition's turns. `contact` has the times of the last heartbeats, if the engine reports them.
+    `was_paused` says that a pause of this node may have delayed its notice of the loss.
 
     A partition skips its first turn if it has a fault of its own, or cannot know for how long the race has been on. An
     administrator who names the winner by the devices' delays overrules loads and faults.
@@ -42,9 +45,14 @@ def begin_turns(
     schedule = schedule_race(times, own, rivals) if is_favoured else schedule_race(times, rivals, own)
     counts_faults = not schedule.is_set_by_devices
     began_at, skips_turn = now, partitions.is_target_unseen or (partitions.is_faulty and counts_faults)
-    if contact is not None and times.can_anchor and not is_delay_tight(schedule):
-        anchor = anchors.anchor_of(contact, token_ms, is_favoured=is_favoured)
-        began_at, skips_turn = anchor or now, skips_turn or (is_favoured and not anchor)
+    patience_ns = extra_patience_ms(times.token_ms) * MILLISECOND
+    if contact is not None and schedule.is_anchored:
+        anchor = anchors.anchor_of(contact, times.token_ms or token_ms, is_favoured=is_favoured)
+        # A restarted engine has no anchor, and may have given its peer up without waiting for a token timeout.
+        began_at = anchor or (now if is_favoured else now + patience_ns)
+        skips_turn |= is_favoured and not anchor
+    elif was_paused and patience_ns:
+        skips_turn |= is_favoured  # It may be late by the pause and a token timeout, for which the turn has no room.
     return Turns(
         boot_id=boot_id,
         began_at=began_at,

@@ -21,7 +21,7 @@ def predict_race(
     state: ReplicatedState, nodes: tuple[str, ...], options: ClusterOptions, token_ms: int, tracker: SharedLoadTracker
 ) -> FenceRacePrediction | None:
     """Return when each of two nodes would send its first command, or None unless each has a device for the other."""
-    times = read_race_times(state.cib, options, token_ms, nodes)
+    times = read_race_times(state.cib, options, token_ms, nodes, is_paced=tracker.has_paced_turns)
     devices = read_devices(state.cib)
     if not all(
         ways_to_fence(

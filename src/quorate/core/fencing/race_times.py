@@ -17,6 +17,8 @@ from quorate.model.cib import Cib
 from quorate.model.fencing.configuration import disabled_devices, fencing_levels, node_attributes, read_devices
 from quorate.model.fencing.devices import UNKNOWN_AGENT, FenceDevice
 from quorate.model.options import ClusterOptions
+from quorate.model.patience import extra_patience_ms, pace_ms
+from quorate.model.settings.agreed import AgreedSettingsError, agreed_settings
 
 from .anchors import can_use_anchors
 from .device_times import (
@@ -31,6 +33,13 @@ from .device_times import (
 from .plan import host_check_actions
 
 DETECTION_SKEW_TOKENS = 2  # Two partitions notice a split at most this many token timeouts apart.
+# The part of the detection skew that is kept free at the end of a turn. The counts of two partitions differ by at most
+# a token timeout and two heartbeat intervals.
+GUARD_FRACTION = 0.75
+# How often the extra patience is added to each turn after the first, and kept free. The last echoes of two nodes may be
+# a token timeout apart, and an anchor may be `HEARD_AFTER_ECHO_TOKENS` later still.
+LATER_TURN_PATIENCES = 2.5
+PROMPT_START_MS = 1_200  # A healthy node needs no longer from the loss until its first agent starts.
 RETRIES_MS = 3_000  # A turn has at least this much room for a late start and for retries.
 RETRIES_FRACTION = 0.3  # They get this part of a delay that the administrator has set, unless a device needs it.
 
@@ -49,11 +58,17 @@ class StepTimes(msgspec.Struct, frozen=True, kw_only=True):
 class RaceTimes(msgspec.Struct, frozen=True, kw_only=True):
     """All that the configuration says about a fence race."""
 
-    skew_ms: int
+    skew_ms: int  # The detection skew without the extra patience.
     configured_delay_ms: int | None  # `priority-fencing-delay`, lengthened if a device was seen to need more.
     steps_by_target: Mapping[str, tuple[StepTimes, ...]]
     power_off_times: Mapping[str, PowerOffTime]  # By device, disabled ones included.
     can_anchor: bool
+    token_ms: int = 0  # The agreed token timeout. It is 0 before `entries.PATIENCE`, when `skew_ms` covers all of it.
+
+    @property
+    def later_patience_ms(self) -> int:
+        """The time that a long token timeout adds to the end of each turn after the first."""
+        return round(LATER_TURN_PATIENCES * extra_patience_ms(self.token_ms))
 
     def opening_steps(self, target: str) -> Sequence[StepTimes]:
         """Return the steps up to the first that can stop the target."""
@@ -91,6 +106,32 @@ class RaceSchedule(msgspec.Struct, frozen=True, kw_only=True):
     first_device_ms: int = 0  # The time of the favored partition's first device.
     is_set_by_devices: bool  # The devices' own delays have chosen the favored partition.
 
+    @property
+    def is_delay_tight(self) -> bool:
+        """Whether the administrator has set a delay that leaves the favored partition no room to be late.
+
+        It would then often miss its first turn, so its first try may use all of that turn, as in Pacemaker.
+        """
+        spare_ms = self.stated_ms - GUARD_FRACTION * self.times.skew_ms - self.first_device_ms
+        return bool(self.stated_ms) and spare_ms < PROMPT_START_MS
+
+    @property
+    def is_anchored(self) -> bool:
+        return self.times.can_anchor and not self.is_delay_tight
+
+    @property
+    def first_patience_ms(self) -> int:
+        """The time that a long token timeout adds to the end of the first turn.
+
+        Anchors need none, because the other node's count is then never ahead of the favored node's.
+        """
+        return 0 if self.is_anchored else extra_patience_ms(self.times.token_ms)
+
+    def guard_ms(self, turn: int) -> int:
+        """Return how long before the end of a turn its commands must have taken effect."""
+        patience_ms = self.times.later_patience_ms if turn else self.first_patience_ms
+        return round(GUARD_FRACTION * self.times.skew_ms) + patience_ms
+
     def power_off_ms(self, time: PowerOffTime) -> int:
         bound_ms = time.bound_ms(self.assumed_ms)
         if self.times.configured_delay_ms:  # The administrator's delay overrules all but an observation.
@@ -108,7 +149,15 @@ class RaceSchedule(msgspec.Struct, frozen=True, kw_only=True):
         return waits_ms - self.times.lead_in_ms(target) + max(sum(device_ms), max(device_ms) + RETRIES_MS)
 
 
-def read_race_times(cib: Cib, options: ClusterOptions, token_ms: int, nodes: Collection[str]) -> RaceTimes:
+def read_race_times(
+    cib: Cib, options: ClusterOptions, token_ms: int, nodes: Collection[str], *, is_paced: bool = True
+) -> RaceTimes:
+    """Return the times of a race. `is_paced` says that all members know `entries.PATIENCE`.
+
+    The token timeout then comes from the configuration too, because nodes change their own at different moments.
+    """
+    agreed_token_ms = (_agreed_token_ms(cib) or token_ms) if is_paced else 0
+    unit_ms = pace_ms(agreed_token_ms) or token_ms
     # In a pair, the parameters of a device are those with which the target's peer executes it.
     peers = dict(zip(nodes, reversed(list(nodes)), strict=True)) if len(nodes) == 2 else {}
     devices_by_target = {node: read_devices(cib, peers.get(node)) for node in nodes}
@@ -130,9 +179,9 @@ def read_race_times(cib: Cib, options: ClusterOptions, token_ms: int, nodes: Col
         if not is_passive(device):
             time = power_off_time(cib, device)
             power_off_times[device.id] = max(time, power_off_times.get(device.id, time), key=PowerOffTime.bound_ms)
-    skew_ms, delay_ms = DETECTION_SKEW_TOKENS * token_ms, options.priority_fencing_delay_ms
+    skew_ms, delay_ms = DETECTION_SKEW_TOKENS * unit_ms, options.priority_fencing_delay_ms
     observed_ms = max((time.observed_ms for time in power_off_times.values()), default=0)
-    if delay_ms and observed_ms and delay_ms < token_ms + observed_ms:
+    if delay_ms and observed_ms and delay_ms < unit_ms + observed_ms:
         delay_ms = skew_ms + observed_ms + RETRIES_MS
     return RaceTimes(
         skew_ms=skew_ms,
@@ -140,7 +189,17 @@ def read_race_times(cib: Cib, options: ClusterOptions, token_ms: int, nodes: Col
         steps_by_target={node: steps_against(node) for node in nodes},
         power_off_times=power_off_times,
         can_anchor=can_use_anchors(cib),
+        token_ms=agreed_token_ms,
     )
+
+
+def _agreed_token_ms(cib: Cib) -> int:
+    """Return the agreed token timeout, the longer one during a change, or 0 if none is known."""
+    try:
+        settings = agreed_settings(cib)
+    except AgreedSettingsError:
+        return 0  # The manager reports such settings itself.
+    return 0 if settings is None else max(settings.token_ms, (settings.previous_settings or settings).token_ms)
 
 
 def step_times(device: FenceDevice, target: str, options: ClusterOptions) -> StepTimes:
@@ -189,9 +248,13 @@ def schedule_race(times: RaceTimes, favoured_nodes: Collection[str], other_nodes
         first_turn_ms += max(0, times.own_delays_ms(favoured_nodes)[0] - least_ms)
     # A later turn also has room for any one device that a repair enables, and for a new one of the usual kind.
     slowest_ms = max(map(schedule.power_off_ms, (PowerOffTime(), *times.power_off_times.values())))
+    span_ms = max(slowest_ms + RETRIES_MS, *map(schedule.span_ms, (*favoured_nodes, *other_nodes)))
+    first_turn_ms = max(first_turn_ms, min(map(times.lead_in_ms, favoured_nodes)) - schedule.lead_in_ms)
+    schedule = msgspec.structs.replace(
+        schedule, first_device_ms=max(map(schedule.power_off_ms, times.first_device_times(other_nodes)))
+    )
     return msgspec.structs.replace(
         schedule,
-        first_device_ms=max(map(schedule.power_off_ms, times.first_device_times(other_nodes))),
-        first_turn_ms=max(first_turn_ms, min(map(times.lead_in_ms, favoured_nodes)) - schedule.lead_in_ms),
-        turn_ms=times.skew_ms + max(slowest_ms + RETRIES_MS, *map(schedule.span_ms, (*favoured_nodes, *other_nodes))),
+        first_turn_ms=first_turn_ms + schedule.first_patience_ms,
+        turn_ms=times.skew_ms + span_ms + times.later_patience_ms,
     )

@@ -21,13 +21,9 @@ from .device_times import SLOW_POWER_OFF_MS, PowerOffTime, agent_delay_ms, is_pa
 from .due_requests import BACKOFF_NS_MAX, backoff_ns
 from .race_times import RETRIES_MS, RaceSchedule
 
-# The part of the detection skew that is kept free at the end of a turn. The counts of two partitions differ by at most
-# a token timeout and two heartbeat intervals.
-GUARD_FRACTION = 0.75
 # A repair may bring a device that is too slow for the turns, and the other partition cannot know that. So the last two
 # of every so many turns are long.
 TURNS_PER_CYCLE = 16
-PROMPT_START_MS = 1_200  # A healthy node needs no longer from the loss until its first agent starts.
 RETRY_NS = 125 * MILLISECOND  # The first backoff within the first turn. Each failure doubles it, up to a second.
 EVERY_TURN_PERIOD_NS = 120 * SECOND  # For this long no turn is left unused; then the usual backoff applies.
 
@@ -59,11 +55,12 @@ class Turns(msgspec.Struct, frozen=True, kw_only=True):
     def _long_turn_ms(self) -> int:
         schedule = self.schedule
         slow_ms = schedule.power_off_ms(PowerOffTime(known_ms=SLOW_POWER_OFF_MS))
-        return max(schedule.turn_ms, schedule.times.skew_ms + slow_ms + RETRIES_MS)
+        return max(schedule.turn_ms, slow_ms + self._overhead_ms)
 
     @property
-    def _guard_ms(self) -> int:
-        return round(GUARD_FRACTION * self.schedule.times.skew_ms)
+    def _overhead_ms(self) -> int:
+        """The part of a later turn that is not meant for a device."""
+        return self.schedule.times.skew_ms + self.schedule.times.later_patience_ms + RETRIES_MS
 
     def begins_at(self, turn: int) -> int:
         if not turn:
@@ -79,7 +76,7 @@ class Turns(msgspec.Struct, frozen=True, kw_only=True):
         schedule, sleep_ns = self.schedule, agent_delay_ms(run.device) * MILLISECOND
         if schedule.stated_ms and run.is_first_try and not self.first_turn and now + sleep_ns < self.begins_at(1):
             # An administrator's delay is meant for the whole first level, so only its start has a deadline.
-            needs_turn = run.begins_try and not is_delay_tight(schedule)
+            needs_turn = run.begins_try and not schedule.is_delay_tight
         else:
             needs_turn = not run.is_host_check
         if not needs_turn or is_passive(run.device):
@@ -92,15 +89,18 @@ class Turns(msgspec.Struct, frozen=True, kw_only=True):
     def command_window(self, needed_ms: int, earliest: int) -> tuple[int, int]:
         """Return the next period in which this partition may send a command that takes effect within `needed_ms`."""
         # A device that is too slow even for a long turn begins at the start of one.
-        longest_ms = self._long_turn_ms - self.schedule.times.skew_ms - RETRIES_MS
-        reserved_ns = (min(needed_ms, longest_ms) + self._guard_ms) * MILLISECOND
+        device_ms = min(needed_ms, self._long_turn_ms - self._overhead_ms)
+
+        def last_command_at(turn: int) -> int:
+            return self.begins_at(turn + 1) - (device_ms + self.schedule.guard_ms(turn)) * MILLISECOND
+
         if self.first_turn < self.rival_turn and self.first_turn <= 1:
-            if earliest <= (closes_at := self.begins_at(self.rival_turn) - reserved_ns):
+            if earliest <= (closes_at := last_command_at(self.rival_turn - 1)):
                 return earliest, closes_at
         cycle_ns = self.begins_at(TURNS_PER_CYCLE + 1) - self.begins_at(1)
         past_turns = max(0, earliest - self.begins_at(1)) // cycle_ns * TURNS_PER_CYCLE
         periods = (
-            (max(earliest, self.begins_at(turn)), self.begins_at(turn + 1) - reserved_ns)
+            (max(earliest, self.begins_at(turn)), last_command_at(turn))
             for turn in count(max(self.first_turn, past_turns + self.first_turn % 2), 2)
         )
         return next((opens_at, closes_at) for opens_at, closes_at in periods if opens_at <= closes_at)
@@ -115,12 +115,3 @@ class Turns(msgspec.Struct, frozen=True, kw_only=True):
             return backoff_ns(failures)
         left_ns = self.command_window(self.schedule.first_device_ms, failed_at)[1] - failed_at
         return min(SECOND, RETRY_NS << min(failures - 1, 10), max(RETRY_NS // 2, left_ns // 2))
-
-
-def is_delay_tight(schedule: RaceSchedule) -> bool:
-    """Return whether the administrator has set a delay that leaves the favored partition no room to be late.
-
-    It would then often miss its first turn, so its first try may use all of that turn, as in Pacemaker.
-    """
-    spare_ms = schedule.stated_ms - GUARD_FRACTION * schedule.times.skew_ms - schedule.first_device_ms
-    return bool(schedule.stated_ms) and spare_ms < PROMPT_START_MS

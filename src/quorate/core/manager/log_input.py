@@ -124,6 +124,7 @@ class NodeLoadRecorder(ManagerPart):
                 self._last_owners.has_older_version = bool(replica.members_older_than(entries.PROMISES))
                 self._last_owners.shares_fence_times = not replica.members_older_than(entries.STORED_FENCE_TIMES)
                 self._last_owners.has_former_turns = bool(replica.members_older_than(entries.CONFIGURED_TURNS))
+                self._last_owners.has_paced_turns = not replica.members_older_than(entries.PATIENCE)
             self._last_owners.record_loads(
                 # The two-node key-value store counts as load only if every member's release supports that (`WON_KEYS`).
                 replica.applied_index,
@@ -136,8 +137,11 @@ class NodeLoadRecorder(ManagerPart):
     def _current_race_times(self, log_epoch: int) -> RaceTimes | None:
         """Return the times of a fence race. They are read again in each view and after each change of the configuration."""
         cluster, cib = self._cluster, self._cluster.state.cib
-        key = (log_epoch, self.token_ms, cib.configuration_changes, cluster.options.priority_fencing_delay_ms)
+        is_paced = self._last_owners.has_paced_turns
+        key = (log_epoch, is_paced, self.token_ms, cib.configuration_changes, cluster.options.priority_fencing_delay_ms)
         if key != self._race_times_key:
             self._race_times_key = key
-            self._race_times = read_race_times(cib, cluster.options, self.token_ms, cluster.electorate.votes)
+            self._race_times = read_race_times(
+                cib, cluster.options, self.token_ms, cluster.electorate.votes, is_paced=is_paced
+            )
         return self._race_times

@@ -547,7 +547,8 @@ class Manager:
 
     def _apply_effective_token(self) -> None:
         """Pass the effective token timeout to the parts that compute waits from it."""
-        token_ms = self.fencer.token_ms = self.controller.token_ms = self.effective_token.token_ms
+        token_ms = self.controller.token_ms = self.effective_token.token_ms
+        self.fencer.set_token_timeout(token_ms)
         self.owner_notes.token_ms = token_ms
         self.arbitration_inputs.arbitration.set_token_timeout(token_ms)
         self._last_situation_inputs = ()

@@ -43,7 +43,10 @@ REMOVED_ATTRIBUTES: dict[str, tuple[str, ...]] = {
 
 # Attributes that an earlier release did not have, by the tag of their class. The function gets the restored object and its manager.
 ADDED_ATTRIBUTES: dict[str, dict[str, Callable[[Any, Manager], object]]] = {
-    "last-owners": {"has_former_turns": lambda tracker, manager: True},
+    "last-owners": {
+        "has_former_turns": lambda tracker, manager: True,
+        "has_paced_turns": lambda tracker, manager: False,
+    },
     "last-owners-count": {"_has_former_turns": lambda counter, manager: True},
     "manager": {"_marks_survivor": lambda owner, manager: False},
     "replication": {"marks_survivor": lambda replica, manager: False},

@@ -317,7 +317,7 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         description="The sum of the priorities of the resources in each partition decides. If no resource has a priority, "
         "the partition that runs services "
         "fences first. If the option is not set, the time follows from the fence devices and their levels. "
-        "0 means no wait. The time should cover two token timeouts, 1.5 times a power-off, and 3 s for retries.",
+        "0 means no wait. The time should cover 1.5 times a power-off, and 5 s for a late start and retries.",
     ),
     # limits
     Option(

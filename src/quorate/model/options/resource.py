@@ -374,7 +374,7 @@ FENCING_OPTIONS: tuple[Option, ...] = (
         kind=_STRING,
         default="0s",
         summary="How long the device waits before it fences",
-        description="If two nodes try to fence each other, delays that differ by more than two token timeouts and a "
+        description="If two nodes try to fence each other, delays that differ by more than 2 s and a "
         "fencing decide which is first. Otherwise the fencing delay is added. The value is "
         "one time for all nodes, or a "
         "time for each node that is fenced: node1:1s;node2:5.",
