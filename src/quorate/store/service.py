@@ -225,7 +225,11 @@ class StoreService:
             time.process_time(),
         )
         while clock.now() - progress_at < STALL_TIMEOUT_NS:
+            latest_wake_at = clock.now() + round(2 * STALL_POLL_SECONDS * SECOND)
             time.sleep(STALL_POLL_SECONDS)
+            progress_at += max(
+                0, clock.now() - latest_wake_at
+            )  # A pause of the whole process is over, and is no stall.
             if progress != (self._store.log.committed_count, self._ticked_at):
                 progress, progress_at, cpu_seconds = (
                     (self._store.log.committed_count, self._ticked_at),

@@ -79,3 +79,20 @@ def test_a_process_that_applies_a_long_journal_is_not_taken_for_stalled(monkeypa
     with pytest.raises(SystemExit):
         service._exit_on_stall()
     assert now[0] == 53 * 10**9
+
+
+def test_a_pause_of_the_machine_is_not_taken_for_a_stall(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The watching thread wakes before the event loop, which must get the time to tick."""
+    service, now = made(), [0]
+    service._store, service._ticked_at = Store("n1", "n2", "b1", "d1", StoreSnapshot(), None, seed=1, now=0), 0
+
+    def sleep(seconds: float) -> None:
+        now[0] += int((seconds if now[0] else 6) * 1e9)
+
+    monkeypatch.setattr(module.clock, "now", lambda: now[0])
+    monkeypatch.setattr(module.time, "sleep", sleep)
+    monkeypatch.setattr(module.os, "_exit", sys.exit)
+    monkeypatch.setattr(module.time, "process_time", lambda: 0.0)
+    with pytest.raises(SystemExit):
+        service._exit_on_stall()
+    assert now[0] == 8 * 10**9

@@ -4,11 +4,11 @@ Start. If an absent node may still hold the address, or the cluster has never se
 answer is an *obstacle*. The start is then refused, which is no failure. The node publishes the obstacle, so that the
 scheduler does not try again, and keeps probing until the obstacle is gone.
 
-Lifetime. A harmless, managed address has a short kernel lifetime, so it disappears if this process hangs. A renewal
-would create an address that is gone, so nothing is renewed after its deadline.
+Lifetime. A harmless, managed address has a short kernel lifetime, so it disappears if this process hangs. It outlasts
+a pause of a token timeout. A renewal would create an address that is gone, so nothing is renewed after its deadline.
 
 Two holders. A harmless holder probes while a node is absent. If both hold the address, the one that took it from the
-other announces it, and a holder that hears an announcement yields. If both have announced within a token timeout, the
+other announces it, and a holder that hears an announcement yields. If both have announced within the pace, the
 higher node ID yields. Between nodes that are members of one cluster, the scheduler decides instead. Where a
 switch answers the probes, both keep the address until they can talk.
 """
@@ -16,6 +16,7 @@ switch answers the probes, both keep the address until they can talk.
 from __future__ import annotations
 
 import enum
+import math
 
 import msgspec
 
@@ -24,6 +25,7 @@ from quorate.core import events as ev
 from quorate.model.addresses.reports import MACS_MAX, AddressTrouble, Obstacle, ProbeReport
 from quorate.model.cib.status import RC_REFUSED
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.patience import pace_ms
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.addresses import AddressMemory
 from quorate.model.words import in_words
@@ -43,14 +45,19 @@ from .interface import (
 )
 from .probing import PROBES_PER_ROUND, Announcer, ProbeRound, Purpose
 
-LIFETIME_S = 3
+LIFETIME_S_MIN = 3
 RENEWAL_INTERVAL_NS = 500 * MILLISECOND
-RENEWAL_DEADLINE_NS = LIFETIME_S * SECOND - 200 * MILLISECOND  # the kernel may remove the address slightly early
+EXPIRY_MARGIN_NS = 200 * MILLISECOND  # the kernel may remove the address slightly early
 FIRST_TEST_DELAY_NS = SECOND
 _PAUSES_NS = {Purpose.WAIT: 250 * MILLISECOND, Purpose.RIVAL: 500 * MILLISECOND}  # tests pause for TEST_INTERVAL_NS
 _RIVALRY_FORGOTTEN_NS = 2 * SECOND
 
 OCF_OK, OCF_ERROR, OCF_NOT_RUNNING = 0, 1, 7
+
+
+def lifetime_s_for(token_ms: int) -> int:
+    """Return the kernel lifetime of a harmless address."""
+    return max(LIFETIME_S_MIN, math.ceil((RENEWAL_INTERVAL_NS + token_ms * MILLISECOND + EXPIRY_MARGIN_NS) / SECOND))
 
 
 class State(enum.Enum):
@@ -82,6 +89,7 @@ class VirtualAddress:
         self._next_round_at = 0
         self._obstacle: Obstacle | None = None
         self._renewed_at: int | None = None  # None while the address has no lifetime that this node has set
+        self._lifetime_s = LIFETIME_S_MIN  # the lifetime that was set last; the token timeout may have changed since
         self._loss_reason: Sentence | None = None
         self._took_over = False  # this node added the address while an absent node may have held it
         self._returned_nodes: set[str] = set()  # absent nodes that were heard after they had been proven off
@@ -221,6 +229,10 @@ class VirtualAddress:
         return self._nodes.token_ms * MILLISECOND
 
     @property
+    def _pace_ns(self) -> int:
+        return pace_ms(self._nodes.token_ms) * MILLISECOND
+
+    @property
     def _can_probe(self) -> bool:
         return self.address.parameters.may_probe and self._seen.can_probe
 
@@ -230,7 +242,7 @@ class VirtualAddress:
 
     @property
     def _wanted_lifetime_s(self) -> int | None:
-        return LIFETIME_S if self._may_yield else None
+        return lifetime_s_for(self._nodes.token_ms) if self._may_yield else None
 
     @property
     def _may_absent_node_answer(self) -> bool:
@@ -257,7 +269,7 @@ class VirtualAddress:
             self._add()
 
     def _add(self) -> None:
-        self._obstacle = None
+        self._obstacle, self._lifetime_s = None, lifetime_s_for(self._nodes.token_ms)
         self._effects.append(
             AddAddress(
                 resource=self.address.resource, parameters=self.address.parameters, lifetime_s=self._wanted_lifetime_s
@@ -306,8 +318,14 @@ class VirtualAddress:
     def _observe(self, seen: Observation, now: int) -> None:
         had_carrier, is_first = self._seen.has_carrier, not self._is_observed
         self._seen, self._is_observed = seen, True
-        self._carrier.update(seen.has_carrier, self._token_ns, now)
-        if is_first and seen.is_present and seen.lifetime_s is not None and seen.lifetime_s <= LIFETIME_S:
+        # Any other address would take a service with data along, so a short loss of the carrier must not move it.
+        self._carrier.update(seen.has_carrier, self._pace_ns if self.address.is_harmless else self._token_ns, now)
+        if (
+            is_first
+            and seen.is_present
+            and seen.lifetime_s is not None
+            and seen.lifetime_s <= lifetime_s_for(self._nodes.token_ms)
+        ):
             # The previous manager has crashed. Its address must be renewed before the cluster gets round to a probe.
             self._hold(now)
             self._renewed_at = now - RENEWAL_INTERVAL_NS
@@ -315,8 +333,8 @@ class VirtualAddress:
             self._on_carrier_changed(now)
         if self.state is not State.HELD:
             return
-        if self._renewed_at is not None and now - self._renewed_at > RENEWAL_DEADLINE_NS:
-            self._on_vanished(say("address.expired", ip=self._ip, seconds=LIFETIME_S), now)
+        if self._renewed_at is not None and now - self._renewed_at > self._lifetime_s * SECOND - EXPIRY_MARGIN_NS:
+            self._on_vanished(say("address.expired", ip=self._ip, seconds=self._lifetime_s), now)
         elif not seen.is_present:
             self._on_vanished(say("address.removed", ip=self._ip), now)
         elif self._renewed_at is not None and now - self._renewed_at > RENEWAL_INTERVAL_NS + self._token_ns // 2:
@@ -345,6 +363,7 @@ class VirtualAddress:
 
     def _set_lifetime(self, lifetime_s: int | None, now: int) -> None:
         self._renewed_at = now if lifetime_s else None
+        self._lifetime_s = lifetime_s or LIFETIME_S_MIN
         self._seen = _with_presence(self._seen, is_present=True, lifetime_s=lifetime_s)
         self._effects.append(
             SetLifetime(resource=self.address.resource, parameters=self.address.parameters, lifetime_s=lifetime_s)
@@ -484,14 +503,14 @@ class VirtualAddress:
             self._seen = _with_presence(self._seen, is_present=False, lifetime_s=None)
             self._loss_reason = say("address.yielded", ip=self._ip, node=node)
             self._set_obstacle(Obstacle(kind="node", node=node, mac=packet.mac), now)
-        # If neither holder took the address from the other, both announce it after a token timeout.
-        elif packet.kind == "announcement" or self._took_over or now - self._rivalry[0] >= self._token_ns:
+        # If neither holder took the address from the other, both announce it after one pace.
+        elif packet.kind == "announcement" or self._took_over or now - self._rivalry[0] >= self._pace_ns:
             if not self._announcer.remaining_count:
                 self._announce(now, count_min=2)
 
     def _must_yield_to(self, node: str, now: int) -> bool:
         ids = self._nodes.ids
-        return not self._announcer.has_announced_within(self._token_ns, now) or ids[self._nodes.own_name] > ids[node]
+        return not self._announcer.has_announced_within(self._pace_ns, now) or ids[self._nodes.own_name] > ids[node]
 
     def _announce(self, now: int, count_min: int = 0) -> None:
         parameters = self.address.parameters

@@ -56,6 +56,7 @@ from quorate.core.quorum.rights import ArbiterAnswers, Electorate
 from quorate.model import entries
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Nature, Operation, Question, Verdict
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.patience import extra_patience_ms
 from quorate.model.promises import UNPLUGGED_MS
 
 from . import lost_node_waits as waits
@@ -69,6 +70,7 @@ IDLE_POLL_INTERVALS = 5  # An arbiter whose verdict is not needed now is polled 
 # partition wins. The delay covers how far apart two healthy nodes notice a split.
 PASSIVE_DELAY_NS = 500 * MILLISECOND
 RETRY_NS = 200 * MILLISECOND  # The delay before a retry, for example of an entry that the log lost.
+RENEWAL_INTERVAL_NS_MIN = 500 * MILLISECOND  # A long token timeout makes renewals no more frequent than this.
 ANSWER_MARGIN_NS = SECOND  # An arbiter counts as silent when its answer is this much later than its timeout.
 
 
@@ -738,8 +740,8 @@ class Arbitration:
                 return
             else:
                 self._send_request(state, Operation.ACQUIRE, now)
-            is_renewal = self.renewal_interval_ns > 0 and self.facts.votes < self.electorate.needed_votes
-            state.next_request_at = now + (min(interval, self.renewal_interval_ns) if is_renewal else interval)
+            is_needed = self.facts.votes < self.electorate.needed_votes
+            state.next_request_at = now + (self._needed_grant_interval_ns(state.arbiter) if is_needed else interval)
         elif state.is_holder and is_counted:
             # A grant with an alias is left to expire: one of its two withdrawal entries might be lost.
             if state.arbiter.name not in self._aliases:
@@ -760,6 +762,19 @@ class Arbitration:
                 self._send_request(state, Operation.LOOK, now)  # Only queries the arbiter.
             # With a permanent grant, check again soon: if the services move here, this node must take the grant.
             state.next_request_at = now + (interval if state.arbiter.always_holds_grant else idle_interval)
+
+    def _needed_grant_interval_ns(self, arbiter: Arbiter) -> int:
+        """Return how often to ask for a grant without which this partition has no quorum.
+
+        What is left of the lease should always outlast a token timeout of silence and the request that it has swallowed.
+        A longer lease would do that too, but would delay a failover.
+        """
+        interval_ns = min(arbiter.interval_ms * MILLISECOND, self.renewal_interval_ns or NEVER)
+        if not extra_patience_ms(self._token_ns // MILLISECOND):
+            return interval_ns
+        counted_ns = self._grant_validity_ns(arbiter) - (self._token_ns if self._peers else 0)
+        spare_ns = counted_ns - self._token_ns - arbiter.timeout_ms * MILLISECOND
+        return min(interval_ns, max(RENEWAL_INTERVAL_NS_MIN, spare_ns))
 
     def _awaits_old_arbiters(self, state: ArbiterState, now: int) -> bool:
         """Return whether the request to a newly added arbiter must wait.

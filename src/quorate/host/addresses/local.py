@@ -14,7 +14,6 @@ from ipaddress import IPv4Address, IPv4Network, ip_address
 
 from msgspec.structs import replace
 
-from quorate.core.addresses.address import LIFETIME_S
 from quorate.core.addresses.interface import Observation
 from quorate.host import clock
 from quorate.model.addresses.parameters import NAME_BYTES_MAX, AddressParameterError, AddressParameters
@@ -226,7 +225,7 @@ class LocalAddresses:
         if entry.ip.version == 6:
             flags |= rtnetlink.IFA_F_NODAD
             # The IPv6 addresses of a network share one route, and the kernel would give it this address's lifetime.
-            if lifetime_s is not None and any(_has_lasting_route(other) for other in self._siblings(entry)):
+            if lifetime_s is not None and any(_has_lasting_route(other, lifetime_s) for other in self._siblings(entry)):
                 flags |= rtnetlink.IFA_F_NOPREFIXROUTE
         return replace(entry, flags=flags, lifetime_s=lifetime_s)
 
@@ -245,9 +244,9 @@ class LocalAddresses:
             raise AddressError(say("addressing.kernel-refuses", ip=str(entry.ip), nic=nic, error=cause)) from None
 
 
-def _has_lasting_route(entry: AddressEntry) -> bool:
+def _has_lasting_route(entry: AddressEntry, lifetime_s: int) -> bool:
     """Return whether an IPv6 address outlasts a virtual IP's lifetime. Other virtual IPs do not, and may move away."""
-    return entry.lifetime_s is None or entry.lifetime_s > LIFETIME_S
+    return entry.lifetime_s is None or entry.lifetime_s > lifetime_s
 
 
 def _broadcast(parameters: AddressParameters, prefix_length: int, network: AddressEntry | None) -> bytes:
