@@ -57,8 +57,7 @@ def test_a_script_that_asks_for_ten_seconds_works_and_the_status_names_the_token
 def test_the_wait_counts_from_the_member_that_heard_the_node_last():
     def cut_one_after_the_other():
         cluster = make_cluster(options={"failover-time": "25s"})
-        cluster.cluster.network.cut(1, 2)
-        cluster.cluster.network.cut(2, 1)
+        cluster.cluster.network.cut(cluster.nodes["n1"].id, cluster.nodes["n2"].id)
         cluster.wait(5)
         cluster.cut("n1")
         await_failover(cluster)

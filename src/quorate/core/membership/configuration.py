@@ -24,12 +24,12 @@ import msgspec
 from quorate.model import settings
 from quorate.model.engine import wire
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
+from quorate.model.patience import PACE_MS_MAX
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.options import SETTABLE_KEY_NAMES
 
 TOKEN_MS_MIN = 200
 TOKEN_MS_MAX = 30_000
-PACE_MS_MAX = 1000
 FULL_PACE_BAUD = 115_200  # A slower serial line cannot carry the packets of that pace.
 NODES_MAX = 32
 LARGE_BLOCK_BYTES = 7800  # the payload of a large block; including headers, it fits into wire.PACKET_BYTES_MAX

@@ -30,7 +30,6 @@ import msgspec
 
 from quorate.core.membership import silence
 from quorate.core.membership.configuration import (
-    PACE_MS_MAX,
     EngineConfiguration,
     LinkConfiguration,
     next_configuration,
@@ -62,6 +61,7 @@ from quorate.core.messaging.renewals import HeartbeatRenewals
 from quorate.core.messaging.rounds import KEEP_HEARD_MEMBERS_NS, ViewChangeProtocol
 from quorate.model.engine import group, wire
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
+from quorate.model.patience import PACE_MS_MAX
 from quorate.model.settings.agreed import AgreedSettings, AgreedSettingsError
 
 ENGINE_NAME = "heartbeat"

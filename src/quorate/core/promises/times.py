@@ -10,6 +10,7 @@ import msgspec
 
 from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.ids import MILLISECOND
+from quorate.model.patience import PACE_MS_MAX
 from quorate.model.promises import (
     DRIFT_PPM,
     GRANT_MS,
@@ -29,7 +30,6 @@ WATCHDOG_MS_MIN = 2_000  # No release has promised less time for the watchdog.
 _DEFAULT_WATCHDOG_MS = WatchdogSettings().timeout_ms
 _PING_FRESH_MS = 4_000  # With Corosync, renewals are the managers' messages, which are less punctual than heartbeats.
 _HEARTBEAT_SLACK_MS = 1_500  # An echoed heartbeat is up to half a token old. This covers lost and late ones.
-SHORT_TOKEN_MS = 1_000  # Up to this token, the wait simply counts from the view change.
 _FEED_INTERVAL_MS = CHECK_INTERVAL_NS // MILLISECOND
 
 
@@ -64,7 +64,7 @@ class PromiseTiming(msgspec.Struct, frozen=True, kw_only=True):
         Corosync does not tell when that was, and an arbiter may renew a node that no other node hears.
         """
         return (
-            self.token_ms > SHORT_TOKEN_MS
+            self.token_ms > PACE_MS_MAX
             and self.engine != "corosync"
             and all(arbiter.nature is Nature.POSTPONE for arbiter in self.arbiters)
         )

@@ -22,11 +22,11 @@ from collections.abc import Awaitable, Callable, Mapping
 import msgspec
 
 from quorate.core.membership.causes import LinkEvidence, LinkFailureCause, diagnose_link_failure
-from quorate.core.membership.configuration import PACE_MS_MAX
 from quorate.host import clock
 from quorate.host.manager.link_faults import DIAGNOSIS_LIFETIME_NS
 from quorate.host.probes import ProbeError, echo, interface, neighbour
 from quorate.model.engine import group
+from quorate.model.patience import pace_ms
 from quorate.model.settings import NetworkLink, SerialLink, Settings
 
 PROBE_TIMEOUT_SECONDS = 1.5
@@ -115,7 +115,7 @@ class LinkDiagnoser:
         path.task = asyncio.get_running_loop().create_task(self._diagnose(name, self._links[link], path))
 
     async def _diagnose(self, peer: str, link: NetworkLink, path: _PathState) -> None:
-        await self._sleep(min(self._settings.token_ms, PACE_MS_MAX) / 1000)
+        await self._sleep(pace_ms(self._settings.token_ms) / 1000)
         while True:
             async with self._probe_semaphore:
                 evidence = await self._collect_evidence(peer, link, path)
@@ -179,7 +179,7 @@ class LinkDiagnoser:
 
     async def _watch_own_addresses(self) -> None:
         """Check periodically whether another machine uses one of this node's addresses."""
-        await self._sleep(min(self._settings.token_ms, PACE_MS_MAX) / 1000)
+        await self._sleep(pace_ms(self._settings.token_ms) / 1000)
         while True:
             for link in self._links.values():
                 local_address = link.addresses[self._settings.node]

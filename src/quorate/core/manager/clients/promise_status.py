@@ -22,13 +22,13 @@ import msgspec
 from lxml import etree
 
 from quorate.core.promises.choice import limit_of, no_promise_reason, times_for
-from quorate.core.promises.times import SHORT_TOKEN_MS
 from quorate.core.scheduler.constraints.defence import ACCEPTED
 from quorate.model.cib import CibError, effective_option_name, parse_fragment
 from quorate.model.entries import PROMISES
 from quorate.model.fencing.advice import ways_to_fence
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.messages import protocol
+from quorate.model.patience import pace_ms
 from quorate.model.promises import COMPATIBLE
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.time import parse_interval_ms
@@ -135,7 +135,7 @@ def failover_time_refusal(cluster: ClusterKnowledge, xml: bytes | None) -> Local
     timing = cluster.timing
     least_ms = whole_seconds(timing.failover_ms(times_for(cluster.options, timing).shortest_off_ms)) * 1_000
     # A script that was written for the former default token must keep working. The status then shows the real time.
-    quick_timing = msgspec.structs.replace(timing, token_ms=min(timing.token_ms, SHORT_TOKEN_MS))
+    quick_timing = msgspec.structs.replace(timing, token_ms=pace_ms(timing.token_ms))
     lowest_off_ms = times_for(cluster.options, quick_timing).lowest_off_ms
     accepted_ms = whole_seconds(quick_timing.failover_ms(lowest_off_ms)) * 1_000
     for value in values:
