@@ -12,11 +12,13 @@ from typing import Any
 import hypothesis
 import pytest
 
+from quorate.host import disk_threads
 from quorate.lab import missing_prerequisite
 from quorate.tools.monitor import output_schema
 from tests import REPO_ROOT
 from tests.long import has_long_tests, has_quick_tests, is_extended, is_long
 from tests.sharing import Sharing
+from tests.waiting import PATIENCE_SECONDS
 
 OF_THE_PRODUCT = (
     "/etc/quorate",
@@ -59,6 +61,12 @@ def nothing_is_left_on_this_machine() -> Iterator[None]:
 def no_peer_installed(monkeypatch: pytest.MonkeyPatch) -> None:
     """Hide the schemas of an installed Pacemaker, which the XML output would follow. Schema tests set their own."""
     monkeypatch.setattr(output_schema, "SCHEMA_DIRECTORY", "/nonexistent")
+
+
+@pytest.fixture(autouse=True, scope="session")
+def disks_answer_in_time() -> None:
+    """Keep a busy machine from looking like a disk that hangs. Tests of such disks set their own time."""
+    disk_threads.WAIT_SECONDS = PATIENCE_SECONDS
 
 
 def pytest_configure() -> None:

@@ -26,7 +26,6 @@ from __future__ import annotations
 import asyncio
 import os
 import socket
-import threading
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -35,9 +34,11 @@ from pathlib import Path
 import msgspec
 
 from quorate.base import frames
+from quorate.base.shortages import pause_after_failed_accept
 from quorate.core import events
 from quorate.host import accounts, clock
 from quorate.host.log import Log
+from quorate.host.retries import start_thread_when_possible
 from quorate.host.sockets import listen_for_group
 from quorate.host.sockets.credentials import (
     CLIENT_GROUP,
@@ -112,7 +113,7 @@ class CallerCache:
             self._loop.call_later(REFRESH_WAIT_SECONDS, self._notify_waiters, key, cache_entry[1])
         if key not in self._lookups_running:
             self._lookups_running.add(key)
-            threading.Thread(target=self._look_up, args=key, name="names", daemon=True).start()
+            start_thread_when_possible(self._loop, "names", self._look_up, *key)
 
     def _look_up(self, uid: int, groups: frozenset[int]) -> None:
         caller: _Caller | None = None
@@ -285,7 +286,8 @@ class IpcServer:
         while True:
             try:
                 connection, _ = self._listener.accept()
-            except OSError:
+            except OSError as error:
+                pause_after_failed_accept(error)
                 return
             connection.setblocking(False)
             _, uid, gid = peer_of(connection)

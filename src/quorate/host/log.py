@@ -5,18 +5,23 @@
 The message texts are in `quorate.model.words`. For systemd's journal, a line begins with the priority in angle
 brackets. A log file is opened for appending, and reopened after SIGHUP.
 
-Logging never blocks on a reader, because heartbeats must not depend on it. If the pipe or the journal's socket is full,
-lines are dropped, and their number is logged with the next line that gets through.
+Logging never waits for a reader or a disk, because heartbeats must not depend on it. A regular file is written in a
+thread. If that thread's queue, a pipe or the journal's socket is full, lines are dropped, and their number is logged
+with the next line that gets through.
 """
 
 from __future__ import annotations
 
 import os
 import select
-from collections.abc import Mapping
+import stat
+from collections.abc import Callable, Mapping
+from functools import partial
 
+from quorate.base.shortages import is_shortage
 from quorate.base.timestamps import timestamp
 from quorate.checks.links import open_file
+from quorate.host.disk_threads import WriteQueue
 from quorate.model.masked_urls import mask_urls
 from quorate.model.sentences import LocalizedText
 from quorate.model.words.reports import format_report
@@ -34,6 +39,13 @@ def is_read_by_journal(descriptor: int = 2) -> bool:
     except OSError:
         return False
     return os.environ.get("JOURNAL_STREAM") == f"{status.st_dev}:{status.st_ino}"
+
+
+def _is_regular_file(descriptor: int) -> bool:
+    try:
+        return stat.S_ISREG(os.fstat(descriptor).st_mode)
+    except OSError:
+        return False
 
 
 _SYSLOG_PRIORITIES = {"critical": 2, "error": 3, "warning": 4, "notice": 5, "info": 6, "debug": 7}
@@ -55,16 +67,25 @@ class Log:
         self._descriptor = STANDARD_ERROR
         self._dropped_lines = 0
         self._is_journal = not path and is_read_by_journal()
-        self.reopen()
+        self._is_on_disk = bool(path) or _is_regular_file(STANDARD_ERROR)
+        self._queue = WriteQueue()
+        if path:
+            self._queue.put(self._open)
+            self._queue.finish()  # The process may be about to drop the privileges that this needs.
 
-    def reopen(self) -> None:
-        """Reopen the file after it has been rotated (SIGHUP)."""
-        if not self._path:
-            return
+    def reopen(self, on_reopened: Callable[[], None] | None = None) -> None:
+        """Reopen the file after it has been rotated (SIGHUP). `on_reopened` is called in another thread."""
+        if self._path:
+            self._queue.put(self._open)
+            if on_reopened is not None:
+                self._queue.put(on_reopened)
+
+    def _open(self) -> None:
         try:
             self.set_descriptor(open_file(self._path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o640))
         except OSError as error:
-            self.set_descriptor(STANDARD_ERROR)
+            if not is_shortage(error):
+                self.set_descriptor(STANDARD_ERROR)
             self.write("error", "log-file", {"file": self._path, "error": str(error.strerror)})
 
     @property
@@ -72,8 +93,13 @@ class Log:
         """The descriptor of the log file; None for standard error."""
         return None if self._descriptor == STANDARD_ERROR else self._descriptor
 
+    def switch_to(self, descriptor: int) -> None:
+        """Write to this descriptor once the earlier lines are written."""
+        if not self._queue.put(partial(self.set_descriptor, descriptor)):
+            os.close(descriptor)
+
     def set_descriptor(self, descriptor: int) -> None:
-        """Write to this descriptor from now on, and close the previous file."""
+        """Write to this descriptor from now on, and close the previous file. No line may be on its way."""
         previous, self._descriptor = self._descriptor, descriptor
         if previous not in (STANDARD_ERROR, descriptor):
             os.close(previous)
@@ -90,6 +116,12 @@ class Log:
         data = line.encode(errors="replace")
         if len(data) > _LINE_BYTES_MAX:
             data = data[: _LINE_BYTES_MAX - 5] + b" ...\n"
+        if not self._is_on_disk:
+            self._write_line(data)
+        elif not self._queue.put(partial(self._write_line, data)):
+            self._dropped_lines += 1
+
+    def _write_line(self, data: bytes) -> None:
         if self._dropped_lines and self._try_write(
             f"{self._source} log-full: {self._dropped_lines} lines were left out\n".encode()
         ):
@@ -98,7 +130,7 @@ class Log:
             self._dropped_lines += 1
 
     def _try_write(self, data: bytes) -> bool:
-        """Write a line without blocking, and return whether that succeeded."""
+        """Write a line without waiting for a reader, and return whether that succeeded."""
         for descriptor in dict.fromkeys(
             (self._descriptor, STANDARD_ERROR)
         ):  # if the disk is full, standard error may still work

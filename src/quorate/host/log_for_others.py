@@ -47,4 +47,4 @@ class LogForOthers:
         with contextlib.suppress(BlockingIOError):
             _, descriptors, _, _ = socket.recv_fds(self._socket_pair[1], 16, 1, socket.MSG_CMSG_CLOEXEC)
             for descriptor in descriptors:
-                log.set_descriptor(descriptor)
+                log.switch_to(descriptor)

@@ -7,12 +7,16 @@ nothing is done.
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
 import functools
 import os
 import signal
-import threading
 import time
+
+from quorate.base.shortages import (
+    try_start_thread,
+)
 
 CHECK_INTERVAL_SECONDS = 10.0
 TRIM_GROWTH_BYTES = 2 * 1024 * 1024  # growth in bytes since the last trim that makes another trim worthwhile
@@ -56,7 +60,7 @@ def fill_heap_gaps() -> None:
 
 def keep_small() -> None:
     """Start a thread that releases free pages whenever this process has grown or has freed a lot."""
-    threading.Thread(target=_trim_periodically, name="memory", daemon=True).start()
+    try_start_thread("memory", _trim_periodically)  # Without it, this process merely stays larger.
 
 
 def _trim_periodically() -> None:
@@ -64,9 +68,13 @@ def _trim_periodically() -> None:
     resident_bytes = free_bytes = 0  # as of the last trim
     while True:
         time.sleep(CHECK_INTERVAL_SECONDS)
-        if _anonymous_bytes() > resident_bytes + TRIM_GROWTH_BYTES or _free_bytes() > free_bytes + TRIM_GROWTH_BYTES:
-            trim_heap()
-            resident_bytes, free_bytes = _anonymous_bytes(), _free_bytes()
+        with contextlib.suppress(OSError, MemoryError):  # A shortage postpones the check.
+            if (
+                _anonymous_bytes() > resident_bytes + TRIM_GROWTH_BYTES
+                or _free_bytes() > free_bytes + TRIM_GROWTH_BYTES
+            ):
+                trim_heap()
+                resident_bytes, free_bytes = _anonymous_bytes(), _free_bytes()
 
 
 def _anonymous_bytes() -> int:

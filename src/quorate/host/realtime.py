@@ -9,6 +9,7 @@ The module also has small process controls: the OOM score, the process name, and
 
 from __future__ import annotations
 
+import _thread
 import ctypes
 import gc
 import os
@@ -80,6 +81,7 @@ def _mapped_files() -> Iterator[tuple[int, int, str, str]]:
 
 
 PRIORITY = 50
+_STACK_BYTES = 512 * 1024
 _NICE_FALLBACK = -20
 _NICE_RAISED = -10
 _PR_SET_PDEATHSIG, _PR_SET_NAME = 1, 15
@@ -100,6 +102,7 @@ def become_realtime(priority: int = PRIORITY, warm_up: Callable[[], None] | None
         remedy = f"allow CAP_SYS_NICE or RLIMIT_RTPRIO {priority}"
         refusals.append(f"real-time scheduling was refused ({error.strerror}): {remedy}")
         refusals += _set_nice(_NICE_FALLBACK)
+    _thread.stack_size(_STACK_BYTES)  # The stack of each later thread is locked too.
     disable_garbage_collector()
     memory.trim_heap()  # do this first, because locked pages cannot be released
     refusals += _lock_memory(warm_up)

@@ -16,11 +16,12 @@ from __future__ import annotations
 import os
 import select
 import signal
-import threading
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from quorate.base.shortages import try_start_thread
 from quorate.host import clock, realtime
+from quorate.host.disk_threads import finish_writes
 
 if TYPE_CHECKING:
     from quorate.host.log import Log
@@ -53,10 +54,17 @@ def self_fence(action: str, command: tuple[str, ...], log: Log) -> None:
 
 
 def call_with_short_wait(action: Callable[[], None]) -> None:
-    """Call `action` in a thread, and wait for it only briefly, because self-fencing must not wait for a disk."""
-    thread = threading.Thread(target=action, name="last words", daemon=True)
-    thread.start()
-    thread.join(LOG_WAIT_SECONDS)
+    """Call `action` in a thread, and wait for it only briefly, because self-fencing must not wait for a disk.
+
+    It is skipped if the system has no thread to spare.
+    """
+
+    def run() -> None:
+        action()
+        finish_writes()
+
+    if thread := try_start_thread("last words", run):
+        thread.join(LOG_WAIT_SECONDS)
 
 
 def _run_command(command: list[str]) -> str:

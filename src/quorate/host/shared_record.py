@@ -17,6 +17,7 @@ from typing import Generic, TypeVar
 
 import msgspec
 
+from quorate.base.shortages import is_shortage
 from quorate.host import run_reserve
 from quorate.model.decoding import decoded
 
@@ -91,6 +92,10 @@ class RecordReader(Generic[Value]):
                     self._memory = mmap.mmap(file.fileno(), 2 * SLOT_BYTES, access=mmap.ACCESS_READ)
             # the file does not exist, or its writer is just creating it
             except (FileNotFoundError, ValueError):
+                return None
+            except OSError as error:
+                if not is_shortage(error):
+                    raise
                 return None
         for _ in range(_READS_MAX):
             sequence, payload = _read_latest(self._memory)

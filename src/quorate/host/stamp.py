@@ -23,6 +23,7 @@ from collections.abc import Callable
 from pathlib import Path
 from types import FrameType
 
+from quorate.base.shortages import is_shortage
 from quorate.host import run_reserve
 from quorate.model.ids import MILLISECOND
 
@@ -72,13 +73,16 @@ class StampReader:
     def read_all(self) -> tuple[int, int, int] | None:
         """Return the writer's PID, the timestamp and the status, or None if there is no valid stamp."""
         try:
-            with open(self._path, "rb") as file:
-                inode = os.fstat(file.fileno()).st_ino
-                if self._memory is None or inode != self._inode:
+            if self._memory is None or os.stat(self._path).st_ino != self._inode:  # This needs no descriptor.
+                with open(self._path, "rb") as file:
                     self._memory = mmap.mmap(file.fileno(), _FILE_BYTES, access=mmap.ACCESS_READ)
-                    self._inode = inode
+                    self._inode = os.fstat(file.fileno()).st_ino
         except (FileNotFoundError, ValueError):
             self._memory = None
+        except OSError as error:
+            if not is_shortage(error):
+                raise
+        if self._memory is None:
             return None
         magic, updated_at, pid, status = _LAYOUT.unpack_from(
             self._memory[:]

@@ -28,8 +28,13 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from quorate.base.shortages import (
+    TryAgain,
+    require_descriptors,
+)
 from quorate.host import kept_settings, places, recycling
 from quorate.host.disk import coming
+from quorate.host.disk_threads import read_in_thread
 from quorate.host.listening import ANSWERS, CONSOLE_LISTENER, ETCD_LISTENER, METRICS_LISTENER
 from quorate.host.log import Log
 from quorate.host.log_for_others import LogForOthers
@@ -239,17 +244,25 @@ class SettingsWatcher:
 
     def __call__(self) -> list[ChildProcess] | None:
         """Return the new list of children if something has changed, otherwise None."""
-        if (version := file_version(self._agreed_settings_path)) != self._agreed_file_version:
-            self._agreed_file_version = version
-            coming.clear_pending(self._run_dir)
-            return self._reload_agreed_settings()
-        if (version := file_version(coming.pending_disks_path(self._run_dir))) != self._upcoming_disks_file_version:
-            self._upcoming_disks_file_version = version
-            return children_for_settings(self._settings, self._config)
-        if (version := file_version(self._config)) != self._config_file_version:
-            self._config_file_version = version
-            return self._reload_local_tables()
-        return None
+        try:
+            return self._poll()
+        except TryAgain:
+            return None  # The change is still there at the next call.
+
+    def _read_versions(self) -> tuple[tuple[int, int], tuple[int, int]]:
+        return file_version(self._agreed_settings_path), file_version(self._config)
+
+    def _poll(self) -> list[ChildProcess] | None:
+        require_descriptors(1)
+        agreed_version, config_version = read_in_thread(self._read_versions)
+        children = None
+        if agreed_version != self._agreed_file_version:
+            children, self._agreed_file_version = self._reload_agreed_settings(agreed_version), agreed_version
+        elif (version := file_version(coming.pending_disks_path(self._run_dir))) != self._upcoming_disks_file_version:
+            children, self._upcoming_disks_file_version = children_for_settings(self._settings, self._config), version
+        elif config_version != self._config_file_version:
+            children, self._config_file_version = self._reload_local_tables(config_version), config_version
+        return children
 
     def heartbeat_addresses(self) -> Collection[tuple[str, int]]:
         """Return the addresses and ports on which this node's engine receives heartbeats."""
@@ -260,14 +273,14 @@ class SettingsWatcher:
             else ()
         )
 
-    def _reload_local_tables(self) -> list[ChildProcess] | None:
+    def _reload_local_tables(self, version: object) -> list[ChildProcess] | None:
         """Return the children after an edit of the `console` or `store` table in quorate.toml, which takes effect at
         once.
 
         Return None if both tables are unchanged, or if the file cannot be read.
         """
         try:
-            file_settings = places.load_settings(self._config)
+            file_settings = read_in_thread(places.load_settings, self._config, version=version)
         except (places.PlaceError, settings.SettingsError) as error:
             self._log.write("warning", "settings", {"advice": str(error)})
             return None
@@ -278,9 +291,10 @@ class SettingsWatcher:
         )
         return children_for_settings(self._settings, self._config)
 
-    def _reload_agreed_settings(self) -> list[ChildProcess] | None:
+    def _reload_agreed_settings(self, version: object) -> list[ChildProcess] | None:
+        coming.clear_pending(self._run_dir)
         try:
-            node_settings = kept_settings.node_settings(self._config)
+            node_settings = read_in_thread(kept_settings.node_settings, self._config, version=version)
         except (places.PlaceError, settings.SettingsError) as error:
             self._log.write("warning", "settings", {"advice": str(error)})
             return None

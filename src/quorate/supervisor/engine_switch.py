@@ -15,6 +15,9 @@ from pathlib import Path
 
 import msgspec
 
+from quorate.base.shortages import (
+    is_shortage,
+)
 from quorate.host import kept_settings, places
 from quorate.host.engine import corosync_process
 from quorate.host.log import Log
@@ -136,6 +139,8 @@ class EngineSwitch:
         except FileNotFoundError:
             self._request = None
         except (OSError, msgspec.MsgspecError) as error:
+            if is_shortage(error):
+                return  # The last request stands.
             self._log.write("error", "settings", {"advice": f"{self._path} cannot be read: {error}"})
             self._request = None
 

@@ -54,10 +54,10 @@ class Notifier:
             return
         self._status = status
         message = "\n".join([*variables, f"STATUS={status}"]).encode()
-        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC) as connection:
-            connection.setblocking(False)  # The supervisor must never block.
-            try:
+        try:
+            with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC) as connection:
+                connection.setblocking(False)  # The supervisor must never block.
                 connection.sendto(message, self._address)
-            except OSError:
-                self._status = ""  # Send it again at the next check.
-                self._is_ready = self._is_ready and "READY=1" not in variables
+        except OSError:
+            self._status = ""  # Send it again at the next check.
+            self._is_ready = self._is_ready and "READY=1" not in variables

@@ -38,6 +38,7 @@ from collections.abc import Callable, Collection
 
 from quorate._version import FULL_VERSION
 from quorate.host import clock, last_exit, memory, places, realtime
+from quorate.host.disk_threads import finish_writes
 from quorate.host.log import STANDARD_ERROR, Log
 from quorate.host.spare import START_SIGNAL, WAIT
 from quorate.host.stamp import StampReader
@@ -250,16 +251,19 @@ class Supervisor:
 
     def _on_signal(self, number: int) -> None:
         if number == signal.SIGHUP:
-            self._log.reopen()
+            self._log.reopen(self._pass_log_on)
             for child in self._children.values():
-                if child.name in UNPRIVILEGED_LOGS:
-                    UNPRIVILEGED_LOGS[child.name].send_descriptor(self._log)
-                elif (
+                if (
                     child.name in _CHILDREN_THAT_OPEN_THE_LOG or child.name.startswith("disk-")
                 ) and not child.standby_for:
                     send_signal(child.pid, signal.SIGHUP)
         elif number in STOP_SIGNALS:
             self._on_stop_signal(StopSignal(name=signal.Signals(number).name))
+
+    def _pass_log_on(self) -> None:
+        for name, relay in UNPRIVILEGED_LOGS.items():
+            if name in self._children:
+                relay.send_descriptor(self._log)
 
     def _on_stop_signal(self, stop_signal: StopSignal) -> None:
         self._stop_signal_count += 1
@@ -513,6 +517,7 @@ class Supervisor:
         except BaseException:
             traceback.print_exc()
         finally:
+            finish_writes()
             sys.stdout.flush()
             sys.stderr.flush()
             os._exit(code)

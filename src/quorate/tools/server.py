@@ -34,6 +34,7 @@ import msgspec
 
 from quorate import _build
 from quorate.base import directories
+from quorate.base.shortages import RETRY_SECONDS, is_shortage, try_start_thread
 from quorate.model.access.rules import Role
 from quorate.model.access.table import CONNECTIONS, TOOLS
 
@@ -301,12 +302,16 @@ class ToolServer:
                 self._call_slots.acquire()
                 try:
                     connection, _ = listener.accept()
-                except OSError:  # the listener is closed and its backlog is empty
+                except OSError as error:
                     self._call_slots.release()
-                    break
+                    if isinstance(error, BlockingIOError) or not is_shortage(error):
+                        break  # the listener is closed and its backlog is empty
+                    time.sleep(RETRY_SECONDS)
+                    continue
                 self._has_served = True
                 self._open_connections.add(connection)
-                threading.Thread(target=self._serve_connection, args=(connection,), daemon=True).start()
+                while try_start_thread("call", self._serve_connection, connection) is None:
+                    time.sleep(RETRY_SECONDS)
         if self._pool is not None:
             self._pool.close()
         deadline = _boottime() + SHUTDOWN_GRACE_SECONDS

@@ -17,8 +17,11 @@ import select
 import signal
 import socket
 import threading
+import time
 import traceback
 from collections.abc import Callable
+
+from quorate.base.shortages import RETRY_SECONDS, is_shortage, try_start_thread
 
 WORKERS_MAX = 4  # further calls wait
 _BODY_BYTES_MAX = 64 * 1024  # a request must fit in one message
@@ -92,11 +95,25 @@ def _run_fork_server(channel: socket.socket, serve: Callable[[socket.socket, byt
             if not exited_pid:
                 break
             worker_count -= 1
-        if os.fork() == 0:
+        while (pid := _try_fork()) is None:
+            time.sleep(RETRY_SECONDS)
+            if worker_count and os.waitpid(-1, os.WNOHANG)[0]:  # A zombie counts against the limit too.
+                worker_count -= 1
+        if pid == 0:
             channel.close()
             _run_worker(socket.socket(fileno=descriptors[0]), body, serve)
         worker_count += 1
         os.close(descriptors[0])
+
+
+def _try_fork() -> int | None:
+    """Fork like `os.fork`, but return None if the system has no process or memory to spare."""
+    try:
+        return os.fork()
+    except OSError as error:
+        if not is_shortage(error):
+            raise
+        return None
 
 
 def _run_worker(connection: socket.socket, body: bytes, serve: Callable[[socket.socket, bytes], None]) -> None:
@@ -104,7 +121,8 @@ def _run_worker(connection: socket.socket, body: bytes, serve: Callable[[socket.
     code = 1
     try:
         gc.disable()  # the process exits after this call
-        threading.Thread(target=_exit_on_disconnect, args=(connection.fileno(),), daemon=True).start()
+        while try_start_thread("caller", _exit_on_disconnect, connection.fileno()) is None:
+            time.sleep(RETRY_SECONDS)
         with connection:
             serve(connection, body)
         code = 0

@@ -19,7 +19,7 @@ import msgspec
 
 from quorate.host import realtime
 from quorate.host.agents import plans
-from quorate.host.agents.process import Exit, RunningProcess, SpawnError
+from quorate.host.agents.process import Exit, SpawnError, start_when_possible
 from quorate.host.agents.settings import AgentSettings
 from quorate.model.agents import AgentError
 from quorate.model.agents.programs import NoSuchAgent
@@ -115,8 +115,7 @@ async def _run_fence_agent(device: FenceDeviceConfig, action: str, settings: Age
     environment = {name: os.environ[name] for name in ("PATH", "LANG") if name in os.environ}
     try:
         plan = plans.fence_agent_command(settings, environment, device.agent, action, resolve_parameters(device))
-        process = RunningProcess(
-            loop,
+        process = await start_when_possible(
             plan.argv,
             plan.environment,
             directory=Path("/"),

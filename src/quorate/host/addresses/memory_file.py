@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from quorate.base import atomic_file
+from quorate.base.shortages import try_start_thread
 from quorate.model.state.addresses import FILE_NAME, AddressMemory, encode_memories, parse_memories
 
 _FILE_BYTES_MAX = 4 * 1024 * 1024
@@ -44,8 +45,7 @@ class MemoryFile:
         with self._lock:
             self._unwritten = encode_memories(memories)
             if self._writer is None:
-                self._writer = threading.Thread(target=self._write_all, name="addresses", daemon=True)
-                self._writer.start()
+                self._writer = try_start_thread("addresses", self._write_all)  # The next change tries again.
 
     def close(self) -> None:
         if (writer := self._writer) is not None:

@@ -18,11 +18,14 @@ import os
 import re
 import shutil
 from collections.abc import Iterator, Mapping
+from functools import partial
 from pathlib import Path
 
-from quorate.host.timers import Loop
+from quorate.base.shortages import TryAgain
+from quorate.host.disk_threads import read_in_thread
+from quorate.host.retries import wait_until_possible
 
-from .process import Exit, RunningProcess, SpawnError
+from .process import Exit, SpawnError, start_when_possible
 
 DEBUG_LOG_VARIABLE = "HA_DEBUGLOG"
 LOG_BYTES_MAX = 1024 * 1024  # The file's size limit, checked before each action.
@@ -133,12 +136,16 @@ JOURNAL_LINES_MAX = 5
 JOURNAL_TIMEOUT_S = 1.0  # This delays the start on another node. A journal in memory answers within milliseconds.
 
 
-async def journal_lines(loop: Loop, environment: Mapping[str, str], unit: str, since: int) -> str:
+async def journal_lines(environment: Mapping[str, str], unit: str, since: int) -> str:
     """Return the last lines that the unit's own processes logged since the wall-clock time `since`.
 
     Return "" if the journal has none or does not answer in time.
     """
-    program = shutil.which("journalctl", path=environment.get("PATH"))
+    find_program = partial(read_in_thread, shutil.which, "journalctl", os.X_OK, environment.get("PATH"))
+    try:
+        program = await wait_until_possible(find_program, JOURNAL_TIMEOUT_S)
+    except TryAgain:
+        return ""
     if program is None:
         return ""
     exit_future: asyncio.Future[Exit] = asyncio.get_running_loop().create_future()
@@ -152,8 +159,7 @@ async def journal_lines(loop: Loop, environment: Mapping[str, str], unit: str, s
         f"_SYSTEMD_UNIT={unit}",
     )
     try:
-        process = RunningProcess(
-            loop,
+        process = await start_when_possible(
             argv,
             environment,
             directory=Path("/"),

@@ -22,6 +22,7 @@ from typing import Any
 
 import msgspec
 
+from quorate.base.shortages import TryAgain
 from quorate.host.services.keeper_copy import KeeperInstaller
 from quorate.host.services.keeper_program import MESSAGE_BYTES_MAX, STAY_LOADED_OPTION
 from quorate.host.timers import Loop, Timer
@@ -109,7 +110,7 @@ class LoadedKeeper:
             self._control, far_end = _connect()
             with far_end:
                 self.pid, pipes = spawn(argv, self._environment, self._directory, far_end.fileno())
-        except (OSError, SpawnError):
+        except (OSError, SpawnError, TryAgain):
             self._replace()  # Meanwhile, actions run in new processes, which report what is wrong.
             return
         for pipe in pipes:

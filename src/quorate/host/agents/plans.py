@@ -15,6 +15,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.core.effects import RunAgent
+from quorate.host.disk_threads import read_in_thread
 from quorate.model.agents import format_fence_agent_input
 from quorate.model.agents.programs import find_program
 from quorate.model.escaping import escape_markup
@@ -59,7 +60,8 @@ class AgentCommand(msgspec.Struct, frozen=True, kw_only=True):
 
 def find(settings: AgentSettings, agent_class: str, provider: str | None, agent: str) -> str:
     """Return the path of an agent. Raises NoSuchAgent."""
-    return find_program(settings.agent_directories(), agent_class, provider, agent, os.path.isfile)
+    arguments = (settings.agent_directories(), agent_class, provider, agent, os.path.isfile)
+    return read_in_thread(find_program, *arguments) if settings.searches_in_thread else find_program(*arguments)
 
 
 def ocf_command(settings: AgentSettings, shared_variables: Mapping[str, str], effect: RunAgent) -> AgentCommand:

@@ -7,6 +7,7 @@ open file limit.
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import errno
 import os
@@ -18,7 +19,10 @@ from typing import Any
 
 import msgspec
 
+from quorate.base.shortages import TryAgain, is_shortage
+from quorate.host.disk_threads import read_in_thread
 from quorate.host.realtime import with_ordinary_oom_score
+from quorate.host.retries import wait_until_possible
 from quorate.host.timers import Loop
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.words import LocalizedError
@@ -33,6 +37,8 @@ _SCAN_S = 0.25  # The minimum interval between scans of /proc.
 _QUERIED_GROUPS_MAX = 1000
 DRAIN_READS_MAX = 64  # Limits the reading of leftover output after the process has exited.
 _READ_BYTES = 64 * 1024
+_HEAD_BYTES = 4096
+_INTERPRETERS_MAX = 5  # The kernel follows no longer chain of scripts: execve(2).
 REASON_PREFIX = b"ocf-exit-reason:"
 _DEFAULT_SIGNALS = tuple(
     signal.Signals[f"SIG{name}"] for name in ("PIPE", "XFSZ", "HUP", "INT", "QUIT", "TERM", "CHLD", "USR1", "USR2")
@@ -103,7 +109,7 @@ def _last_reason(text: bytes) -> bytes:
 
 
 class RunningProcess:
-    """A process that runs with a timeout. The constructor spawns it, and may raise SpawnError.
+    """A process that runs with a timeout. The constructor spawns it, and may raise SpawnError or TryAgain.
 
     - `on_exit` is called once, and never from inside the constructor.
     - `on_gone` is called if a process that was reported as unkillable exits later.
@@ -305,10 +311,12 @@ def spawn(
 ) -> tuple[int, tuple[int, int]]:
     """Start a program. Return its PID, and the pipes for its standard output and standard error.
 
-    `stdin` is the input data, or a descriptor to read from. Raises SpawnError.
+    `stdin` is the input data, or a descriptor to read from. Raises SpawnError, and TryAgain if a later attempt may
+    succeed.
     """
     if isinstance(stdin, bytes) and len(stdin) > STDIN_BYTES_MAX:
         raise SpawnError(say("reasons.long-parameters", program=argv[0], most=STDIN_BYTES_MAX))
+    read_in_thread(_cache_program, argv[0])
     open_descriptors: list[int] = []
     try:
         output_read, output_write = _pipe(open_descriptors)
@@ -330,6 +338,8 @@ def spawn(
     except BaseException as error:
         for descriptor in open_descriptors:
             os.close(descriptor)
+        if is_shortage(error):
+            raise TryAgain(error.strerror if isinstance(error, OSError) else os.strerror(errno.ENOMEM)) from error
         if isinstance(error, OSError):
             raise SpawnError(say("reasons.cannot-execute", program=argv[0], error=error.strerror or "")) from error
         raise
@@ -339,6 +349,36 @@ def spawn(
     os.set_blocking(output_read, False)
     os.set_blocking(errors_read, False)
     return pid, (output_read, errors_read)
+
+
+def _cache_program(path: str | bytes) -> None:
+    """Read the beginning of a program and of its interpreters.
+
+    `posix_spawn` stops all threads of this process until the kernel has read as much. The new process loads the rest.
+    """
+    with contextlib.suppress(OSError, ValueError):  # The spawn reports what is wrong with the program.
+        for _ in range(_INTERPRETERS_MAX):
+            if not os.path.isfile(path):
+                return
+            with open(path, "rb", buffering=0) as file:
+                head = file.read(_HEAD_BYTES)
+            if not head.startswith(b"#!") or not (words := head[2:].split(maxsplit=1)):
+                return
+            path = words[0]
+
+
+async def start_when_possible(
+    argv: Sequence[str], environment: Mapping[str, str], *, timeout_s: float, **options: Any
+) -> RunningProcess:
+    """Start a `RunningProcess`, and spend its timeout on waiting out a shortage if need be. Raises SpawnError."""
+    loop = asyncio.get_running_loop()
+    deadline = loop.time() + timeout_s
+    try:
+        return await wait_until_possible(
+            lambda: RunningProcess(loop, argv, environment, timeout_s=deadline - loop.time(), **options), timeout_s
+        )
+    except TryAgain as cause:
+        raise SpawnError(say("reasons.cannot-execute", program=argv[0], error=str(cause))) from None
 
 
 def _pipe(open_descriptors: list[int]) -> tuple[int, int]:
@@ -362,6 +402,8 @@ def _spawn_in(
         with with_ordinary_oom_score():
             return _exec(argv, environment, actions)
     except OSError as error:
+        if is_shortage(error):
+            raise
         raise spawn_error(argv[0], error.errno or 0) from error
     finally:
         os.umask(umask)

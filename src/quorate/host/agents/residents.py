@@ -16,6 +16,8 @@ from typing import Any
 
 import msgspec
 
+from quorate.base.shortages import TryAgain
+from quorate.host.disk_threads import read_in_thread
 from quorate.host.timers import Loop
 from quorate.model import python
 from quorate.model.decoding import decoded
@@ -45,7 +47,7 @@ _ENCODER = msgspec.json.Encoder()
 class ResidentProcess:
     """A process that keeps an agent loaded between actions.
 
-    `modification_times` describes the agent's files at the time of loading. Raises SpawnError.
+    `modification_times` describes the agent's files at the time of loading. Raises SpawnError, TryAgain.
     """
 
     def __init__(
@@ -56,7 +58,7 @@ class ResidentProcess:
         request_read_end, self._request_pipe = os.pipe()
         try:
             self.pid, self._pipes = spawn(argv, environment, directory, request_read_end)
-        except SpawnError:
+        except (SpawnError, TryAgain):
             os.close(self._request_pipe)
             raise
         finally:
@@ -201,6 +203,12 @@ class ResidentPool:
         return None
 
     def _modification_times(self, program: Path) -> _ModificationTimes | None:
+        try:
+            return read_in_thread(self._read_modification_times, program)
+        except TryAgain:
+            return None  # The action runs as a normal process, which can wait for the disk.
+
+    def _read_modification_times(self, program: Path) -> _ModificationTimes | None:
         """Return the modification times of the agent and the modules beside it, or None if it cannot stay loaded.
 
         If the agent is a symbolic link, its modules are beside the link's target.
@@ -240,7 +248,7 @@ class ResidentPool:
             return
         try:
             resident = ResidentProcess(program, modification_times, self._environment, self._directory)
-        except (OSError, SpawnError):
+        except (OSError, SpawnError, TryAgain):
             return  # The next action runs as a normal process, and reports the error.
         self._residents[program].append(resident)
         self._idle_residents[program].append(resident)

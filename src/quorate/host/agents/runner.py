@@ -23,16 +23,19 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 import msgspec
 
 from quorate.base import directories
+from quorate.base.shortages import TryAgain, require_descriptors
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host import clock
+from quorate.host.disk_threads import read_in_thread
 from quorate.host.optional_parts import OptionalPartGuard
-from quorate.host.secrets import SecretError, SecretStore, with_secrets
+from quorate.host.retries import call_when_possible
+from quorate.host.secrets import SecretError, with_secrets
 from quorate.host.services.clearing import CleanupResult, format_processes
 from quorate.host.services.definition import ServiceDefinition
 from quorate.host.services.lifecycle import SPAWNING_ACTIONS, ServiceTracker
@@ -41,7 +44,7 @@ from quorate.model.agents import AgentError, parse_metadata
 from quorate.model.agents.error_output import REASON_CHARACTERS_MAX, likeliest_cause
 from quorate.model.agents.programs import NoSuchAgent, is_valid_name
 from quorate.model.sentences import Sentence, say
-from quorate.model.words import LocalizedError
+from quorate.model.words import LocalizedError, in_words
 
 from . import agents_log, bundle_keys
 from .agents_log import AgentsLog
@@ -66,10 +69,11 @@ from .plans import (
     ocf_command,
     ocf_metadata_command,
 )
+from .postponed import PostponedActions
 from .process import Exit, RunningProcess, SpawnError, keep_descriptors_private, spawn_error
 from .residents import ResidentPool
 from .sampling import SampleTarget, SlowActionSampler
-from .secret_values import SecretValues
+from .secret_values import SecretValues, ThreadedSecretStore
 from .settings import AgentSettings
 from .shutdown import SystemShutdownDetector
 from .systemd import SystemdClient, has_systemd, unit_exists
@@ -83,6 +87,8 @@ RELOAD_ACTIONS = ("reload-agent", "reload")
 SECRET_MASK = "******"
 _DEVICE_CHECKS = ("monitor", "status", "list")  # the actions of a fence agent that fence nothing
 _SUCCESS_CODES = (OCF_OK, OCF_PROMOTED)
+_DESCRIPTORS_PER_ACTION = 8  # Three pipes, and the files that are opened beside them.
+_Action = TypeVar("_Action", fx.RunAgent, fx.RunFenceAgent)
 
 EventCallback = Callable[[ev.AgentExited | ev.MetadataLoaded | ev.ServiceStopHint | ev.AgentSlow], None]
 MetadataCallback = Callable[[ev.MetadataLoaded], None]
@@ -109,7 +115,8 @@ class AgentRunner:
         lost its right to start services in that time.
         """
         self._check_start = check_start
-        self.settings = settings
+        self.settings = msgspec.structs.replace(settings, searches_in_thread=True)
+        self._postponed = PostponedActions(loop)
         self.ledger = ActionLedger(settings.run_directory / "ledger")
         self.services = ServiceTracker(
             loop, settings.run_directory, self._on_service_event, service_event_guard or OptionalPartGuard("events")
@@ -138,7 +145,7 @@ class AgentRunner:
         self._pending_reload_keys: set[str] = set()  # keys of reloads that wait for their agent's metadata
         self._systemd = SystemdClient(settings)
         self._log = AgentsLog(settings.agents_log)
-        self._secrets = SecretStore(settings.secrets) if settings.secrets is not None else None
+        self._secrets = ThreadedSecretStore(settings.secrets) if settings.secrets is not None else None
         self._secret_values = SecretValues(loop, self._secrets)
         self._number = 0
 
@@ -173,14 +180,16 @@ class AgentRunner:
     def running_count(self) -> int:
         """The number of actions in flight."""
         waiting_count = len(self._pending_reload_keys) + len(self._is_killed_by_forking_key)
-        waiting_count += self._fence_sessions.waiting_count
+        waiting_count += self._fence_sessions.waiting_count + len(self._postponed)
         return len(self._running_processes) + len(self._unit_tasks) + waiting_count + self._secret_values.waiting_count
 
     def _run_agent(self, effect: fx.RunAgent, is_reload_resolved: bool = False, has_waited: bool = False) -> None:
         """Run an action of a resource agent. `is_reload_resolved` means that a reload already has the action name that
         the agent supports. `has_waited` means that the action has already waited for its secrets.
         """
+        requested_effect, attempted_at = effect, clock.now()
         try:
+            require_descriptors(_DESCRIPTORS_PER_ACTION)
             agent_class = self._resolve_class(effect.agent_class, effect.agent)
             if agent_class == "ocf" and effect.operation in RELOAD_ACTIONS and not is_reload_resolved:
                 self._reload(effect)
@@ -204,6 +213,10 @@ class AgentRunner:
                 ev.AgentExited(key=effect.key, rc=OCF_NOT_INSTALLED, is_not_installed=True, **reason_fields(error))
             )
             return
+        except TryAgain as cause:
+            retry = partial(self._run_agent, is_reload_resolved=is_reload_resolved, has_waited=has_waited)
+            self._postpone(requested_effect, attempted_at, cause, retry)
+            return
         except UnknownAction as error:
             self._deliver_soon(ev.AgentExited(key=effect.key, rc=OCF_UNIMPLEMENTED, **reason_fields(error)))
             return
@@ -221,6 +234,25 @@ class AgentRunner:
         log_reader = partial(self._logged_errors, effect, self._log.end_offset())
         secrets = secret_values(configured_parameters, effect.parameters)
         self._start_agent_process(effect.key, command, effect.operation, effect.timeout_ms, secrets, log_reader, effect)
+
+    def _postpone(self, effect: _Action, attempted_at: int, cause: TryAgain, retry: Callable[[_Action], None]) -> None:
+        """Try an action again with the rest of its timeout. Nothing has been done for it yet."""
+
+        def resume(waited_s: float, is_killed: bool) -> None:
+            timeout_ms = effect.timeout_ms - round(waited_s * 1000)
+            if is_killed or timeout_ms <= 0:
+                reason = _format_obstacle(effect.agent, cause)
+                self._deliver(
+                    ev.AgentExited(
+                        key=effect.key, rc=OCF_ERROR, killed=is_killed, timed_out=not is_killed, reason=reason
+                    )
+                )
+            elif isinstance(effect, fx.RunAgent) and (refusal := self._check_start(effect)):
+                self._deliver(refusal)
+            else:
+                retry(msgspec.structs.replace(effect, timeout_ms=timeout_ms))
+
+        self._postponed.add(effect.key, attempted_at, resume)
 
     def _logged_errors(self, effect: fx.RunAgent, log_offset: int, exit: Exit) -> str:
         """Return what a failed agent wrote to its log, which is often its only error output."""
@@ -273,7 +305,7 @@ class AgentRunner:
         try:
             find(self.settings, "lsb", None, agent)
         except NoSuchAgent:
-            return "systemd" if has_systemd() or unit_exists(agent) else "lsb"
+            return "systemd" if has_systemd() or read_in_thread(unit_exists, agent) else "lsb"
         return "lsb"
 
     def _run_unit(self, effect: fx.RunAgent) -> None:
@@ -300,7 +332,7 @@ class AgentRunner:
                 self.services.set_unit_cgroup(effect.resource, "")
             is_failed_start = effect.operation == "start" and rc != OCF_OK and not missing
             journal_text = (
-                await agents_log.journal_lines(self._loop, self._shared_environment, operation.unit, started_at)
+                await agents_log.journal_lines(self._shared_environment, operation.unit, started_at)
                 if is_failed_start
                 else ""
             )
@@ -325,7 +357,9 @@ class AgentRunner:
         task.add_done_callback(on_task_done)
 
     def _run_fence_agent(self, effect: fx.RunFenceAgent, has_waited: bool = False) -> None:
+        attempted_at = clock.now()
         try:
+            require_descriptors(_DESCRIPTORS_PER_ACTION)
             parameters = with_secrets(self._secrets, effect.device, effect.parameters)
             command = fence_agent_command(
                 self.settings, self._shared_environment, effect.agent, effect.action, parameters
@@ -334,6 +368,9 @@ class AgentRunner:
             self._deliver_soon(
                 ev.AgentExited(key=effect.key, rc=OCF_NOT_INSTALLED, is_not_installed=True, **reason_fields(error))
             )
+            return
+        except TryAgain as cause:
+            self._postpone(effect, attempted_at, cause, partial(self._run_fence_agent, has_waited=has_waited))
             return
         except SecretError as error:
             if has_waited or effect.action not in _DEVICE_CHECKS:  # Fencing does not wait: another node can do it.
@@ -346,7 +383,12 @@ class AgentRunner:
             self._deliver_soon(ev.AgentExited(key=effect.key, rc=OCF_ERROR, is_refused=True))
             return
         self._start_agent_process(
-            effect.key, command, effect.action, effect.timeout_ms, secret_values(effect.parameters, parameters)
+            effect.key,
+            command,
+            effect.action,
+            effect.timeout_ms,
+            secret_values(effect.parameters, parameters),
+            start_by=effect.start_by,
         )
 
     def _resume_fence_agent(self, effect: fx.RunFenceAgent, timeout_ms: int) -> None:
@@ -361,13 +403,14 @@ class AgentRunner:
         secrets: Sequence[str],
         log_reader: Callable[[Exit], str] | None = None,
         action: fx.RunAgent | None = None,
+        start_by: int = 0,
     ) -> None:
         """Start an agent's process, and deliver its result when it exits.
 
         - `secrets` are the secret values that the agent receives. They are masked in its output, which goes to logs,
           the status and alerts.
         - `log_reader` returns the errors that the agent wrote somewhere other than standard error.
-        - `action` is None for fence agents.
+        - `action` is None for fence agents, which do not begin after `start_by` if that is set.
         """
         service = action.resource if action is not None else ""
         definition = (
@@ -439,10 +482,10 @@ class AgentRunner:
                 self._samplers.on_action_started(key, process_options["timeout_s"], target)
 
         def start_new_process() -> None:
-            argv = list(command.argv)
-            if may_start_service:
-                argv = self.services.keeper.wrap_command(service, service_cgroup, argv)
+            argv, attempted_at = list(command.argv), clock.now()
             try:
+                if may_start_service:
+                    argv = self.services.keeper.wrap_command(service, service_cgroup, argv)
                 process = RunningProcess(
                     self._loop,
                     argv,
@@ -453,6 +496,9 @@ class AgentRunner:
                     before_kill=before_kill,
                     **process_options,
                 )
+            except TryAgain as cause:
+                obstacle = _format_obstacle(command.argv[0], cause)
+                self._postponed.add(key, attempted_at, partial(resume, None, obstacle=obstacle))
             except SpawnError as error:
                 self.ledger.remove_entry(ledger_entry)
                 self._deliver_soon(_spawn_failure_event(key, error, started_at))
@@ -460,11 +506,15 @@ class AgentRunner:
                 track(process, is_supervised=argv != list(command.argv))
 
         def find_refusal() -> ev.AgentExited | None:
+            if start_by and clock.now() > start_by:
+                return ev.AgentExited(key=key, rc=OCF_ERROR, is_refused=True)
             return None if action is None else self._check_start(action)
 
         def on_forked(keeper: ForkedKeeper | None, waited_s: float) -> None:
+            resume(keeper, waited_s, self._is_killed_by_forking_key.pop(key))
+
+        def resume(keeper: ForkedKeeper | None, waited_s: float, is_killed: bool, obstacle: str = "") -> None:
             process_options["timeout_s"] -= waited_s
-            is_killed = self._is_killed_by_forking_key.pop(key)
             is_over = is_killed or process_options["timeout_s"] <= 0  # This process may have been paused meanwhile.
             # The next manager could not find a forked keeper by its mark, so its PID must be in the ledger first.
             if keeper is not None and not is_over and record_pid(keeper.pid) and not find_refusal() and keeper.begin():
@@ -475,10 +525,11 @@ class AgentRunner:
                 keeper.discard()
                 self.ledger.forget_pid(ledger_entry)
             if is_over:
-                on_exit(Exit(code=-signal.SIGKILL, killed=is_killed, timed_out=not is_killed))
+                on_exit(Exit(code=-signal.SIGKILL, killed=is_killed, timed_out=not is_killed, reason=obstacle))
             elif refusal := find_refusal():
                 self.ledger.remove_entry(ledger_entry)
-                self.services.on_action_finished(service, operation)
+                if may_start_service:
+                    self.services.on_action_finished(service, operation)
                 self._deliver(refusal)
             else:
                 start_new_process()
@@ -545,6 +596,7 @@ class AgentRunner:
             )
 
     def _kill(self, key: str) -> None:
+        self._postponed.kill(key)
         if key in self._pending_reload_keys or self._secret_values.cancel(key):
             self._pending_reload_keys.discard(key)
             self._deliver_soon(ev.AgentExited(key=key, rc=OCF_ERROR, killed=True))
@@ -567,6 +619,14 @@ class AgentRunner:
 
     def _load_metadata(self, agent: str, callback: MetadataCallback) -> None:
         """Load an agent's metadata. `callback` is called with the result, never from inside this call."""
+        call_when_possible(
+            self._loop,
+            partial(self._try_load_metadata, agent, callback),
+            METADATA_TIMEOUT_S,
+            lambda cause: callback(ev.MetadataLoaded(agent=agent, xml=None, error=_format_obstacle(agent, cause))),
+        )
+
+    def _try_load_metadata(self, agent: str, callback: MetadataCallback) -> None:
         if agent in self._metadata_callbacks:
             self._metadata_callbacks[agent].append(callback)
             return
@@ -585,7 +645,7 @@ class AgentRunner:
                         callback,
                     )
                 case "lsb":
-                    xml = lsb_metadata(Path(find(self.settings, "lsb", None, name)))
+                    xml = read_in_thread(lsb_metadata, Path(find(self.settings, "lsb", None, name)))
                     self._loop.call_soon(callback, ev.MetadataLoaded(agent=agent, xml=xml))
                 case "systemd":
                     reader = asyncio.ensure_future(self._unit_metadata(agent, name, callback))
@@ -607,7 +667,7 @@ class AgentRunner:
 
     def _read_metadata(self, agent: str, command: AgentCommand, callback: MetadataCallback) -> None:
         """Get the metadata by running the agent, unless it is cached and the agent's file is unchanged."""
-        modified_ns = os.stat(command.argv[0]).st_mtime_ns
+        modified_ns = read_in_thread(os.stat, command.argv[0]).st_mtime_ns
         cached = self._metadata_cache.get(agent)
         if cached is not None and cached[0] == modified_ns:
             self._loop.call_soon(callback, ev.MetadataLoaded(agent=agent, xml=cached[1]))
@@ -642,6 +702,7 @@ class AgentRunner:
         for task in (*self._unit_tasks.values(), *self._metadata_tasks):
             task.cancel()
         self._fence_sessions.close()
+        self._postponed.close()
         self._secret_values.close()
         self._samplers.close()
         self._residents.close()
@@ -704,6 +765,10 @@ def reason_fields(error: LocalizedError) -> dict[str, Any]:
         "reason": str(error),
         "localized_reason": error.localized_message if isinstance(error.localized_message, Sentence) else None,
     }
+
+
+def _format_obstacle(program: str, cause: TryAgain) -> str:
+    return in_words(say("reasons.cannot-execute", program=program, error=str(cause)))
 
 
 def _spawn_failure_event(key: str, error: SpawnError, started_at: int) -> ev.AgentExited:

@@ -17,6 +17,7 @@ from pathlib import Path
 import msgspec
 
 import quorate
+from quorate.base.shortages import TryAgain
 from quorate.host.timers import Loop, Timer
 from quorate.model import python
 from quorate.model.agents.waits import WaitSample
@@ -122,7 +123,7 @@ class SlowActionSampler:
             return
         try:
             pid, (output, errors) = spawn(sampler_argv(get_target(), WINDOW_S), self._environment, Path("/"), None)
-        except SpawnError:
+        except (SpawnError, TryAgain):
             return  # The delay will go unexplained.
         os.close(errors)
         self._unreaped_pids.append(pid)

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
+from quorate.base.shortages import TryAgain
 from quorate.core import effects as fx
 from quorate.host import clock
+from quorate.host.disk_threads import read_in_thread
 from quorate.host.secret_arrival import ARRIVAL_POLL_SECONDS, ARRIVAL_WAIT_SECONDS
 from quorate.host.secrets import SecretError, SecretStore, with_secrets
 from quorate.host.timers import Loop, Timer
@@ -14,6 +16,13 @@ from quorate.model.secrets import MARK
 
 # These act on a service that may be running, so they must not fail because its secret was deleted or damaged.
 _OPERATIONS_ON_RUNNING_SERVICE = frozenset({"monitor", "notify", "demote", "stop"})
+
+
+class ThreadedSecretStore(SecretStore):
+    """The store as an event loop reads it: `get` may also raise TryAgain."""
+
+    def get(self, resource: str, parameter: str) -> str:
+        return read_in_thread(super().get, resource, parameter)
 
 
 class SecretValues:
@@ -71,7 +80,7 @@ class SecretValues:
     def _are_stored(self, resource: str, parameters: Mapping[str, str]) -> bool:
         try:
             with_secrets(self._store, resource, parameters)
-        except SecretError:
+        except (SecretError, TryAgain):
             return False
         return True
 

@@ -11,6 +11,8 @@ from collections.abc import Callable
 from pathlib import Path
 
 from quorate.host import clock
+from quorate.host.disk_threads import read_in_thread
+from quorate.host.retries import call_when_possible
 from quorate.host.timers import Loop
 from quorate.model.ids import SECOND
 
@@ -39,18 +41,20 @@ class SystemShutdownDetector:
         now = clock.now()
         if self._is_checking or now - self._checked_at < CACHE_NS or not has_systemd():
             return
-        program = shutil.which("systemctl")
-        if program is None:
+        self._checked_at, self._is_checking = now, True
+        call_when_possible(self._loop, self._run_systemctl, TIMEOUT_S, lambda _: self._finish(self._is_stopping))
+
+    def _run_systemctl(self) -> None:
+        if (program := read_in_thread(shutil.which, "systemctl")) is None:
+            self._finish(self._is_stopping)
             return
-        self._checked_at = now
         argv, environment = (program, "is-system-running"), dict(os.environ)
         try:
             RunningProcess(
                 self._loop, argv, environment, directory=Path("/"), timeout_s=TIMEOUT_S, on_exit=self._on_exit
             )
         except SpawnError:
-            return
-        self._is_checking = True
+            self._finish(self._is_stopping)
 
     def call_with_result(self, callback: Callable[[bool], None]) -> None:
         """Call `callback` with the result: when the check in flight finishes, or at once if there is none."""
@@ -60,7 +64,10 @@ class SystemShutdownDetector:
             callback(self._is_stopping)
 
     def _on_exit(self, exit: Exit) -> None:
-        self._is_checking, self._is_stopping = False, exit.output.strip() == STOPPING
+        self._finish(exit.output.strip() == STOPPING)
+
+    def _finish(self, is_stopping: bool) -> None:
+        self._is_checking, self._is_stopping = False, is_stopping
         callbacks, self._callbacks = self._callbacks, []
         for callback in callbacks:
             callback(self._is_stopping)

@@ -14,7 +14,14 @@ import asyncio
 from collections import OrderedDict
 from collections.abc import Callable
 from functools import partial
+from importlib import import_module
 from typing import Any
+
+from quorate.base.shortages import (
+    TryAgain,
+)
+from quorate.host.disk_threads import read_in_thread
+from quorate.host.retries import wait_until_possible
 
 SYSTEMD_BUS_NAME = "org.freedesktop.systemd1"
 MANAGER_PATH = "/org/freedesktop/systemd1"
@@ -27,6 +34,7 @@ JOB_RESULTS_MAX = 256
 # it.
 OWN_BUS_NAME = "quorate.Node"
 _DBUS_ERROR = "org.freedesktop.DBus.Error."
+_IMPORT_TIMEOUT_S = 30.0
 _NO_ANSWER_ERRORS = frozenset(
     _DBUS_ERROR + name
     for name in (
@@ -75,6 +83,11 @@ class SystemdBus:
 
     async def call(self, path: str, interface: str, member: str, signature: str, arguments: list[str]) -> Any:
         """Call a method of systemd. Raises SystemdError or NoSystemdReply."""
+        if self._bus is None:
+            try:
+                await wait_until_possible(partial(read_in_thread, import_module, "dbus_fast.aio"), _IMPORT_TIMEOUT_S)
+            except TryAgain as cause:
+                raise NoSystemdReply(f"cannot reach systemd over D-Bus: {cause}") from None
         from dbus_fast import Message, MessageType
 
         bus = await self._ensure_connected()

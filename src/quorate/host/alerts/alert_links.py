@@ -25,6 +25,7 @@ from urllib.parse import quote
 import msgspec
 
 from quorate.host import keys
+from quorate.host.disk_threads import PolledValue
 from quorate.model import alerts
 from quorate.model.alerts import AlertEvent, answers
 from quorate.model.files import authkey
@@ -94,13 +95,14 @@ class Links:
         self._key_file = key_file
         self._receiver_url = receiver_url.rstrip("/")
         self._registry_path = registry_path
+        self._keys = PolledValue(self._read_keys)
 
     def token(self, question: alerts.TakeoverQuestion, decision: str, addressee: str, expires_at: int) -> str:
         """Return a signed token for one possible answer to a question, or "" if there is no usable key.
 
         `addressee` is the alert's recipient, and `expires_at` is the expiry time in seconds since the epoch.
         """
-        signing_keys = self._keys()
+        signing_keys = self._keys.poll()
         if not signing_keys:
             return ""
         answered_by = addressee[:ADDRESSEE_CHARACTERS_MAX]
@@ -122,12 +124,12 @@ class Links:
 
     def read(self, token: str) -> answers.SignedAnswer:
         """Verify a token and return the answer that it contains. Raises answers.AnswerError."""
-        signing_keys = self._keys()
+        signing_keys = self._keys.poll()
         if not signing_keys:
             raise answers.AnswerError("forged", say("answers.no-key"))
         return answers.read(token, signing_keys, self._cluster, int(time.time()))
 
-    def _keys(self) -> list[bytes]:
+    def _read_keys(self) -> list[bytes]:
         """Return the answer keys, newest first, or an empty list if no key file can be read."""
         try:
             return [answers.derive_key(key.secret) for key in keys.load_keys(self._key_file)]

@@ -28,6 +28,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.base import atomic_file
+from quorate.base.shortages import try_start_thread
 from quorate.host import clock
 from quorate.host.optional_parts import OptionalPartGuard, guarded
 from quorate.model import alerts
@@ -77,8 +78,7 @@ class AlertJournal:
         self._run_file.write()
         self._state_file.add(data, replaces_earlier)
         if self._thread is None:
-            self._thread = threading.Thread(target=self._run_writer, name="alerts-journal", daemon=True)
-            self._thread.start()
+            self._thread = try_start_thread("alerts-journal", self._run_writer)  # The next record tries again.
         self._wake.set()
 
     def close(self) -> None:

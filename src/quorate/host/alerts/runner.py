@@ -18,7 +18,6 @@ from __future__ import annotations
 
 import os
 import pwd
-import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -27,12 +26,15 @@ from pathlib import Path
 
 import msgspec
 
+from quorate.base.shortages import TryAgain
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.agents.environment import PATH_DEFAULT
 from quorate.host.agents.ledger import ACTION_MARK_VARIABLE, ActionLedger
 from quorate.host.agents.process import Exit, RunningProcess, SpawnError
 from quorate.host.agents.settings import shipped_agents_directory
+from quorate.host.disk_threads import read_in_thread
+from quorate.host.retries import call_when_possible, start_thread_when_possible
 from quorate.host.timers import Loop, Timer
 from quorate.model import alerts, python
 from quorate.model.agents.programs import is_unsafe_variable
@@ -113,7 +115,7 @@ class _AccountCache:
         )
         if not self._lookup_running:
             self._lookup_running = True
-            threading.Thread(target=self._look_up, name="alert-user", daemon=True).start()
+            start_thread_when_possible(self._loop, "alert-user", self._look_up)
 
     def _on_timeout(self, request_id: int) -> None:
         callback, _ = self._waiters.pop(request_id)
@@ -184,16 +186,25 @@ class AlertRunner:
         self._accounts.find(partial(self._run, effect), effect.recipient.timeout_ms / 1000)
 
     def _run(self, effect: fx.RunAlert, account: _Account | Exception) -> None:
+        attempt, timeout_s = partial(self._try_run, effect, account), effect.recipient.timeout_ms / 1000
+        call_when_possible(self._loop, attempt, timeout_s, partial(self._fail, effect))
+
+    def _try_run(self, effect: fx.RunAlert, account: _Account | Exception) -> None:
         try:
             if isinstance(account, Exception):
                 raise account
-            self._start(effect, self._find_executable(effect.path), account)
+            self._start(effect, read_in_thread(self._find_executable, effect.path), account)
+        except TryAgain:
+            raise
         # no alert may crash the manager, because the next manager would run it again
         except Exception as error:
-            reason, timed_out = f"{effect.path} cannot be run: {error}", isinstance(error, _LookupTimeout)
-            self._loop.call_soon(
-                self._deliver, ev.AlertExited(key=effect.key, rc=EXIT_CANNOT_RUN, timed_out=timed_out, reason=reason)
-            )
+            self._fail(effect, error)
+
+    def _fail(self, effect: fx.RunAlert, error: Exception) -> None:
+        reason, timed_out = f"{effect.path} cannot be run: {error}", isinstance(error, _LookupTimeout | TryAgain)
+        self._loop.call_soon(
+            self._deliver, ev.AlertExited(key=effect.key, rc=EXIT_CANNOT_RUN, timed_out=timed_out, reason=reason)
+        )
 
     def _find_executable(self, path: str) -> Path:
         """Return the agent's executable. `path` is an absolute path or the name of an agent that is shipped with

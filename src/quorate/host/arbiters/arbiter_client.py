@@ -12,16 +12,23 @@ exception, the verdict is also SILENT, and the answer includes the cause.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import os
 from collections.abc import Callable, Coroutine, Mapping
+from functools import partial
 from pathlib import Path
 from typing import Any
 
+from quorate.base.shortages import (
+    TryAgain,
+)
 from quorate.core import events
 from quorate.host import clock
 from quorate.host.arbiters import Driver, Surroundings, open_driver
+from quorate.host.disk_threads import read_in_thread
 from quorate.host.keys import load_keys
 from quorate.host.places import Places
+from quorate.host.retries import wait_until_possible
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Nature, Operation, Question, Verdict
 from quorate.model.files.authkey import AuthKeyError
 from quorate.model.settings import SerialLink, Settings
@@ -31,6 +38,8 @@ SHUTDOWN_SECONDS = 3.0  # how long to wait for lease releases that are in flight
 # Opening a driver is retried at this interval, because a file that it needs or the correct time may not be there yet.
 OPEN_RETRY_SECONDS = 5.0
 TASKS_MAX = 64
+_FILE_OPTIONS = ("token_file", "server_ca")
+_FILE_BYTES_MAX = 1024 * 1024
 REPORTING_KINDS = frozenset({"witness"})  # kinds to which every node reports its state continuously
 
 DriverFactory = Callable[[Arbiter, Surroundings], Driver]
@@ -72,18 +81,19 @@ class ArbiterClient:
     async def _open_when_possible(self, arbiter: Arbiter) -> None:
         while arbiter.name not in self._drivers:
             try:
-                self._driver(arbiter)
-            except (ValueError, OSError, ImportError):
+                await wait_until_possible(partial(self._driver, arbiter), OPEN_RETRY_SECONDS)
+            except (ValueError, OSError, ImportError, TryAgain):
                 await asyncio.sleep(OPEN_RETRY_SECONDS)
 
     def _driver(self, arbiter: Arbiter) -> Driver:
         """Return the arbiter's driver, and recreate it if the arbiter's settings have changed. Raises ValueError,
-        OSError, ImportError.
+        OSError, ImportError, TryAgain.
         """
         cached = self._drivers.get(arbiter.name)
         if cached is not None and cached[0] == arbiter:
             return cached[1]
-        driver = self._driver_factory(arbiter, self._get_node_context())
+        read_in_thread(_cache_files, *(arbiter.options[name] for name in _FILE_OPTIONS if name in arbiter.options))
+        driver = self._driver_factory(arbiter, read_in_thread(self._get_node_context))
         self._drivers[arbiter.name] = arbiter, driver
         if cached is not None:  # left over from a settings change that was rolled back
             self._start_task(cached[1].close())
@@ -121,13 +131,20 @@ class ArbiterClient:
         if arbiter is None:
             return _silent_event(question, "no such arbiter is configured").answer
         try:
-            return await asyncio.wait_for(
-                self._driver(arbiter).ask(question), arbiter.timeout_ms / 1000 + TIMEOUT_MARGIN_SECONDS
-            )
+            async with asyncio.timeout(arbiter.timeout_ms / 1000 + TIMEOUT_MARGIN_SECONDS):
+                driver = await wait_until_possible(partial(self._driver, arbiter), arbiter.timeout_ms / 1000)
+                return await driver.ask(question)
         except TimeoutError:
             return _silent_event(question, f"no answer within {arbiter.timeout_ms} ms").answer
-        except (ValueError, OSError, ImportError) as error:
+        except (ValueError, OSError, ImportError, TryAgain) as error:
             return _silent_event(question, str(error)).answer
+
+
+def _cache_files(*paths: str) -> None:
+    """Bring a driver's files into memory, because it is created on the event loop."""
+    for path in filter(os.path.isfile, paths):
+        with contextlib.suppress(OSError), open(path, "rb") as file:  # The driver reports what is wrong with a file.
+            file.read(_FILE_BYTES_MAX)
 
 
 def node_context(settings: Settings, paths: Places) -> Surroundings:

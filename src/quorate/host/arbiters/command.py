@@ -22,9 +22,12 @@ from pathlib import Path
 
 import msgspec
 
+from quorate.base.shortages import TryAgain
 from quorate.host.agents.process import Exit, RunningProcess, SpawnError
 from quorate.host.arbiters import Surroundings
+from quorate.host.retries import wait_until_possible
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Question, Verdict
+from quorate.model.sentences import say
 
 REASON_CHARACTERS_MAX = 200
 _OPTIONS = ("command", "clear", "reboot")
@@ -109,8 +112,9 @@ class Driver:
         """Start the program unless it is already running, and wait for it to exit."""
         loop = asyncio.get_running_loop()
         waiter: asyncio.Future[Exit] = loop.create_future()
-        if self._running_process is None:
-            self._running_process = RunningProcess(
+
+        def start() -> None:
+            self._running_process = self._running_process or RunningProcess(
                 loop,
                 self._check_command.argv,
                 self._environment(question),
@@ -118,10 +122,16 @@ class Driver:
                 timeout_s=self._timeout_s,
                 on_exit=self._on_exit,
             )
-        self._waiters.append(waiter)
+
         try:
             async with asyncio.timeout(self._arbiter.timeout_ms / 1000):
+                await wait_until_possible(start, self._timeout_s)
+                self._waiters.append(waiter)
                 return await waiter
+        except TryAgain as cause:
+            raise SpawnError(
+                say("reasons.cannot-execute", program=self._check_command.argv[0], error=str(cause))
+            ) from None
         finally:
             if waiter in self._waiters:
                 self._waiters.remove(waiter)

@@ -19,6 +19,10 @@ from typing import Annotated
 
 import msgspec
 
+from quorate.base.shortages import (
+    TryAgain,
+)
+from quorate.host.disk_threads import read_in_thread
 from quorate.model.arbiters import KIND_OPTIONS, Arbiter, ArbiterAnswer, Operation, Question, Verdict
 from quorate.model.decoding import decoded
 from quorate.model.files.saved_text import NotText, secret_in
@@ -163,8 +167,8 @@ class Driver:
     def _reload_token(self) -> None:
         """Reload the token file, which may have changed since startup."""
         try:
-            self._token = read_token(self._arbiter.options["token_file"])
-        except ValueError:
+            self._token = read_in_thread(read_token, self._arbiter.options["token_file"])
+        except (ValueError, TryAgain):
             return  # the service's error message will explain the problem
 
     async def close(self) -> None:

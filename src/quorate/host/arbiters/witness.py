@@ -21,9 +21,13 @@ import contextlib
 import msgspec
 from lxml import etree
 
+from quorate.base.shortages import (
+    TryAgain,
+)
 from quorate.host.arbiters import Surroundings, tls
 from quorate.host.arbiters.http import HttpAnswer, HttpClient, HttpError
 from quorate.host.arbiters.lock import decode_lock_answer, error_message, read_token, verdict_of
+from quorate.host.disk_threads import read_in_thread
 from quorate.host.engine.carrier import fault_of
 from quorate.host.manager_client import ask_async
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Operation, Question, Verdict
@@ -129,9 +133,9 @@ class Driver:
         headers = {"Authorization": f"Bearer {self._token}", "Content-Type": "application/json"}
         response = await self._client.ask("POST", f"{self._path}/{endpoint}", headers, body)
         if response.status == 401:
-            with contextlib.suppress(ValueError):
+            with contextlib.suppress(ValueError, TryAgain):
                 # the file may have changed since it was read
-                self._token = read_token(self._arbiter.options["token_file"])
+                self._token = read_in_thread(read_token, self._arbiter.options["token_file"])
         return response
 
     def _interpret_response(self, question: Question, response: HttpAnswer) -> ArbiterAnswer:

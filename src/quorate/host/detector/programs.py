@@ -10,7 +10,7 @@ import shutil
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from quorate.host.agents.process import Exit, RunningProcess, SpawnError
+from quorate.host.agents.process import Exit, SpawnError, start_when_possible
 from quorate.host.probes import ProbeError
 
 CONCURRENT_MAX = 16
@@ -34,8 +34,7 @@ class ProbeProgramRunner:
         async with self._slots:
             exit_future: asyncio.Future[Exit] = asyncio.get_running_loop().create_future()
             try:
-                process = RunningProcess(
-                    asyncio.get_running_loop(),
+                process = await start_when_possible(
                     [path, *argv[1:]],
                     {**os.environ, **(extra_environment or {})},
                     directory=Path("/"),

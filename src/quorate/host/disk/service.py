@@ -42,9 +42,11 @@ from pathlib import Path
 import msgspec
 
 from quorate.base import frames
+from quorate.base.shortages import TryAgain, pause_after_failed_accept, require_descriptors, try_start_thread
 from quorate.core.arbitration import disk, disk_format, disk_timing
 from quorate.core.arbitration.disk_majority import count_spare_disks
 from quorate.host import clock, keys, places, realtime, run_reserve, sockets
+from quorate.host.disk_threads import read_in_thread
 from quorate.host.kept_settings import node_settings
 from quorate.host.log import Log
 from quorate.host.self_fencing import COMMAND_MS, call_with_short_wait, self_fence
@@ -327,7 +329,9 @@ class DiskService:
             time.sleep(COMMAND_MS / 1000)  # a fence device may need a moment after it has accepted the command
             self._thread.put(_SELF_FENCE_JOB, lambda: None)
 
-        threading.Thread(target=fence, name="end", daemon=True).start()
+        if try_start_thread("end", fence) is None:
+            self_fence(effect.how, (), self._log)  # The command would need a process, and would stop the heartbeat.
+            self._thread.put(_SELF_FENCE_JOB, lambda: None)
 
     def _tick(self, now: int) -> None:
         """Do the periodic work: drop stalled clients, reload the keys, read the manager's status, and update the
@@ -378,11 +382,15 @@ class DiskService:
     def _reload_keys(self) -> None:
         """Reload the keys if the key file has changed."""
         try:
-            mtime_ns = self._key_file.stat().st_mtime_ns
+            mtime_ns = read_in_thread(os.stat, self._key_file).st_mtime_ns
             if mtime_ns == self._keys_mtime_ns:
                 return
             self._keys_mtime_ns = mtime_ns
-            self._keys = disk_keys(self._key_file)
+            require_descriptors(1)
+            self._keys = read_in_thread(disk_keys, self._key_file, version=mtime_ns)
+        except TryAgain:
+            self._keys_mtime_ns = 0  # The next tick reads the file.
+            return
         except (OSError, authkey.AuthKeyError) as error:
             self._log.write("error", "keys-refused", {"error": str(error)})
             return
@@ -394,7 +402,8 @@ class DiskService:
     def _accept(self) -> None:
         try:
             connection, _ = self._listener.accept()
-        except OSError:
+        except OSError as error:
+            pause_after_failed_accept(error)
             return  # the client has already disconnected
         connection.setblocking(False)
         if len(self._clients) >= CLIENTS_MAX or not is_allowed(QUORUM_DISK, connection, Question.__name__):

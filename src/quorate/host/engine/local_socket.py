@@ -31,6 +31,7 @@ from typing import Protocol, TypeVar
 import msgspec
 
 from quorate.base import frames
+from quorate.base.shortages import pause_after_failed_accept
 from quorate.core.groups import interface
 from quorate.core.groups.machine import GroupLayer
 from quorate.host import clock
@@ -238,7 +239,8 @@ class LocalSocket:
     def _accept(self, now: int) -> None:
         try:
             client_socket, _ = self._listener.accept()
-        except OSError:
+        except OSError as error:
+            pause_after_failed_accept(error)
             return
         client_socket.setblocking(False)
         _, uid, gid = credentials.peer_of(client_socket)

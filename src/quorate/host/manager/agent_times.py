@@ -7,12 +7,12 @@ thread, and on exit. A machine crash loses at most an hour of measurements.
 from __future__ import annotations
 
 import contextlib
-import threading
 from collections.abc import Callable
 from pathlib import Path
 from typing import Protocol
 
 from quorate.base import atomic_file
+from quorate.base.shortages import try_start_thread
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host import clock
@@ -78,14 +78,12 @@ class AgentDurationRecorder:
     def close(self) -> None:
         if self._runner is not None:
             self._runner.close()
-        writer = threading.Thread(target=self._write, args=(dict(self._durations),), name="agent-times", daemon=True)
-        writer.start()
-        writer.join(FINAL_WRITE_TIMEOUT_S)  # a hanging disk must not delay the exit
+        if writer := try_start_thread("agent-times", self._write, dict(self._durations)):
+            writer.join(FINAL_WRITE_TIMEOUT_S)  # a hanging disk must not delay the exit
 
     def _write_periodically(self) -> None:
         if self._has_unsaved_changes:
-            self._has_unsaved_changes = False
-            threading.Thread(target=self._write, args=(dict(self._durations),), name="agent-times", daemon=True).start()
+            self._has_unsaved_changes = try_start_thread("agent-times", self._write, dict(self._durations)) is None
         self._loop.call_later(WRITE_INTERVAL_S, self._write_periodically)
 
     def _write(self, snapshot: durations.DurationsByAction) -> None:

@@ -45,6 +45,7 @@ from quorate.core.manager.settings.meeting import EngineChangeBarrier
 from quorate.host import clock, last_exit, places, realtime
 from quorate.host.alerts.service import AlertService
 from quorate.host.arbiters.arbiter_client import ArbiterClient, node_context
+from quorate.host.disk_threads import PolledValue, WriteQueue, resume_writes
 from quorate.host.ipc import IpcServer
 from quorate.host.kept_settings import (
     SUPERSEDED_FILE,
@@ -55,6 +56,7 @@ from quorate.host.kept_settings import (
 )
 from quorate.host.log import Log
 from quorate.host.optional_parts import OptionalPartGuards
+from quorate.host.retries import PatientExecutor
 from quorate.host.self_fencing import call_with_short_wait, self_fence
 from quorate.host.stamp import LIVENESS_INTERVAL_NS, BusyHeartbeat, StampWriter
 from quorate.host.stop_signals import REPLACEMENT_SIGNAL, STOP_SIGNALS, StopSignals
@@ -77,7 +79,7 @@ from .disabled_parts import DisabledPartsReporter
 from .disk_health import DiskChecker, DiskHealthMonitor
 from .engine_client import EngineClient
 from .feeder_client import FeederClient
-from .fencing_record import FencingRecordFile
+from .fencing_record import RECORDED_CODES, FencingRecordFile
 from .history import HistoryWriter
 from .icmp_refusals import IcmpRefusalListener
 from .inbox import EventQueue, remote_requester
@@ -180,6 +182,8 @@ class Daemon:
         self._network_problems = NetworkProblemTracker()
         self._link_faults = LinkFaultsPublisher(self._network_problems, self.post, clock.now())
         self._fencing_record = FencingRecordFile(paths.state_dir)
+        self._fencing_record_writes = WriteQueue()
+        self._zone = PolledValue(clock.local_zone)
         self._liveness_writer = StampWriter(paths.liveness_file, clock.now())
         history = HistoryWriter(paths.state_dir / HISTORY)
         self._storage_writer = StorageWriter(store, self._post_from_thread, self._report_from_thread, history)
@@ -236,6 +240,7 @@ class Daemon:
 
     def start(self, stored_state: events.StoredState) -> None:
         self._loop.set_exception_handler(self._on_loop_exception)
+        self._loop.set_default_executor(PatientExecutor(self._loop))
         # Fallback handlers. A supervisor starts the manager with these signals blocked, and they are then read below.
         for signal_number in STOP_SIGNALS:
             self._loop.add_signal_handler(signal_number, self._on_stop_signal, StopSignal(name=signal_number.name))
@@ -256,7 +261,7 @@ class Daemon:
                 incarnation=int.from_bytes(os.urandom(8), "big") >> 1,
                 stored=stored_state,
                 wall_time=clock.wall(),
-                zone=clock.local_zone(),
+                zone=self._zone.poll(),
                 facts=places.load_facts(self._facts_file),
                 alert_records=self._alerts.load(),
             )
@@ -339,7 +344,7 @@ class Daemon:
             wall = clock.wall()
             if wall != self._last_wall_seconds:
                 self._last_wall_seconds = wall
-                self._run_state_machine(events.WallClock(wall_time=wall, zone=clock.local_zone()), now)
+                self._run_state_machine(events.WallClock(wall_time=wall, zone=self._zone.poll()), now)
             self._run_state_machine(event, now)
         except Exception as error:
             self._exit_on_error(error, f"handling {type(event).__name__}")
@@ -572,8 +577,13 @@ class Daemon:
         self._log.write(severity, code, fields)
         self._disabled_parts.on_report(code, fields)
         self._network_problems.on_report(code, fields, clock.now(), clock.wall())
+        if code in RECORDED_CODES:
+            self._fencing_record_writes.put(functools.partial(self._record_fencing, code, fields, clock.wall()))
+
+    def _record_fencing(self, code: str, fields: dict[str, str], wall_seconds: int) -> None:
+        """Update the fencing record. This runs in a thread."""
         try:
-            self._fencing_record.on_report(code, fields, clock.wall())
+            self._fencing_record.on_report(code, fields, wall_seconds)
         except OSError as error:
             error_fields = {"what": "When a node was last fenced", "error": str(error.strerror)}
             self._log.write("warning", "storage-failed", error_fields)
@@ -640,6 +650,7 @@ class Daemon:
         self._lost_changes.check(now)
         self._run_directory_check.check(now)
         self._disabled_parts.check()
+        resume_writes()
         if self._unsaved_facts is not None:
             self._save_facts(self._unsaved_facts)
         self._link_faults.check(now)

@@ -14,7 +14,6 @@ from __future__ import annotations
 
 import errno
 import os
-import threading
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 
@@ -23,6 +22,7 @@ import msgspec
 from quorate.base import kernel
 from quorate.core import events
 from quorate.host import clock
+from quorate.host.retries import start_thread_when_possible
 from quorate.host.timers import Loop
 from quorate.model.ids import SECOND
 from quorate.model.mounts import Mount, disk_mounts, mount_of
@@ -178,7 +178,7 @@ class DiskHealthMonitor:
         service_paths = tuple(
             mount_point for mount_points in self._service_mounts().values() for mount_point in mount_points
         )
-        threading.Thread(target=self._check_in_thread, args=(service_paths,), name="disks", daemon=True).start()
+        start_thread_when_possible(self._loop, "disks", self._check_in_thread, service_paths)
 
     def _check_in_thread(self, service_paths: tuple[str, ...]) -> None:
         problems = self._disk_checker.check(service_paths, clock.now())

@@ -26,6 +26,7 @@ from quorate.model.values import parse_digits
 
 # the "device" names for a manual confirmation, the watchdog and an expired self-fencing wait
 _PSEUDO_DEVICES = frozenset({MANUAL_DEVICE, WATCHDOG_DEVICE, SELF_FENCING_DEVICE, NEW_BOOT_DEVICE})
+RECORDED_CODES = frozenset({"fenced", "fencing-failed", "fencing-refuted"})
 
 
 class FencingRecordFile:
@@ -35,7 +36,7 @@ class FencingRecordFile:
         self._file = state_dir / FILE_NAME
 
     def on_report(self, code: str, fields: Mapping[str, str], wall_seconds: int) -> None:
-        """Record the outcome of a fencing. This is called with every log report. Raises OSError if the file cannot be
+        """Record the outcome of a fencing. Other reports are ignored. Raises OSError if the file cannot be
         written.
         """
         if code == "fencing-refuted":

@@ -17,6 +17,7 @@ until it can be written to the replicated log.
 
 from __future__ import annotations
 
+import contextlib
 import os
 import threading
 from collections import deque
@@ -24,10 +25,13 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Protocol
 
+from quorate.base.shortages import TryAgain, require_descriptors, try_start_thread
 from quorate.core import events
 from quorate.core.fencing.watchdog_fencing import WATCHDOG_UNARMED_ATTRIBUTE
 from quorate.host import clock
+from quorate.host.disk_threads import read_in_thread
 from quorate.host.optional_parts import GuardedLoop, OptionalPartGuard, guarded
+from quorate.host.retries import start_thread_when_possible
 from quorate.host.services.left_running import LeftRunningProcesses
 from quorate.host.services.usage import ServiceLocation, Usage, machine_memory, measure_usage
 from quorate.host.stamp import ARMED, StampReader, watchdog_stamp_of
@@ -150,11 +154,16 @@ class DiskFencingResetCheck:
     def check(self, now: int) -> None:
         if not self._agents or now < self._next_check_at:
             return
+        try:
+            require_descriptors(1)
+            unguarded_agents = read_in_thread(self._find_unguarded, frozenset(self._agents))
+        except TryAgain:
+            return
         self._next_check_at = now + DISK_FENCING_CHECK_INTERVAL_NS
-        unguarded_agents = [
-            agent for agent in sorted(self._agents) if not self._is_watchdog_script_active(GUARD_SCRIPT_PREFIXES[agent])
-        ]
         self._attribute.publish(" ".join(unguarded_agents) or None)
+
+    def _find_unguarded(self, agents: frozenset[str]) -> list[str]:
+        return [agent for agent in sorted(agents) if not self._is_watchdog_script_active(GUARD_SCRIPT_PREFIXES[agent])]
 
     def _is_watchdog_script_active(self, script_prefix: str) -> bool:
         """Return whether the watchdog daemon is running and has this script installed."""
@@ -228,8 +237,7 @@ class LostChangesCheck:
                 self._attribute.publish(self._unreviewed_fork_names or None)
         if self._reader_thread is None and now >= self._next_check_at:
             self._next_check_at = now + LOST_CHANGES_INTERVAL_NS
-            self._reader_thread = threading.Thread(target=self._read_notes, name="losses", daemon=True)
-            self._reader_thread.start()
+            self._reader_thread = try_start_thread("losses", self._read_notes)
 
     def _read_notes(self) -> None:
         try:
@@ -313,7 +321,7 @@ class UsageMonitor:
         self._attribute.forget()
 
     def _start_measurement(self) -> None:
-        threading.Thread(target=self._measure, args=(self._locations(),), name="usage", daemon=True).start()
+        start_thread_when_possible(self._loop, "usage", self._measure, self._locations())
 
     @guarded(None)
     def _measure(self, locations: Mapping[str, ServiceLocation]) -> None:
@@ -328,8 +336,11 @@ class UsageMonitor:
                 )
         try:
             self._loop.call_soon_threadsafe(self.on_measurement, usages, *machine_memory())
-        except (RuntimeError, OSError):
-            return  # the event loop is closed, or the machine's memory figures cannot be read
+        except RuntimeError:
+            return  # The event loop is closed.
+        except OSError:  # The machine's memory figures cannot be read now.
+            with contextlib.suppress(RuntimeError):
+                self._loop.call_soon_threadsafe(self.start)
 
     def on_measurement(self, usages: Mapping[str, Usage], total_mib: int, used_mib: int) -> None:
         """Publish a measurement if it differs from the last published one. This runs in the event loop."""

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from quorate.base import atomic_file
+from quorate.base.shortages import TryAgain, require_descriptors
 from quorate.core import events
 from quorate.host import run_reserve
 from quorate.model.ids import SECOND
@@ -69,6 +70,10 @@ class RunDirectoryCheck:
         if now < self._next_check_at:
             return
         self._next_check_at = now + CHECK_INTERVAL_NS
+        try:
+            require_descriptors(2)
+        except TryAgain:
+            return  # The directory cannot be examined now.
         if problem := find_run_directory_problem(self._run_dir):
             if self._failed_at is None:
                 self._report("warning", "run-directory-full", {"directory": str(self._run_dir), "error": problem})

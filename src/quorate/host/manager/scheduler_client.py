@@ -20,6 +20,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.base import atomic_file, directories, frames
+from quorate.base.shortages import try_start_thread
 from quorate.core import effects, events
 from quorate.host import clock
 from quorate.host.scheduler.worker import SchedulerJob, SchedulerResult, WorkerHello
@@ -249,8 +250,7 @@ class CrashInputStore:
             if len(self._unwritten_inputs) > CRASH_INPUTS_MAX:
                 del self._unwritten_inputs[next(iter(self._unwritten_inputs))]
             if not self._is_writing:
-                self._is_writing = True
-                threading.Thread(target=self._run_writer, name="killed-input", daemon=True).start()
+                self._is_writing = try_start_thread("killed-input", self._run_writer) is not None
         return str(path)
 
     def _run_writer(self) -> None:

@@ -13,15 +13,19 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Coroutine
+from functools import partial
 from pathlib import Path
 
+from quorate.base.shortages import TryAgain, require_descriptors
 from quorate.core import effects, events
 from quorate.host import kept_settings, places, wanted_engine
+from quorate.host.disk_threads import read_in_thread
 from quorate.host.places import Places
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.agreed import AgreedSettings
 
 POLL_INTERVAL_SECONDS = 5.0
+_FileAndStoredSettings = tuple[AgreedSettings, AgreedSettings | None]
 LogCallback = Callable[[str, str, dict[str, str]], None]
 
 
@@ -47,7 +51,7 @@ class SettingsFollower:
         self._report = report
         self._last_file_version = places.file_version(self._config_path)
         self._next_poll = asyncio.get_running_loop().call_later(POLL_INTERVAL_SECONDS, self._poll_file)
-        file_state = self._read_config_file()
+        file_state = self._check_config_file(self._read_config_file)
         self._is_file_edited = file_state is None or file_state[1]
         # the old and new engine of a switch in progress, as last stored; None if unknown
         self._stored_engines: tuple[str, ...] | None = None
@@ -108,25 +112,33 @@ class SettingsFollower:
 
     def _poll_file(self) -> None:
         self._next_poll = asyncio.get_running_loop().call_later(POLL_INTERVAL_SECONDS, self._poll_file)
-        if (
-            file_version := places.file_version(self._config_path)
-        ) == self._last_file_version or self._write_lock.locked():
+        if self._write_lock.locked():
+            return
+        try:
+            if (file_version := read_in_thread(places.file_version, self._config_path)) == self._last_file_version:
+                return
+            require_descriptors(1)
+            file_state = self._check_config_file(partial(read_in_thread, self._read_config_file, version=file_version))
+        except TryAgain:
             return
         self._last_file_version = file_version
-        if (file_state := self._read_config_file()) is None:
+        if file_state is None:
             return
         file_settings, is_edited = file_state
         if is_edited or self._is_file_edited:
             self._post(events.SettingsFileChanged(file_settings=file_settings))
         self._is_file_edited = is_edited
 
-    def _read_config_file(self) -> tuple[AgreedSettings, bool] | None:
+    def _read_config_file(self) -> _FileAndStoredSettings:
+        return (
+            AgreedSettings.from_settings(places.load_settings(self._config_path)),
+            kept_settings.load_agreed_settings(self._paths.state_dir),
+        )
+
+    def _check_config_file(self, read: Callable[[], _FileAndStoredSettings]) -> tuple[AgreedSettings, bool] | None:
         """Return the settings in quorate.toml and whether the file was edited, or None if it cannot be read."""
         try:
-            file_settings, stored_settings = (
-                AgreedSettings.from_settings(places.load_settings(self._config_path)),
-                kept_settings.load_agreed_settings(self._paths.state_dir),
-            )
+            file_settings, stored_settings = read()
         except (places.PlaceError, SettingsError) as error:
             self._report("warning", "settings", {"advice": str(error)})
             return None

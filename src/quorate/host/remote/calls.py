@@ -19,10 +19,15 @@ from pathlib import Path
 
 import msgspec
 
+from quorate.base.shortages import (
+    TryAgain,
+)
 from quorate.core import effects, events
 from quorate.core.remotes import rights
 from quorate.host.agents import bundle_keys
+from quorate.host.disk_threads import read_in_thread
 from quorate.host.keys import remote_key_of
+from quorate.host.retries import wait_until_possible
 from quorate.host.secret_arrival import ARRIVAL_POLL_SECONDS, ARRIVAL_WAIT_SECONDS
 from quorate.host.secrets import SecretError, SecretStore
 from quorate.model.cib import bundles
@@ -33,7 +38,7 @@ from quorate.model.messages import protocol, remote
 from quorate.model.secrets import MARK, Secret
 from quorate.model.settings import SerialLink, Settings
 
-from .link import LinkBroken, RemoteLink, call
+from .link import GREETING_S, LinkBroken, RemoteLink, call
 
 PENDING_REQUESTS_MAX = 256  # unanswered requests per remote node
 # The limit on the length of a remote caller's user and group names. All members store who made a change.
@@ -96,9 +101,10 @@ class Calls:
     async def _run_connection(self, effect: effects.CallRemote) -> None:
         node = effect.node
         try:
-            node_keys = remote_key_of(self._settings, node)
+            read_keys = partial(remote_key_of, self._settings, node)
+            node_keys = await wait_until_possible(partial(read_in_thread, read_keys), GREETING_S)
             link = await self._connect(self._resolve_address(effect), node_keys)
-        except (LinkBroken, AuthKeyError) as error:
+        except (LinkBroken, AuthKeyError, TryAgain) as error:
             # `call` identifies this connection attempt
             self._post(events.RemoteLost(node=node, call=effect.call, cause=str(error)))
             return

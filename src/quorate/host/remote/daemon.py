@@ -15,6 +15,7 @@ import os
 import signal
 from collections import Counter
 from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
 
 import click
@@ -22,16 +23,21 @@ import msgspec
 
 from quorate._version import FULL_VERSION
 from quorate.base import atomic_file, directories
+from quorate.base.shortages import (
+    TryAgain,
+)
 from quorate.core import effects, events
 from quorate.core.remotes import RemoteNode
 from quorate.core.remotes.hosts import parse_port
 from quorate.core.remotes.node import AllowDaemonExit, RemoteOutput, SendToHost
 from quorate.host import builds, clock, places, run_reserve
 from quorate.host.agents import AgentRunner, AgentSettings, bundle_keys
+from quorate.host.disk_threads import WriteQueue, read_in_thread
 from quorate.host.ipc import IpcServer
 from quorate.host.keys import read_private_file
 from quorate.host.log import Log
 from quorate.host.optional_parts import OptionalPartGuards
+from quorate.host.retries import PatientExecutor, wait_until_possible
 from quorate.host.secrets import SecretError, SecretStore
 from quorate.host.sockets import connect
 from quorate.host.timers import Timers
@@ -103,6 +109,7 @@ class RemoteNodeDaemon:
 
     def __init__(self, key_file: Path, name: str, run_dir: Path, log: Log, boot_id: str = "") -> None:
         self.finished: asyncio.Future[int] = asyncio.get_running_loop().create_future()
+        self._key_writes = WriteQueue()
         self._key_file = key_file
         self._log = log
         self._state_machine = RemoteNode(name, boot_id or clock.boot_id(), os.urandom(8).hex(), FULL_VERSION)
@@ -260,10 +267,11 @@ class RemoteNodeDaemon:
     async def _run_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         peer = _address_of(writer)
         try:
-            link = await answer(reader, writer, self._load_keys())  # performs the handshake
+            keys = await wait_until_possible(partial(read_in_thread, self._load_keys), GREETING_S)
+            link = await answer(reader, writer, keys)  # performs the handshake
             link.send(remote.encode(self._state_machine.greeting))
             first_message = remote.decode_to_remote(await link.receive(GREETING_S, GREETING_BYTES_MAX))
-        except (LinkBroken, AuthKeyError, msgspec.MsgspecError) as error:
+        except (LinkBroken, AuthKeyError, TryAgain, msgspec.MsgspecError) as error:
             if clock.now() - self._rejection_logged_at > SECOND:  # rate limit: a flood must not fill the disk
                 self._rejection_logged_at = clock.now()
                 self._log.write("warning", "remote-caller", {"peer": peer, "cause": str(error)})
@@ -323,12 +331,12 @@ class RemoteNodeDaemon:
                 except SecretError as error:
                     self._log.write("error", "remote-values", {"error": str(error)})
             case remote.Keys():
-                self._renew_key(message.text)
+                self._key_writes.put(partial(self._renew_key, message.text))  # Each session sends them again.
             case _:
                 self._perform(self._state_machine.on_message(message, clock.now()))
 
     def _renew_key(self, text: str) -> None:
-        """Store this node's new key during a rotation of the cluster's key."""
+        """Store this node's new key during a rotation of the cluster's key. This runs in a thread."""
         try:
             if load_remote_key(self._key_file) == remote_key.parse_remote_key_file(text, "the new key"):
                 return
@@ -411,6 +419,7 @@ def run_remote_node(key_file: str, address: str | None, port: int, run_dir: str,
         log.write("warning", "settings", {"advice": warning})
 
     async def serve() -> int:
+        asyncio.get_running_loop().set_default_executor(PatientExecutor(asyncio.get_running_loop()))
         daemon = RemoteNodeDaemon(
             Path(key_file), key.node, run_path, log, container.container_boot_id() if bundle_key_file else ""
         )

@@ -23,14 +23,16 @@ import signal
 import socket
 import sys
 import threading
+import time
 from collections.abc import Callable
 from pathlib import Path
 
 import msgspec
 
 from quorate.base import atomic_file, directories, frames
+from quorate.base.shortages import RETRY_SECONDS, is_shortage, try_start_thread
 from quorate.core.scheduler import schedule_bytes
-from quorate.host import clock, memory, places, recycling
+from quorate.host import clock, disk_threads, memory, places, recycling
 from quorate.host.log import Log
 from quorate.host.sockets import listen
 from quorate.host.sockets.admission import is_allowed
@@ -99,14 +101,21 @@ class InputArchive:
             self.next_number = 0
 
     def next_file_name(self, series_max: int = SERIES_MAX_DEFAULT) -> str:
-        """Return the file name of the next input, or "" if no inputs are kept."""
-        return str(self._path(self.next_number % limit)) if (limit := _effective_limit(series_max)) else ""
+        """Return the file name of the next input, or "" if it will not be kept."""
+        limit = _effective_limit(series_max)
+        return str(self._path(self.next_number % limit)) if limit and self._can_save() else ""
+
+    def _can_save(self) -> bool:
+        self._thread = self._thread or try_start_thread("inputs", self._run_writer)
+        deadline = clock.now() + disk_threads.WAIT_SECONDS * SECOND
+        while self._jobs.full() and clock.now() < deadline:
+            time.sleep(0.002)
+        return self._thread is not None and not self._jobs.full()
 
     def save(self, cib: bytes, series_max: int = SERIES_MAX_DEFAULT) -> None:
-        """Queue an input for writing. This blocks only if QUEUED_INPUTS_MAX inputs are already queued."""
-        if self._thread is None:
-            self._thread = threading.Thread(target=self._run_writer, name="inputs", daemon=True)
-            self._thread.start()
+        """Queue an input for writing. It is skipped if there is no thread for it, or if the queue stays full."""
+        if not self._can_save():
+            return
         limit = _effective_limit(series_max)
         number = self.next_number % limit if limit else 0
         self.next_number = number + 1 if limit else self.next_number
@@ -177,7 +186,13 @@ def serve(
     while True:
         try:
             if connection is None:
-                connection, _ = listener.accept()
+                try:
+                    connection, _ = listener.accept()
+                except OSError as error:
+                    if not is_shortage(error):
+                        raise
+                    time.sleep(RETRY_SECONDS)
+                    continue
                 is_served = is_allowed(SCHEDULER, connection, SchedulerJob.__name__)
                 if is_served:
                     connection.sendall(frames.frame(msgspec.msgpack.encode(WorkerHello(main_pid or os.getpid()))))

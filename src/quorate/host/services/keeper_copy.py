@@ -17,6 +17,7 @@ from pathlib import Path
 
 from quorate.base import directories
 from quorate.host import run_reserve
+from quorate.host.disk_threads import read_in_thread
 from quorate.model import python
 
 from . import keeper_program
@@ -58,11 +59,11 @@ class KeeperInstaller:
 
     def wrap_command(self, service: str, cgroup: str, argv: Sequence[str]) -> list[str]:
         """Return the command line that runs an agent under the keeper, or the plain `argv` if the keeper cannot be
-        used.
+        used. Raises TryAgain.
         """
         record_path = self.record_path(service)
         command = python.script_argv(str(self.path), cgroup, str(record_path or ""), *argv)
         can_run = (
-            record_path is not None and self.path.exists() and os.access(command[0], os.X_OK)
+            record_path is not None and self.path.exists() and read_in_thread(os.access, command[0], os.X_OK)
         )  # an upgrade of Python may be in progress
         return command if can_run else list(argv)

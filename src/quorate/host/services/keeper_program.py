@@ -55,7 +55,20 @@ STOPPING_POLL_MS = 200
 HOLDER_START_TIMEOUT_MS = 10_000  # far longer than Python needs to start on a busy machine
 PROCESSES_MAX = 2000  # processes examined per service
 MOVE_ROUNDS_MAX = 10  # rounds of searching for processes that were forked while others were being moved
+SHORTAGE_ERRNOS = (errno.EAGAIN, errno.ENOMEM, errno.EMFILE, errno.ENFILE)
+RETRY_MS = 100
 SIGNALS_IGNORED_BY_PYTHON = (signal.SIGPIPE, signal.SIGXFSZ)
+
+
+def spawn_when_possible(command: list[str], environment: Mapping[bytes, bytes]) -> int:
+    """Start the agent once the system has a process to spare. The manager enforces the timeout. Raises OSError."""
+    while True:
+        try:
+            return spawn_agent(command, environment)
+        except OSError as error:
+            if error.errno not in SHORTAGE_ERRNOS:
+                raise
+        select.poll().poll(RETRY_MS)
 
 
 def spawn_agent(command: list[str], environment: Mapping[bytes, bytes]) -> int:
@@ -319,7 +332,7 @@ def keep(
     is_in_service_cgroup = has_entered or (bool(service_cgroup) and move_to_cgroup(0, service_cgroup))
     LIBC.prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     try:
-        agent_pid = spawn_agent(command, environment)
+        agent_pid = spawn_when_possible(command, environment)
     except OSError as error:
         write_record(record_path, f'{{"error": {error.errno}}}')
         sys.exit(1)

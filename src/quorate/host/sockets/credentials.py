@@ -11,6 +11,9 @@ import socket
 import struct
 from pathlib import Path
 
+from quorate.base.shortages import TryAgain
+from quorate.host.disk_threads import read_in_thread
+
 CLIENT_GROUP = "haclient"  # Members of this group may send requests to the cluster.
 _UCRED = struct.Struct("3i")
 _SO_PEERGROUPS = 59  # asm-generic/socket.h
@@ -80,9 +83,11 @@ class ClientGroupWatcher:
         """Check whether the group exists by now. Call this periodically; it reads the group file only when the file has
         changed.
         """
-        if self.gid is not None or (mtime := _group_file_mtime()) == self._last_mtime:
+        if self.gid is not None:
             return
-        self._last_mtime, self.gid = mtime, _gid_from_file()
+        with contextlib.suppress(TryAgain):
+            if (mtime := read_in_thread(_group_file_mtime)) != self._last_mtime:
+                self._last_mtime, self.gid = mtime, read_in_thread(_gid_from_file, version=mtime)
         if self.gid is not None and os.geteuid() == 0:
             with contextlib.suppress(FileNotFoundError):  # The socket was removed when its process exited.
                 os.chown(self._path, -1, self.gid)
