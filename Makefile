@@ -384,6 +384,9 @@ soak-gone: .venv/.ready packages
 soak-disks: .venv/.ready packages
 	@$(BIN)/pytest -s -m soak tests/cluster/test_disk_faults.py
 
+soak-trouble: .venv/.ready packages
+	@$(BIN)/pytest -m soak tests/cluster/test_machine_trouble.py
+
 soak-links: .venv/.ready packages
 	@$(BIN)/pytest -m soak tests/cluster/test_links.py
 

@@ -29,6 +29,7 @@ from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from tests.messages import has_message
 from tests.ports import free_port
+from tests.supervisors import kill_node
 from tests.unit.core.alerts.sinks import HttpSink, SmtpSink, running
 from tests.waiting import PATIENCE_SECONDS, wait_ns
 
@@ -97,14 +98,12 @@ class Pair:
 
     def power_off(self, node: WholeNode) -> None:
         assert node.process is not None
-        node.process.kill()
-        node.process.wait()
+        kill_node(node.process)
 
     def stop(self) -> None:
         for node in self.nodes:
             if node.process is not None and node.process.poll() is None:
-                node.process.kill()
-                node.process.wait()
+                kill_node(node.process)
         self.until(lambda: not self._kill_survivors())
 
     def _kill_survivors(self) -> bool:

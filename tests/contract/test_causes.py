@@ -15,6 +15,7 @@ import pytest
 
 from quorate.host import clock
 from quorate.model.files import authkey
+from tests.supervisors import kill_node
 from tests.waiting import until
 
 from .networks import Network, address
@@ -78,8 +79,7 @@ class Node:
 
     def stop(self) -> None:
         if self.process is not None:
-            self.process.kill()  # its children exit with it
-            self.process.wait()
+            kill_node(self.process)
             self.process = None
 
     def engine(self) -> int:

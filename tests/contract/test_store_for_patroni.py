@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from tests.ports import free_port
+from tests.supervisors import kill_node
 from tests.unit.store.alone import ME, Client, coded
 from tests.waiting import until
 
@@ -43,8 +44,7 @@ def pair(place: Path) -> Iterator[list[tuple[WholeNode, Client]]]:
     yield nodes
     for node, _ in nodes:
         if node.process is not None:
-            node.process.kill()
-            node.process.wait()
+            kill_node(node.process)
 
 
 def tried(client: Client, path: str, body: Any = None, method: str = "POST") -> Any:

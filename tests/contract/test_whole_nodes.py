@@ -14,7 +14,9 @@ from pathlib import Path
 import pytest
 
 from quorate import group
+from quorate.host.services.processes import read_process
 from tests.ports import free_port
+from tests.supervisors import kill_node
 from tests.waiting import PATIENCE_SECONDS
 
 from .real_engines import RealCluster, RealNode
@@ -28,8 +30,7 @@ def nodes(tmp_path: Path) -> Iterator[list[WholeNode]]:
     yield whole_nodes
     for node in whole_nodes:
         if node.process is not None and node.process.poll() is None:
-            node.process.kill()
-            node.process.wait()
+            kill_node(node.process)
 
 
 def is_whole(nodes: list[WholeNode]) -> bool:
@@ -111,8 +112,8 @@ def test_nodes_leave_cleanly_by_command_and_by_signal(nodes: list[WholeNode]) ->
     assert result.returncode == 1 and "nobody answers" in result.stderr
 
 
-def test_a_killed_supervisor_takes_all_its_children_with_it(nodes: list[WholeNode]) -> None:
-    """This includes the answer receiver, although changing its user clears its parent-death signal."""
+def test_a_killed_supervisor_leaves_the_node_to_the_next_one(nodes: list[WholeNode]) -> None:
+    """Only the answer receiver dies with it, although changing its user clears its parent-death signal."""
     node = nodes[0]
     with node.node.config.open("a") as file:
         file.write(f'[alerts]\nanswer_listen = "127.0.0.1:{free_port()}"\n')
@@ -131,9 +132,22 @@ def test_a_killed_supervisor_takes_all_its_children_with_it(nodes: list[WholeNod
             and not process_status["Groups"].split()
             and not int(process_status["CapPrm"], 16)
         )
-    node.process.kill()
-    node.process.wait()
-    until(lambda: not any(Path(f"/proc/{process}/exe").exists() for process in children.values()), nodes[:1])
+    processes = {name: entry[0] for name, pid in children.items() if (entry := read_process(pid))}
+    try:
+        node.process.send_signal(signal.SIGKILL)
+        node.process.wait()
+        receiver = processes.pop("quorate-answers")
+        until(lambda: not receiver.is_alive(), nodes[:1])
+        assert node.status() is not None
+        node.start()
+        until(lambda: "quorate-answers" in node.children(), nodes[:1])
+        assert len(node.children()) == 1 and all(process.is_alive() for process in processes.values())
+        node.process.terminate()
+        assert node.process.wait(PATIENCE_SECONDS) == 0
+        until(lambda: not any(process.is_alive() for process in processes.values()), nodes[:1])
+    finally:
+        for process in processes.values():
+            process.send_signal(signal.SIGKILL)
 
 
 def test_a_port_in_use_ends_the_start_with_one_sentence(nodes: list[WholeNode]) -> None:

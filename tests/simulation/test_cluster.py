@@ -143,14 +143,18 @@ def test_writes_to_one_disk_become_durable_in_request_order():
     assert [position.index for position, _ in node.machine.disk.journal] == list(range(30))
 
 
-def test_a_supervisor_gives_up_on_a_manager_that_keeps_failing():
+@pytest.mark.parametrize("is_alone", [False, True])
+def test_a_supervisor_gives_up_on_a_manager_that_keeps_failing_unless_it_is_alone(is_alone):
     cluster = PlannedCluster(1, plan_for(1))
     node = cluster.nodes["n1"]
-    node.boot()
-    for second in range(1, 30):
+    for member in [node] if is_alone else cluster.nodes.values():
+        member.boot()
+    for second in range(5, 30):
         cluster.world.run_until(second * SECOND)
         node.kill_manager()
-    assert node.has_given_up and node.manager is None and node.machine.is_on
+        if node.has_given_up:
+            break
+    assert node.has_given_up is not is_alone and node.manager is None and node.machine.is_on
 
 
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed():

@@ -11,6 +11,7 @@ import contextlib
 import ctypes
 import functools
 import os
+import resource
 import signal
 import time
 
@@ -21,6 +22,8 @@ from quorate.base.shortages import (
 CHECK_INTERVAL_SECONDS = 10.0
 TRIM_GROWTH_BYTES = 2 * 1024 * 1024  # growth in bytes since the last trim that makes another trim worthwhile
 LARGE_DOCUMENT_BYTES = 1024 * 1024  # handling a CIB of this size makes a trim worthwhile
+MCL_CURRENT, MCL_FUTURE, MCL_ONFAULT = 1, 2, 4  # man 2 mlock
+_lock_flags: dict[int, int] = {}  # by PID, because a fork inherits no locks
 _M_MMAP_THRESHOLD = -3
 _FILLER_SIZES = (2040, 1016, 504, 248, 120, 56, 24)  # With its header, each block takes a power of two.
 _FILLERS_PER_SIZE_MAX = 1000
@@ -38,7 +41,26 @@ def trim_heap() -> None:
     This takes a few milliseconds per hundred megabytes. Other threads continue unless they allocate memory.
     """
     if trim := _libc_function("malloc_trim"):
+        flags = _lock_flags.get(os.getpid())
+        if flags:  # The kernel does not take locked pages back.
+            _libc().munlockall()
         trim(0)
+        if flags:
+            _libc().mlockall(flags)
+
+
+def lock_used_pages() -> bool:
+    """Keep each page that this process has used in memory, until `trim_heap` frees it. Return False if that is refused."""
+    limit, _ = resource.getrlimit(resource.RLIMIT_MEMLOCK)
+    with open("/proc/self/statm", errors="replace") as file:
+        size = int(file.read().split()[0]) * os.sysconf("SC_PAGE_SIZE")
+    # Allocations would fail once a limit is reached. Beyond it, only a process that is exempt can lock at all.
+    may_reach_limit = limit != resource.RLIM_INFINITY and size <= limit
+    flags = MCL_CURRENT | MCL_ONFAULT | (0 if may_reach_limit else MCL_FUTURE)
+    if _libc().mlockall(flags):
+        return False
+    _lock_flags[os.getpid()] = flags
+    return True
 
 
 def fill_heap_gaps() -> None:
@@ -115,5 +137,9 @@ def _free_bytes() -> int:
 
 
 @functools.cache  # Each CDLL creates a class, which is never freed while the garbage collector is off.
+def _libc() -> ctypes.CDLL:
+    return ctypes.CDLL(None, use_errno=True)
+
+
 def _libc_function(name: str) -> ctypes._NamedFuncPointer | None:
-    return getattr(ctypes.CDLL(None), name, None)
+    return getattr(_libc(), name, None)

@@ -21,9 +21,9 @@ from pathlib import Path
 from quorate.base import kernel
 
 from . import memory
+from .memory import MCL_CURRENT, MCL_FUTURE, MCL_ONFAULT
 
-_MCL_CURRENT, _MCL_FUTURE, _MCL_ONFAULT = 1, 2, 4  # man 2 mlock
-_MADV_DONTNEED = 4  # man 2 madvise
+_MADV_DONTNEED, _MADV_POPULATE_READ = 4, 22  # man 2 madvise
 _GAP_PERMISSIONS = "---p"  # some linkers leave this gap between a library's code and data; it cannot be locked
 _LARGE_LIBRARIES = ("_rust.abi3.so", "libcrypto.so", "libssl.so")
 
@@ -38,10 +38,32 @@ def _lock_memory(warm_up: Callable[[], None] | None = None) -> list[str]:
     libc = ctypes.CDLL(None, use_errno=True)
     if warm_up is not None and _lock_used_pages(libc, warm_up):
         return []
-    if libc.mlockall(_MCL_CURRENT | _MCL_FUTURE) == 0:
+    if libc.mlockall(MCL_CURRENT | MCL_FUTURE) == 0:
         return []
-    reason = os.strerror(ctypes.get_errno())
-    return [f"locking memory was refused ({reason}): allow CAP_IPC_LOCK or raise RLIMIT_MEMLOCK"]
+    return [_format_lock_refusal()]
+
+
+def _format_lock_refusal() -> str:
+    return f"locking memory was refused ({os.strerror(ctypes.get_errno())}): allow CAP_IPC_LOCK or raise RLIMIT_MEMLOCK"
+
+
+def lock_shared_memory() -> list[str]:
+    """Lock the memory of a process that shares pages with its forks or its parent. Return a message if that was refused.
+
+    Pages are locked as they are used, because locking a writable page in advance would copy it. Programs and libraries
+    are read in at once, except the unused parts of the cryptographic ones. Neither a fork nor a program inherits this.
+    """
+    if not memory.lock_used_pages():
+        return [_format_lock_refusal()]
+    libc = ctypes.CDLL(None)
+    libc.madvise.argtypes = (ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int)
+    libc.mlock.argtypes = (ctypes.c_void_p, ctypes.c_size_t)
+    mappings = list(_mapped_files())
+    programs = {path for _, _, permissions, path in mappings if "x" in permissions and not _is_large_library(path)}
+    for begin, size, permissions, path in mappings:
+        if path in programs and permissions != _GAP_PERMISSIONS and libc.madvise(begin, size, _MADV_POPULATE_READ):
+            libc.mlock(begin, size)  # The kernel is older than 5.14.
+    return []
 
 
 def _lock_used_pages(libc: ctypes.CDLL, warm_up: Callable[[], None]) -> bool:
@@ -56,7 +78,7 @@ def _lock_used_pages(libc: ctypes.CDLL, warm_up: Callable[[], None]) -> bool:
         # code pages equal the file, so they can be dropped and read again
         if _is_large_library(path) and permissions == "r-xp":
             libc.madvise(begin, size, _MADV_DONTNEED)
-    if libc.mlockall(_MCL_CURRENT | _MCL_FUTURE | _MCL_ONFAULT):
+    if libc.mlockall(MCL_CURRENT | MCL_FUTURE | MCL_ONFAULT):
         return False
     warm_up()
     ranges = [
@@ -131,7 +153,7 @@ def disable_garbage_collector() -> None:
 
 
 def end_with_parent(expected_parent_pid: int, death_signal: signal.Signals = signal.SIGKILL) -> None:
-    """Make this process die when its parent, the supervisor, does, so that no process of a node runs unsupervised."""
+    """Make this process die when its parent does."""
     libc = ctypes.CDLL(None, use_errno=True)
     libc.prctl(_PR_SET_PDEATHSIG, int(death_signal), 0, 0, 0)
     if os.getppid() != expected_parent_pid:
@@ -163,7 +185,7 @@ def set_oom_score(score: int) -> None:
 @contextmanager
 def with_ordinary_oom_score() -> Iterator[None]:
     """Start processes with the normal OOM score, instead of the protection that this process may have from its systemd
-    unit.
+    unit or its supervisor.
 
     Without permission to change the score, they inherit it.
     """

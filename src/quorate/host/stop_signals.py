@@ -7,6 +7,7 @@ value. Source: signalfd(2), sigqueue(3).
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
 import os
 import signal
@@ -50,8 +51,9 @@ class StopSignals:
             return []
         stop_signals = []
         for number, code, sender, value in _SIGINFO.iter_unpack(data):
+            is_from_adopter = code == _SI_QUEUE and self._supervisor_pid not in (0, os.getppid())
             if (
-                sender == self._supervisor_pid != 0
+                sender == self._supervisor_pid != 0 or is_from_adopter
             ):  # A forwarded signal. An earlier release forwards without a value, so the sender is then unknown (0).
                 sender, original_number = divmod(value, 1 << _NUMBER_BITS) if code == _SI_QUEUE else (0, number)
                 number = original_number if original_number in STOP_SIGNALS else number
@@ -69,7 +71,8 @@ def forward_to_manager(stop_signal: StopSignal, manager_pid: int) -> None:
     sender = stop_signal.pid if _process_name(stop_signal.pid) in ("", stop_signal.process) else 0
     value = sender << _NUMBER_BITS | signal.Signals[stop_signal.name]
     if ctypes.CDLL(None).sigqueue(manager_pid, int(signal.SIGTERM), ctypes.c_void_p(value)) != 0:
-        os.kill(manager_pid, signal.SIGTERM)  # The signal queue may be full, and a plain kill needs no space there.
+        with contextlib.suppress(ProcessLookupError):  # An adopted manager leaves no zombie.
+            os.kill(manager_pid, signal.SIGTERM)  # The signal queue may be full, and a plain kill needs no space there.
 
 
 def _process_name(pid: int) -> str:

@@ -196,6 +196,8 @@ class SimulatedNode(SimulatedSupervisor):
     def on_engine_event(self, event: group.EngineEvent) -> None:
         """Pass an event from the engine to the manager."""
         for released_event in self._engine_switch_barrier.on_event(event, self.environment.world.now):
+            if isinstance(released_event, group.ViewChanged) and self.manager is not None:
+                self._member_count = len(released_event.view.members) or self._member_count
             self.deliver(ev.FromEngine(event=released_event))
 
     def _begin_engine_switch_wait(self, deadline: int) -> None:

@@ -38,6 +38,7 @@ class SimulatedSupervisor:
 
     is_unplugged = False  # the power cord is out, so the machine does not boot
     _manager_incarnation = 0  # the number with which the current manager process joins the engine
+    _member_count = 0  # the size of the last view that a manager has received
     _stalled_run = 0  # the `run_id` of a hung manager that the engine has reported as absent, or 0
 
     def __init__(
@@ -110,6 +111,7 @@ class SimulatedSupervisor:
     def _start_software(self) -> None:
         self.has_departed = self.is_removed
         self.has_given_up = False
+        self._member_count = 0
         if self.has_departed:
             return
         self.engine_name = self._agreed_engine
@@ -141,7 +143,7 @@ class SimulatedSupervisor:
         self.manager = None
         self._send_to_engine(engine_ev.ManagerGone(cause="socket closed"))
         delay = self.manager_process.record_failure(self.environment.world.now)
-        if len(self.manager_process.failure_times) > MANAGER_FAILURES_MAX:
+        if len(self.manager_process.failure_times) > MANAGER_FAILURES_MAX and self._member_count != 1:
             self._give_up()
             return
         boot = self.machine.boot_count

@@ -225,8 +225,13 @@ class StoreService:
             time.process_time(),
         )
         while clock.now() - progress_at < STALL_TIMEOUT_NS:
+            slept_at = clock.now()
             time.sleep(STALL_POLL_SECONDS)
-            if progress != (self._store.log.committed_count, self._ticked_at):
+            was_paused = (
+                clock.now() - slept_at > STALL_TIMEOUT_NS // 2
+                and time.process_time() - cpu_seconds < STALL_POLL_SECONDS
+            )
+            if was_paused or progress != (self._store.log.committed_count, self._ticked_at):
                 progress, progress_at, cpu_seconds = (
                     (self._store.log.committed_count, self._ticked_at),
                     clock.now(),

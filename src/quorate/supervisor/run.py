@@ -6,37 +6,30 @@ node had to go down, 78 for a configuration error.
 
 from __future__ import annotations
 
-import fcntl
 import importlib
 import os
-import time
 from pathlib import Path
 
 import click
 
-from quorate.host import builds, clock, kept_settings, keys, last_exit, places, realtime, run_reserve, state_format
+from quorate.host import builds, kept_settings, keys, last_exit, places, realtime, state_format
 from quorate.host.engine import corosync_process
 from quorate.host.engine.adapters import LinkError
 from quorate.host.engine.process import report_start_failure
 from quorate.host.log import Log
 from quorate.model import settings
 from quorate.model.files import authkey
-from quorate.model.ids import SECOND
 
 from . import engine_switch, preloading
+from .adoption import find_survivors
 from .children import SettingsWatcher, children_for_settings, node_names
 from .first_link import wait_for_first_link
 from .handover import Handover
 from .listeners import Listeners
 from .notify import Notifier
+from .run_lock import AlreadyRunningError, lock_run_dir
 from .succession import ReloadCoordinator
 from .supervisor import EXIT_CONFIGURATION, EXIT_LEFT_CLUSTER, Supervisor
-
-_LOCK_WAIT_NS = 3 * SECOND  # How long to wait for a previous supervisor to exit.
-
-
-class _AlreadyRunningError(places.PlaceError):
-    """Another supervisor holds the run directory."""
 
 
 def _warn_on_first_start(node_settings: settings.Settings, log: Log) -> None:
@@ -46,36 +39,6 @@ def _warn_on_first_start(node_settings: settings.Settings, log: Log) -> None:
     for finding in doctor.examine_cluster(doctor.DoctorFacts(settings=node_settings)).findings:
         if finding.severity >= doctor.Severity.UNSAFE:
             log.write("warning", "not-safe-yet", {"what": finding.problem, "remedy": finding.remedy})
-
-
-def _try_lock(descriptor: int) -> bool:
-    try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return False
-    return True
-
-
-def _lock_run_dir(paths: places.Places) -> int:
-    """Take the lock that allows one supervisor per run directory, and return its file descriptor. Wait briefly for a
-    supervisor that is exiting.
-    """
-    descriptor = os.open(paths.run / "supervisor.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-    deadline = clock.now() + _LOCK_WAIT_NS
-    while not (is_locked := _try_lock(descriptor)) and clock.now() < deadline:
-        time.sleep(0.02)
-    if not is_locked:
-        holder = os.pread(descriptor, 32, 0).decode(errors="replace").strip() or "unknown"
-        os.close(descriptor)
-        raise _AlreadyRunningError(
-            f"{paths.run}: quorate is already running here (process {holder}); stop it first, or choose another run_dir"
-        ) from None
-    os.ftruncate(descriptor, 0)
-    # If the file system is full, `create_using_reserve` frees space that was reserved for this case.
-    run_reserve.create_using_reserve(
-        paths.run / "supervisor.lock", lambda: os.pwrite(descriptor, f"{os.getpid()}\n".encode(), 0)
-    )
-    return descriptor
 
 
 def _check_keys(path: Path) -> None:
@@ -117,11 +80,11 @@ def run_node(config: str | None) -> int:
             _check_keys(Path(node_settings.key_file))
         else:
             corosync_process.check_configuration(node_settings)
-        lock_fd = _lock_run_dir(paths)
+        lock_fd = lock_run_dir(paths)
         state_format.write_format(paths.state_dir)
     except (places.PlaceError, settings.SettingsError, authkey.AuthKeyError) as error:
         click.echo(str(error), err=True)
-        if paths is not None and not isinstance(error, _AlreadyRunningError):
+        if paths is not None and not isinstance(error, AlreadyRunningError):
             last_exit.record_reason(paths.run, str(error))
         return EXIT_CONFIGURATION
     last_exit.clear_reason(paths.run)
@@ -143,6 +106,8 @@ def run_node(config: str | None) -> int:
 
 def _supervise(node_settings: settings.Settings, config: Path, lock_fd: int, log: Log) -> int:
     """Wait for a heartbeat link if there is none, and run the node. Return the exit code."""
+    if find_survivors(places.places(node_settings).run) is not None:
+        return build_supervisor(node_settings, config, lock_fd, log).run()
     try:
         current_settings = wait_for_first_link(node_settings, config, log, Notifier(os.environ.get("NOTIFY_SOCKET")))
     except (LinkError, places.PlaceError, settings.SettingsError) as error:
@@ -180,4 +145,5 @@ def build_supervisor(
         reload_coordinator=reload_coordinator,
         listeners=listeners,
         heartbeat_addresses=watcher.heartbeat_addresses,
+        lock_fd=lock_fd,
     )

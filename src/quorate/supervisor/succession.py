@@ -31,6 +31,7 @@ from quorate.model import python
 from quorate.model.ids import MILLISECOND, SECOND
 
 from . import reloading
+from .adoption import is_adopted
 from .children import ChildProcess, send_signal
 from .handover import BLOCKED_SIGNALS, Handover, child_record, hand_over
 from .listeners import Listeners
@@ -46,6 +47,7 @@ from .listeners import Listeners
 
 
 POLL_NS = 20 * MILLISECOND  # The interval between two steps.
+PAUSE_NS = 2 * SECOND  # A longer gap between two steps of the supervisor means that it did not run.
 _SUCCESSOR_PREFIX = "next "
 _LOAD_TIMEOUT_NS = 120 * SECOND  # How long a program may take to load.
 _EXIT_WAIT_NS = {"engine": 800 * MILLISECOND, "manager": SECOND}
@@ -131,9 +133,13 @@ class ProcessReplacement:
         return 0 if record is None or record[0] != self._children["manager"].pid else record[2]
 
     def _wait_until(self, condition: Callable[[], bool], timeout_ns: int) -> _Steps:
-        deadline = self._now + timeout_ns
-        while not condition() and self._now < deadline:
+        """Wait for the condition. One pause of the whole machine does not count against the timeout."""
+        deadline, pause_ns = self._now + timeout_ns, 0
+        while not condition() and self._now < deadline + pause_ns:
+            polled_at = self._now
             yield
+            if not pause_ns and self._now - polled_at > PAUSE_NS:
+                pause_ns = self._now - polled_at
 
     def _replace_engine(self) -> _Steps:
         old_view = self._manager_view()
@@ -300,6 +306,8 @@ class ReloadCoordinator:
                 return
             self._request = reload_request
             options = ["--config", str(self._config), "--format", str(reloading.HANDOVER_FORMAT)]
+            if any(child.pid and is_adopted(child.pid) for child in self._children.values()):
+                options.append("--adopted-processes")  # A release that could not watch them refuses this option.
             # The installed version may be an earlier release, so use the module name that all releases have.
             program = [
                 reload_request.python,

@@ -17,9 +17,8 @@ settings at its next start. When the node switches to another engine, the new on
 On a reload, the supervisor execs the installed version in the same process (`ReloadCoordinator`). The children keep
 running and are replaced one at a time.
 
-If the supervisor is killed, so are its children (parent-death signal), so nothing runs unsupervised. The exception is
-the watchdog feeder on a node without a watchdog device. The other nodes rely on this node to self-fence when it is cut
-off, and without a device only the feeder can do that.
+If the supervisor is killed, the node carries on, and the next supervisor adopts its processes (`adoption`). The
+watchdog feeder keeps the node's promise to self-fence meanwhile.
 
 SIGTERM is a clean shutdown: the manager moves all services off the node, and then the engine announces that it is
 leaving. A second SIGTERM leaves the services running, and a third kills the processes. In those two cases an armed
@@ -28,17 +27,22 @@ watchdog stays armed and resets the node.
 
 from __future__ import annotations
 
+import contextlib
 import os
 import select
 import signal
 import socket
 import sys
+import time
 import traceback
 from collections.abc import Callable, Collection
 
 from quorate._version import FULL_VERSION
+from quorate.base.shortages import (
+    is_shortage,
+)
 from quorate.host import clock, last_exit, memory, places, realtime
-from quorate.host.disk_threads import finish_writes
+from quorate.host.disk_threads import finish_writes, resume_writes
 from quorate.host.log import STANDARD_ERROR, Log
 from quorate.host.spare import START_SIGNAL, WAIT
 from quorate.host.stamp import StampReader
@@ -50,15 +54,18 @@ from quorate.model.entries import StopSignal
 from quorate.model.ids import MILLISECOND, SECOND
 
 from . import engine_switch, preloading
+from .adoption import Adoption, find_survivors
 from .children import UNPRIVILEGED_LOGS, ChildProcess, restarts_on_settings_change, send_signal
 from .handover import BLOCKED_SIGNALS
 from .listeners import Listeners
 from .notify import Notifier
-from .succession import ReloadCoordinator
+from .run_lock import AlreadyRunningError, lock_run_dir
+from .succession import PAUSE_NS, ReloadCoordinator
 
 EXIT_LEFT_CLUSTER = 0
 EXIT_SERVICES_NOT_STOPPED = 3  # A manager's exit code: it has left the cluster, but services may still be running.
 EXIT_INTERNAL = 70
+EXIT_SHORTAGE = 71  # A child's exit code: it found no thread, descriptor or memory to start with.
 EXIT_NODE_MUST_GO_DOWN = 75
 EXIT_CONFIGURATION = 78
 
@@ -68,7 +75,11 @@ _RESTART_DELAYS_NS = tuple(ms * MILLISECOND for ms in (0, 100, 250, 500, 1000, 2
 _STABLE_RUN_TIME_NS = 30 * SECOND  # The restart delay is reset for a child that has run this long.
 _CHECK_INTERVAL_NS = 500 * MILLISECOND
 _MANAGER_START_TIMEOUT_NS = 30 * SECOND  # The time limit for a manager that has not written a liveness timestamp yet.
-_OOM_SCORE = -900  # For the supervisor and the engine, so that the OOM killer picks other processes first.
+_OOM_SCORE = -900  # For the processes that have a deadline, so that the OOM killer picks others first.
+_CHILDREN_WITH_DEADLINES = ("corosync", "engine", "manager", "store", "watchdog", "disk-")
+_ORPHAN_LOCK_WAIT_NS = 100 * MILLISECOND  # Commands take the lock for a moment, to see whether it is free.
+_FORK_RETRY_NS = 250 * MILLISECOND
+_SHUTDOWN_POLL_NS = 20 * MILLISECOND
 _SHUTDOWN_WAIT_NS = 2 * SECOND  # The time that the engine gets to announce that it is leaving.
 _SPARE_ENGINE = "spare engine"  # The key in `_children` of the next engine, while it waits on standby.
 # The time that an engine gets to announce that it is leaving when another engine replaces it.
@@ -76,7 +87,8 @@ _ENGINE_EXIT_TIMEOUT_NS = 800 * MILLISECOND
 _FORKS_THAT_OPEN_THE_LOG = ("scheduler", "courier", "store")
 # These reopen the log on SIGHUP.
 _CHILDREN_THAT_OPEN_THE_LOG = ("engine", "manager", "watchdog", *_FORKS_THAT_OPEN_THE_LOG)
-# The supervisor exits if the manager fails more often than this within `_MANAGER_FAILURE_WINDOW_NS`.
+# The supervisor exits if the manager fails more often than this within `_MANAGER_FAILURE_WINDOW_NS`, unless no other
+# node is there to take over.
 _MANAGER_FAILURES_MAX = 5
 _MANAGER_FAILURE_WINDOW_NS = 60 * SECOND
 
@@ -88,6 +100,7 @@ class Supervisor:
       otherwise None.
     * `engine_switcher` says when this node must switch to another engine.
     * `heartbeat_addresses` returns the heartbeat addresses and ports of the current engine.
+    * `lock_fd` holds the lock on the run directory.
     """
 
     def __init__(
@@ -102,7 +115,15 @@ class Supervisor:
         reload_coordinator: ReloadCoordinator | None = None,
         listeners: Listeners | None = None,
         heartbeat_addresses: Callable[[], Collection[tuple[str, int]]] = tuple,
+        lock_fd: int | None = None,
     ) -> None:
+        self._lock_fd = lock_fd
+        self._paths = places.places(node_settings)
+        self._adoption = Adoption(self._paths.run)
+        self._initial_engine = node_settings.engine
+        self._member_count = 0  # The size of the last view that a manager has published.
+        self._killed_manager_pid = 0  # A manager that waits for a disk may take long to die.
+        self._unstarted_names: set[str] = set()  # The children whose failed fork has been logged.
         self._notifier = notifier or Notifier(None)
         self._reload_coordinator = reload_coordinator
         self._heartbeat_addresses = heartbeat_addresses
@@ -140,6 +161,7 @@ class Supervisor:
         # After a reload, the previous supervisor's children are already running.
         if self._reload_coordinator is not None:
             self._reload_coordinator.take_over(self._children, self._start_child, self._liveness)
+        self._adopt_survivors()
         program_names = [child.name for child in self._children.values() if isinstance(child.program, list)]
         early_children = [
             self._children[name]
@@ -154,6 +176,7 @@ class Supervisor:
         for child in self._children.values():
             if child not in early_children and not child.pid:
                 self._start_child(child)
+        realtime.lock_shared_memory()  # If that is refused, the manager logs it.
         while self._exit_code is None:
             self._run_once()
         self._notifier.report_stopping(
@@ -162,6 +185,20 @@ class Supervisor:
         self._stop_children()
         self._record_exit(self._exit_code)
         return self._exit_code
+
+    def _adopt_survivors(self) -> None:
+        """Adopt the processes of a supervisor that was killed. After a reload, only resume watching the adopted ones."""
+        is_reload = any(child.pid for child in self._children.values())
+        if not is_reload and (survivors := find_survivors(self._run_dir)) is not None:
+            self._adoption.adopt(survivors, self._children, self._initial_engine)
+            names = ", ".join(entry.child.name for entry in survivors.processes if entry.process.is_alive())
+            self._log.write("warning", "processes-adopted", {"names": names})
+        self._adoption.watch(self._children.values())
+
+    def _list_children(self) -> bool:
+        switch = self._engine_switcher
+        engine = self._initial_engine if switch is None else "" if switch.next_engine else switch.engine
+        return self._adoption.list_children(self._children.values(), engine)
 
     def _record_exit(self, code: int) -> None:
         """Record the reason for the exit, for `quorate doctor`. A child that could not start has recorded its own."""
@@ -173,19 +210,22 @@ class Supervisor:
             )
 
     def _run_once(self) -> None:
-        select.select([self._wakeup_reader.fileno(), self._stop_signals.fileno()], [], [], self._select_timeout_s())
+        descriptors = [self._wakeup_reader.fileno(), self._stop_signals.fileno(), *self._adoption.descriptors]
+        select.select(descriptors, [], [], self._select_timeout_s())
         try:
             self._wakeup_reader.recv(4096)
         except BlockingIOError:
             pass  # The timeout expired.
         now = clock.now()
-        if now - self._checked_at > 2 * SECOND:
+        if now - self._checked_at > PAUSE_NS:
             self._awake_since = now
+            if self._engine_exit_deadline is not None:
+                self._engine_exit_deadline = now + _ENGINE_EXIT_TIMEOUT_NS
+        self._reap_children(now)  # This comes first, because the PID of an adopted process is free once it has exited.
         while self._pending_signals:
             self._on_signal(self._pending_signals.pop(0))
         for stop_signal in self._stop_signals.read():
             self._on_stop_signal(stop_signal)
-        self._reap_children(now)
         for child in self._children.values():
             if child.restart_at is not None and now >= child.restart_at:
                 self._start_child(child)
@@ -215,6 +255,8 @@ class Supervisor:
                 and not self._stop_signal_count
             ):
                 self._update_children(children)
+            resume_writes()
+        self._list_children()
 
     def _select_timeout_s(self) -> float:
         now = clock.now()
@@ -274,26 +316,20 @@ class Supervisor:
         elif self._stop_signal_count == 1 and manager.restart_at is not None:
             # No manager is running: start the next one now, so that it moves the services away.
             manager.restart_at = clock.now()
-        else:
+        elif self._exit_code is None:
             self._exit_code = EXIT_LEFT_CLUSTER
         self._log.write("notice", "stopping", {"process": "The node", "cause": stop_signal.format()})
         self._notifier.report_stopping("Leaving the cluster: services are moving to other nodes")
 
     def _reap_children(self, now: int) -> None:
-        while True:
-            try:
-                pid, status = os.waitpid(-1, os.WNOHANG)
-            except ChildProcessError:
-                return
-            if not pid:
-                return
+        for pid, code in self._adoption.reap():
             child = next((child for child in self._children.values() if child.pid == pid), None)
             if child is not None:
                 child.pid = 0
-                self._on_child_exited(child, status, now)
+                self._on_child_exited(child, code, now)
 
-    def _on_child_exited(self, child: ChildProcess, status: int, now: int) -> None:
-        child.exit_code = code = os.waitstatus_to_exitcode(status)
+    def _on_child_exited(self, child: ChildProcess, code: int | None, now: int) -> None:
+        child.exit_code = code
         if child.is_final:  # It is not to be restarted.
             return
         if child.is_restart_requested:
@@ -311,13 +347,13 @@ class Supervisor:
             child.failure_count = 0
         delay_ns = _RESTART_DELAYS_NS[min(child.failure_count, len(_RESTART_DELAYS_NS) - 1)]
         child.failure_count += 1
-        child.failure_times = [at for at in child.failure_times if now - at < _MANAGER_FAILURE_WINDOW_NS] + [now]
+        if code != EXIT_SHORTAGE:
+            child.failure_times = [at for at in child.failure_times if now - at < _MANAGER_FAILURE_WINDOW_NS] + [now]
         child.restart_at = now + delay_ns
-        exit_reason = f"exit code {code}" if code >= 0 else f"signal {signal.Signals(-code).name}"
         self._log.write(
             "error",
             "child-ended",
-            {"child": f"The {child.name}", "how": exit_reason, "delay_ms": str(delay_ns // MILLISECOND)},
+            {"child": f"The {child.name}", "how": _format_exit(code), "delay_ms": str(delay_ns // MILLISECOND)},
         )
         if child.name == "engine" and isinstance(child.program, list) and "--tolerant" not in child.program:
             # The restarted engine keeps running even if none of its links can be opened.
@@ -325,11 +361,12 @@ class Supervisor:
         if child.name == "manager":
             if "scheduler" in self._children:  # It may still be working for the manager that has exited.
                 send_signal(self._children["scheduler"].pid, signal.SIGKILL)
-            if len(child.failure_times) > _MANAGER_FAILURES_MAX:
+            self._read_liveness()
+            if len(child.failure_times) > _MANAGER_FAILURES_MAX and self._member_count != 1:
                 self._log.write("critical", "manager-fails", {"times": str(len(child.failure_times))})
                 self._exit_code = EXIT_INTERNAL
 
-    def _exit_with_manager(self, code: int) -> bool:
+    def _exit_with_manager(self, code: int | None) -> bool:
         """Set the supervisor's exit code if the manager's exit code means that the node stops. Return whether the
         supervisor exits.
         """
@@ -342,6 +379,13 @@ class Supervisor:
             self._exit_code = EXIT_CONFIGURATION
         return self._exit_code is not None
 
+    def _read_liveness(self) -> tuple[int, int, int] | None:
+        """Return the manager's PID, its liveness timestamp, and its view as one bit per node."""
+        record = self._liveness.read_all()
+        if record is not None and record[2] and record[1] >= self._children["manager"].started_at:
+            self._member_count = record[2].bit_count()
+        return record
+
     def _check_manager_liveness(self, now: int) -> None:
         """Kill the manager if its liveness timestamp is too old, and report its membership to systemd."""
         manager = self._children["manager"]
@@ -349,7 +393,7 @@ class Supervisor:
             if not self._stop_signal_count:
                 self._notifier.report_waiting("Restarting the manager; services keep running")
             return
-        record = self._liveness.read_all()  # (PID, liveness timestamp, view as one bit per node)
+        record = self._read_liveness()
         if record is not None and record[0] == manager.pid:
             if not self._stop_signal_count:
                 self._notifier.report_members(record[2])
@@ -360,7 +404,8 @@ class Supervisor:
                 now - max(manager.started_at, self._awake_since),
                 max(_MANAGER_START_TIMEOUT_NS, self._manager_stall_ns),
             )
-        if age_ns > limit_ns:
+        if age_ns > limit_ns and manager.pid != self._killed_manager_pid:
+            self._killed_manager_pid = manager.pid
             self._log.write("critical", "manager-killed", {"age_ms": str(age_ns // MILLISECOND)})
             send_signal(manager.pid, signal.SIGKILL)
 
@@ -460,8 +505,24 @@ class Supervisor:
             self._start_child(spare)
 
     def _start_child(self, child: ChildProcess) -> None:
+        """Start a child. If the system refuses that, try again shortly."""
         child.restart_at = None
         child.started_at = clock.now()
+        try:
+            self._fork_child(child)
+        except OSError as error:
+            if not is_shortage(error):
+                raise
+            child.restart_at = clock.now() + _FORK_RETRY_NS
+            if child.name not in self._unstarted_names:
+                self._unstarted_names.add(child.name)
+                self._log.write("error", "child-postponed", {"child": child.name, "error": str(error.strerror)})
+            return
+        self._unstarted_names.discard(child.name)
+        if child.name == "manager" and self._last_stop_signal is not None:
+            forward_to_manager(self._last_stop_signal, child.pid)
+
+    def _fork_child(self, child: ChildProcess) -> None:
         sys.stdout.flush()
         sys.stderr.flush()
         if child.name in UNPRIVILEGED_LOGS:
@@ -469,15 +530,21 @@ class Supervisor:
         preloading.preload_for_one_fork(child.modules)
         self._listeners.bind_missing(child.listen_addresses)
         parent = os.getpid()
-        pid = os.fork()
-        if pid == 0:
-            self._run_child(child, parent)
-        child.pid = pid
-        if child.name == "manager" and self._last_stop_signal is not None:
-            forward_to_manager(self._last_stop_signal, pid)
+        parent_end, child_end = socket.socketpair()
+        with parent_end, child_end:
+            child.pid = os.fork()
+            if not child.pid:
+                parent_end.close()
+                self._run_child(child, parent, child_end)
+            if self._list_children() and child.name not in UNPRIVILEGED_LOGS:
+                with contextlib.suppress(OSError):  # The child then dies with this process.
+                    parent_end.send(b"!")
 
-    def _run_child(self, child: ChildProcess, parent: int) -> None:
-        """Run the child's program in the forked process. Never returns."""
+    def _run_child(self, child: ChildProcess, parent: int, permission: socket.socket) -> None:
+        """Run the child's program in the forked process. Never returns.
+
+        A byte arrives on `permission` if the child may outlive the supervisor.
+        """
         code = EXIT_INTERNAL
         try:
             signal.set_wakeup_fd(-1)
@@ -492,14 +559,17 @@ class Supervisor:
             self._wakeup_reader.close()
             self._wakeup_writer.close()
             self._stop_signals.close()
+            self._adoption.close()
+            if self._lock_fd is not None:
+                os.close(self._lock_fd)
             self._listeners.close_unused_in_fork(child.listen_addresses)
             # Each child opens the log itself, and closes it when the file is rotated.
             self._log.set_descriptor(STANDARD_ERROR)
-            if child.name not in ("corosync", "engine", "watchdog") and not child.name.startswith("disk-"):
-                # Processes that the manager starts must not inherit the OOM protection.
+            if not child.name.startswith(_CHILDREN_WITH_DEADLINES):
                 realtime.set_oom_score(0)
-            # The parent-death signal is preserved across exec.
-            realtime.end_with_parent(parent, ORPHANED_SIGNAL if child.name == "watchdog" else signal.SIGKILL)
+            with permission:
+                if not permission.recv(1):  # The parent-death signal is preserved across exec.
+                    realtime.end_with_parent(parent, ORPHANED_SIGNAL if child.name == "watchdog" else signal.SIGKILL)
             if isinstance(child.program, list):
                 os.execv(child.program[0], child.program)
             name = {"manager": "quorated"}.get(child.name, f"quorate-{child.name}")
@@ -513,14 +583,40 @@ class Supervisor:
                 if child.listen_addresses
                 else child.program()
             )
+            if child.name == "manager" and os.getppid() != parent:
+                self._finish_orphaned_manager(code)
         # The child must exit here in every case, and never return into the supervisor's code.
-        except BaseException:
-            traceback.print_exc()
+        except BaseException as error:
+            if is_shortage(error):
+                code = EXIT_SHORTAGE
+            else:
+                traceback.print_exc()
         finally:
             finish_writes()
             sys.stdout.flush()
             sys.stderr.flush()
             os._exit(code)
+
+    def _finish_orphaned_manager(self, code: int) -> None:
+        """Pass the exit code on to the next supervisor. This runs in a manager that has outlived its own.
+
+        If there is no supervisor and the node must stop, stop the other processes in its place.
+        """
+        self._adoption.leave_exit_code(code)
+        if not self._exit_with_manager(code):
+            return
+        try:
+            lock_run_dir(self._paths, _ORPHAN_LOCK_WAIT_NS)
+        except AlreadyRunningError:
+            return
+        survivors = find_survivors(self._run_dir)
+        self._children = {
+            str(entry.child.pid): ChildProcess(entry.child.name, entry.child.program, pid=entry.child.pid)
+            for entry in (survivors.processes if survivors is not None else ())
+            if entry.child.pid != os.getpid() and entry.process.is_alive()
+        }
+        self._adoption.watch(self._children.values())
+        self._stop_children()
 
     def _stop_children(self) -> None:
         """Stop all children.
@@ -543,17 +639,22 @@ class Supervisor:
                 send_signal(child.pid, ORPHANED_SIGNAL)
                 child.pid = 0
             send_signal(child.pid, signal.SIGTERM if is_graceful else signal.SIGKILL)
-        deadline = clock.now() + _SHUTDOWN_WAIT_NS
-        while any(child.pid for child in self._children.values()):
-            if clock.now() > deadline:
-                for child in graceful_children:
-                    send_signal(child.pid, signal.SIGKILL)
-                break
-            select.select([self._wakeup_reader], [], [], 0.02)
-            try:
-                pid, _ = os.waitpid(-1, os.WNOHANG)
-            except ChildProcessError:
-                break
+        for _ in range(_SHUTDOWN_WAIT_NS // _SHUTDOWN_POLL_NS):  # A pause of the machine uses up only one round.
+            exited_pids = {pid for pid, _ in self._adoption.reap()}
             for child in self._children.values():
-                if pid and child.pid == pid:
+                if child.pid in exited_pids:
                     child.pid = 0
+            if not any(child.pid for child in self._children.values()):
+                break
+            time.sleep(_SHUTDOWN_POLL_NS / SECOND)
+        for child in graceful_children:
+            send_signal(child.pid, signal.SIGKILL)
+        self._adoption.remove_list()
+
+
+def _format_exit(code: int | None) -> str:
+    if code is None:
+        return "exit code unknown"
+    if code == EXIT_SHORTAGE:
+        return "no process, file descriptor or memory was free"
+    return f"exit code {code}" if code >= 0 else f"signal {signal.Signals(-code).name}"

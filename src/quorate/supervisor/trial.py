@@ -107,6 +107,9 @@ def main(arguments: list[str] | None = None) -> int:
     )
     parser.add_argument("--config", required=True)
     parser.add_argument("--format", type=int, required=True)
+    parser.add_argument(
+        "--adopted-processes", action="store_true", help="some processes are not children of the supervisor"
+    )
     options = parser.parse_args(arguments)
     # The new version runs from a private copy of the installed files. Make that copy now, while the old supervisor
     # still guards the node. If copying fails, the new supervisor logs a warning.

@@ -180,7 +180,7 @@ class Injector:
             return []
 
     def _reboot_if_stopped(self, node: str) -> None:
-        """Reboot a node whose supervisor was killed, as its administrator would: systemd does not restart it."""
+        """Reboot a node whose supervisor was killed, because a lab has no systemd that would restart it."""
         if self._lab.state(node)["runs"] and not self._pids(node, "supervisor"):
             self._lab.power_off(node)
             self._lab.power_on(node)

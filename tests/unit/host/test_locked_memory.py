@@ -85,3 +85,9 @@ def test_a_packet_of_any_size_needs_no_other_code_of_them() -> None:
     _, rehearsed = locked("rehearse", program=prepared + after)
     _, used = locked("rehearse", program=prepared + USE + after)
     assert used == rehearsed
+
+
+def test_a_process_that_shares_its_pages_has_its_code_in_memory_after_a_trim() -> None:
+    lock = "realtime.lock_shared_memory(); realtime.memory.trim_heap()  # "
+    size, code = locked(program=PROGRAM.replace("realtime._lock_memory", lock))
+    assert size and all(total == resident for name, (total, resident) in code.items() if "python" in name)

@@ -22,7 +22,8 @@ def test_services_outlive_the_manager() -> None:
     unit.optionxform = str  # type: ignore[assignment,method-assign]
     unit.read(UNIT)
     service = unit["Service"]
-    assert (service["KillMode"], service["SendSIGKILL"], service["Restart"]) == ("process", "no", "no")
+    assert (service["KillMode"], service["SendSIGKILL"], service["Restart"]) == ("process", "no", "on-failure")
+    assert service["RestartPreventExitStatus"] == "70 75 78"  # A node that has given up stays out.
     assert service["ExecStart"] == "/usr/sbin/quorate run"
 
 

@@ -14,7 +14,9 @@ import pytest
 from quorate.host.shared_record import RecordReader
 from quorate.host.watchdog.disk_list import DiskList
 from quorate.supervisor import supervisor
+from quorate.supervisor.adoption import find_survivors
 from tests import build
+from tests.supervisors import kill_node
 from tests.waiting import PATIENCE_SECONDS, until
 
 SETTINGS = build.settings_toml(
@@ -57,12 +59,18 @@ def child(name):
     return program
 
 def manager():
-    StampWriter(where.liveness_file, clock.now())
+    view = {"alone": 0b10, "accompanied": 0b11}.get(manager_does.split()[-1], 0)
+    StampWriter(where.liveness_file, clock.now()).write_timestamp(clock.now(), view)
     note("manager started")
     if manager_does.startswith("exits"):
         while "watchdog started" not in (directory / "notes").read_text():
             time.sleep(0.005)
         return int(manager_does.split()[1])
+    if manager_does == "leaves":
+        signal.sigwait({signal.SIGTERM})
+        return 0
+    if manager_does == "finds no thread":
+        raise RuntimeError("can't start new thread")
     dies = manager_does == "dies" and (directory / "notes").read_text().count("manager started") == 1
     signal.signal(signal.SIGTERM, lambda *_: (note("manager told"), os._exit(1 if dies else 0)))
     signal.pthread_sigmask(signal.SIG_UNBLOCK, supervisor.STOP_SIGNALS)
@@ -73,6 +81,19 @@ if manager_does == "returns once":
     supervisor._RESTART_DELAYS_NS = (supervisor._RESTART_DELAYS_NS[0], 3600 * 10**9)
 if manager_does == "pauses":
     supervisor._RESTART_DELAYS_NS = (500_000_000,)
+if manager_does.endswith(("alone", "accompanied", "no thread")):
+    supervisor._RESTART_DELAYS_NS = (10_000_000,)
+if manager_does == "is not forked at first":
+    refusals, fork = list(range(8)), os.fork
+    def refusing_fork():
+        if refusals:
+            refusals.pop()
+            raise BlockingIOError(11, "no process")
+        return fork()
+    os.fork = refusing_fork
+if manager_does == "cannot be listed":
+    (where.run / "processes").mkdir()
+    supervisor.find_survivors = lambda _: None
 children = [
     supervisor.ChildProcess("engine", child("engine")),
     supervisor.ChildProcess("manager", manager),
@@ -115,7 +136,8 @@ time.sleep(600)
         return [("engine", self.standby_program())]
 
 switch = Switch() if manager_does == "changes its engine" else None
-guardian = supervisor.Supervisor(chosen, Log("n1", "supervisor", str(directory / "log")), children, (), renewed, switch)
+guardian = supervisor.Supervisor(chosen, Log("n1", "supervisor", str(directory / "log")), children, (), renewed, switch,
+    lock_fd=supervisor.lock_run_dir(where))
 if manager_does == "hangs":
     guardian._manager_stall_ns = 300_000_000
 sys.exit(guardian.run())
@@ -158,9 +180,11 @@ def house(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[House]:
     monkeypatch.delenv("QUORATE_RUN", raising=False)
     instance = House(tmp_path)
     yield instance
-    if instance.process is not None and instance.process.poll() is None:
-        instance.process.kill()
-        instance.process.wait()
+    if instance.process is not None:
+        kill_node(instance.process)
+    if survivors := find_survivors(tmp_path / "run"):
+        for entry in survivors.processes:
+            entry.process.send_signal(signal.SIGKILL)
 
 
 def alive(process: int) -> bool:
@@ -254,10 +278,53 @@ def test_a_manager_that_keeps_failing_takes_the_node_down_uncleanly(house: House
     assert not alive(house.pid("engine started"))
 
 
-def test_when_the_supervisor_is_killed_no_child_is_left(house: House) -> None:
-    house.start()
+@pytest.mark.parametrize("manager_does", ["exits 70 alone", "finds no thread"])
+def test_neither_the_last_node_nor_one_in_a_shortage_gives_up(house: House, manager_does: str) -> None:
+    house.start(manager_does)
+    house.until(lambda: house.count("manager started") > 8 and house.count("engine started") == 1)
+    assert alive(house.pid("engine started"))
+
+
+def test_a_node_gives_up_in_favour_of_another_member(house: House) -> None:
+    house.start("exits 70 accompanied")
+    assert house.code() == 70
+
+
+def test_a_refused_fork_is_retried_and_logged_once(house: House) -> None:
+    house.start("is not forked at first")
+    house.all_started()
+    assert (house.directory / "log").read_text().count("The manager cannot be started now") == 1
+
+
+def kill_supervisor(house: House, manager_does: str) -> None:
+    house.start(manager_does)
     house.all_started()
     assert house.process is not None
     house.process.kill()
     house.process.wait()
+
+
+def test_the_next_supervisor_adopts_restarts_and_stops_the_processes(house: House) -> None:
+    kill_supervisor(house, "leaves")
+    os.kill(house.pid("tools started"), signal.SIGKILL)
+    house.start("leaves")
+    house.until(lambda: house.count("tools started") == 2)
+    os.kill(house.pid("engine started"), signal.SIGKILL)
+    house.until(lambda: house.count("engine started") == 2)
+    assert house.process is not None
+    house.process.terminate()
+    assert house.code() == 0
+    assert house.count("manager started") == house.count("watchdog started") == house.count("watchdog told") == 1
+
+
+def test_a_node_without_a_supervisor_still_stops_cleanly(house: House) -> None:
+    kill_supervisor(house, "leaves")
+    os.kill(house.pid("manager started"), signal.SIGTERM)
+    house.until(lambda: not any(alive(process) for _, process in house.notes()))
+    assert house.count("engine told") == house.count("watchdog told") == 1
+
+
+def test_children_that_nobody_could_adopt_die_with_the_supervisor(house: House) -> None:
+    kill_supervisor(house, "cannot be listed")
+    (house.directory / "run/processes").rmdir()
     house.until(lambda: not any(alive(process) for _, process in house.notes()))

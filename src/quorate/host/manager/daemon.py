@@ -763,10 +763,9 @@ async def serve(state_machine: StateMachine, local_settings: settings.Settings, 
     try:
         await daemon.close()
         storage.close()
-    # a write that hangs on the disk would block a normal exit, and the supervisor waits for the exit code
+    # The thread of a write that hangs is abandoned, because the supervisor waits for the exit code.
     except TimeoutError:
         log.write("critical", "storage-hangs", {"after_s": f"{_FINAL_WRITE_TIMEOUT_SECONDS:g}"})
-        os._exit(exit_code)
     return exit_code
 
 
@@ -788,7 +787,7 @@ def run(local_settings: settings.Settings) -> int:
         obsolete_edit=load_agreed_settings(paths.state_dir, SUPERSEDED_FILE),
         engine_change=load_engine_switch(paths.state_dir),
     )
-    for refusal in realtime.raise_priority():
+    for refusal in (*realtime.raise_priority(), *realtime.lock_shared_memory()):
         log.write("info", "realtime-refused", {"what": refusal})
     return asyncio.run(serve(Manager(configuration), local_settings, paths, log))
 

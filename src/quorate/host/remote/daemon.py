@@ -30,7 +30,7 @@ from quorate.core import effects, events
 from quorate.core.remotes import RemoteNode
 from quorate.core.remotes.hosts import parse_port
 from quorate.core.remotes.node import AllowDaemonExit, RemoteOutput, SendToHost
-from quorate.host import builds, clock, places, run_reserve
+from quorate.host import builds, clock, places, realtime, run_reserve
 from quorate.host.agents import AgentRunner, AgentSettings, bundle_keys
 from quorate.host.disk_threads import WriteQueue, read_in_thread
 from quorate.host.ipc import IpcServer
@@ -417,6 +417,10 @@ def run_remote_node(key_file: str, address: str | None, port: int, run_dir: str,
     log = Log(key.node, "remote", log_file)
     if not bundle_key_file and (warning := builds.pin_to_copy()):  # nobody upgrades a running container
         log.write("warning", "settings", {"advice": warning})
+
+    if not bundle_key_file:  # A container's memory belongs to its service.
+        for refusal in realtime.lock_shared_memory():
+            log.write("info", "realtime-refused", {"what": refusal})
 
     async def serve() -> int:
         asyncio.get_running_loop().set_default_executor(PatientExecutor(asyncio.get_running_loop()))

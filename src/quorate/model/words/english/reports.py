@@ -100,6 +100,8 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "manager-fails": (
         "The manager failed {times} times in a minute: this node goes down, so that the others fence it",
     ),
+    "child-postponed": ("The {child} cannot be started now ({error}); this is tried again until it works",),
+    "processes-adopted": ("The previous supervisor has died; these processes kept running and are adopted: {names}",),
     "child-ended": ("{child} exited ({how}); it is restarted in {delay_ms} ms",),
     "store": ("{what}",),
     "reloaded": ("All processes of this node run version {version}",),

@@ -1,0 +1,92 @@
+"""A disk that hangs, or a shortage of threads or descriptors, holds up no event loop."""
+
+from __future__ import annotations
+
+import _thread
+import asyncio
+import errno
+import os
+import threading
+from collections.abc import Iterator
+from pathlib import Path
+from typing import NoReturn
+
+import pytest
+
+from quorate.base.shortages import TryAgain
+from quorate.host import disk_threads
+from quorate.host.disk_threads import read_in_thread
+from quorate.host.log import Log
+from quorate.host.retries import PatientExecutor, wait_until_possible
+from quorate.host.stamp import StampReader, StampWriter
+from tests.waiting import PATIENCE_SECONDS, until
+
+
+@pytest.fixture
+def thaw(monkeypatch: pytest.MonkeyPatch) -> Iterator[threading.Event]:
+    monkeypatch.setattr(disk_threads, "WAIT_SECONDS", 0.01)
+    yield (event := threading.Event())
+    event.set()
+
+
+def refuse_thread(*_: object) -> NoReturn:
+    raise RuntimeError("can't start new thread")
+
+
+def test_a_frozen_log_keeps_its_first_lines_and_counts_the_rest(
+    tmp_path: Path, thaw: threading.Event, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    log, write = Log("n1", "engine", str(tmp_path / "log")), os.write
+    monkeypatch.setattr(disk_threads, "WRITES_MAX", 3)
+    monkeypatch.setattr(os, "write", lambda file, data: (file != log.file or thaw.wait()) and write(file, data))
+    for number in range(10):
+        log.write("notice", "x", {"number": str(number)})
+    thaw.set()
+    until(lambda: "number=2" in (tmp_path / "log").read_text())
+    assert "7 lines were left out" in (tmp_path / "log").read_text()
+
+
+def test_a_line_waits_for_a_thread(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    log = Log("n1", "engine", str(tmp_path / "log"))
+    with monkeypatch.context() as shortage:
+        shortage.setattr(_thread, "start_new_thread", refuse_thread)
+        log.write("notice", "late", {})
+    disk_threads.resume_writes()
+    until(lambda: "late" in (tmp_path / "log").read_text())
+
+
+def test_a_read_that_hangs_runs_once_and_holds_up_no_other(thaw: threading.Event) -> None:
+    calls = []
+
+    def read() -> bool:
+        calls.append(1)
+        return thaw.wait()
+
+    for _ in range(3):
+        with pytest.raises(TryAgain):
+            read_in_thread(read)
+    assert asyncio.run(wait_until_possible(lambda: read_in_thread(int, "4"), PATIENCE_SECONDS)) == 4
+    thaw.set()
+    assert asyncio.run(wait_until_possible(lambda: read_in_thread(read), PATIENCE_SECONDS)) and calls == [1]
+
+
+def test_a_call_waits_for_a_thread(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def call() -> int:
+        loop = asyncio.get_running_loop()
+        with monkeypatch.context() as shortage:
+            shortage.setattr(threading.Thread, "start", refuse_thread)
+            result = loop.run_in_executor(PatientExecutor(loop), int, "4")
+        return await result
+
+    assert asyncio.run(call()) == 4
+
+
+def test_a_liveness_timestamp_is_read_without_a_descriptor(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def refuse(*_: object) -> NoReturn:
+        raise OSError(errno.EMFILE, "Too many open files")
+
+    writer, reader = StampWriter(tmp_path / "stamp", 1), StampReader(tmp_path / "stamp")
+    reader.read()
+    writer.write_timestamp(2)
+    monkeypatch.setattr("quorate.host.stamp.open", refuse, raising=False)
+    assert reader.read() == (os.getpid(), 2) and StampReader(tmp_path / "stamp").read() is None
