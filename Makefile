@@ -13,7 +13,7 @@ LOWEST = tests/contract/test_lock_interfaces.py tests/unit/host/agents/test_syst
 LOWEST_LEFT_OUT = console/test_in_chinese console/test_sentences console/test_proving model/cib/test_cib_growth model/cib/test_derived_values tools/shell/test_growth
 CHANGED = $(wildcard $(shell git ls-files --modified --others --exclude-standard))
 
-.PHONY: help help-all format setup demo pictures deb rpm demo-rpm demo-machines demo-storage bundles-podman booth soak-storage soak-watchdog soak-store soak-claims simulate-store simulate-services simulate-self-fencing soak-update test test-long test-extended test-all test-of unit test-again check lint bench bench-alone bench-scale bench-peer bench-commands bench-scheduler bench-locks bench-size bench-size-live bench-growth docs lowest soak soak-access soak-links soak-pair soak-reload truth simulate groups planted pairs fuzz matrix lock clean packages conformance
+.PHONY: help help-all format setup demo pictures deb rpm demo-rpm demo-machines demo-storage bundles-podman booth soak-storage soak-watchdog soak-store soak-claims simulate-store simulate-services simulate-self-fencing soak-update test test-long test-extended test-all test-of unit test-again check lint bench bench-alone bench-scale bench-peer bench-commands bench-scheduler bench-locks bench-size bench-size-live bench-growth docs lowest soak soak-access soak-links soak-trouble soak-pair soak-reload truth simulate groups planted pairs fuzz matrix lock clean packages conformance
 .DEFAULT_GOAL := help
 
 help:
@@ -102,6 +102,7 @@ help-all:
 	@echo "make soak-gone   live nodes that stay away: a forced removal, and the reboot of a last survivor"
 	@echo "make soak-disks  a pair with quorum disks: pulled cables, and one of three disks lost together with a node"
 	@echo "make soak-links  live nodes behind a small MTU, and nodes whose addresses are configured late"
+	@echo "make soak-trouble  a live pair without free file descriptors, and with a killed supervisor"
 	@echo "make soak-claims the store on live nodes: 10,000 claims at once, long histories under faults, each refusal, an upgrade and the way back"
 	@echo "make soak-access a read-only user and a restricted operator send random requests to a live cluster, for HOURS=1 or MINUTES=... (SEED=1)"
 	@echo "make simulate    SEEDS=2000 simulated clusters with faults"

@@ -76,6 +76,7 @@ need_all() { # Some of these tests have Debian's paths.
     need /usr/lib/galera/libgalera_smm.so galera-4 - - -
     need rsync rsync rsync rsync rsync
     need lsof lsof lsof lsof lsof
+    need strace strace strace strace strace
     need gdb gdb gdb gdb gdb
     need chromium chromium - chromium chromium
     need dbus-daemon dbus dbus-daemon dbus-1 dbus

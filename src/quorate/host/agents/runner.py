@@ -215,7 +215,7 @@ class AgentRunner:
             return
         except TryAgain as cause:
             retry = partial(self._run_agent, is_reload_resolved=is_reload_resolved, has_waited=has_waited)
-            self._postpone(requested_effect, attempted_at, cause, retry)
+            self._retry_later(requested_effect, attempted_at, cause, retry)
             return
         except UnknownAction as error:
             self._deliver_soon(ev.AgentExited(key=effect.key, rc=OCF_UNIMPLEMENTED, **reason_fields(error)))
@@ -235,7 +235,7 @@ class AgentRunner:
         secrets = secret_values(configured_parameters, effect.parameters)
         self._start_agent_process(effect.key, command, effect.operation, effect.timeout_ms, secrets, log_reader, effect)
 
-    def _postpone(self, effect: _Action, attempted_at: int, cause: TryAgain, retry: Callable[[_Action], None]) -> None:
+    def _retry_later(self, effect: _Action, attempted_at: int, cause: TryAgain, retry: Callable[[_Action], None]) -> None:
         """Try an action again with the rest of its timeout. Nothing has been done for it yet."""
 
         def resume(waited_s: float, is_killed: bool) -> None:
@@ -370,7 +370,7 @@ class AgentRunner:
             )
             return
         except TryAgain as cause:
-            self._postpone(effect, attempted_at, cause, partial(self._run_fence_agent, has_waited=has_waited))
+            self._retry_later(effect, attempted_at, cause, partial(self._run_fence_agent, has_waited=has_waited))
             return
         except SecretError as error:
             if has_waited or effect.action not in _DEVICE_CHECKS:  # Fencing does not wait: another node can do it.
