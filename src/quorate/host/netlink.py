@@ -5,6 +5,7 @@ Source: netlink(7), rtnetlink(7).
 
 from __future__ import annotations
 
+import contextlib
 import errno
 import os
 import socket
@@ -22,6 +23,7 @@ _NLM_F_REQUEST, _NLM_F_ACK, _NLM_F_DUMP_INTR, _NLM_F_DUMP = 0x1, 0x4, 0x10, 0x30
 _HEADER, _ATTRIBUTE = struct.Struct("=IHHII"), struct.Struct("=HH")  # struct nlmsghdr and struct rtattr
 _TIMEOUT_S = 2
 _DUMP_ATTEMPTS = 5
+_spare_sockets: list[socket.socket] = []
 
 
 def split_messages(data: bytes) -> Iterator[tuple[int, int, bytes]]:
@@ -77,10 +79,41 @@ def dump(kind: int, body: bytes) -> list[bytes]:
     raise OSError(errno.EAGAIN, os.strerror(errno.EAGAIN))
 
 
+def keep_spare_socket() -> None:
+    """Open a socket for the times when none can be opened, because a virtual IP expires without renewals. Raises OSError."""
+    _spare_sockets.append(_open_socket())
+
+
+def _open_socket() -> socket.socket:
+    return socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, socket.NETLINK_ROUTE)
+
+
+@contextlib.contextmanager
+def _borrow_socket() -> Iterator[socket.socket]:
+    try:
+        netlink = _open_socket()
+    except OSError:
+        if not _spare_sockets:
+            raise
+    else:
+        with netlink:
+            yield netlink
+        return
+    netlink = _spare_sockets.pop()
+    try:
+        netlink.setblocking(False)
+        with contextlib.suppress(BlockingIOError):  # Discard what an exchange that failed has left unread.
+            while netlink.recv(DATAGRAM_BYTES_MAX):
+                pass
+        yield netlink
+    finally:
+        _spare_sockets.append(netlink)
+
+
 def _exchange(kind: int, flags: int, body: bytes) -> tuple[list[bytes], bool]:
     bodies: list[bytes] = []
     is_consistent = True
-    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, socket.NETLINK_ROUTE) as netlink:
+    with _borrow_socket() as netlink:
         netlink.settimeout(_TIMEOUT_S)
         netlink.send(_HEADER.pack(_HEADER.size + len(body), kind, flags | _NLM_F_REQUEST, 1, 0) + body)
         while True:

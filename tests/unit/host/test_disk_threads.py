@@ -14,8 +14,10 @@ from typing import NoReturn
 import pytest
 
 from quorate.base.shortages import TryAgain
-from quorate.host import disk_threads
+from quorate.host import disk_threads, netlink
+from quorate.host.addresses import rtnetlink
 from quorate.host.disk_threads import read_in_thread
+from quorate.host.engine.carrier import fault_of
 from quorate.host.log import Log
 from quorate.host.retries import PatientExecutor, wait_until_possible
 from quorate.host.stamp import StampReader, StampWriter
@@ -90,3 +92,15 @@ def test_a_liveness_timestamp_is_read_without_a_descriptor(tmp_path: Path, monke
     writer.write_timestamp(2)
     monkeypatch.setattr("quorate.host.stamp.open", refuse, raising=False)
     assert reader.read() == (os.getpid(), 2) and StampReader(tmp_path / "stamp").read() is None
+
+
+def test_addresses_are_read_and_a_carrier_is_unknown_without_a_descriptor(monkeypatch: pytest.MonkeyPatch) -> None:
+    def refuse(*_: object) -> NoReturn:
+        raise OSError(errno.EMFILE, "Too many open files")
+
+    monkeypatch.setattr(netlink, "_spare_sockets", [])
+    netlink.keep_spare_socket()
+    with netlink._spare_sockets[0]:
+        monkeypatch.setattr("socket.socket", refuse)
+        assert rtnetlink.list_interfaces() and rtnetlink.list_addresses()
+        assert fault_of("127.0.0.1") == ""

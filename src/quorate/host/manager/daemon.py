@@ -26,6 +26,7 @@ Exit codes:
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import functools
 import gc
 import os
@@ -42,7 +43,7 @@ from quorate._version import FULL_VERSION
 from quorate.core import effects, events
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.manager.settings.meeting import EngineChangeBarrier
-from quorate.host import clock, last_exit, places, realtime
+from quorate.host import clock, last_exit, netlink, places, realtime
 from quorate.host.alerts.service import AlertService
 from quorate.host.arbiters.arbiter_client import ArbiterClient, node_context
 from quorate.host.disk_threads import PolledValue, WriteQueue, resume_writes
@@ -789,6 +790,8 @@ def run(local_settings: settings.Settings) -> int:
     )
     for refusal in (*realtime.raise_priority(), *realtime.lock_shared_memory()):
         log.write("info", "realtime-refused", {"what": refusal})
+    with contextlib.suppress(OSError):  # The driver of the virtual IPs reports a kernel that it cannot query.
+        netlink.keep_spare_socket()
     return asyncio.run(serve(Manager(configuration), local_settings, paths, log))
 
 

@@ -160,7 +160,10 @@ class LinkDiagnoser:
             _probe_macs(local_address, nic, include_local=True),
             _probe_macs(peer_address, nic if is_on_link else ""),
         )
-        claiming_macs, local_macs = claiming_macs or frozenset(), interface.local_macs()
+        try:
+            claiming_macs, local_macs = claiming_macs or frozenset(), interface.local_macs()
+        except OSError:  # No descriptor is free.
+            return LinkEvidence(is_heard=path.is_up, has_carrier=None)
         is_any_other_node_up = any(
             self._paths[name, link.name].is_up for name in other_nodes if (name, link.name) in self._paths
         )

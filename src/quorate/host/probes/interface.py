@@ -75,13 +75,20 @@ def local_macs() -> frozenset[str]:
     return frozenset(macs)
 
 
+def _open_socket(family: int, kind: int, protocol: int = 0) -> socket.socket:
+    try:
+        return socket.socket(family, kind, protocol)
+    except OSError as error:
+        raise ProbeError(f"the kernel cannot be queried: {error.strerror}") from None
+
+
 def _query_route(address: str, flags: int) -> bytes:
     parsed_address = ip_address(address)
     family = socket.AF_INET if parsed_address.version == 4 else socket.AF_INET6
     body = struct.pack("=BBBBBBBBI", family, len(parsed_address.packed) * 8, 0, 0, 0, 0, 0, 0, flags)
     body += pack_attribute(_RTA_DST, parsed_address.packed)
     request = struct.pack("=IHHII", 16 + len(body), _RTM_GETROUTE, _NLM_F_REQUEST, 1, 0) + body
-    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, socket.NETLINK_ROUTE) as netlink:
+    with _open_socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as netlink:
         netlink.settimeout(2)
         try:
             netlink.bind((0, 0))
@@ -125,7 +132,7 @@ def _parse_route(reply: bytes, address: str) -> Route:
 def state_of(name: str) -> InterfaceState:
     """Return the state of an interface. Raises ProbeError if it does not exist."""
     ifreq = name.encode()[:15].ljust(40, b"\0")
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC) as any_socket:
+    with _open_socket(socket.AF_INET, socket.SOCK_DGRAM) as any_socket:
         try:
             flags = struct.unpack("=H", fcntl.ioctl(any_socket, _SIOCGIFFLAGS, ifreq)[16:18])[0]
             mac = fcntl.ioctl(any_socket, _SIOCGIFHWADDR, ifreq)[18:24]
