@@ -57,7 +57,8 @@ async def holders(
                 break
     finally:
         probe.close()
-    return frozenset(probe.macs if include_local else probe.macs - interface.local_macs())
+    with _as_probe_error(interface_name):
+        return frozenset(probe.macs if include_local else probe.macs - interface.local_macs())
 
 
 class _NeighbourProbe(abc.ABC):
