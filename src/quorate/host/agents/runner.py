@@ -235,7 +235,9 @@ class AgentRunner:
         secrets = secret_values(configured_parameters, effect.parameters)
         self._start_agent_process(effect.key, command, effect.operation, effect.timeout_ms, secrets, log_reader, effect)
 
-    def _retry_later(self, effect: _Action, attempted_at: int, cause: TryAgain, retry: Callable[[_Action], None]) -> None:
+    def _retry_later(
+        self, effect: _Action, attempted_at: int, cause: TryAgain, retry: Callable[[_Action], None]
+    ) -> None:
         """Try an action again with the rest of its timeout. Nothing has been done for it yet."""
 
         def resume(waited_s: float, is_killed: bool) -> None:
