@@ -86,6 +86,9 @@ def desired_promise(cib: Cib, options: ClusterOptions, timing: PromiseTiming, no
         off_ms, reason = timing.off_ms_for(options.failover_time_ms), "failover-time"
     elif _fences_by_watchdog(options, timing):
         off_ms, reason = off_ms_within(options.watchdog_wait_ms, timing.drift_ppm), "watchdog-timeout"
+        if timing.counts_from_silence:  # Pacemaker begins this wait a token later, so the promise may use that time.
+            longest_off_ms = timing.off_ms_for(timing.token_ms + options.watchdog_wait_ms)
+            off_ms = max(off_ms, min(times.shortest_off_ms, longest_off_ms))
     elif options.failover_time_ms == AUTO and not (options.stonith_enabled and _has_fence_device(cib)):
         off_ms, reason = times.automatic_off_ms, "auto"
     else:
