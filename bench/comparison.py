@@ -22,6 +22,7 @@ import msgspec
 from bench import outages, scheduler, scheduler_cibs
 from bench.measures import INSIDE
 from bench.nodes import THREE, TWO, IdleCost, measure_idle_cost, pinned_dummies
+from bench.patience import DefaultQuorateStack, compare_defaults
 from bench.results import Report, Row, format_machine, format_rows
 from bench.turns import STEADY_S, Side, find_dc, restore, start_sides, take_turns, wait_until_idle
 from quorate.lab import LaboratoryError
@@ -33,7 +34,7 @@ from quorate.lab.stacks.configuration import (
     virtual_ip_primitive,
     web_group_configuration,
 )
-from tests.machines.peer_stack import EqualTimersPeerStack, PeerStack, find_pacemaker_command
+from tests.machines.peer_stack import DefaultPeerStack, EqualTimersPeerStack, PeerStack, find_pacemaker_command
 
 REPEAT = 7
 WRITES_PER_NODE = 10
@@ -103,10 +104,10 @@ def _compare_kills(sides: Sequence[Side], repeat: int) -> Row:
 
 
 def compare_two_nodes(names: Sequence[str], repeat: int) -> Iterator[list[Row]]:
-    """Cut the active node off. Both stacks have a fencing delay of 15 s."""
+    """Cut the active node off, so that the standby must wait for its fencing delay."""
     method = (
         f"IPaddr2 and nginx, a request every {outages.CLIENT_EVERY_MS} ms. The node also loses its cable to the fence "
-        "device. Both stacks have a token of 1 s. quorate has its automatic fencing delay of 15 s, and the peer has "
+        "device. Both stacks have their shipped timers. quorate has its automatic fencing delay, and the peer has "
         "`priority-fencing-delay=15s`."
     )
     automatic = web_group_configuration(TWO)
@@ -115,9 +116,9 @@ def compare_two_nodes(names: Sequence[str], repeat: int) -> Iterator[list[Row]]:
         properties={**automatic.properties, "priority-fencing-delay": "15s"},
         resources=tuple(re.sub("(<group [^>]*>)", rf"\1{PRIORITY}", resource) for resource in automatic.resources),
     )
-    with start_sides((QuorateStack(), PeerStack()), TWO, [automatic, delayed]) as sides:
+    with start_sides((DefaultQuorateStack(), DefaultPeerStack()), TWO, [automatic, delayed]) as sides:
         ours, theirs = take_turns(sides, repeat, _cut_active_node, functools.partial(restore, sides))
-    name = "Two nodes, all links of the active one cut; equal fencing delays"
+    name = "Two nodes, all links of the active one cut; defaults"
     yield [Row(name=name, unit="s", method=method, ours=ours, theirs=theirs, target=1.0)]
 
 
@@ -157,7 +158,8 @@ def idle_window_seconds(repeat: int) -> int:
 
 def compare_idle_nodes(names: Sequence[str], repeat: int) -> Iterator[list[Row]]:
     window_s = idle_window_seconds(repeat)
-    with start_sides((QuorateStack(), EqualTimersPeerStack(), PeerStack()), THREE) as sides:
+    stacks = (QuorateStack(), EqualTimersPeerStack(), DefaultQuorateStack(), DefaultPeerStack())
+    with start_sides(stacks, THREE) as sides:
         nodes = [(side.lab, find_dc(side)) for side in sides]
         for (stack, lab), (_, dc) in zip(sides, nodes, strict=True):
             stack.configure(lab, dc, pinned_dummies(MONITORS, dc))
@@ -173,12 +175,14 @@ def compare_idle_nodes(names: Sequence[str], repeat: int) -> Iterator[list[Row]]
         f"The DC of three nodes monitors {MONITORS} Dummy resources every {MONITOR_INTERVAL_S} s. Both stacks run the "
         f"same `crm_mon` and `cibadmin` commands there, rest for {IDLE_SETTLE_S} s, and are then measured at the same "
         f"time, in windows of {window_s} s. CPU is in percent of a core. Memory is that of the daemons, each page counted once. "
-        '"Defaults" means that the peer has a token of 1 s and no other timer set, so that its Corosync wakes less often.'
+        '"Defaults" means that both stacks have their shipped timers.'
     )
 
-    ours, tuned, default = zip(*windows, strict=True)
+    costs = list(zip(*windows, strict=True))
+    tuned, default = costs[:2], costs[2:]
 
-    def row(name: str, theirs: Sequence[IdleCost], field: str, unit: str, target: float | None = None) -> Row:
+    def row(name: str, pair: Sequence[Sequence[IdleCost]], field: str, unit: str, target: float | None = None) -> Row:
+        ours, theirs = pair
         return Row(
             name=name,
             unit=unit,
@@ -228,13 +232,15 @@ def compare_schedulers(names: Sequence[str], repeat: int) -> Iterator[list[Row]]
 
 
 GROUPS: Mapping[tuple[str, ...], Group] = {
+    ("power-off", "hang", "pause"): compare_defaults,
     ("cib", "killed"): compare_three_nodes,
     ("cut",): compare_two_nodes,
     ("move",): compare_moves,
     ("idle",): compare_idle_nodes,
     ("scheduler",): compare_schedulers,
 }
-NAMES = ("killed", "cut", "move", "idle", "cib", "scheduler")  # This is the order of the table.
+# This is the order of the table.
+NAMES = ("power-off", "hang", "pause", "killed", "cut", "move", "idle", "cib", "scheduler")
 
 
 def run_groups(groups: Mapping[tuple[str, ...], Group], wanted: Sequence[str], repeat: int, report: Report) -> bool:

@@ -58,7 +58,7 @@ def kill_node(lab: Laboratory, victim: str) -> float:
     """Cut the power of the serving node, and return the outage in seconds."""
     fault_at = boottime_ns()
     lab.power_off(victim)
-    return _await_failover(lab, fault_at, victim)
+    return await_failover(lab, fault_at, victim)
 
 
 def cut_node(lab: Laboratory, victim: str) -> float:
@@ -66,7 +66,7 @@ def cut_node(lab: Laboratory, victim: str) -> float:
     fault_at = boottime_ns()
     lab.set_fence_device_reachable(victim, False)
     lab.cut(victim)
-    seconds = _await_failover(lab, fault_at, victim)
+    seconds = await_failover(lab, fault_at, victim)
     lab.power_off(victim)
     lab.heal(victim)
     lab.set_fence_device_reachable(victim, True)
@@ -79,10 +79,10 @@ def move_address(lab: Laboratory, source: str) -> float:
     target = nodes[(nodes.index(source) + 1) % len(nodes)]
     began = boottime_ns()
     lab.run(source, ["crm_resource", "--resource", "address", "--move", "--node", target])
-    return _await_failover(lab, began, source)
+    return await_failover(lab, began, source)
 
 
-def _await_failover(lab: Laboratory, since: int, source: str) -> float:
+def await_failover(lab: Laboratory, since: int, source: str) -> float:
     lab.await_answer(since, 60, [node for node in lab.plan.nodes if node != source])
     time.sleep(0.2)
     return outage_seconds(lab, since)

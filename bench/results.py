@@ -17,10 +17,11 @@ RESULTS_DIRECTORY = Path(ROOT) / "build/bench"
 
 
 class Row(msgspec.Struct, frozen=True, kw_only=True):
-    """One quantity, measured for quorate and for its rival in the same run. Lower values are better.
+    """One quantity, measured for quorate and for its rival in the same run.
 
     `target` is the highest allowed ratio of the medians. With `must_beat_best`, quorate's median must also be below the
-    rival's best sample. `load` is the machine's load average when the row was finished.
+    rival's best sample. `load` is the machine's load average when the row was finished. With `higher_is_better`,
+    `target` is the lowest allowed ratio.
     """
 
     name: str
@@ -30,6 +31,7 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
     method: str
     target: float | None = None
     must_beat_best: bool = False
+    higher_is_better: bool = False
     digits: int = 2
     load: float = msgspec.field(default_factory=lambda: os.getloadavg()[0])
 
@@ -44,14 +46,14 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
     def verdict(self) -> str:
         if self.target is None:
             return ""
-        if self.ratio > self.target:
+        if self.ratio < self.target if self.higher_is_better else self.ratio > self.target:
             return "MISSED"
         if self.must_beat_best and statistics.median(self.ours) >= min(self.theirs):
             return "MISSED: not below the peer's best run"
         return "met"
 
     def to_cells(self) -> list[str]:
-        target = "" if self.target is None else f"{self.target:g}"
+        target = "" if self.target is None else f"{'at least ' if self.higher_is_better else ''}{self.target:g}"
         return [
             self.name,
             format_samples(self.ours, self.unit, self.digits),

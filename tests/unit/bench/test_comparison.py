@@ -12,6 +12,7 @@ import pytest
 from bench import size_live
 from bench.comparison import GROUPS, NAMES, idle_window_seconds, run_groups
 from bench.figures import Figure
+from bench.patience import find_longest_pause
 from bench.results import Report, Row, format_rows
 from bench.turns import take_turns
 from quorate.lab.stacks import StackError
@@ -110,3 +111,16 @@ def test_size_live_fails_if_a_bar_is_missed(monkeypatch: pytest.MonkeyPatch, sec
     monkeypatch.setattr(size_live, "missing_prerequisite", lambda: None)
     monkeypatch.setattr(sys, "argv", ["size_live"])
     assert size_live.main() == code
+
+
+@pytest.mark.parametrize(("seconds", "verdict"), [(5.5, "MISSED"), (6.0, "met"), (6.5, "met")])
+def test_a_survived_pause_must_be_at_least_the_peers(seconds: float, verdict: str) -> None:
+    pause = Row(name="pause", unit="s", ours=(seconds,), theirs=(6.0,), target=1, higher_is_better=True, method="")
+    assert pause.to_cells()[4:6] == ["at least 1", verdict]
+
+
+def test_the_longest_pause_is_the_last_before_any_harm() -> None:
+    assert find_longest_pause(lambda seconds: seconds != 6.5) == 6
+    for survives in (lambda _: True, lambda _: False):
+        with pytest.raises(StackError):
+            find_longest_pause(survives)
