@@ -32,7 +32,9 @@ from .workloads import CALLS_FILE, RECORD_CALL, script_file, services_of
 BOOT_S = 10  # After a reset, a node is silent for this long, as in its firmware.
 ADD_BRIDGE = "/etc/add-bridge"
 _OCF_FUNCTIONS = Path("/usr/lib/ocf/lib/heartbeat/ocf-shellfuncs")
-STATE_DISK_TROUBLES = ("frozen-disk", "read-only-disk", "full-disk", "paged-out")
+_PAGING_TROUBLES = ("paged-out", "memory-pressure")
+STATE_DISK_TROUBLES = ("frozen-disk", "read-only-disk", "full-disk", *_PAGING_TROUBLES)
+JOURNAL = "/run/journal"  # With `blocked-log`, the output of the stack passes this pipe, as it would pass journald.
 # The first boot is quick, and removes the cluster configuration that the node has inherited from the host.
 _FIRMWARE = f"""set -e
 set_links() {{ ip link set eth0 $1; ip link set eth1 $1; }}
@@ -61,7 +63,8 @@ class Cluster:
         self.unused_disks = self._make_disks("unused", "unused-disk-error")
         # The cgroup of each node that is charged for the cached pages of its programs.
         self.page_caches = {
-            node: cleanup.enter_context(make_cgroup("memory", node)) for node in scenario.troubled_nodes("paged-out")
+            node: cleanup.enter_context(make_cgroup("memory", node))
+            for node in scenario.troubled_nodes(*_PAGING_TROUBLES)
         }
         self._record_ocf_calls()
         self.lab = lab = cleanup.enter_context(Laboratory(self._plan()))
@@ -116,6 +119,8 @@ class Cluster:
             }
             for node in plan.nodes
         }
+        for node in self.scenario.troubled_nodes("blocked-log"):
+            node_files[node][START] = script_file(f"exec >{JOURNAL} 2>&1\n{plan.files[START][0]}")
         if self.scenario.setup.has_arbiter:
             node_files[THIRD] = {
                 "/etc/boot": script_file(f"{_FIRMWARE}\n{_BOOTED}"),
@@ -147,6 +152,8 @@ class Cluster:
                 lines.append(f"mount --bind {copy} {program}")
         if disk := self.unused_disks.get(node):
             lines.append(f"mkdir -p /var/lib/backup; mount --bind {disk.path} /var/lib/backup")
+        if node in self.scenario.troubled_nodes("blocked-log"):
+            lines.append(f"mkfifo {JOURNAL}; cat <>{JOURNAL} & echo $! >{JOURNAL}.pid")
         if self.scenario.setup.kind == "scsi":
             lines.append(SCSI_BOOT_SCRIPT)
         if self.scenario.setup.bridge:

@@ -72,7 +72,8 @@ def run_script(lab: Laboratory, node: str, script: str, stdin: str = "") -> str:
 class Stack(ABC):
     """One kind of cluster software in one scenario."""
 
-    daemons: Mapping[str, str]  # A word of the command lines of its "manager" and its "engine".
+    daemons: Mapping[str, str]  # A word of the command line of each daemon, by the name of quorate's counterpart.
+    supervisor_script: str  # This prints the PID of the process that starts the daemons. keepalived has none.
     state_directories: Sequence[str] = ()
     stop_script: str
     cluster_stop_script: str  # All nodes run this at once to stop the whole cluster. keepalived has none.
@@ -113,7 +114,16 @@ class Stack(ABC):
 
 
 class Pacemaker(Stack):
-    daemons = {"manager": "pacemaker-controld", "engine": "corosync -f"}
+    daemons = {
+        "manager": "pacemaker-controld",
+        "engine": "corosync -f",
+        "scheduler": "pacemaker-schedulerd",
+        "feeder": "sbd: inquisitor",
+        # These two have no counterpart. They are measured against the one daemon of Pacemaker that has no state.
+        "tools": "pacemaker-schedulerd",
+        "courier": "pacemaker-schedulerd",
+    }
+    supervisor_script = "pgrep -ox pacemakerd"
     # Corosync exits if it cannot store its ring ID. That directory is spared, so that quorate must match Pacemaker.
     state_directories = ("/var/lib/pacemaker", "/var/log/pacemaker", "/var/log/corosync")
     stop_script = f"{_STOP_PACEMAKER}; {_STOP_COROSYNC}"
@@ -183,7 +193,8 @@ class Keepalived(Stack):
 class Quorate(Stack):
     """quorate from the environment of a checkout. Its own `init` or `import` writes the settings."""
 
-    daemons = DAEMONS
+    daemons = {**DAEMONS, "tools": "quorate-tools", "courier": "quorate-courier"}
+    supervisor_script = "cat /run/quorate/supervisor.lock"
     state_directories = ("/var/lib/quorate", "/var/log/quorate")
     stop_script = "systemctl stop quorate"
     cluster_stop_script = (
@@ -201,7 +212,7 @@ class Quorate(Stack):
         files = {path: file for path, file in plan.files.items() if not path.startswith("/etc/quorate/")}
         return dataclasses.replace(
             plan,
-            files={**files, START: script_file(f"[ ! -e {SETTINGS} ] || exec quorate run\n{_KEEPALIVED_START}")},
+            files={**files, START: script_file(f"[ ! -e {SETTINGS} ] || {self._format_run()}\n{_KEEPALIVED_START}")},
             keep_paths=(*plan.keep_paths, str(self._checkout)),
             environment={**plan.environment, "PATH": f"{self._bin}:{PATH}"},
             sbin={name: path.replace(BIN, self._bin) for name, path in plan.sbin.items()},
@@ -229,6 +240,15 @@ class Quorate(Stack):
     def _network(self) -> int:
         """The number of the network that has the first heartbeat link."""
         return int(self.setup.private_link)
+
+    def _format_run(self) -> str:
+        """Return the command that runs quorate. It restarts a killed supervisor if the release's unit does."""
+        unit = (self._checkout / "systemd/quorate.service").read_text()
+        if "\nRestart=no\n" in unit:
+            return "exec quorate run"
+        delay = re.search(r"(?m)^RestartSec=(\d+)(ms|s|)$", unit)
+        seconds = int(delay[1]) / (1000 if delay[2] == "ms" else 1) if delay else 0.1
+        return f"while :; do quorate run; [ $? -gt 128 ] || exit; sleep {seconds}; done"
 
     def _format_init(self, lab: Laboratory, networks: Sequence[int]) -> str:
         members = (

@@ -22,10 +22,12 @@ from tests.machines.nemesis.judge import SECOND
 from tests.machines.nemesis.steps import Fault, Kind
 
 from .cgroups import make_cgroup, move_processes
-from .cluster import ADD_BRIDGE, CRASH_MARK, Cluster
+from .cluster import ADD_BRIDGE, CRASH_MARK, JOURNAL, Cluster
 from .observer import ADDRESS, MACHINE, Period
 from .scenario import Setup
+from .shortages import exhaust_descriptors, leak_memory, occupy_cpus
 from .stacks import START_IN_BACKGROUND, run_script
+from .workloads import format_inside_command
 
 CRASH_AFTER_NS = 4 * SECOND
 LOSS_PERCENT = 10
@@ -95,7 +97,8 @@ class Troubles:
         """Undo what would outlast the lab."""
         self._release_disks(self._cluster.lab.plan.nodes)
         for node in self._cluster.lab.plan.nodes:
-            self.repair("no-processes", node)
+            for name in ("no-processes", "busy-cpus", "memory-pressure"):
+                self.repair(name, node)
 
     def _release_disks(self, nodes: Iterable[str]) -> None:
         """End the stalls of these nodes' disks, because a process that waits for a disk would survive a power cut."""
@@ -157,6 +160,31 @@ def _lose_packets(cluster: Cluster, node: str) -> AbstractContextManager[None]:
         f"add rule ip loss in iif != lo ip protocol != tcp numgen random mod 100 < {LOSS_PERCENT} drop"
     )
     return _run_scripts(f"nft '{rules}'", "nft delete table ip loss", cluster, node)
+
+
+def _block_log(cluster: Cluster, node: str) -> AbstractContextManager[None]:
+    """Stop the readers of the stack's output and of /dev/log, as when journald hangs, and fill their buffers."""
+    readers = f"$(cat {JOURNAL}.pid) $(pgrep -f '[s]ystem_log.py')"
+    script = f"kill -STOP {readers}; sleep 0.1; {format_inside_command('fill_logs.py', JOURNAL)}"
+    return _run_scripts(script, f"kill -CONT {readers}", cluster, node)
+
+
+def _hang_lookups(cluster: Cluster, node: str) -> AbstractContextManager[None]:
+    """Leave all host names to a name server on the node's own loopback interface, which never answers."""
+    script = """nft 'add table ip dns; add chain ip dns in { type filter hook input priority 0; }'
+nft add rule ip dns in udp dport 53 drop
+printf 'nameserver 127.0.0.1\\noptions timeout:30\\n' >/run/resolv.conf; echo 127.0.0.1 localhost >/run/hosts
+[ -e /etc/resolv.conf ] || cp --remove-destination /dev/null /etc/resolv.conf
+mount --bind /run/resolv.conf /etc/resolv.conf; mount --bind /run/hosts /etc/hosts"""
+    return _run_scripts(script, "umount --lazy /etc/hosts /etc/resolv.conf; nft delete table ip dns", cluster, node)
+
+
+@contextmanager
+def _kill_supervisor(cluster: Cluster, node: str) -> Iterator[None]:
+    """Kill the supervisor. Unlike in the nemesis test, nobody reboots the node afterwards."""
+    if cluster.lab.run(node, ["sh", "-c", f"kill -KILL $({cluster.stack.supervisor_script})"], check=False).returncode:
+        raise NoTarget
+    yield
 
 
 def _remove_bridge(cluster: Cluster, node: str) -> AbstractContextManager[None]:
@@ -252,6 +280,10 @@ def _page_out(cluster: Cluster, node: str) -> Iterator[None]:
             limit.write_text(f"{device} 0")
 
 
+def _is_beside_pacemaker(setup: Setup) -> bool:
+    return setup.peer == "pacemaker"
+
+
 def _has_power_device(setup: Setup) -> bool:
     return setup.kind in ("switch", "pdu") or "bmc" in setup.kind
 
@@ -274,6 +306,11 @@ TROUBLES = {
         _crash_kernel, lambda setup: setup.kind == "kdump-ipmi", is_instant=True, ends_with_boot=True
     ),
     "no-processes": TroubleKind(_exhaust_processes, ends_with_boot=True),
+    "no-descriptors": TroubleKind(exhaust_descriptors, ends_with_boot=True),
+    "memory-pressure": TroubleKind(leak_memory, ends_with_boot=True),
+    "busy-cpus": TroubleKind(occupy_cpus, ends_with_boot=True),
+    "blocked-log": TroubleKind(_block_log, _is_beside_pacemaker, ends_with_boot=True),
+    "hanging-lookups": TroubleKind(_hang_lookups, ends_with_boot=True),
     "paged-out": TroubleKind(_page_out, ends_with_boot=True),
     "frozen-disk": TroubleKind(lambda cluster, node: cluster.state_disks[node].freeze(), ends_with_boot=True),
     "full-disk": TroubleKind(lambda cluster, node: cluster.state_disks[node].fill()),
@@ -282,12 +319,20 @@ TROUBLES = {
     "shutdown": TroubleKind(_stop_stack, ends_with_boot=True, halts_node=True),
     "cluster-stop": TroubleKind(
         partial(_stop_stack, is_cluster_wide=True),
-        lambda setup: setup.peer == "pacemaker",
+        _is_beside_pacemaker,
         ends_with_boot=True,
         halts_node=True,
     ),
     "killed-manager": TroubleKind(partial(_inject, Kind.KILL, "manager"), is_instant=True),
     "killed-engine": TroubleKind(partial(_inject, Kind.KILL, "engine"), is_instant=True),
+    **{
+        f"killed-{daemon}": TroubleKind(partial(_inject, Kind.KILL, daemon), _is_beside_pacemaker, is_instant=True)
+        for daemon in ("scheduler", "tools", "courier")
+    },
+    "killed-supervisor": TroubleKind(_kill_supervisor, _is_beside_pacemaker, is_instant=True, ends_with_boot=True),
+    "killed-feeder": TroubleKind(
+        partial(_inject, Kind.KILL, "feeder"), lambda setup: setup.kind == "watchdog", is_instant=True
+    ),
     "frozen-manager": TroubleKind(partial(_inject, Kind.FREEZE, "manager"), ends_with_boot=True),
     "frozen-engine": TroubleKind(partial(_inject, Kind.FREEZE, "engine"), ends_with_boot=True),
     "crash": TroubleKind(_crash, is_instant=True),
