@@ -210,8 +210,9 @@ def settings_toml(head: str = "", *, nodes: int = 2, network: str = "10.0.0") ->
     """Build the quorate.toml of n1, with one link `net0` on which node N has the address NETWORK.N.
 
     `head` holds further top-level keys, followed by further tables. The generated text contains no braces, so a test
-    can fill in a path with `format`.
+    can fill in a path with `format`. The token timeout is 1 s, unless `head` names one.
     """
+    head = head if "token_ms" in head else f"token_ms = 1000\n{head}"
     numbers = range(1, nodes + 1)
     node_tables = "".join(f'[[nodes]]\nname = "n{number}"\nid = {number}\n' for number in numbers)
     addresses = "".join(f'n{number} = "{network}.{number}"\n' for number in numbers)

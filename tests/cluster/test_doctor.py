@@ -80,13 +80,13 @@ def test_a_sound_cluster_is_told_so_and_what_is_taken_away_is_found(live: Live) 
     properties = configuration.properties | {"priority-fencing-delay": "60s"}
     live.stack.configure(lab, "n1", msgspec.structs.replace(configuration, properties=properties))
     live.stack.wait_until_running(lab, "n1", ["power", "address", "server"])
-    live.until(1, "fencing-untested", "address-stays")
+    live.until(1, "fencing-untested", "address-stays", "token-short")
     for target, other in (("n1", "n2"), ("n2", "n1")):  # as the doctor advises
         lab.run(other, ["stonith_admin", "--reboot", target], timeout=90)
         lab.power_on()
         live.stack.wait_until_online(lab)
     live.stack.wait_until_running(lab, "n1", ["power", "address", "server"])
-    live.until(0, "address-stays")  # This is only advice.
+    live.until(0, "address-stays", "token-short")  # This is only advice.
     health = lab.run("n1", ["crm", "cluster", "health"], check=False, timeout=PATIENCE_SECONDS)
     assert "ok   safety" in health.stdout, health.stdout
 
@@ -96,10 +96,10 @@ def test_a_sound_cluster_is_told_so_and_what_is_taken_away_is_found(live: Live) 
     )
     assert live.doctor()[0] == 1
     lab.heal("n2")
-    live.until(0, "address-stays")
+    live.until(0, "address-stays", "token-short")
 
     lab.run("n1", ["crm_attribute", "-t", "crm_config", "-n", "stonith-enabled", "-v", "false"])
-    live.until(2, "fencing-disabled", "address-stays")
+    live.until(2, "fencing-disabled", "address-stays", "token-short")
 
 
 def test_a_wrong_key_is_reported_with_the_remedy(live: Live) -> None:

@@ -116,7 +116,7 @@ class Site:
 
 
 @contextlib.contextmanager
-def running_site(nodes: Sequence[str], third: str = "") -> Iterator[Site]:
+def running_site(nodes: Sequence[str], third: str = "", init_options: str = "") -> Iterator[Site]:
     stack = QuorateStack()
     if problem := stack.missing_prerequisite():
         pytest.skip(problem)
@@ -149,7 +149,9 @@ def running_site(nodes: Sequence[str], third: str = "") -> Iterator[Site]:
                 members = " ".join(f"--node {node}={plan.address(node)}" for node in nodes)
                 for node in nodes:
                     os.link(disk, Path(lab.directory, node, "lib", os.path.basename(QUORUM_DISK)))
-                    site.shell(node, f"quorate init --cluster db {members}; systemctl enable --now quorate")
+                    site.shell(
+                        node, f"quorate init --cluster db {members} {init_options}; systemctl enable --now quorate"
+                    )
                 stack.wait_until_online(lab, nodes)
                 yield site
                 assert lab.overlapping_holdings(VIRTUAL_IP) == []
@@ -169,7 +171,7 @@ def read_page(name: str) -> list[Block]:
 def test_an_arbiter_is_added_to_the_running_cluster(page: str, third: str, kind: str) -> None:
     blocks = read_page(f"setup/{page}.md")
     assert any(block.script.endswith("quorate arbiters --try\n") for block in blocks)
-    with running_site(PAIR, third) as site:
+    with running_site(PAIR, third, "--token-ms 1000") as site:
         site.lab.run("n1", ["crm", "-w", "configure", "load", "update", "-"], input=TUTORIAL)
         site.stack.wait_until_running(site.lab, "n1", ["vip"])
         for block in blocks:

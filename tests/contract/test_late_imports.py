@@ -151,7 +151,7 @@ print([name for name in sys.modules if name.startswith("quorate") and name not i
 
 def test_a_proof_reads_the_task_of_a_console_of_the_last_release(old: str) -> None:
     task = TaskUnpickler(io.BytesIO(output_of(CONSOLE, old, TOML))).load()
-    assert task == Task(settings=Settings.parse(TOML, "quorate.toml"), cib=b"<cib/>")
+    assert task == Task(settings=Settings.parse(f"token_ms = 1000{TOML}", "quorate.toml"), cib=b"<cib/>")
 
 
 def test_an_engine_of_the_last_release_opens_its_first_shared_link(tmp_path: Path) -> None:

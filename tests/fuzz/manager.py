@@ -525,7 +525,7 @@ def _event_decoder(kind: type) -> Callable[[bytes], Any]:
 
 @functools.cache
 def _settings() -> Settings:
-    return Settings.parse(SETTINGS, "quorate.toml")
+    return Settings.parse(f"token_ms = 1000\n{SETTINGS}", "quorate.toml")
 
 
 def run(case: tuple[str, list[tuple[Any, ...]]]) -> int:

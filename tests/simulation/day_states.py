@@ -18,7 +18,7 @@ Places = dict[str, set[str]]
 def live_state(day: SimulatedDay, node: str) -> LiveState:
     connection = SimulatedConnection(day.cluster, node)
     status = connection.ask(protocol.StatusQuery(serial=connection.next_serial()), protocol.StatusReply)
-    settings = Settings.parse(SETTINGS if len(day.node_names) == 2 else three(), "quorate.toml")
+    settings = Settings.parse("token_ms = 1000" + (SETTINGS if len(day.node_names) == 2 else three()), "quorate.toml")
     now = day.cluster.nodes[node].wall_time
     return LiveState(cib=Cib.parse(status.cib or b""), now=now, status=status, settings=settings)
 

@@ -19,7 +19,9 @@ def settings(count: int = 2, *, more: str = "", two_node: bool | None = None, li
         for net, given in enumerate(addresses)
     )
     quorum = "[quorum]\ntwo_node = true\n" if (count == 2 if two_node is None else two_node) else ""
-    return Settings.parse(f'cluster = "proved"\nnode = "db1"\n{quorum}{nodes}{wires}{more}', "quorate.toml")
+    return Settings.parse(
+        f'cluster = "proved"\nnode = "db1"\ntoken_ms = 1000\n{quorum}{nodes}{wires}{more}', "quorate.toml"
+    )
 
 
 def pairs(holder: str, tag: str, **values: str) -> str:

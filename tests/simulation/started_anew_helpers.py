@@ -4,6 +4,7 @@ from __future__ import annotations
 
 SETTINGS = """
 cluster = "shop"
+token_ms = 1000
 node = "n1"
 [quorum]
 two_node = true

@@ -201,6 +201,7 @@ def test_a_planted_bug_is_caught(name: str) -> None:
 
 SETTINGS = """
 cluster = "shop"
+token_ms = 1000
 node = "db1"
 [[nodes]]
 name = "db1"

@@ -19,6 +19,7 @@ from tests.messages import has_message
 from .proved import cib, devices, given, service
 
 TOML = """cluster = "proved"
+token_ms = 1000
 node = "db1"
 [quorum]
 two_node = true

@@ -26,7 +26,7 @@ class WatchdogCluster(Observer):
 
     def __init__(self, size=3, *, settings="", token_ms=1_000, options=None, seed=1):
         names = tuple(f"n{number}" for number in range(1, size + 1))
-        text = f"token_ms = {token_ms}\n" + format_settings(Path("/unused"), names).replace("two_node = true", "")
+        text = format_settings(Path("/unused"), names, token_ms).replace("two_node = true", "")
         text += f'[watchdog]\ndevice = "/dev/watchdog"\n{settings}'
         configuration = cib_xml(
             format_primitive("db", "Service"),

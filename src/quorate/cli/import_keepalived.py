@@ -30,6 +30,7 @@ from quorate.model.migration.keepalived.resources import add_services
 from quorate.model.migration.members import ImportedNode
 from quorate.model.promises import AUTO, FAILOVER_TIME
 from quorate.model.settings import Settings, SettingsError
+from quorate.model.settings.options import TOKEN_MS_VIRTUAL_IP
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.migration import steps
 from quorate.tools.migration.keepalived import addresses, files, manage, switch
@@ -167,7 +168,7 @@ def _build_settings(link: Mapping[str, str], request: ImportRequest) -> tuple[Se
         members=[(name, [address]) for name, address in link.items()],
         serial_links=(),
         port=PORT,
-        token_ms=1000,
+        token_ms=TOKEN_MS_VIRTUAL_IP,
         baud=115200,
         paths=request.paths,
     )

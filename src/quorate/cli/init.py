@@ -17,6 +17,8 @@ from quorate.base.locations import config_path
 from quorate.model.files import authkey
 from quorate.model.files.toml import quote_toml_string
 from quorate.model.settings import BAUD_RATES, SerialLink, Settings, SettingsError, UdpLink
+from quorate.model.settings.options import TOKEN_MS_DEFAULT, TOKEN_MS_VIRTUAL_IP
+from quorate.model.settings.short_token import short_token_advice
 from quorate.model.words import in_words
 from quorate.tools.failure import CommandFailed, Exit, print_error_and_return
 from quorate.tools.installation.layout import start_command
@@ -53,9 +55,8 @@ USAGE_EXAMPLE = "quorate init --cluster web --node n1=10.0.0.1 --node n2=10.0.0.
 @click.option(
     "--token-ms",
     type=int,
-    default=1000,
-    show_default=True,
-    help="After how many milliseconds without a heartbeat a node is lost.",
+    help=f"After how many milliseconds without a heartbeat a node is lost. Default: {TOKEN_MS_DEFAULT}, or "
+    f"{TOKEN_MS_VIRTUAL_IP} with --virtual-ip.",
 )
 @click.option("--baud", type=click.Choice([str(rate) for rate in BAUD_RATES]), default="115200", show_default=True)
 @click.option("--engine", type=click.Choice(["heartbeat", "corosync"]), default="heartbeat", show_default=True)
@@ -95,7 +96,7 @@ def init(
     serials: tuple[str, ...],
     this: str | None,
     port: int,
-    token_ms: int,
+    token_ms: int | None,
     baud: str,
     engine: str,
     corosync_conf: str | None,
@@ -146,6 +147,8 @@ def init(
             Exit.USAGE,
             f"this machine's name, {this}, is not one of the nodes; say which one it is with --this " + "|".join(names),
         )
+    if token_ms is None:
+        token_ms = TOKEN_MS_VIRTUAL_IP if virtual_ips else TOKEN_MS_DEFAULT
     path_options = {"key_file": key_file, "state_dir": state_dir, "run_dir": run_dir}
     text = format_initial_config(
         cluster=cluster,
@@ -188,6 +191,8 @@ def init(
     click.echo(f"{settings_path}: written for node {this} of cluster {cluster}.")
     # Like the doctor, this asks for no second link if all services are harmless.
     advice = [str(warning) for warning in settings.advice() if first_cib is None or warning.code != "one-path"]
+    if first_cib is None and (token_advice := short_token_advice(settings)):
+        advice.append(str(token_advice))
     for warning in (*advice, *_nonlocal_address_warnings(settings)):
         click.echo(f"warning: {warning}")
     if start:

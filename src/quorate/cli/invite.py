@@ -8,6 +8,7 @@ from quorate.base.locations import config_path
 from quorate.model.files import authkey
 from quorate.model.messages import enrolment
 from quorate.model.settings import SettingsError, decode_file
+from quorate.model.settings.text import with_named_token
 from quorate.tools.enrolment.invite import run_invitation
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.node_files import read_settings
@@ -36,7 +37,7 @@ def invite(nodes: tuple[str, ...], minutes: int, port: int, config: str | None) 
     path = config_path(config)
     try:
         settings = read_settings(path)
-        text = decode_file(path.read_bytes(), str(path))
+        text = with_named_token(decode_file(path.read_bytes(), str(path)), settings.token_ms)
         return run_invitation(settings, text, nodes, minutes, port)
     except SettingsError as error:
         for setting_error in error.problems:

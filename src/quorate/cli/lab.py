@@ -22,6 +22,7 @@ from quorate.lab.plan import LabPlan
 from quorate.lab.stacks import StackError
 from quorate.lab.stacks.configuration import VIRTUAL_IP, initial_configuration_xml, nvpairs
 from quorate.model.cib.resolved import ResolvedResource, Resolver
+from quorate.model.settings.options import TOKEN_MS_DEFAULT
 from quorate.tools.progress import pause_progress, set_step
 
 from .json_output import json_option, print_json
@@ -206,7 +207,7 @@ def up(name: str, nodes: str | None, cib: Path | None, real_agents: bool, engine
     def start() -> None:
         configuration_xml = None if configuration is None else adapt_for_lab(configuration, names, real_agents)
         plan = dataclasses.replace(
-            stack.plan(names, two_node=len(names) == 2, like_production=True),
+            stack.plan(names, token_ms=TOKEN_MS_DEFAULT, two_node=len(names) == 2, like_production=True),
             is_guarded=not real_agents,  # in a guarded lab, the nodes cannot change the files of this machine
         )
         laboratory = Laboratory(plan, detached=True, name=name)

@@ -12,15 +12,18 @@ local quorate.toml for nodes, votes, timeouts and arbiters (external tie-breaker
 
 from __future__ import annotations
 
+import errno
 from pathlib import Path
 
 import msgspec
 
 from quorate.base import atomic_file
+from quorate.base.inherited_token import AGREED_SETTINGS_FILE as AGREED_SETTINGS_FILE
 from quorate.host.places import PlaceError, load_settings, places
+from quorate.model.files.toml import values_of
 from quorate.model.settings import SerialLink, Settings, decode_file
 from quorate.model.settings.agreed import AgreedSettings, NewerFormatError, pack_settings, unpack_settings
-from quorate.model.settings.options import ENGINES
+from quorate.model.settings.options import ENGINES, TOKEN_MS_FORMER_DEFAULT
 from quorate.model.settings.text import update_settings_text
 
 BACKUP_SUFFIX = ".old"  # for the previous text of quorate.toml
@@ -45,7 +48,6 @@ def update_config_file(path: Path, agreed_settings: AgreedSettings) -> bool:
     return True
 
 
-AGREED_SETTINGS_FILE = "settings"
 # Holds a local edit of quorate.toml that a later cluster-wide change has made obsolete.
 SUPERSEDED_FILE = "settings.passed"
 # Holds the old and the new engine, while an engine switch may not be complete on all nodes.
@@ -179,7 +181,27 @@ def apply_agreed_settings(config_path: Path, state_dir: Path, agreed_settings: A
         and not file_settings.is_equivalent(previous_settings)
     )
     if not is_edited:
-        update_config_file(config_path, agreed_settings)
+        _follow_agreed_settings(config_path, file_settings, agreed_settings, previous_settings)
     # Store this file last. Once it has changed, other processes expect quorate.toml to be up to date too.
     store_agreed_settings(state_dir, agreed_settings)
     return is_edited
+
+
+def _follow_agreed_settings(
+    path: Path, file_settings: AgreedSettings, agreed: AgreedSettings, previous: AgreedSettings | None
+) -> None:
+    """Update a quorate.toml without local edits.
+
+    A file that names no token timeout inherits it. It gets a line only for earlier releases, which would read their own
+    default into it: once for each new value, and only if it can be written.
+    """
+    if "token_ms" not in values_of(decode_file(path.read_bytes(), str(path))):
+        file_settings = msgspec.structs.replace(file_settings, token_ms=agreed.token_ms)
+    if not file_settings.is_equivalent(agreed):
+        update_config_file(path, agreed)
+    elif agreed.token_ms != (TOKEN_MS_FORMER_DEFAULT if previous is None else previous.token_ms):
+        try:
+            update_config_file(path, agreed)
+        except OSError as error:
+            if error.errno not in (errno.EROFS, errno.EPERM, errno.EACCES, errno.EBUSY):  # A bind mount gives EBUSY.
+                raise

@@ -16,6 +16,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.base import directories
+from quorate.base.inherited_token import inherited_token_ms
 from quorate.base.locations import config_path as config_path
 from quorate.host import run_reserve
 from quorate.model.settings import FILE_BYTES_MAX, Settings
@@ -120,7 +121,7 @@ def load_settings(path: Path) -> Settings:
         raise PlaceError(f"{path}: there is no such file; create one with `quorate init`") from None
     except OSError as error:
         raise PlaceError(f"{path}: cannot be read: {error.strerror}") from None
-    return Settings.parse_bytes(data, str(path))
+    return Settings.parse_bytes(data, str(path), inherited_token_ms)
 
 
 def file_version(path: Path) -> tuple[int, int]:

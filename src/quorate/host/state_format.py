@@ -14,7 +14,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from quorate.base import atomic_file
+from quorate.base import atomic_file, inherited_token
 from quorate.host.places import PlaceError
 
 NEWEST_FORMAT = 3  # docs/operate/upgrade.md lists the versions.
@@ -38,6 +38,8 @@ def write_format(state_dir: Path) -> None:
     if _stored_format(state_dir) >= FORMAT_WITHOUT_PROMISE:
         return
     try:
+        if inherited_token.is_unused(state_dir):
+            atomic_file.write(state_dir / inherited_token.PATIENT_MARK_FILE, b"", 0o644)
         atomic_file.write(state_dir / FILE_NAME, f"{FORMAT_WITHOUT_PROMISE}\n".encode(), 0o644)
     except OSError as error:
         raise PlaceError(f"{state_dir / FILE_NAME}: cannot be written: {error.strerror}") from None

@@ -22,6 +22,7 @@ from typing import Any
 import msgspec
 
 from quorate.model import python
+from quorate.model.settings.options import TOKEN_MS_DEFAULT
 
 from .kernel import boottime_ns
 from .lab import PATH, Laboratory, missing_prerequisite, quorate_command, running_lab_names
@@ -295,7 +296,7 @@ def run_demo(engine: str, keep: bool, console: bool = False) -> int:
         files = web_server_files() if has_nginx() else python_server_files()
         # With `like_production`, the nodes get the settings that `quorate init` would write, a system log and a
         # systemctl.
-        plan = stack.plan(NODES, observe=[VIRTUAL_IP], files=files, like_production=keep)
+        plan = stack.plan(NODES, token_ms=TOKEN_MS_DEFAULT, observe=[VIRTUAL_IP], files=files, like_production=keep)
         if console:
             text, mode = plan.files[SETTINGS_FILE]
             plan.files[SETTINGS_FILE] = f'{text}[console]\nlisten = "127.0.0.1:{CONSOLE_PORT}"\n', mode

@@ -14,6 +14,7 @@ from collections.abc import Mapping
 
 import msgspec
 
+from quorate.base.inherited_token import inherited_token_ms
 from quorate.base.locations import config_file
 from quorate.model.messages import protocol
 from quorate.model.settings import (
@@ -80,7 +81,7 @@ def embedded_engine_settings(environ: Mapping[str, str]) -> Settings | None:
     path = config_file(environ)
     try:
         with open(path, "rb") as file:
-            settings = Settings.parse_bytes(file.read(FILE_BYTES_MAX + 1), path)
+            settings = Settings.parse_bytes(file.read(FILE_BYTES_MAX + 1), path, inherited_token_ms)
     except FileNotFoundError:
         return None
     except OSError as error:

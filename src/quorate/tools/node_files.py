@@ -17,6 +17,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.base import atomic_file, directories
+from quorate.base.inherited_token import inherited_token_ms
 from quorate.model.files import authkey
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say, with_remedy
@@ -41,7 +42,7 @@ def read_settings(path: Path) -> Settings:
         raise read_error(say("machine.no-file"), say("machine.write-settings")) from None
     except OSError as error:
         raise read_error(say("machine.unread", error=error.strerror or ""), say("machine.correct-place")) from None
-    settings = Settings.parse_bytes(data, str(path))
+    settings = Settings.parse_bytes(data, str(path), inherited_token_ms)
     run_dir = os.environ.get("QUORATE_RUN")
     return msgspec.structs.replace(settings, run_dir=run_dir) if run_dir else settings
 

@@ -50,7 +50,7 @@ systemctl daemon-reload
 systemctl enable -q quorate
 """
 _SETTINGS = """set -e
-quorate init --force --cluster storage --node c1=10.77.1.1,10.77.2.1 --node c2=10.77.1.2,10.77.2.2
+quorate init --force --token-ms 1000 --cluster storage --node c1=10.77.1.1,10.77.2.1 --node c2=10.77.1.2,10.77.2.2
 sed -i '1i manager_grace_ms = 40000' /etc/quorate/quorate.toml # a busy host may stall a machine for a long time
 printf '\\n[watchdog]\\ndevice = "/dev/watchdog1"\\ntimeout_ms = 60000\\n' >> /etc/quorate/quorate.toml
 quorate keygen --force

@@ -1,10 +1,12 @@
 """Tests of the settings that a node starts with: the agreed settings take precedence over its own file."""
 
+import errno
 from pathlib import Path
 
 import msgspec
 import pytest
 
+from quorate.host import kept_settings, state_format
 from quorate.host.kept_settings import (
     AGREED_SETTINGS_FILE,
     SUPERSEDED_FILE,
@@ -15,8 +17,10 @@ from quorate.host.kept_settings import (
     store_agreed_settings,
 )
 from quorate.host.places import PlaceError, load_settings
+from quorate.model.settings import SettingsError
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.changes import rename_node
+from quorate.tools.node_files import read_settings
 
 TEXT = """# our web servers
 cluster = "web"
@@ -124,3 +128,57 @@ def test_version_1_is_read(tmp_path: Path) -> None:
     (tmp_path / AGREED_SETTINGS_FILE).write_text(f"quorate-settings 1 sha256={digest}\n{text}")
     agreed = load_agreed_settings(tmp_path)
     assert agreed is not None and (agreed.cluster, agreed.epoch, agreed.cluster_id) == ("web", 7, "c0ffee")
+
+
+def start_node(config: Path) -> int:
+    """Touch the state directory as a start does, and return the token timeout, on which all readers must agree."""
+    token_ms = node_settings(config).token_ms
+    state_format.write_format(config.parent)
+    (config.parent / "cib").mkdir(exist_ok=True)
+    assert (
+        node_settings(config).token_ms == load_settings(config).token_ms == read_settings(config).token_ms == token_ms
+    )
+    return token_ms
+
+
+def test_a_new_cluster_is_patient_and_names_that_once_for_earlier_releases(config: Path) -> None:
+    text = config.read_text()
+    assert [start_node(config), start_node(config)] == [6500, 6500]
+    apply_agreed_settings(config, config.parent, agreed_of(config))
+    assert "token_ms = 6500\n" in config.read_text()
+    config.write_text(text)  # Configuration management puts its own file back.
+    assert not apply_agreed_settings(config, config.parent, agreed_of(config))
+    assert start_node(config) == 6500 and config.read_text() == text
+
+
+@pytest.mark.parametrize("old_files", [("cib",), ("cib", "format"), ("cib", "format", "settings")])
+def test_an_upgraded_cluster_keeps_its_token_and_its_file(config: Path, old_files: tuple[str, ...]) -> None:
+    text, agreed = config.read_text(), agreed_of(config, token_ms=1000)
+    (config.parent / "cib").mkdir()
+    if "format" in old_files:
+        (config.parent / "format").write_text("2\n")
+    if "settings" in old_files:
+        store_agreed_settings(config.parent, agreed)
+    assert start_node(config) == 1000
+    assert not apply_agreed_settings(config, config.parent, agreed)
+    assert matches_agreed_settings(load_settings(config)) and config.read_text() == text
+    apply_agreed_settings(config, config.parent, agreed_of(config, token_ms=6500, epoch=2))
+    assert start_node(config) == 6500 and "token_ms = 6500\n" in config.read_text()
+
+
+@pytest.mark.parametrize("token_ms", [1000, 3000, 6500])
+def test_a_new_node_inherits_the_token_even_with_a_read_only_file(config: Path, monkeypatch, token_ms: int) -> None:
+    def refuse(*_: object) -> None:
+        raise OSError(errno.EROFS, "Read-only file system")
+
+    monkeypatch.setattr(kept_settings, "update_config_file", refuse)
+    start_node(config)
+    assert not apply_agreed_settings(config, config.parent, agreed_of(config, token_ms=token_ms))
+    assert start_node(config) == token_ms and matches_agreed_settings(load_settings(config))
+
+
+def test_the_inherited_token_bounds_the_shortest_one(config: Path) -> None:
+    store_agreed_settings(config.parent, agreed_of(config, token_ms=1000))
+    config.write_text(f"token_min_ms = 2000\n{config.read_text()}")
+    with pytest.raises(SettingsError, match="token_min_ms"):
+        load_settings(config)

@@ -10,7 +10,7 @@ from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.changes import set_options
 
-FILE = 'cluster = "demo"  # ours\nnode = "n1"\n[[nodes]]\nname = "n1"\nid = 1\n'
+FILE = 'cluster = "demo"  # ours\nnode = "n1"\ntoken_ms = 1000\n[[nodes]]\nname = "n1"\nid = 1\n'
 AGREED = AgreedSettings.from_settings(Settings.parse(FILE, ""))
 
 

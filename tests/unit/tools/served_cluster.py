@@ -22,10 +22,11 @@ from quorate.simulation.world import World
 NODES = ("n1", "n2", "n3", "off", "lost")
 
 
-def format_settings(directory: Path, nodes: tuple[str, ...] = NODES) -> str:
+def format_settings(directory: Path, nodes: tuple[str, ...] = NODES, token_ms: int = 1000) -> str:
     addresses = ", ".join(f'{name} = "127.0.0.{number}"' for number, name in enumerate(nodes, 1))
     return (
         f'cluster = "demo"\nnode = "n1"\nrun_dir = "{directory}"\nstate_dir = "{directory}"\nkey_file = "{directory}/key"\n'
+        + f"token_ms = {token_ms}\n"
         + "".join(f'[[nodes]]\nname = "{name}"\n' for name in nodes)
         + f'[[links]]\nname = "net0"\nkind = "udp"\naddresses = {{ {addresses} }}\n'
         + ("[quorum]\ntwo_node = true\n" if len(nodes) == 2 else "")

@@ -163,6 +163,7 @@ FINDING_CODES = (
     "arbiter-shares-path",
     "arbiter-faulty",
     "arbiter-is-node",
+    "token-short",
     "grace-short",  # manager_grace_ms is shorter than token_ms
     *promises.CODES,
     "lease-long",

@@ -1,7 +1,9 @@
 """The findings of `quorate doctor` about inconsistent timing settings.
 
-They concern arbiters: external tie-breakers, such as a quorum disk, that lease their vote to one partition. A failover
-may have to wait until that lease expires. Other checks of the times in quorate.toml are in `model/settings`.
+They concern the token timeout, and arbiters: external tie-breakers, such as a quorum disk, that lease their vote to one
+partition. A failover may have to wait until that lease expires.
+
+Other checks of the times in quorate.toml are in `model/settings`.
 """
 
 from __future__ import annotations
@@ -13,10 +15,12 @@ import msgspec
 from quorate.core.arbitration import disk_timing
 from quorate.core.fencing.watchdog_fencing import DISK_AGENT
 from quorate.model.arbiters import Nature
+from quorate.model.cib.overlap import has_services_with_data
 from quorate.model.fencing.devices import FenceDevice
 from quorate.model.options import ClusterOptions
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
+from quorate.model.settings.short_token import format_longer_token_command, short_token_advice
 from quorate.model.values import parse_digits
 
 from .facts import DoctorFacts, SplitBrainProtection
@@ -28,8 +32,22 @@ LEASE_MS_MAX = 30_000  # a failover may wait this long for a lease without causi
 def findings(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
     if len(facts.settings.nodes) < 2:
         return
+    yield from _check_token(facts)
     yield from _check_leases(facts.settings)
     yield from _check_disk_times(facts, protection)
+
+
+def _check_token(facts: DoctorFacts) -> Iterator[Finding]:
+    advice = short_token_advice(facts.settings)
+    if advice is not None and facts.cib is not None and has_services_with_data(facts.cib.root):
+        yield Finding(
+            code=advice.code,
+            severity=Severity.ADVICE,  # An upgrade must not change the doctor's exit code.
+            problem=as_sentence(advice.problem),
+            location=facts.settings.source,
+            remedy=as_sentence(advice.remedy),
+            remedy_lines=(format_longer_token_command(facts.settings),),
+        )
 
 
 def _check_leases(settings: Settings) -> Iterator[Finding]:

@@ -64,7 +64,7 @@ class QuorateStack(ClusterStack):
 
         With `like_production`, the nodes get the settings that `quorate init` would write, a system log and a
         systemctl. Without it, `wait_for_all` is off, so a node need not have seen all others before it starts services.
-        Most tests want that.
+        Most tests want that. They also want a short token timeout, so `token_ms` does not default to a new cluster's.
         """
         base_plan = LabPlan(nodes=tuple(nodes), networks=tuple(networks))
         lines = [

@@ -102,10 +102,17 @@ def overlap_declarations(root: Element) -> OverlapDeclarations:
 
 def has_only_harmless_services(root: Element) -> bool:
     """Return whether a CIB has services, and all of them are harmless. Fence devices are not services."""
+    return bool(overlap_declarations(root).harmless_ids) and not has_services_with_data(root)
+
+
+def has_services_with_data(root: Element) -> bool:
+    """Return whether a CIB has a service that may hold data, which is any that is not harmless."""
+    if root.find("configuration/resources/bundle") is not None:
+        return True
     harmless_ids = overlap_declarations(root).harmless_ids
-    if not harmless_ids or root.find("configuration/resources/bundle") is not None:
-        return False
-    return all(primitive.id in harmless_ids or primitive.is_fence_device for primitive in Resolver(root).primitives())
+    return not all(
+        primitive.id in harmless_ids or primitive.is_fence_device for primitive in Resolver(root).primitives()
+    )
 
 
 def _meta_pairs(sources: list[NvpairSets]) -> list[tuple[str, str, bool]]:

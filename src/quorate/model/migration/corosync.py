@@ -16,16 +16,16 @@ import msgspec
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
 from quorate.model.settings import Settings, SettingsError
-from quorate.model.settings.corosync import Section
-from quorate.model.values import parse_digits
+from quorate.model.settings.corosync import Section, effective_timeouts
+from quorate.model.settings.options import MANAGER_GRACE_MS_DEFAULT
 
 from . import BehaviourDifference, MigrationError, import_error
 from .members import ImportedNode, NodeLookup, read_nodes
 from .sbd import SbdSettings, format_watchdog_table, node_vote_factor
 
-TOKEN_MS_DEFAULT, TOKEN_MS_MIN, TOKEN_MS_MAX = 1000, 200, 30_000
+TOKEN_MS_MIN, TOKEN_MS_MAX = 200, 30_000
 PORT_DEFAULT = 5405
-_COEFFICIENT_DEFAULT = 650  # Corosync's default for `token_coefficient`, in ms.
+_TIME_DIGITS_MAX = 10  # Corosync's times have 32 bits.
 _INVALID_NAME_CHARACTERS = lazy_pattern(r"[^A-Za-z0-9_.-]+")
 _QUORUM_DEVICE_TEMPLATE = """
 # In place of Corosync's quorum device: a lock service on the same machine ({host}), see docs/setup/lock-service.md.{more}
@@ -78,7 +78,7 @@ def convert_corosync_conf(
         raise MigrationError(say(code, file=known_members.source, node=node, names="|".join(names)))
     name = _cluster_name(root, cluster, differences)
     links = list(_format_links(root, members, differences))
-    token_ms = _token_ms(root, len(members), known_members.source, differences)
+    token_ms = _token_ms(root, known_members.source, differences)
     quorum = _convert_quorum(root, members)
     disk_count = len(sbd.convertible_devices) if sbd is not None else 0
     vote_factor = node_vote_factor(sum(member.votes for member in members), disk_count)
@@ -91,6 +91,7 @@ def convert_corosync_conf(
         f"node = {_toml_string(node)}  # the only line that differs from node to node",
         *(f"{key} = {_toml_string(value)}" for key, value in (extra_keys or {}).items()),
         f"token_ms = {token_ms}",
+        *([f"manager_grace_ms = {token_ms}"] if token_ms > MANAGER_GRACE_MS_DEFAULT else []),
         *(["", "[quorum]", *(f"{key} = {value}" for key, value in quorum.lines.items())] if quorum.lines else []),
     ]
     for member in members:
@@ -154,22 +155,19 @@ def _format_links(
         yield f'\n[[links]]\nname = "ring{ring}"\nkind = "udp"\nport = {port}\naddresses = {{ {addresses} }}'
 
 
-def _token_ms(root: Section, node_count: int, source: str, differences: list[BehaviourDifference]) -> int:
-    """Return the token timeout for quorate.toml. A configured value is kept, but Corosync's default is not."""
+def _token_ms(root: Section, source: str, differences: list[BehaviourDifference]) -> int:
+    """Return the silence after which Corosync formed a ring without a node, within the limits of `token_ms`."""
     totem = root.merged_section("totem").values
-    token, coefficient = totem.get("token"), totem.get("token_coefficient", str(_COEFFICIENT_DEFAULT))
-    if token is None:
-        differences.append(
-            BehaviourDifference(
-                place="totem.token", consequence=say("migration.token-default", token_ms=TOKEN_MS_DEFAULT)
-            )
-        )
-        return TOKEN_MS_DEFAULT
-    if not token.isdecimal() or not coefficient.isdecimal():
-        raise import_error(source, say("migration.no-times"))  # token or token_coefficient is not a number
-    effective_ms = parse_digits(token) + max(0, node_count - 2) * parse_digits(coefficient)
-    token_ms = min(max(effective_ms, TOKEN_MS_MIN), TOKEN_MS_MAX)
-    differences.append(BehaviourDifference(place="totem.token", consequence=say("migration.token", token_ms=token_ms)))
+    times = (totem.get(key, "0") for key in ("token", "token_coefficient", "consensus"))
+    if not all(time.isdecimal() and len(time) <= _TIME_DIGITS_MAX for time in times):
+        raise import_error(source, say("migration.no-times"))
+    together_ms = sum(effective_timeouts(root))
+    token_ms = min(max(together_ms, TOKEN_MS_MIN), TOKEN_MS_MAX)
+    if token_ms != together_ms:
+        message = say("migration.token-limited", token_ms=token_ms, together_ms=together_ms)
+    else:
+        message = say("migration.token" if "token" in totem else "migration.token-default", token_ms=token_ms)
+    differences.append(BehaviourDifference(place="totem.token", consequence=message))
     return token_ms
 
 

@@ -15,7 +15,7 @@ import hashlib
 import ipaddress
 import itertools
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 import msgspec
@@ -85,19 +85,22 @@ class Settings(SharedSettings, frozen=True):
     source: str = ""  # the name of the file, for messages
 
     @staticmethod
-    def parse(text: str, source: str) -> Settings:
+    def parse(text: str, source: str, inherited_token_ms: Callable[[str], int] | None = None) -> Settings:
         """Parse the text of quorate.toml. Raises SettingsError with all errors in `text`. `source` is the file name for
         messages.
+
+        If the text names no token timeout, `inherited_token_ms` gets the state directory and returns one. Without that
+        function, the text is read as that of a new cluster.
         """
         # most importers never parse the file; this saves them 20 ms at start-up
         from .parser import SettingsReader
 
-        return SettingsReader(text, source).settings(Settings)
+        return SettingsReader(text, source).settings(Settings, inherited_token_ms)
 
     @staticmethod
-    def parse_bytes(data: bytes, source: str) -> Settings:
+    def parse_bytes(data: bytes, source: str, inherited_token_ms: Callable[[str], int] | None = None) -> Settings:
         """Parse quorate.toml like `parse`, but from its bytes, of which the caller has read up to FILE_BYTES_MAX + 1."""
-        return Settings.parse(decode_file(data, source), source)
+        return Settings.parse(decode_file(data, source), source, inherited_token_ms)
 
     @property
     def local_node(self) -> ConfiguredNode:

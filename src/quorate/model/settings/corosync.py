@@ -396,10 +396,10 @@ def effective_timeouts(root: Section) -> tuple[int, int]:
     """
     totem = root.merged_section("totem").values
     nodes = len(root.merged_section("nodelist").subsections("node"))
-    token = int(totem.get("token", _TOKEN_DEFAULT))
+    token = int(totem.get("token", 0)) or _TOKEN_DEFAULT  # Corosync reads 0 as the default, except in the coefficient.
     if nodes > 2:
         token += (nodes - 2) * int(totem.get("token_coefficient", _COEFFICIENT_DEFAULT))
-    return token, int(totem.get("consensus", token * 12 // 10))
+    return token, int(totem.get("consensus", 0)) or token * 12 // 10
 
 
 def token_retransmit_timing(root: Section) -> tuple[int, int]:

@@ -22,6 +22,10 @@ from quorate.model.arbiters import (
 from quorate.model.shared_settings import SHARED_DEFAULTS, SHARED_KEYS
 
 TOKEN_MS_MIN = 200
+TOKEN_MS_DEFAULT = 6500  # This outlasts a pause of 5 s, as Corosync's defaults do.
+TOKEN_MS_FORMER_DEFAULT = 1000  # Up to release 0.2.0, a file without `token_ms` meant this.
+TOKEN_MS_VIRTUAL_IP = 1000  # A cluster of harmless services loses little by a needless failover.
+MANAGER_GRACE_MS_DEFAULT = 10_000
 NODE_ID_MAX = 2**31 - 1
 VOTES_MAX = 255
 ENGINES = ("heartbeat", "corosync")
@@ -111,11 +115,12 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         table="",
         name="token_ms",
         kind=SettingType.NUMBER,
-        default=1000,
+        default=TOKEN_MS_DEFAULT,
         minimum=TOKEN_MS_MIN,
         maximum=30_000,
         shared=True,
-        description="Token timeout: a node is lost when no link has delivered its heartbeat for this long.",
+        description="Token timeout: a node is lost when no link has delivered its heartbeat for this long. The "
+        "default is for a new cluster: without this key, an existing cluster keeps its value.",
     ),
     *map(_declare_shared_key, SHARED_KEYS),
     SettingsKey(
@@ -145,7 +150,7 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         table="",
         name="manager_grace_ms",
         kind=SettingType.NUMBER,
-        default=10_000,
+        default=MANAGER_GRACE_MS_DEFAULT,
         minimum=0,
         maximum=600_000,
         description="If only a node's manager is down, the cluster waits this long before it fences the node.",

@@ -79,13 +79,17 @@ class SettingsReader(ArbiterReaderMixin):
         self.invalid_paths: set[KeyPath] = set()
         self.key_lines = key_line_numbers(text)
 
-    def settings(self, build_settings: Callable[..., SettingsT]) -> SettingsT:
+    def settings(
+        self, build_settings: Callable[..., SettingsT], inherited_token_ms: Callable[[str], int] | None = None
+    ) -> SettingsT:
         """Parse and validate the whole file, and return the result of calling `build_settings` with all values as
-        keyword arguments.
+        keyword arguments. `Settings.parse` describes `inherited_token_ms`.
         """
         raw = self._load()
         self._check_unknown_keys(raw)
         top_level = self._read_table("", (), raw)
+        if inherited_token_ms is not None and "token_ms" not in raw:
+            top_level["token_ms"] = inherited_token_ms(top_level["state_dir"])
         quorum = self._read_table("quorum", ("quorum",), self._subtable(raw, "quorum"))
         watchdog = self._read_table("watchdog", ("watchdog",), self._subtable(raw, "watchdog"))
         alerts = read_alerts_table(

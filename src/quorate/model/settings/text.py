@@ -27,7 +27,8 @@ if TYPE_CHECKING:
     from tomlkit import TOMLDocument
 
 _HEADER = lazy_pattern(r"\s*\[(\[?)\s*([A-Za-z0-9_.-]+)\s*\]\]?\s*(?:#.*)?")
-_DEFAULTS = {(option.table, option.name): option.default for option in SETTINGS_KEYS}
+# These values need no line. `token_ms` always gets one, because releases differ in its default.
+_DEFAULTS = {(option.table, option.name): option.default for option in SETTINGS_KEYS if option.name != "token_ms"}
 _ROW_ID_KEYS = {"nodes": "id", "links": "number", "arbiters": "name"}  # the key that identifies a row of each table
 
 
@@ -37,12 +38,21 @@ def update_settings_text(text: str, agreed: AgreedSettings) -> str:
     """
     current = Settings.parse(text, "")
     if AgreedSettings.from_settings(current).is_equivalent(agreed) and current.node == _own_name(current, agreed):
-        return text
+        return with_named_token(text, agreed.token_ms)
     for writes_all_ids in (False, True):
         edited_text = _edit_in_place(text, current, agreed, writes_all_ids)
         if _parses_as_expected(edited_text, current, agreed):
             return edited_text
     return _regenerate(text, current, agreed)
+
+
+def with_named_token(text: str, token_ms: int) -> str:
+    """Return the text of a valid quorate.toml, with a line for this token timeout if it names none."""
+    if "token_ms" in values_of(text):
+        return text
+    blocks = _split_blocks(text)
+    _set_table(blocks, "", {"token_ms": token_ms})
+    return "".join(block.text for block in blocks)
 
 
 def format_shared_part(agreed: AgreedSettings) -> str:

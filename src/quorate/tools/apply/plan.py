@@ -228,8 +228,9 @@ class ApplyRun:
         new_settings = None
         warnings: list[str] = []
         if settings_client is not None and document.settings is not None:
+            desired = settings.desired_settings(document, settings_client.shared_settings)
             new_settings = settings.settings_to_propose(
-                settings_client.shared_settings, document.settings, settings_client.online_nodes
+                settings_client.shared_settings, desired, settings_client.online_nodes
             )
             warnings += unapplied_key_warnings(document, settings_client.settings)
         elif document.settings is not None:

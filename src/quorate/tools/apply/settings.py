@@ -4,9 +4,9 @@ The settings are either proposed to a running cluster or written to this machine
 content of a whole quorate.toml. `AgreedSettings` is its cluster-wide part: nodes, links, timing, quorum and arbiters
 (external tie-breakers).
 
-A document must produce the same quorate.toml on every machine, including one that joins later. Therefore nothing is
-silently adopted from the cluster: a node id or link number that differs is refused. A change that needs work on each
-machine, such as renaming a node, is refused too, and the error names the command to use.
+A document must produce the same quorate.toml on every machine, including one that joins later. Therefore only an
+omitted token timeout is adopted from the cluster, as in quorate.toml: a node id or link number that differs is refused.
+A change that needs work on each machine, such as renaming a node, is refused too, and the error names the command.
 """
 
 from __future__ import annotations
@@ -29,6 +29,7 @@ from quorate.model.settings import Settings, decode_file
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.options import SHARED_KEY_NAMES
 from quorate.model.settings.raw import RawTable
+from quorate.model.settings.short_token import short_token_advice
 from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit
@@ -38,6 +39,17 @@ from ..node_files import is_local_address, is_manager_running, read_settings, wr
 from ..setup.check import examine_link
 from . import resources
 from .document import Document
+
+
+def desired_settings(document: Document, current: AgreedSettings) -> Settings:
+    """Return the document's settings, with the cluster's token timeout if it names none. Raises CommandFailed."""
+    assert document.settings is not None
+    if "token_ms" in document.values:
+        return document.settings
+    if document.settings.token_min_ms > current.token_ms:
+        problem = f"token_min_ms is above the cluster's token_ms of {current.token_ms}"
+        raise CommandFailed(Exit.CONFIG, f"{problem}; lower it, or write token_ms in the document")
+    return msgspec.structs.replace(document.settings, token_ms=current.token_ms)
 
 
 def settings_to_propose(
@@ -299,6 +311,8 @@ def _check_machine(call: Invocation, document: Document, settings: Settings, for
         raise CommandFailed(Exit.CONFIG, "\n".join(fatal))
     yield from (text for _, text in texts)
     yield from settings.warnings()
+    if token_advice := short_token_advice(settings):
+        yield str(token_advice)
     if not force:
         empty_cib = Cib.empty(cluster_name=settings.cluster)
         resources.plan_resource_change(

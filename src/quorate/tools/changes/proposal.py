@@ -23,6 +23,7 @@ from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.agreed import AgreedSettings, describe_differences
 from quorate.model.settings.effect import describe_change, no_quorum_reason
 from quorate.model.settings.raw import SettingsChangeError
+from quorate.model.settings.short_token import short_token_advice, shortest_token_ms
 from quorate.model.words import in_words
 from quorate.tools.clock_skew import CLOCK_SKEW_MS_MAX, CLOCK_SKEW_WARNING_MS, format_duration
 
@@ -219,12 +220,11 @@ def _new_advice(local_settings: Settings, current: AgreedSettings, new_settings:
     """Yield the advice against valid but unwise choices in the new settings. Advice that already applies to the current
     settings is left out.
     """
-    current_codes = {advice.code for advice in current.apply_to(local_settings).advice()}
-    yield from (
-        in_words(advice.problem)
-        for advice in new_settings.apply_to(local_settings).advice()
-        if advice.code not in current_codes
-    )
+    old, new = current.apply_to(local_settings), new_settings.apply_to(local_settings)
+    current_codes = {advice.code for advice in old.advice()}
+    yield from (in_words(advice.problem) for advice in new.advice() if advice.code not in current_codes)
+    if shortest_token_ms(new) < shortest_token_ms(old) and (token_advice := short_token_advice(new)):
+        yield in_words(token_advice.problem)
 
 
 def _unusable_arbiters(reports: SettingsCheckReports, new_settings: AgreedSettings) -> Iterator[str]:

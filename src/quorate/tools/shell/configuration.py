@@ -38,6 +38,7 @@ from .language.render_sets import RenderOptions, style_for
 from .language.sets import ParseContext
 from .obscured import refuse_masked_urls, refuse_masks, restore_secrets
 from .structure import MERGED_KEYWORDS
+from .token_advice import check_token
 
 if TYPE_CHECKING:
     from quorate.model.cib.patch_paths import PathFinder
@@ -302,6 +303,7 @@ class StagedCib:
         return [
             *check_configuration(cib, checked_objects, self.agent_registry, call.wall_clock()),
             *check_addresses(self.original, cib, call.environ, int(call.wall_clock())),
+            *check_token(self.original, cib, call.environ),
         ]
 
     def convert_addresses(self) -> list[str]:

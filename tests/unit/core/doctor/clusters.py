@@ -50,6 +50,8 @@ DISK = '[[arbiters]]\nname = "disk"\nkind = "disk"\n[arbiters.options]\ndevice =
 GATEWAY = '[[arbiters]]\nname = "gateway"\nkind = "reference"\n[arbiters.options]\naddresses = "192.0.2.1"\n'
 DELAY = '[[arbiters]]\nname = "later"\nkind = "delay"\n[arbiters.options]\nalarm_ms = 1000\ntakeover_ms = 5000\n'
 WATCHDOG = '[watchdog]\ndevice = "/dev/watchdog"\n'
+# This goes before the settings of a test whose times are those of a token timeout of 1 s.
+SHORT_TOKEN = 'token_ms = 1000\ndoctor.accepted.token-short = "chosen"\n'
 ARBITRATED = SETTINGS.replace("two_node = true", "") + LOCK
 
 

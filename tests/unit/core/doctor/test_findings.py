@@ -48,6 +48,7 @@ from .clusters import (
     NOW,
     POWER,
     SETTINGS,
+    SHORT_TOKEN,
     WATCHDOG,
     WEB,
     codes,
@@ -276,6 +277,8 @@ BITES: list[tuple[str, Severity, DoctorFacts]] = [
     ("arbiter-faulty", W, facts(ARBITRATED, machine=machine("arbiter-faulty"))),
     ("arbiter-is-node", W, facts(ARBITRATED.replace("192.0.2.9", "10.0.0.2"))),
     ("arbiter-is-node", U, facts(ARBITRATED.replace("192.0.2.9", "localhost"))),
+    ("token-short", A, facts(f"token_ms = 1000{SETTINGS}")),
+    ("token-short", A, facts(f"token_min_ms = 250{SETTINGS}")),
     ("grace-short", W, facts(SETTINGS.replace('node = "n1"', 'node = "n1"\nmanager_grace_ms = 500', 1))),
     ("lease-long", A, facts(ARBITRATED.replace('kind = "lock"', 'kind = "lock"\nlease_ms = 60000'))),
     (
@@ -665,7 +668,9 @@ def test_the_remedy_for_a_node_without_device_follows_from_the_reason(configurat
 
 def test_the_advised_fencing_delay_covers_the_observed_device() -> None:
     def diagnose(delay: str) -> tuple:
-        return diagnosed(facts(configuration=observed(delayed("0s", priority_fencing_delay=delay), 4_000))).findings
+        return diagnosed(
+            facts(SHORT_TOKEN + SETTINGS, observed(delayed("0s", priority_fencing_delay=delay), 4_000))
+        ).findings
 
     (finding,) = diagnose("0")
     assert finding.remedy_lines == ("crm configure property priority-fencing-delay=11s",)

@@ -22,9 +22,22 @@ from quorate.tools.doctor.text import format_report
 from tests.build import device, primitive
 from tests.messages import has_message
 
-from .clusters import ARBITRATED, POWER, SETTINGS, WATCHDOG, WEB, codes, diagnosed, facts, pair_cib, status, three
+from .clusters import (
+    ARBITRATED,
+    POWER,
+    SETTINGS,
+    SHORT_TOKEN,
+    WATCHDOG,
+    WEB,
+    codes,
+    diagnosed,
+    facts,
+    pair_cib,
+    status,
+    three,
+)
 
-GUARDED = ARBITRATED + WATCHDOG
+GUARDED = SHORT_TOKEN + ARBITRATED + WATCHDOG
 PAIR = SETTINGS.replace("two_node = true", "")
 BMCS = tuple(device(f"bmc{n}", "fence_redfish", pcmk_host_list=f"n{n}") for n in (1, 2))
 VIRTUAL = MachineFacts(is_virtual=True)
@@ -199,4 +212,4 @@ def test_a_virtual_machine_is_recognised(tmp_path: Path, name: str, content: str
 def test_an_informational_finding_is_not_a_next_step() -> None:
     given = fenced()
     shown = format_report(diagnosed(given), GatheredFacts(facts=given, sources="it"))
-    assert "Next:" not in shown and shown.endswith("SOUND: nothing is missing, 2 things to know")
+    assert "Next:" not in shown and shown.endswith("SOUND: nothing is missing, 2 things to know, 1 accepted")

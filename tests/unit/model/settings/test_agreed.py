@@ -100,7 +100,7 @@ def test_differences_are_described_in_words():
         "arbiter lock is missing",
         "arbiter locks is added",
     )
-    assert "token_ms is 2000 instead of 1000" in texts
+    assert "token_ms is 2000 instead of 6500" in texts
     assert describe_differences(agreed, agreed) == ()
 
 

@@ -12,6 +12,7 @@ FILE = """\
 cluster = "demo"
 node = "n2"  # the only line that differs
 state_dir = "/srv/state"
+token_ms = 1000
 
 [quorum]
 two_node = true   # fencing is there
@@ -46,7 +47,7 @@ def agreed_by(text: str) -> AgreedSettings:
 def test_a_new_node_and_what_stays():
     agreed = change.set_options(change.add_node(agreed_by(FILE), "n3", ["10.0.0.3"]), {"token_ms": "2000"})
     expected = (
-        FILE.replace('"/srv/state"\n', '"/srv/state"\ntoken_ms = 2000\n')
+        FILE.replace("token_ms = 1000", "token_ms = 2000")
         .replace("two_node = true ", "two_node = false ")
         .replace("id = 2  # for ever\n", 'id = 2  # for ever\n\n[[nodes]]\nname = "n3"\nid = 3\n')
         .replace('n2 = "10.0.0.2" }', 'n2 = "10.0.0.2", n3 = "10.0.0.3" }')

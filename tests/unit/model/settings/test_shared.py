@@ -20,6 +20,7 @@ from quorate.model.words import in_words
 
 FILE = """cluster = "demo"
 node = "n1"
+token_ms = 1000
 [[nodes]]
 name = "n1"
 id = 1

@@ -19,6 +19,7 @@ from quorate.model.messages.settings import NodeSettings, SettingsChange, Settin
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.tools.changes.cluster import SettingsCheckReports, SettingsClient
+from tests.messages import has_message
 from tests.unit.tools.fake_manager import FakeManager
 
 from .desk import CIB, SETTINGS, WEB, Desk, document
@@ -249,3 +250,10 @@ def test_an_outage_that_is_not_timed_is_not_none_and_passes_no_limit(desk: Desk,
     assert result["summary"] == "Predicted outage: address, server will be interrupted (not timed)."
     assert result["outage"]["away_s"] == {} and result["outage"]["timing_notes"]
     assert "could not be predicted" in desk.refused(changed, "--max-outage", "600", code=107)
+
+
+def test_a_short_token_shows_its_price_and_stays_if_a_document_names_none(desk: Desk, manager: Manager) -> None:
+    assert has_message(" ".join(desk.applied(f"token_ms = 1000\n{SETTINGS}")["warnings"]), "advice.token-short")
+    desk.unchanged(SETTINGS)
+    assert "token_min_ms is above" in desk.refused(f"token_min_ms = 2000\n{SETTINGS}")
+    assert manager.agreed.token_ms == 1000

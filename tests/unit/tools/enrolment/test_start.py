@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import os
+import subprocess
+import sys
 import time
 from collections.abc import Sequence
 from pathlib import Path
@@ -12,6 +15,7 @@ from lxml import etree
 
 from quorate.cli import init, init_addresses
 from quorate.cli import main as command
+from quorate.core.doctor import DoctorFacts, examine_cluster
 from quorate.host.probes import ProbeError, neighbour
 from quorate.host.readiness.network import Nic
 from quorate.model.addresses.reports import TROUBLE_ATTRIBUTE_PREFIX, AddressTrouble, Obstacle, attribute_value
@@ -26,6 +30,7 @@ from quorate.tools.enrolment import start
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import capturing_invocation
 from quorate.tools.node_files import read_keys, read_settings
+from tests.messages import has_message
 from tests.unit.tools.shell.shells import ADDRESS_AGENTS, install_agents
 
 NICS = (Nic("lo", True, ("127.0.0.1/8",)), Nic("eth0", True, ("10.0.0.1/24", "10.0.0.9/24", "2001:db8::1/64")))
@@ -217,3 +222,43 @@ def test_a_joining_node_reports_only_once_it_has_met_another(machine: Machine) -
     lines: list[str] = []
     start.start_node(read_settings(machine.root / "quorate.toml"), lines.append, awaits_peer=True)
     assert lines[1:] == ["In the cluster: n1, n2.", "10.0.0.100 is served by n1."]
+
+
+@pytest.mark.parametrize(
+    ("options", "token_ms", "is_warned"),
+    [
+        ("", 6500, False),
+        ("--token-ms=2000", 2000, True),
+        ("--virtual-ip=10.0.0.100", 1000, False),
+        ("--virtual-ip=10.0.0.100 --token-ms=3000", 3000, False),
+    ],
+)
+def test_a_new_cluster_is_patient_unless_it_has_only_a_virtual_ip(
+    machine: Machine, options, token_ms, is_warned
+) -> None:
+    output = machine.init(*options.split()).output
+    assert f"token_ms = {token_ms}\n" in (machine.root / "quorate.toml").read_text()
+    assert has_message(output, "advice.token-short") == is_warned
+
+
+@pytest.mark.parametrize("token_ms", [1000, 6500])
+def test_the_first_service_with_data_brings_the_advice_on_a_short_token(machine: Machine, token_ms: int) -> None:
+    machine.init("--virtual-ip=10.0.0.100", f"--token-ms={token_ms}")
+    cib_file = machine.root / "cib.xml"
+    cib_file.write_bytes(machine.first_cib().serialize())
+    settings = read_settings(machine.root / "quorate.toml")
+
+    def add_service(words: str) -> list[bool]:
+        """Return whether the shell and the doctor give the command."""
+        argv = [Path(sys.executable).with_name("crm"), "-F", "configure", "primitive", *words.split()]
+        output = subprocess.check_output(
+            argv, env={**os.environ, "CIB_file": str(cib_file)}, stderr=subprocess.STDOUT, text=True
+        )
+        findings = examine_cluster(DoctorFacts(settings=settings, cib=Cib.parse(cib_file.read_bytes()))).findings
+        remedy = "quorate set token_ms=6500"
+        return [remedy in output, any(finding.remedy_lines == (remedy,) for finding in findings)]
+
+    is_short = token_ms == 1000
+    assert add_service("proxy lsb:proxy meta overlap=harmless") == [False, False]
+    assert add_service("db lsb:db") == [is_short, is_short]
+    assert add_service("mail lsb:mail") == [False, is_short]

@@ -80,7 +80,7 @@ def addresses(found: ImportedSettings) -> list[dict[str, str]]:
 def test_a_usual_corosync_conf_is_imported() -> None:
     imported = take(PLAIN)
     settings = imported.settings
-    assert (settings.cluster, settings.node, settings.token_ms) == ("shop", "n1", 1000)
+    assert (settings.cluster, settings.node, settings.token_ms) == ("shop", "n1", 6600)
     assert [(node.name, node.id, node.votes) for node in settings.nodes] == [("n1", 1, 1), ("n2", 2, 1)]
     assert addresses(imported) == [{"n1": "10.0.0.1", "n2": "10.0.0.2"}, {"n1": "fd00::1", "n2": "fd00::2"}]
     assert [link.port for link in settings.links if isinstance(link, UdpLink)] == [5405, 5406]
@@ -88,9 +88,9 @@ def test_a_usual_corosync_conf_is_imported() -> None:
     [only] = imported.differences
     assert only.place == "totem.token"
     assert str(only) == (
-        "totem.token: a lost node is noticed after 1000 ms; Corosync waits for its token (3000 ms), and for consensus"
+        "totem.token: a node may be silent for 6600 ms (token_ms): Corosync's default token plus its consensus"
     )
-    assert in_words(only.consequence, "chinese").startswith("1000 毫秒后发现节点丢失")
+    assert in_words(only.consequence, "chinese").startswith("节点最多可以 6600 毫秒")
 
 
 def test_every_node_gets_the_same_settings_except_for_its_name() -> None:
@@ -175,10 +175,27 @@ def test_a_quorum_device_becomes_an_arbiter_to_be_set_up(text: str, two_node: bo
     assert '# url = "https://q.example.net:5480"' in imported.text
 
 
-def test_a_time_that_somebody_chose_is_kept() -> None:
-    assert take(PLAIN.replace("secauth: on", "secauth: on\n token: 5000")).settings.token_ms == 5000
-    assert take(three("").replace("secauth: on", "token: 5000\n token_coefficient: 100")).settings.token_ms == 5100
-    assert take(PLAIN.replace("secauth: on", "token: 90000")).settings.token_ms == 30_000
+@pytest.mark.parametrize(
+    ("node_count", "lines", "token_ms"),
+    [
+        (3, "", 3650 + 4380),
+        (2, "token: 0\n consensus: 0", 3000 + 3600),
+        (2, "token: 5000", 5000 + 6000),
+        (2, "consensus: 9000", 3000 + 9000),
+        (3, "token: 5000\n token_coefficient: 100", 5100 + 6120),
+        (3, "token: 454\n token_coefficient: 0\n consensus: 546", 1000),
+    ],
+)
+def test_a_node_may_be_silent_as_long_as_under_corosync(node_count: int, lines: str, token_ms: int) -> None:
+    settings = take((PLAIN if node_count == 2 else three("")).replace("secauth: on", lines)).settings
+    assert settings.token_ms == token_ms <= settings.manager_grace_ms
+
+
+def test_a_tolerance_beyond_the_limit_is_reported() -> None:
+    imported = take(PLAIN.replace("secauth: on", "token: 30000"))
+    (message,) = (entry.consequence for entry in imported.differences if entry.place == "totem.token")
+    assert imported.settings.token_ms == 30_000
+    assert (message.code, message.fields["together_ms"]) == ("migration.token-limited", 66_000)
 
 
 def test_host_names_are_resolved_to_addresses() -> None:
@@ -243,6 +260,7 @@ def test_corosync_1_with_members_in_the_interface() -> None:
         (PLAIN.replace("ring0_addr: 10.0.0.2", "ring0_addr: here"), "loopback"),
         (PLAIN.replace("two_node: 1", "votes: many"), "no-votes"),
         (PLAIN.replace("secauth: on", "token: 3s"), "no-times"),
+        (PLAIN.replace("secauth: on", "consensus: -1"), "no-times"),
     ],
 )
 def test_an_import_error_is_one_sentence_with_its_file(text: str, code: str) -> None:

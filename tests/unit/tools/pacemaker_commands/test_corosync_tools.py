@@ -112,7 +112,7 @@ def test_keys_are_shown_in_the_format_of_cmap(node: Node, manager: FakeManager) 
     assert node.run("corosync-cmapctl", "-g", "totem.cluster_name")[1] == "totem.cluster_name (str) = test\n"
     assert node.run("corosync-cmapctl", "-q", "-g", "nodelist.node.1.nodeid")[1] == "2\n"
     code, out, err = node.run("corosync-cmapctl", "-g", "totem.token", "nope", "totem.version")
-    assert (code, out, err) == (1, "totem.token (u32) = 1000\n", "Can't get key nope. Error CS_ERR_NOT_EXIST\n")
+    assert (code, out, err) == (1, "totem.token (u32) = 6500\n", "Can't get key nope. Error CS_ERR_NOT_EXIST\n")
     assert node.run("corosync-cmapctl", "runtime.votequorum.this", "totem.v")[1] == (
         "runtime.votequorum.this_node_id (u32) = 1\ntotem.version (u32) = 2\n"
     )

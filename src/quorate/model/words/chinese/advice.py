@@ -19,6 +19,8 @@ SENTENCES: Mapping[str, str] = {
     "odd-votes": "奇数个节点、有投票权的仲裁器，或 [quorum] 下的 auto_tie_breaker = true 可以避免这种情况",
     "last-man-without-wait": "有 last_man_standing 而没有 wait_for_all：其他节点离线时启动的节点可能不知道自己已失去投票资格",
     "set-wait-for-all": "请在 [quorum] 下设置 wait_for_all = true",
+    "token-short": "心跳超时较短：约 {token_ms} 毫秒的暂停或网络中断就可能导致健康节点被隔离，或其服务被重启",
+    "longer-token": "{token_ms} 毫秒的心跳超时可以承受 5 秒的暂停或中断，但发现节点挂起所需的时间更长",
     "grace-short": "manager_grace_ms（{grace_ms}）小于 token_ms（{token_ms}）：管理进程重新启动可能导致节点被断电",
     "longer-grace": "请使用 {grace_ms} 或更大的值",
     "bound-to-device": "{service} 只能与隔离设备 {device} 一起运行，或在其之后启动：设备没有响应时，{service} 会被停止",

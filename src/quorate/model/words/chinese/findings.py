@@ -76,6 +76,7 @@ SENTENCES: Mapping[str, str] = {
     "arbiter-shares-path": "一个仲裁器位于所有心跳链路使用的网络中",
     "arbiter-faulty": "一个仲裁器不能使用或没有响应；原因可能是证书、令牌、磁盘或网络",
     "arbiter-is-node": "一个仲裁器运行在集群的节点上，或每个节点询问自己机器上的仲裁器",
+    "token-short": "心跳超时低于默认值，短暂的暂停就可能中断有数据的服务",
     "grace-short": "manager_grace_ms 小于 token_ms",
     "self-fencing": "各节点承诺自我隔离：失联时间超过承诺的节点会被重启",
     "pause-not-covered": "某个节点是虚拟机或使用 softdog，看门狗无法防止暂停带来的风险",

@@ -23,6 +23,11 @@ SENTENCES: Mapping[str, str] = {
         "their votes no longer count"
     ),
     "set-wait-for-all": "set wait_for_all = true under [quorum]",
+    "token-short": (
+        "the token timeout is short: a pause or a network outage of about {token_ms} ms can get a healthy node fenced, "
+        "or its services restarted"
+    ),
+    "longer-token": "a timeout of {token_ms} ms survives 5 s of either, but takes longer to notice a node that hangs",
     "grace-short": (  # The manager is quorate's main daemon.
         "manager_grace_ms ({grace_ms}) is shorter than token_ms ({token_ms}): a restart of the manager may get the "
         "node fenced"

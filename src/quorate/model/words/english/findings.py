@@ -97,6 +97,7 @@ SENTENCES: Mapping[str, str] = {
     "arbiter-faulty": "an arbiter cannot be used or does not answer; the cause can be a certificate, token, disk or network",
     "arbiter-is-node": "an arbiter runs on a node of the cluster, or each node asks an arbiter on itself",
     # manager_grace_ms is how long the cluster waits for a node's main daemon to restart.
+    "token-short": "the token timeout is below the default, so a short pause can interrupt a service with data",
     "grace-short": "manager_grace_ms is shorter than token_ms",
     # A promise is a node's guarantee to self-fence if a majority of the votes does not answer it for a stated time.
     # Each such answer is a "renewal". "The token" is the heartbeat timeout, token_ms.

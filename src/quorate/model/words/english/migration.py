@@ -37,8 +37,9 @@ SENTENCES: Mapping[str, str] = {
         "is not imported ({network:row}): the nodes' addresses on it are unknown; add them as one more [[links]]"
     ),
     "other-network": "{address} of {node} is perhaps not the address that Corosync uses ({network:row}); correct it under [[links]]",
-    "token-default": "a lost node is noticed after {token_ms} ms; Corosync waits for its token (3000 ms), and for consensus",
-    "token": "a lost node is noticed after {token_ms} ms (token_ms); no time for consensus is added",
+    "token-default": "a node may be silent for {token_ms} ms (token_ms): Corosync's default token plus its consensus",
+    "token": "a node may be silent for {token_ms} ms (token_ms): Corosync's token plus its consensus",
+    "token-limited": "a node may be silent for {token_ms} ms, the limit of token_ms; Corosync allowed {together_ms} ms",
     "no-encryption": "there was no encryption; here all messages are encrypted, which needs a key",
     # Corosync's multicast is not imported
     "no-group": 'nodes send by unicast instead of multicast; set kind = "multicast" to use multicast',
@@ -77,7 +78,7 @@ SENTENCES: Mapping[str, str] = {
     "unfit": "{file} cannot be imported: {key}: {problem}",  # a value is invalid in quorate
     "corosync-unfit": "Corosync cannot be kept as it is: {problem}",
     "no-nodes": "{file} lists no nodes, and no CIB names them: name the CIB with --cib, or write a nodelist into it",
-    "no-times": "totem.token and token_coefficient must be numbers of milliseconds; correct them",
+    "no-times": "totem.token, token_coefficient and consensus must be numbers of milliseconds; correct them",
     "nameless-node": "the node {node} has no name; write `name: NAME` as `uname -n` prints it there",
     "no-id": "the node {node} has no nodeid; write the one that `crm_node -l` shows",
     "no-votes": "quorum_votes of node {node} is {value!r}; write a whole number",

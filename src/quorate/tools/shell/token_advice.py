@@ -1,0 +1,29 @@
+"""The note for a cluster of virtual IPs that gets its first service with data, and still has a short token timeout."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+
+from quorate.base.locations import config_file
+from quorate.model.cib import Cib
+from quorate.model.cib.overlap import has_only_harmless_services, has_services_with_data
+
+from .agent_checks import ConfigFinding
+
+
+def check_token(original: Cib, staged: Cib, environ: Mapping[str, str]) -> Iterator[ConfigFinding]:
+    """Yield the note if the staged change adds that service."""
+    if not has_only_harmless_services(original.root) or not has_services_with_data(staged.root):
+        return
+    from quorate.model.settings import SettingsError
+    from quorate.model.settings.short_token import format_longer_token_command, short_token_advice
+
+    from ..node_files import read_settings
+
+    try:
+        settings = read_settings(Path(config_file(environ)))
+    except SettingsError:  # A CIB in a file can be edited on a machine that is no node.
+        return
+    if advice := short_token_advice(settings):
+        yield ConfigFinding(is_error=False, text=f"{advice}: `{format_longer_token_command(settings)}`", is_note=True)
