@@ -217,7 +217,7 @@ soak-formats: .venv/.ready packages
 
 .PHONY: soak-watchdog-upgrade watchdog-drivers
 soak-watchdog-upgrade: .venv/.ready packages
-	@$(BIN)/pytest -m soak tests/cluster/test_promises.py
+	@$(BIN)/pytest -m soak tests/cluster/test_promises.py tests/cluster/test_inherited_token.py
 
 watchdog-drivers: .venv/.ready packages
 	@sh tests/machines/packages.sh qemu

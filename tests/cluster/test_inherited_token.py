@@ -1,0 +1,66 @@
+"""A cluster whose files name no token timeout keeps its own through an upgrade, a reinstalled node and the way back."""
+
+import dataclasses
+import re
+from pathlib import Path
+
+import pytest
+
+from quorate.lab import Laboratory
+from quorate.lab.stacks import QuorateStack
+from quorate.lab.stacks.quorate import BIN
+from tests import REPO_ROOT
+from tests.contract.late_imports_helpers import modules_of
+from tests.machines.nemesis.machines import SETTINGS
+
+pytestmark = [pytest.mark.namespaces, pytest.mark.soak]
+IMPATIENT_RELEASE = "cea87e147"
+NODES = ("n1", "n2")
+INSTALLED = "/var/lib/installed"  # On each node, this links to the sources of a release.
+QUORATE = f"PYTHONPATH={INSTALLED} exec {BIN}/python -Pm quorate.command"
+
+
+@pytest.mark.parametrize("token_ms", [1000, 6500], ids=["upgraded", "new"])
+def test_a_change_of_release_keeps_the_token(tmp_path: Path, token_ms: int) -> None:
+    releases = [modules_of(IMPATIENT_RELEASE, tmp_path), str(REPO_ROOT / "src")]
+    first, second = releases if token_ms == 1000 else reversed(releases)
+    stack = QuorateStack()
+    plan = stack.plan(NODES, two_node=True)
+    plan = dataclasses.replace(
+        plan,
+        files={
+            **plan.files,
+            SETTINGS: (re.sub(r"(?m)^(token_ms|wait_for_all) .*\n", "", plan.files[SETTINGS][0]), 0o644),
+        },
+        boot=(("sh", "-c", f"[ -e {INSTALLED} ] || ln -s {first} {INSTALLED}; {QUORATE} run"),),
+        keep_paths=(*plan.keep_paths, str(tmp_path)),
+    )
+    with Laboratory(plan) as lab:
+
+        def check() -> None:
+            stack.wait_until_online(lab)
+            for node in NODES:
+                stack.wait_until(
+                    "agreed settings", lambda node=node: lab.run(node, ["ls", "/var/lib/quorate/settings"])
+                )
+                assert f"token_ms = {token_ms}\n" in lab.run(node, ["quorate", "settings"]).stdout
+                assert "token_ms is" not in lab.run(node, ["quorate", "status"], check=False).stdout
+
+        def install(release: str) -> None:
+            for node in NODES:
+                lab.run(node, ["sh", "-c", f"ln -sfn {release} {INSTALLED}; {QUORATE} reload"], timeout=240)
+                check()
+
+        def reboot(*nodes: str, script: str = "true") -> None:
+            for node in nodes:
+                lab.run(node, ["sh", "-ec", f"kill $(cat $0); flock $0 true; {script}", "/run/quorate/supervisor.lock"])
+                lab.power_off(node)
+            lab.power_on()
+            check()
+
+        lab.power_on()
+        check()
+        install(second)
+        reboot(*NODES)
+        reboot("n2", script="rm -r /var/lib/quorate")
+        install(first)
