@@ -30,9 +30,5 @@ def short_token_advice(settings: Settings) -> Advice | None:
 
 def format_longer_token_command(settings: Settings) -> str:
     """Return the command that follows `short_token_advice`."""
-    words = ["quorate set"]
-    if settings.token_ms < TOKEN_MS_DEFAULT:
-        words.append(f"token_ms={TOKEN_MS_DEFAULT}")
-    if settings.token_min_ms:
-        words.append("token_min_ms=0")
-    return " ".join(words)
+    command = f"quorate set token_ms={max(settings.token_ms, TOKEN_MS_DEFAULT)}"
+    return f"{command} token_min_ms=0" if settings.token_min_ms else command
