@@ -42,7 +42,8 @@ def _check_token(facts: DoctorFacts) -> Iterator[Finding]:
     if advice is not None and facts.cib is not None and has_services_with_data(facts.cib.root):
         yield Finding(
             code=advice.code,
-            severity=Severity.ADVICE,  # An upgrade must not change the doctor's exit code.
+            severity=Severity.ADVICE,
+            is_intended=True,  # An upgrade must not change the doctor's exit code.
             problem=as_sentence(advice.problem),
             location=facts.settings.source,
             remedy=as_sentence(advice.remedy),
