@@ -55,7 +55,7 @@ class PatientCluster(Observer):
 
     def __init__(self, size=2, *, engine="heartbeat", arbiter="", service=SERVICE, has_device=True, absent=()):
         names = tuple(f"n{number}" for number in range(1, size + 1))
-        text = f'token_ms = {LONG_TOKEN_MS}\nengine = "{engine}"\n' + format_settings(Path("/unused"), names)
+        text = f'engine = "{engine}"\n' + format_settings(Path("/unused"), names, token_ms=LONG_TOKEN_MS)
         if arbiter not in ("", REFERENCE):
             text = text.replace("two_node = true", "")
         configuration = cib_xml(
