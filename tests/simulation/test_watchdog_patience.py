@@ -80,7 +80,7 @@ def test_a_member_that_states_nothing_may_have_heard_the_node_until_the_view_cha
 
 
 def test_the_usual_timeout_of_diskless_sbd_is_met_without_a_warning():
-    cluster = make_cluster(options={"stonith-watchdog-timeout": "10s"})
+    cluster = make_cluster(options={"stonith-watchdog-timeout": "10s", "have-watchdog": "true"})
     assert "(set by stonith-watchdog-timeout)" in cluster.crm("status")
     cluster.cut("n1")
     assert await_failover(cluster) < TOKEN_MS / 1_000 + 10
