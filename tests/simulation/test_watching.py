@@ -10,10 +10,13 @@ from quorate.simulation.campaigns.watching.plan import SCENARIOS
 
 CATCHING_SEEDS = {
     "nothing-held": (11, "worse-than-polling"),
-    "failcount-ignored": (14, "worse-than-polling"),
+    "failcount-ignored": (45, "worse-than-polling"),
     "crash-held": (28, "crash-awaited"),
+    "burst-counted": (1, "counted-more"),
+    "burst-per-node": (28, "counted-more"),
+    "burst-takes-nodes": (16, "worse-than-polling"),
     "recovery-ignored": (47, "worse-than-polling"),
-    "primary-asked": (3, "worse-than-polling"),
+    "primary-asked": (11, "worse-than-polling"),
     "stop-not-retried": (4, "worse-than-polling"),
     "start-not-retried": (20, "worse-than-polling"),
     "all-nodes-banned": (4, "later-than-polling"),

@@ -327,13 +327,15 @@ class ActionCancel(msgspec.Struct, frozen=True, kw_only=True, tag="cancel"):
     interval_ms: int
 
 
-class ServiceEvent(msgspec.Struct, frozen=True, kw_only=True):
+class ServiceEvent(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What the kernel or systemd reported before a monitor failed."""
 
     kind: str  # process, unit, service (one of those two), address or mount.
     name: str  # The address, the mount point, or the agent or unit.
     age_ms: int  # Its age when the result was made. An age is used because the nodes' clocks may differ.
     is_confirmed: bool  # A monitor ran at once and failed. Otherwise the service may have failed later.
+    is_early: bool = False  # The failure counts ahead of the regular monitor (`core/executor/bursts`).
+    is_repeat: bool = False  # It closely follows such a failure. From `PATIENCE` on, it adds nothing to the fail count.
 
 
 class ActionResult(msgspec.Struct, frozen=True, kw_only=True, tag="result"):
@@ -372,7 +374,7 @@ class ActionResult(msgspec.Struct, frozen=True, kw_only=True, tag="result"):
     # `reason` as a localized message. It is omitted if there is none, so that the encoding equals that of earlier
     # releases.
     localized_reason: Sentence | msgspec.UnsetType = msgspec.field(default=msgspec.UNSET, name="said")
-    # The event that preceded a failed monitor. Earlier releases ignore it, and it changes no replicated state.
+    # The event that preceded a failed monitor. Earlier releases ignore it.
     event: ServiceEvent | msgspec.UnsetType = msgspec.UNSET
 
 

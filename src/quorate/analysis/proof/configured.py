@@ -17,7 +17,7 @@ from quorate.model.addresses.reports import ADDRESS_AGENT, STOCK_ADDRESS_AGENTS
 from quorate.model.cib import Cib, bundles
 from quorate.model.cib.document import Element
 from quorate.model.cib.overlap import overlap_declarations
-from quorate.model.cib.recovery import is_monitored_on_event
+from quorate.model.cib.recovery import NODE_COSTING_ON_FAIL_VALUES, is_monitored_on_event
 from quorate.model.cib.remotes import GUEST
 from quorate.model.cib.resolved import (
     parse_timeout_ms,
@@ -123,7 +123,8 @@ def _iter_services(cib: Cib, resources: Element) -> Iterator[ConfiguredService]:
             promoted_max=promoted_max,
             ping=_ping_resource(cib, primitive, agent),
             check_attribute=_check_attribute(cib, primitive, agent),
-            monitors_on_event=is_monitored_on_event(cib, primitive.get("id", "")),
+            monitors_on_event=is_monitored_on_event(cib, primitive.get("id", ""))
+            and on_fail_policy(cib, primitive.get("id", ""), "monitor").lower() not in NODE_COSTING_ON_FAIL_VALUES,
             is_harmless=overlaps.is_harmless(primitive.get("id", "")),
             ip=_virtual_ip(cib, primitive) if ancestry[-1].tag in ("primitive", "group") else "",
         )

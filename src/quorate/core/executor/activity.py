@@ -127,6 +127,7 @@ _RESOURCE_META_NAMES = frozenset(
         "remote_node",
         "container",
         "bundle_node",
+        "kill_leftovers",
     }
 )
 
@@ -221,6 +222,7 @@ def _resource_meta(meta: Mapping[str, str]) -> dict[str, str]:
 
 
 LAST_REQUESTS_MAX = 8192
+DELETED_RESOURCES_MAX = 128  # how many deleted resources keep their last request, in case a probe still follows
 
 
 class ResourceActivity:
@@ -241,6 +243,7 @@ class ResourceActivity:
         self._cleared_requests: dict[ResourceKey, ActionRequest] = {}
         # the request with which each resource was last monitored, started or reloaded here
         self._last_requests: OrderedDict[ResourceKey, ActionRequest] = OrderedDict()
+        self._deleted_resources: OrderedDict[ResourceKey, None] = OrderedDict()
         self._held_resources = HeldResources()
 
     def possibly_active(self, starting: Mapping[ResourceKey, ActionRequest]) -> dict[ResourceKey, ActionRequest]:
@@ -286,6 +289,7 @@ class ResourceActivity:
             self._last_requests.get(resource_key),
         )
         if request.operation in PARAMETER_CARRYING_OPERATIONS:
+            self._deleted_resources.pop(resource_key, None)
             self._last_requests[resource_key] = request
             self._last_requests.move_to_end(resource_key)
             if len(self._last_requests) > LAST_REQUESTS_MAX:
@@ -306,6 +310,10 @@ class ResourceActivity:
                     if request.operation in PARAMETER_APPLYING_OPERATIONS:
                         self._cleared_requests[node, resource] = request
                     requests[node, resource] = msgspec.structs.replace(request, operation="monitor")
+        if cleanup.node and cleanup.resource and cleanup.exact and not cleanup.failcounts:  # the scheduler's `delete`
+            self._deleted_resources[cleanup.node, cleanup.resource] = None
+            if len(self._deleted_resources) > DELETED_RESOURCES_MAX:
+                self._last_requests.pop(self._deleted_resources.popitem(last=False)[0], None)
 
     def _restore_cleared_request(self, probe: ActionRequest, resource_key: ResourceKey) -> None:
         """Undo `on_history_cleared` for a resource if the configuration has changed since its history was cleared.

@@ -16,6 +16,7 @@ from collections import deque
 from collections.abc import Iterable, Iterator
 
 from quorate.core import events as ev
+from quorate.model.bounded import put_bounded
 from quorate.model.ids import MILLISECOND, SECOND
 
 from .queue import EarlyMonitorRequest, RecurringMonitor, ResourceKey, ResourceQueue
@@ -47,7 +48,7 @@ class EarlyMonitors:
         """Record whether the service depends on polling alone, as the agent's exit event reports."""
         self.polled_only_services.pop(resource_key, None)
         if event.is_polled:
-            self.polled_only_services[resource_key] = None
+            put_bounded(self.polled_only_services, resource_key, None, TRACKED_MAX)
 
     def request_early_run(
         self, event: ev.ServiceStopHint, queue: ResourceQueue, monitor: RecurringMonitor, now: int

@@ -15,8 +15,7 @@ polling would. So from an event until the next regular monitor, the node:
 How long a result is held depends on how the cluster would recover from the failure (`RecoveryKind`):
 - "restart": it restarts the service on its node.
 - "move": it moves the service to another node.
-- "lasting": it does something that cannot be undone, such as promoting another instance, fencing the node or blocking
-  the service.
+- "lasting": it does something that cannot be undone, such as promoting another instance or blocking the service.
 - "polled": events are ignored for this service, so only its regular monitor detects a failure.
 
 The reasons are in docs/decisions/0301.

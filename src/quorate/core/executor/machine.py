@@ -25,6 +25,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.parts import EventContext, ManagerPart
 from quorate.core.replication.outbox import NO_ROOM_CAUSES
+from quorate.model.bounded import put_bounded
 from quorate.model.cib.recovery import RecoveryKind
 from quorate.model.cib.remotes import is_connection
 from quorate.model.cib.status import CANCELLED, COMPLETE, TIMEOUT, effective_rc, is_failed_result
@@ -35,6 +36,7 @@ from quorate.model.entries import (
     ActionResult,
     Entry,
     HistoryCleared,
+    ServiceEvent,
 )
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import Sentence, say
@@ -49,6 +51,7 @@ from .activity import (
     probe_request,
     stop_request,
 )
+from .bursts import FailureBursts
 from .onset import FailureOnsetTracker
 from .queue import AgentJob, RecurringMonitor, ResourceKey, ResourceQueue
 from .results import METADATA_TIMER, MetadataWaitQueue
@@ -72,6 +75,7 @@ class Executor(ManagerPart):
     - `tolerates_timeout` returns whether a monitor timeout of a resource is only reported, not treated as a failure, as
       long as the service answers its clients.
     - `predict_recovery` returns how the cluster would recover from a failure of a monitor.
+    - `supports_bursts` returns whether all members leave the repeated failures of a burst uncounted (`bursts`).
     - `is_remote` is true on a remote node, which writes only results to the log.
     """
 
@@ -96,12 +100,14 @@ class Executor(ManagerPart):
         outdated_members: Callable[[], Sequence[str]] = tuple,
         tolerates_timeout: Callable[[str], bool] = lambda resource: False,
         predict_recovery: Callable[[ActionRequest], RecoveryKind] = lambda monitor: "restart",
+        supports_bursts: Callable[[], bool] = lambda: True,
         *,
         is_remote: bool = False,
     ) -> None:
         self.node = node
         self._tolerates_timeout = tolerates_timeout
         self._predict_recovery = predict_recovery
+        self._supports_bursts = supports_bursts
         self._stop_timeout_ms = stop_ms
         self._outdated_members = outdated_members
         self._effects = fx.Effects()
@@ -118,6 +124,7 @@ class Executor(ManagerPart):
         self._devices = devices.RegisteredDevices()
         self._early_monitors = early_monitors.EarlyMonitors()
         self._failure_onsets = FailureOnsetTracker()
+        self._bursts = FailureBursts(node)
         self._gaps = gaps.ServiceGapTracker(node, self._effects, can_clear=not is_remote)
         self._seen_keys: OrderedDict[str, None] = OrderedDict()
         # results that were submitted to the log and are not applied yet
@@ -138,7 +145,7 @@ class Executor(ManagerPart):
             case ev.EntryCommitted():
                 self._on_committed(event.entry, now)
             case ev.EntryApplied():
-                self._on_applied(event.entry, is_own=event.is_own)
+                self._on_applied(event.entry, now, is_own=event.is_own)
             case ev.EntryLost():
                 self._on_entry_lost(event, now)
             case ev.AgentExited():
@@ -303,9 +310,11 @@ class Executor(ManagerPart):
     def _has_queue_for_node(self, node: str | None) -> bool:
         return any(name[0] == node for name in self._queues)
 
-    def _on_applied(self, entry: Entry, *, is_own: bool) -> None:
-        if isinstance(entry, ActionResult) and is_own:
-            self._unapplied_results.pop(entry, None)
+    def _on_applied(self, entry: Entry, now: int, *, is_own: bool) -> None:
+        if isinstance(entry, ActionResult):
+            self._bursts.on_result_applied(entry, now)
+            if is_own:
+                self._unapplied_results.pop(entry, None)
 
     def _on_entry_lost(self, event: ev.EntryLost, now: int) -> None:
         """Submit a lost result to the log again, after a pause if the log had no room for it."""
@@ -321,9 +330,7 @@ class Executor(ManagerPart):
     def _accept_request(self, request: ActionRequest, now: int) -> None:
         if request.key in self._seen_keys:
             return
-        self._seen_keys[request.key] = None
-        if len(self._seen_keys) > SEEN_KEYS_MAX:
-            self._seen_keys.popitem(last=False)
+        put_bounded(self._seen_keys, request.key, None, SEEN_KEYS_MAX)
         self._last_call_id += 1
         self._awaiting_metadata.request_metadata(request, now)
         resource_queue = self._get_or_create_queue((request.node, request.resource))
@@ -356,6 +363,7 @@ class Executor(ManagerPart):
 
         Clearing the fencing history has no effect here.
         """
+        self._bursts.on_history_cleared(cleanup)
         if cleanup.fences or not cleanup.history:
             return
         self._gaps.on_history_cleared(cleanup)
@@ -414,7 +422,7 @@ class Executor(ManagerPart):
     def _on_cancel(self, cancel: ActionCancel, now: int) -> None:
         if cancel.key in self._seen_keys:
             return
-        self._seen_keys[cancel.key] = None
+        put_bounded(self._seen_keys, cancel.key, None, SEEN_KEYS_MAX)
         resource_queue = self._queues.get((cancel.node, cancel.resource))
         monitor = (
             resource_queue.recurring_monitors.get((cancel.operation, cancel.interval_ms)) if resource_queue else None
@@ -767,9 +775,27 @@ class Executor(ManagerPart):
             changed_at=changed_at or started_at,
             execution_ms=event.execution_ms if event else 0,
             output=event.output if event else "",
-            onset_event=self._failure_onsets.take_onset_event(job.request, now),
+            onset_event=self._take_onset_event(job, now),
         )
         self._awaiting_metadata.add(action, now)
+
+    def _take_onset_event(self, job: AgentJob, now: int) -> ServiceEvent | None:
+        """Return the event that preceded the job's failure, marked with its place in a burst of failures."""
+        event, monitor = self._failure_onsets.take_onset_event(job.request, now), job.recurring_monitor
+        if (
+            event is None
+            or monitor is None
+            or not self._supports_bursts()
+            or self._predict_recovery(monitor.request) == "polled"
+        ):
+            return event
+        return self._bursts.mark_event(job.request.resource, event, monitor.due_at, now)
+
+    def _find_recovery(self, monitor: ActionRequest, now: int) -> RecoveryKind:
+        """Return how the cluster would recover from a failure now. One that does not count reaches no threshold."""
+        recovery = self._predict_recovery(monitor)
+        is_uncounted = self._bursts.covers(monitor.resource, now) and self._supports_bursts()
+        return "restart" if recovery == "move" and is_uncounted else recovery
 
     def _log_result(self, result: ActionResult) -> None:
         self._unapplied_results[result] = None
@@ -789,7 +815,7 @@ class Executor(ManagerPart):
             is_failure and monitor.early_check is not None and not event.is_still_alive and not event.is_system_shutdown
         )
         is_held = is_early and self._gaps.update_hold(
-            request, outcome, self._predict_recovery(request), event.is_recovering, now
+            request, outcome, self._find_recovery(request, now), event.is_recovering, now
         )
         if not early_monitors.accept_result(monitor, is_failure, event.is_system_shutdown, is_held):
             return False

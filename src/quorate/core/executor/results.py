@@ -17,6 +17,7 @@ from quorate.core import events as ev
 from quorate.core.events import AgentExited
 from quorate.model.agents import AgentError, parse_metadata
 from quorate.model.agents.error_output import full_reason, shorten
+from quorate.model.bounded import put_bounded
 from quorate.model.cib.digests import restart_digest
 from quorate.model.cib.status import (
     COMPLETE,
@@ -325,7 +326,7 @@ class MetadataWaitQueue:
             if len(self._metadata_by_agent) > CACHED_AGENTS_MAX:
                 self._metadata_by_agent.popitem(last=False)
         elif loading_since is not None:
-            self._unavailable[event.agent] = loading_since
+            put_bounded(self._unavailable, event.agent, loading_since, CACHED_AGENTS_MAX)
             if not event.agent.startswith("stonith:"):  # The fencer reports those, with their devices.
                 self._effects.report(
                     "warning", "no-metadata", agent=event.agent, error=event.error or "it is not valid XML"

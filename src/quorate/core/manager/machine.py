@@ -105,7 +105,12 @@ class Manager:
         self.effective_token = EffectiveTokenTimeout(token_ms)
         self.attributes = AttributeDampener()  # delays updates of transient attributes
         self.executor = Executor(
-            node, self._stop_ms, self._outdated_members, self._only_reports_slowness, self._predict_recovery
+            node,
+            self._stop_ms,
+            self._outdated_members,
+            self._only_reports_slowness,
+            self._predict_recovery,
+            self._supports_bursts,
         )
         self.hosts = RemoteConnections(  # this node's connections to remote nodes
             node, self._epoch, self.executor.allocate_call_id, self.executor.activating_requests, self._predict_recovery
@@ -372,6 +377,9 @@ class Manager:
 
     def _predict_recovery(self, monitor: entries.ActionRequest) -> RecoveryKind:
         return predict_recovery(self._cluster.state.cib, monitor)
+
+    def _supports_bursts(self) -> bool:
+        return not self._cluster.log.members_older_than(entries.PATIENCE)
 
     def _outdated_members(self) -> tuple[str, ...]:
         """Return the members whose release does not support remote nodes."""

@@ -26,7 +26,7 @@ from quorate.core.arbitration import machine as arbitration_machine
 from quorate.core.controller import absence, backoff, firing, scheduler_runs, transition
 from quorate.core.controller import machine as controller_machine
 from quorate.core.controller import requests as controller_requests
-from quorate.core.executor import activity, early_monitors, results
+from quorate.core.executor import activity, bursts, early_monitors, results
 from quorate.core.executor import devices as executor_devices
 from quorate.core.executor import gaps as executor_gaps
 from quorate.core.executor import machine as executor_machine
@@ -450,6 +450,8 @@ CLASSES: dict[str, type] = {
     "sentence": sentences.Sentence,
     "serial-link": settings_parts.SerialLink,
     "service-event": entries.ServiceEvent,
+    "service-burst": bursts.FailureBurst,
+    "service-bursts": bursts.FailureBursts,
     "service-gap": executor_gaps.ServiceGap,
     "service-gaps": executor_gaps.ServiceGapTracker,
     "service-news": ev.ServiceStopHint,
@@ -564,6 +566,7 @@ METHODS: dict[str, Callable[..., object]] = {
     "manager.epoch": manager_machine.Manager._epoch,
     "manager.only-tells": manager_machine.Manager._only_reports_slowness,
     "manager.predict-recovery": manager_machine.Manager._predict_recovery,
+    "manager.bursts": manager_machine.Manager._supports_bursts,
     "manager.outdated": manager_machine.Manager._outdated_members,
     "manager.proposal": manager_machine.Manager._proposal,
     "manager.running": manager_machine.Manager._running_keys,

@@ -432,7 +432,8 @@ def _apply_action_result(state: ReplicatedState, entry: entries.ActionResult, ru
         update_lock(state.cib, entry.node, entry.resource, request.meta if request is not None else {})
     # A repeated result must not count twice. Nor does the failure of a resource that was never seen running on the node
     # (`marks`): that failure is erased once the agent gives a definite result.
-    if changed and not is_repeated_failure and not marks:
+    is_in_burst = rules.version >= entries.PATIENCE and entry.event is not msgspec.UNSET and entry.event.is_repeat
+    if changed and not is_repeated_failure and not marks and not is_in_burst:
         status.increment_fail_count(state.cib, entry)
     if is_connect_result(entry):
         with keeping_locks(state.cib, entry.resource, is_enabled=has_locks):

@@ -20,14 +20,16 @@ MONITOR_ON_EVENT_META = "monitor-on-event"
 RECOVERY_META = "recovery"  # The meta attribute that carries the prediction in requests to a remote node.
 
 # The kinds of recovery:
-# - "polled": `monitor-on-event` is off, so only the regular monitor counts.
+# - "polled": `monitor-on-event` is off or a failure costs the node, so only the regular monitor counts.
 # - "restart": the service is restarted on its node.
 # - "move": the service has to leave its node.
-# - "lasting": the cluster cannot undo the recovery, as with a promotion elsewhere, a fenced node or a blocked service.
+# - "lasting": the cluster cannot undo the recovery, as with a promotion elsewhere or a blocked service.
 RecoveryKind = Literal["polled", "restart", "move", "lasting"]
 
 _PROMOTED_RC = 8
 _RESTARTING_ON_FAIL_VALUES = ("restart", "ignore", "nothing")
+# With these, a burst of crashes would take one node after the other, where polling loses only the first.
+NODE_COSTING_ON_FAIL_VALUES = ("fence", "standby")
 _STAY_DOWN_MULTIPLE_ACTIVE_VALUES = ("block", "stop_only")
 
 
@@ -51,7 +53,9 @@ def restarts_on_failure(request: ActionRequest) -> bool:
 def predict_recovery(cib: Cib, monitor: ActionRequest) -> RecoveryKind:
     """Return the recovery that follows if this recurring monitor fails once more."""
     resource = monitor.resource
-    if not is_monitored_on_event(cib, resource):
+    if monitor.meta.get("on_fail", "").lower() in NODE_COSTING_ON_FAIL_VALUES or not is_monitored_on_event(
+        cib, resource
+    ):
         return "polled"
     if monitor.target_rc == _PROMOTED_RC or not restarts_on_failure(monitor):
         return "lasting"

@@ -339,3 +339,35 @@ def test_the_manuals_command_turns_events_off():
         node.boot()
     assert day.wait_idle() and day.crm(command.removeprefix("crm ")) == 0 and day.wait_idle()
     assert not any(is_monitored_on_event(node.manager.state.cib, "web") for node in day.cluster.nodes.values())
+
+
+def crash_and_recover(node):
+    """Crash the service, restart it as the cluster would, and return whether the failure counts."""
+    node.lose_service(CRASHED)
+    node.wait(0)
+    node.codes.clear()
+    node.ask("stop")
+    node.ask("start")
+    node.ask("monitor", 60_000)
+    node.wait(6)
+    results = [entry for _, entry in node.logged]
+    node.logged.clear()
+    for result in results:
+        node.give(ev.EntryApplied(entry=result, view_index=0, is_own=True))
+    node.wait(19)
+    (failure,) = [result for result in results if result.rc]
+    return not failure.event.is_repeat
+
+
+@pytest.mark.parametrize("is_remote", [False, True])
+def test_a_service_that_keeps_crashing_counts_one_failure_for_each_interval(is_remote):
+    node = Node(is_remote=is_remote)
+    assert [crash_and_recover(node) for _ in range(7)] == [True, False, False, True, False, False, True]
+    node.commit(HistoryCleared(request_id="", node=None, resource="r", failures_only=True))
+    assert crash_and_recover(node)
+
+
+def test_every_crash_counts_while_a_member_has_an_earlier_release():
+    node = Node()
+    node.executor._supports_bursts = lambda: False
+    assert [crash_and_recover(node) for _ in range(2)] == [True, True]

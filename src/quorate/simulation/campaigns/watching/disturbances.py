@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from quorate.core.events import ServiceStopHint
+from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.simulation.services import OCF_ERROR, OCF_UNCONFIGURED
 
@@ -62,6 +63,27 @@ def crash_server(cluster: ServiceEventCluster, node: str) -> None:
     cluster.world.note(node, "the server's main process is killed")
     cluster.servers[node].kill(MAIN_PID)
     cluster.deliver_event(node, ServiceStopHint(subject_kind="service", name=SERVER, has_crashed=True))
+
+
+def crash_repeatedly(cluster: ServiceEventCluster, node: str) -> None:
+    """Kill the server. For `Plan.gap_ns`, kill it again some seconds after each start, wherever it runs."""
+    world = cluster.world
+    ends_at, lifetime_ns = (
+        world.now + cluster.plan.gap_ns,
+        2 * SECOND + cluster.plan.disturbance_delay_ns % (5 * SECOND),
+    )
+
+    def kill_grown_servers() -> None:
+        if world.now >= ends_at:
+            return
+        for name, server in list(cluster.servers.items()):
+            service = cluster.nodes[name].machine.services.get(SERVER)
+            if server.is_visible and service is not None and world.now >= service.started_at + lifetime_ns:
+                crash_server(cluster, name)
+        world.after(SECOND // 2, kill_grown_servers)
+
+    crash_server(cluster, node)
+    kill_grown_servers()
 
 
 def crash_and_fail_start(cluster: ServiceEventCluster, node: str) -> None:
@@ -157,6 +179,7 @@ DISTURBANCES: Mapping[str, Callable[[ServiceEventCluster, str], None]] = {
     "remount": remount,
     "primary-restart": restart_server,
     "crash": crash_server,
+    "crash-burst": crash_repeatedly,
     "crash-and-failed-start": crash_and_fail_start,
     "slow-recovery": recover_slowly,
     "lost-pid-file": lose_pid_file,

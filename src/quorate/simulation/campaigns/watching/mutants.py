@@ -24,11 +24,12 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core import leftovers
 from quorate.core.executor import gaps
+from quorate.core.executor.bursts import FailureBursts
 from quorate.core.executor.gaps import ServiceGapTracker
 from quorate.core.leftovers import ServiceProcess
 from quorate.core.manager import Manager
 from quorate.model.cib import recovery
-from quorate.model.entries import ActionRequest
+from quorate.model.entries import ActionRequest, ActionResult
 from quorate.simulation.campaigns.runner import ScenarioMutant, register_mutant
 
 BUGS: dict[str, ScenarioMutant] = {}
@@ -53,6 +54,27 @@ def crash_held() -> list[Any]:
         original(self, ev.ServiceStopHint(subject_kind=event.subject_kind, name=event.name), *rest)
 
     return [mock.patch.object(ServiceGapTracker, "record_stop_hint", open_gap)]
+
+
+@bug("every crash of a burst counts", "crash-burst")
+def burst_counted() -> list[Any]:
+    return [mock.patch.object(FailureBursts, "covers", lambda *_: False)]
+
+
+@bug("a burst of crashes counts again on the next node", "crash-burst")
+def burst_per_node() -> list[Any]:
+    original = FailureBursts.on_result_applied
+
+    def on_result_applied(self: FailureBursts, result: ActionResult, now: int) -> None:
+        if result.node == self._node:
+            original(self, result, now)
+
+    return [mock.patch.object(FailureBursts, "on_result_applied", on_result_applied)]
+
+
+@bug("each crash of a burst fences its node or puts it in standby", "crash-burst")
+def burst_takes_nodes() -> list[Any]:
+    return [mock.patch.object(recovery, "NODE_COSTING_ON_FAIL_VALUES", ())]
 
 
 @bug("the node does not wait for a supervisor that has a new child", "slow-recovery")

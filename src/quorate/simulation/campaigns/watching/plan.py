@@ -36,6 +36,7 @@ SCENARIOS = (
     "move",
     "unkillable",
     "failing-writes",
+    "crash-burst",
 )
 PROCESS_LAYOUTS = ("daemon", "wrapper", "supervised", "interpreter")
 

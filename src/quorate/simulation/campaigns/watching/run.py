@@ -147,17 +147,23 @@ class ServiceRun(Observer):
             return Damage.BANNED
         return Damage.NONE if node == original_node else Damage.MOVED
 
+    def count_failures(self, resource: str, node: str | None = None) -> int:
+        """Return a resource's fail count on one node, or the sum for all nodes."""
+        dc = idle.find_dc(self.cluster)
+        assert dc is not None
+        pairs = find_failcounts(dc.state.cib, HistoryCleared(request_id="", node=node, resource=resource))
+        return sum(
+            parse_score(pair.get("value")) or 0 for pair in pairs if pair.get("name", "").startswith("fail-count")
+        )
+
     def _is_banned(self, node: str) -> bool:
         dc = idle.find_dc(self.cluster)
         assert dc is not None
         cib = dc.state.cib
-        for resource in GROUP:
-            counts = find_failcounts(cib, HistoryCleared(request_id="", node=node, resource=resource))
-            fail_count = sum(
-                parse_score(pair.get("value")) or 0 for pair in counts if pair.get("name", "").startswith("fail-count")
-            )
-            if fail_count >= (self.plan.migration_threshold or INFINITY):
-                return True
+        if any(
+            self.count_failures(resource, node) >= (self.plan.migration_threshold or INFINITY) for resource in GROUP
+        ):
+            return True
         return any(
             entry.name == node and entry.standby for entry in unpack(cib.root, self.cluster.nodes[node].wall_time).nodes
         )
@@ -194,6 +200,10 @@ class ServiceRun(Observer):
 
 def compare_runs(plan: Plan, event_run: ServiceRun, polling_run: ServiceRun) -> None:
     """Raise `Violation` if the run with events has ended worse than the run without them."""
+    if plan.act == "crash-burst" and plan.has_reserve and not plan.on_fail:
+        event_count, polling_count = event_run.count_failures(SERVER), polling_run.count_failures(SERVER)
+        if event_count > polling_count:
+            raise Violation("counted-more", f"{event_count} failures count with events, {polling_count} with polling")
     short_gap_ns = SHORT_RESTART_NS if plan.act in ("restart", "upgrade") else SHORT_GAP_NS
     is_known_stop = plan.act in ("restart", "upgrade") and plan.knows_exits
     may_move = (
