@@ -37,6 +37,7 @@ _SHARED_MODULES = (
     "quorate.core.scheduler.facts.status",
     "quorate.core.scheduler.graph.futility",
     "quorate.core.scheduler.pipeline",
+    "quorate.core.scheduler.placement.failed_disks",
     "quorate.peer_requests.service",
     "quorate.host.agents",
     "quorate.host.manager.daemon",

@@ -9,6 +9,7 @@ the scheduler.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from lxml import etree
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
     from .graph.futility import CloneBans
     from .pipeline import Schedule
     from .placement.doubts import HoldsByOperation
+    from .placement.failed_disks import DiskBans
 
 BAN_PASSES_MAX = 4  # One pass finds the nodes where clone instances would wait forever; later passes ban them there.
 
@@ -56,6 +58,24 @@ def schedule(
     With `record_causes`, the cause of each score change is recorded in `WorkingSet.score_ledger`, so that a placement
     can be explained.
     """
+    from .placement.failed_disks import apply_disk_bans, avoid_failed_disks
+
+    def prepare(disk_bans: DiskBans) -> WorkingSet:
+        ws = unpack(cib, now)
+        apply_disk_bans(ws, disk_bans)
+        if show_scores:
+            ws.score_lines = []
+        if record_causes:
+            ws.score_ledger = ScoreLedger()
+        if show_utilization:
+            ws.utilization_records = []
+        return ws
+
+    return avoid_failed_disks(lambda disk_bans: _plan_in_passes(lambda: prepare(disk_bans)))
+
+
+def _plan_in_passes(prepare: Callable[[], WorkingSet]) -> Schedule:
+    """Plan until no pass asks for another. `prepare` returns a new working set for each."""
     from .actions.in_flight import lasting_starts_and_promotions
     from .graph.futility import futile_placements
     from .pipeline import run_scheduler_stages
@@ -77,16 +97,10 @@ def schedule(
             holds = tighter_holds
 
     def plan(bans: CloneBans, in_flight_keys: frozenset[OperationKey], holds: HoldsByOperation) -> Schedule:
-        ws = unpack(cib, now)
+        ws = prepare()
         ws.futile_bans, ws.holds = bans, holds
         # in-flight starts and promotions that this pass treats as not done yet (see `actions/in_flight`)
         ws.stage_cache["lasting"] = in_flight_keys
-        if show_scores:
-            ws.score_lines = []
-        if record_causes:
-            ws.score_ledger = ScoreLedger()
-        if show_utilization:
-            ws.utilization_records = []
         return run_scheduler_stages(ws)
 
     bans: CloneBans = ()

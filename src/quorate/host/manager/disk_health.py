@@ -1,8 +1,8 @@
 """The manager's check of its node's disks. A disk that is frozen or has become read-only lowers the node's health.
 
 The result is published in the node attribute `#health-disk`, as Pacemaker's health agents do. It is red for disks of
-the system and of services that run here, and yellow for other disks. The cluster's `node-health-strategy` determines
-the consequences.
+the system and of services that run here, and yellow for other disks. A second attribute names the mount points, from
+which `core/scheduler/placement/failed_disks` decides what moves.
 
 A disk counts as frozen if it has had pending requests for `FROZEN_AFTER_NS` without completing any, or has been
 suspended for that long. The check does no disk I/O and uses only the kernel's counters.
@@ -26,10 +26,10 @@ from quorate.host import clock
 from quorate.host.timers import Loop
 from quorate.model.ids import SECOND
 from quorate.model.mounts import Mount, disk_mounts, mount_of
+from quorate.model.state import failed_disks
 
 from .own_attributes import AttributePublisher
 
-ATTRIBUTE = "#health-disk"
 CHECK_INTERVAL_S = 10.0
 # A disk that is merely busy may take this long. The kernel itself aborts a SCSI command after the same time.
 FROZEN_AFTER_NS = 30 * SECOND
@@ -45,6 +45,7 @@ class DiskProblem(msgspec.Struct, frozen=True, kw_only=True):
     mount_point: str = msgspec.field(name="place")
     condition: str = msgspec.field(name="what")  # "read-only", "frozen" or "suspended"; also the suffix of the log code
     is_needed: bool  # the system or a local service uses the disk
+    other_mount_points: tuple[str, ...] = ()  # where the same disk is mounted too
 
 
 class DiskChecker:
@@ -82,7 +83,14 @@ class DiskChecker:
         for device in self._progress.keys() - {self._device_number(mount) for mount in by_disk.values()}:
             del self._progress[device]
         return [
-            DiskProblem(mount_point=mount.mount_point, condition=condition, is_needed=source in needed_sources)
+            DiskProblem(
+                mount_point=mount.mount_point,
+                condition=condition,
+                is_needed=source in needed_sources,
+                other_mount_points=tuple(
+                    other.mount_point for other in mounts if other.source == source and other is not mount
+                ),
+            )
             for source, mount in sorted(by_disk.items())
             if (
                 condition := stalled_disks.get(source)
@@ -164,7 +172,9 @@ class DiskHealthMonitor:
         report: LogCallback,
     ) -> None:
         self._loop, self._disk_checker, self._service_mounts, self._report = loop, disk_checker, service_mounts, report
-        self._attribute = AttributePublisher(ATTRIBUTE, post)
+        self._attribute = AttributePublisher(failed_disks.COLOUR_ATTRIBUTE, post)
+        self._mounts_attribute = AttributePublisher(failed_disks.MOUNTS_ATTRIBUTE, post)
+        self._has_seen_problem = False
         self._reported_problems: dict[str, str] = {}  # mount point -> its problem
 
     def start(self) -> None:
@@ -172,7 +182,9 @@ class DiskHealthMonitor:
 
     def forget(self) -> None:
         """Publish the attribute again with the next result. This is called after each membership change."""
-        self._attribute.forget()
+        if self._has_seen_problem:  # Otherwise the colour can only be that of a health agent.
+            self._attribute.forget()
+            self._mounts_attribute.forget()
 
     def _start_check(self) -> None:
         service_paths = tuple(
@@ -187,6 +199,19 @@ class DiskHealthMonitor:
         except RuntimeError:
             return  # the event loop is closed
 
+    def _publish(self, problems: list[DiskProblem]) -> None:
+        """Publish both attributes in such an order that the colour never stands alone, as it would ban everything."""
+        mounts = failed_disks.format_mounts(
+            path for problem in problems for path in (problem.mount_point, *problem.other_mount_points)
+        )
+        if problems:
+            self._has_seen_problem = True
+            self._mounts_attribute.publish(mounts)
+            self._attribute.publish(health_colour(problems))
+        else:
+            self._attribute.publish(None)
+            self._mounts_attribute.publish(None)
+
     def on_result(self, problems: list[DiskProblem]) -> None:
         """Report the problems that a check has found, and schedule the next check. This runs in the event loop."""
         current_problems = {problem.mount_point: problem.condition for problem in problems}
@@ -196,7 +221,7 @@ class DiskHealthMonitor:
         for mount_point in self._reported_problems.keys() - current_problems.keys():
             self._report("notice", "disk-well", {"place": mount_point})
         self._reported_problems = current_problems
-        self._attribute.publish(health_colour(problems))
+        self._publish(problems)
         self._loop.call_later(CHECK_INTERVAL_S, self._start_check)
 
 

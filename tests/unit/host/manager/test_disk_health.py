@@ -105,7 +105,11 @@ def test_a_read_only_bind_mount_hides_no_error(machine: Machine, disks: DiskChec
     """A container has a read-only bind mount of a directory on the disk."""
     part = "40 22 254:0 /srv/www /var/lib/container/www ro,relatime - ext4 /dev/vda1 ro,discard\n"
     machine.mounts(TABLE.replace("/dev/vda1 rw,discard", "/dev/vda1 ro,discard") + part)
-    assert disks.check((), 0) == [DiskProblem(mount_point="/", condition="read-only", is_needed=True)]
+    assert disks.check((), 0) == [
+        DiskProblem(
+            mount_point="/", condition="read-only", is_needed=True, other_mount_points=("/var/lib/container/www",)
+        )
+    ]
 
 
 @pytest.mark.parametrize("part", ["/@snap /mnt/snap", "/@ /mnt/read"])
@@ -119,7 +123,14 @@ def test_a_mount_that_was_read_only_before_the_error_does_not_hide_it(
     assert disks.check((), 0) == []
     for second, more in ((10, ""), (20, ""), (30, later), (40, later)):
         machine.mounts(well.replace("/dev/vda1 rw,discard", "/dev/vda1 ro,discard") + more)
-        assert disks.check((), second * SECOND) == [DiskProblem(mount_point="/", condition="read-only", is_needed=True)]
+        assert disks.check((), second * SECOND) == [
+            DiskProblem(
+                mount_point="/",
+                condition="read-only",
+                is_needed=True,
+                other_mount_points=(part.split()[1], *more.split()[4:5]),
+            )
+        ]
     machine.mounts(well)
     assert disks.check((), 50 * SECOND) == []
 
@@ -172,18 +183,20 @@ def test_a_disk_problem_is_published_and_logged_once(disks: DiskChecker) -> None
 
     def post(event: events.Event) -> None:
         assert isinstance(event, events.Asked) and isinstance(event.request, protocol.AttributeSet)
-        assert (event.request.name, event.request.private) == ("#health-disk", False)
+        assert event.request.name in ("#health-disk", "#health-disk-mounts") and not event.request.private
         posted.append(event.request.value)
 
     monitor = DiskHealthMonitor(
         Turns(), disks, dict, post, lambda severity, code, fields: logged.append((code, fields["place"]))
     )
     trouble = [DiskProblem(mount_point="/srv/db", condition="frozen", is_needed=True)]
+    monitor.on_result([])
+    monitor.forget()  # this must not delete the attribute of a health agent
     for result in ([], trouble, trouble, []):
         monitor.on_result(result)
-    assert posted == [None, "red", None]
+    assert posted == [None, None, "/srv/db", "red", None, None]
     assert logged == [("disk-frozen", "/srv/db"), ("disk-well", "/srv/db")]
     monitor.on_result(trouble)
     monitor.forget()  # the view has changed
     monitor.on_result(trouble)
-    assert posted[3:] == ["red", "red"]
+    assert posted[6:] == ["/srv/db", "red"] * 2

@@ -12,6 +12,7 @@ from quorate.model.cib.resolved import Resolver
 from quorate.model.options import read_options
 from quorate.model.rules import NvpairSets, RuleInput
 from quorate.model.sentences import LocalizedText, say
+from quorate.model.state.failed_disks import COLOUR_ATTRIBUTE, MOUNTS_ATTRIBUTE
 from quorate.model.values import INFINITY, clamp_score, parse_score
 
 from ..working_set import QuorumPolicy, WorkingSet
@@ -64,7 +65,7 @@ def unpack_options(ws: WorkingSet) -> None:
     )
 
 
-def _health_score(ws: WorkingSet, text: str) -> int:
+def health_score(ws: WorkingSet, text: str) -> int:
     """Return the score for the value of a health attribute (a colour or a number)."""
     options = ws.options
     if text in ("red", "yellow", "green"):
@@ -82,13 +83,16 @@ def _health_score(ws: WorkingSet, text: str) -> int:
 
 
 def update_node_health(ws: WorkingSet) -> None:
-    """Set each node's health to the sum of its health attributes and the base score."""
+    """Set each node's health to the sum of its health attributes and the base score.
+
+    The built-in disk check is left out, because it concerns only some resources (`placement/failed_disks`).
+    """
     base = ws.options.node_health_base
     for node in ws.nodes:
         total = base
         for name, value in node.attributes.items():
-            if name.startswith("#health"):
-                score = _health_score(ws, value)
+            if name.startswith("#health") and not (name == COLOUR_ATTRIBUTE and MOUNTS_ATTRIBUTE in node.attributes):
+                score = health_score(ws, value)
                 if score <= -INFINITY or total <= -INFINITY:
                     total = -INFINITY
                 else:
