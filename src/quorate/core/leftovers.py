@@ -21,6 +21,8 @@ SHARED_DAEMONS = frozenset({
     "conmon", "containerd-shim", "containerd-shim-runc-v2", "aardvark-dns", "slirp4netns", "pasta", "catatonit", "virtlogd", "virtlockd",
     "sendmail", "postdrop", "exim4", "exim",
 })  # fmt: skip
+# Servers that the first client starts, and that then run the programs of all clients as their children.
+MULTIPLEXERS = frozenset({"tmux"})
 _INTERPRETER = re.compile(
     r"(python|pypy|perl|ruby|php|lua|tclsh|java|node|nodejs|dotnet|mono|beam\.smp|busybox|(ba|da|k|z|a)?sh)[\d.]*"
 )
@@ -42,6 +44,14 @@ class ServiceProcess(msgspec.Struct, frozen=True, kw_only=True):
     has_own_pid_file: bool = False  # that file is named after the agent, or after a file in the resource's parameters
     has_crashed_child: bool = False  # one of its descendants has crashed, and no monitor has succeeded since
     serves_fuse: bool = False
+    is_foreign_main: bool = False  # it is a main process of another resource
+    has_executed: bool = False  # it has executed a program since it was forked, so it is no mere worker
+    is_group_leader: bool = False  # it has a process group of its own, as a job has
+    is_from_own_start: bool = False  # it may have been created while this service's agent was starting something
+    # It may have been created during the start of another resource, which has no processes of its own.
+    is_from_other_start: bool = False
+    has_stopped_child: bool = False  # one of its children has exited during the agent's stop
+    is_newcomer: bool = False  # it was created during the stop, perhaps by a supervisor that restarts the service
 
 
 def service_pids(processes: Sequence[ServiceProcess], own_programs: Collection[str] = ()) -> frozenset[int]:
@@ -49,7 +59,7 @@ def service_pids(processes: Sequence[ServiceProcess], own_programs: Collection[s
     purpose.
 
     `own_programs` are the names of the agent and of the files in the resource's parameters. A process is classified the
-    same way as its parent.
+    same way as its parent, unless that parent is shared with another resource.
     """
     live_by_pid = {process.pid: process for process in processes if not process.has_exited}
     exited_processes = [process for process in processes if process.has_exited]
@@ -65,7 +75,45 @@ def service_pids(processes: Sequence[ServiceProcess], own_programs: Collection[s
     service_root_pids = {
         root.pid for root in (*main_processes, *orphans, *(root for root in roots if root.is_known_service_process))
     }
-    return frozenset(pid for pid in live_by_pid if _root_pid(pid, live_by_pid) in service_root_pids)
+    lineages = {pid: _lineage(pid, live_by_pid) for pid in live_by_pid}
+    foreign_lineages = [lineage for lineage in lineages.values() if _is_foreign(lineage)]
+    shared_pids = {process.pid for lineage in foreign_lineages for process in lineage}
+    foreign_pids = {lineage[0].pid for lineage in foreign_lineages}
+
+    def is_own(lineage: Sequence[ServiceProcess]) -> bool:
+        if lineage[-1].pid not in shared_pids:
+            return lineage[-1].pid in service_root_pids
+        return not any(process.pid in foreign_pids for process in lineage) and any(
+            process.pid not in shared_pids and _is_own_job(process) for process in lineage
+        )
+
+    return frozenset(pid for pid, lineage in lineages.items() if is_own(lineage))
+
+
+def _is_foreign(lineage: Sequence[ServiceProcess]) -> bool:
+    """Return whether the first process of a lineage belongs to another resource.
+
+    The time of its creation is not enough, because a service forks while other resources start.
+    """
+    process = lineage[0]
+    if process.is_foreign_main or len(lineage) == 1:
+        return process.is_foreign_main
+    parent = lineage[1]
+    if parent.program in MULTIPLEXERS:
+        return process.is_from_other_start
+    if (
+        not (process.is_from_other_start and process.has_executed)
+        or process.is_newcomer
+        or lineage[-1].has_own_pid_file
+    ):
+        return False
+    return sum((process.is_group_leader, not process.is_from_own_start, parent.has_stopped_child)) >= 2
+
+
+def _is_own_job(process: ServiceProcess) -> bool:
+    """Return whether a shared helper runs this process for the service that is being stopped."""
+    is_job = process.has_executed and process.is_group_leader
+    return is_job and process.is_from_own_start and not (process.is_from_other_start or process.was_left_running)
 
 
 def _service_mains(
@@ -102,9 +150,10 @@ def _is_interpreter(process: ServiceProcess) -> bool:
     return _INTERPRETER.fullmatch(process.program) is not None
 
 
-def _root_pid(pid: int, live_by_pid: Mapping[int, ServiceProcess]) -> int:
-    for _ in live_by_pid:  # bounded, because a reused PID can make the parents a cycle
-        if live_by_pid[pid].parent_pid not in live_by_pid:
-            break
-        pid = live_by_pid[pid].parent_pid
-    return pid
+def _lineage(pid: int, live_by_pid: Mapping[int, ServiceProcess]) -> list[ServiceProcess]:
+    """Return a process, its parent, and so on up to its highest live ancestor."""
+    lineage = [live_by_pid[pid]]
+    # The length is bounded, because a reused PID can make the parents a cycle.
+    while lineage[-1].parent_pid in live_by_pid and len(lineage) <= len(live_by_pid):
+        lineage.append(live_by_pid[lineage[-1].parent_pid])
+    return lineage

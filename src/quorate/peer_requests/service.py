@@ -25,7 +25,7 @@ import msgspec
 
 from quorate import group
 from quorate.base import directories, frames
-from quorate.host import places
+from quorate.host import places, secret_exchange
 from quorate.host.log import Log
 from quorate.host.secrets import SecretError, SecretStore
 from quorate.host.sockets import listen, listen_for_group
@@ -160,6 +160,8 @@ class PeerRpcService:
         self._has_console = node_settings.console.is_enabled
         self._settings = node_settings
         self._secrets_changed = asyncio.Event()
+        self._secret_senders: set[str] = set()  # The members whose secrets have all arrived since they joined.
+        self._merge_lock = asyncio.Lock()  # Offers are stored in the order of their arrival.
         self._last_view_at = 0.0
         self._answer_server: asyncio.Server | None = None  # For the process that receives answers to alerts.
         self._console_servers: list[asyncio.Server] = []
@@ -167,6 +169,7 @@ class PeerRpcService:
     async def run(self) -> None:
         """Serve requests until cancelled."""
         asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, self._log.reopen)
+        self._record_secret_senders(set())
         path = self._paths.peer_rpc_socket
         path.unlink(missing_ok=True)
         previous_umask = os.umask(0o177)  # The socket is accessible only to root from the moment it exists.
@@ -197,6 +200,8 @@ class PeerRpcService:
                     # The manager or the engine is restarting. Pending requests fail as if the nodes had left.
                     pass
                 self._group = None
+                if self._secret_senders:
+                    self._record_secret_senders(set())
                 self._open_requests.on_view(())
                 async with self._state_changed:
                     self._state_changed.notify_all()
@@ -207,6 +212,7 @@ class PeerRpcService:
         if isinstance(event, group.View):
             self._open_requests.on_view(event.members)
             self._last_view_at = asyncio.get_running_loop().time()
+            self._record_secret_senders(self._secret_senders.intersection(event.together))
             # `event.together` lists the members that come from this node's previous view. If other nodes have joined,
             # all members offer their secrets: any one of them may leave, or may still be waiting for a secret itself.
             if event.members != event.together:
@@ -222,7 +228,7 @@ class PeerRpcService:
                 case peer_requests.AnswerPiece():
                     self._open_requests.on_piece(event.sender, payload)
                 case peer_requests.SecretsOffer() if not event.is_own:
-                    self._spawn(self._accept_secrets(payload))
+                    self._spawn(self._accept_secrets(event.sender, payload))
                 case _:
                     pass
         async with self._state_changed:
@@ -257,13 +263,28 @@ class PeerRpcService:
             for offset in range(0, len(all_secrets), SECRETS_PER_OFFER):
                 for offer in _pack_offers(all_secrets[offset : offset + SECRETS_PER_OFFER]):
                     await self._send(offer)
+            await self._send(peer_requests.SecretsOffer(secrets=(), is_last=True))
 
-    async def _accept_secrets(self, offer: peer_requests.SecretsOffer) -> None:
+    async def _accept_secrets(self, sender: str, offer: peer_requests.SecretsOffer) -> None:
+        async with self._merge_lock:
+            if offer.secrets:
+                await self._merge_secrets(offer.secrets)
+            if offer.is_last and sender in self._open_requests.members:
+                self._record_secret_senders(self._secret_senders | {sender})
+
+    async def _merge_secrets(self, offered_secrets: tuple[Secret, ...]) -> None:
         try:
-            await asyncio.to_thread(self._worker.store.merge, offer.secrets)
+            await asyncio.to_thread(self._worker.store.merge, offered_secrets)
         except SecretError as error:
             self._log.write("error", "secret", {"problem": str(error)})
         self._secrets_changed.set()
+
+    def _record_secret_senders(self, senders: set[str]) -> None:
+        self._secret_senders = senders
+        try:
+            secret_exchange.write_senders(self._paths.run, senders)
+        except OSError as error:
+            self._log.write("error", "secret", {"problem": str(error)})
 
     async def _open_console_sockets(self) -> None:
         """Open the sockets on which the console's users are authenticated. The console authenticates nobody itself."""
@@ -314,7 +335,7 @@ class PeerRpcService:
                 if not await asyncio.to_thread(files.refresh) and self._should_make_keys():
                     keys = await asyncio.to_thread(files.make_keys)
                     with contextlib.suppress(group.GroupError):  # The next view triggers another offer.
-                        await self._send(peer_requests.SecretsOffer(secrets=keys))
+                        await self._send(peer_requests.SecretsOffer(secrets=keys, is_last=False))
                     continue
                 last_error = ""
             except (OSError, ValueError, SecretError, TlsError) as error:
@@ -398,10 +419,10 @@ async def _read_request(reader: asyncio.StreamReader) -> PeerRequest:
 
 def _pack_offers(secrets_: list[Secret]) -> list[peer_requests.SecretsOffer]:
     """Pack secrets into one offer if they fit into one message, and otherwise into one offer each."""
-    combined_offer = peer_requests.SecretsOffer(secrets=tuple(secrets_))
+    combined_offer = peer_requests.SecretsOffer(secrets=tuple(secrets_), is_last=False)
     if len(peer_requests.encode(combined_offer)) <= peer_requests.PIECE_BYTES:
         return [combined_offer]
-    return [peer_requests.SecretsOffer(secrets=(secret,)) for secret in secrets_]
+    return [peer_requests.SecretsOffer(secrets=(secret,), is_last=False) for secret in secrets_]
 
 
 def run(node_settings: settings.Settings, config: Path) -> int:

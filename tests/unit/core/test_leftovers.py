@@ -94,3 +94,24 @@ def test_the_report_of_what_is_left_running_is_bounded_and_harmless() -> None:
 @pytest.mark.parametrize("value", [None, "", "[]", '{"r": 1}', "{"])
 def test_an_unreadable_report_is_ignored(value: str | None) -> None:
     assert left_running.status_messages("n1", value) == []
+
+
+@pytest.mark.parametrize(
+    ("parent", "child", "is_spared"),
+    [
+        (main(1_000, "tmux"), {"is_from_own_start": True}, True),
+        (main(1_000, "helper"), {"has_executed": True, "is_group_leader": True}, True),
+        (main(1_000, "helper", has_stopped_child=True), {"has_executed": True}, True),
+        (main(1_000, "helper"), {"is_foreign_main": True}, True),
+        (main(1_000, "postgres", has_stopped_child=True), {"is_group_leader": True}, False),
+        (main(1_000, "dash"), {"has_executed": True}, False),
+        (main(1_000, "dash"), {"has_executed": True, "is_group_leader": True, "is_from_own_start": True}, False),
+        (main(1_000, "dash", has_stopped_child=True), {"has_executed": True, "is_newcomer": True}, False),
+        (main(1_000, "cron", has_own_pid_file=True), {"has_executed": True, "is_group_leader": True}, False),
+    ],
+)
+def test_a_child_from_another_resources_start_needs_more_evidence(
+    parent: ServiceProcess, child: dict[str, bool], is_spared: bool
+) -> None:
+    processes = [parent, other(1_001, "job", parent_pid=1_000, is_from_other_start=True, **child)]
+    assert service_pids(processes) == (set() if is_spared else {1_000, 1_001})

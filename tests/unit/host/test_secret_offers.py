@@ -8,6 +8,7 @@ from pathlib import Path
 from quorate import group
 from quorate.host import places
 from quorate.host.log import Log
+from quorate.host.secret_exchange import SecretExchange
 from quorate.host.secrets import SecretStore
 from quorate.model.messages import peer_requests
 from quorate.model.secrets import Secret
@@ -62,3 +63,17 @@ def test_a_node_that_joins_while_a_secret_is_being_set_gets_it(tmp_path: Path) -
         return member.offered
 
     assert asyncio.run(run()) == [SECRET]
+
+
+def test_a_member_is_awaited_from_each_join_until_its_last_offer(tmp_path: Path) -> None:
+    async def run() -> None:
+        member, exchange = Member(tmp_path), SecretExchange(tmp_path, lambda: ("n3",))
+        for _ in range(2):
+            await member.service._on_event(N3_JOINS)
+            await member.service._accept_secrets("n3", peer_requests.SecretsOffer(secrets=(SECRET,), is_last=False))
+            assert exchange.is_pending()
+            await member.service._accept_secrets("n3", peer_requests.SecretsOffer(secrets=()))
+            assert not exchange.is_pending()
+        await member.finish()
+
+    asyncio.run(run())

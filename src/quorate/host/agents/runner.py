@@ -32,6 +32,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host import clock
 from quorate.host.optional_parts import OptionalPartGuard
+from quorate.host.secret_exchange import SecretExchange
 from quorate.host.secrets import SecretError, SecretStore, with_secrets
 from quorate.host.services.clearing import CleanupResult, format_processes
 from quorate.host.services.definition import ServiceDefinition
@@ -139,7 +140,7 @@ class AgentRunner:
         self._systemd = SystemdClient(settings)
         self._log = AgentsLog(settings.agents_log)
         self._secrets = SecretStore(settings.secrets) if settings.secrets is not None else None
-        self._secret_values = SecretValues(loop, self._secrets)
+        self._secret_values = SecretValues(loop, self._secrets, SecretExchange(settings.run_directory, settings.peers))
         self._number = 0
 
     def prepare(self) -> list[OrphanedAction]:
@@ -158,6 +159,26 @@ class AgentRunner:
         return self.ledger.kill_orphans()
 
     def perform(self, effect: fx.RunAgent | fx.RunFenceAgent | fx.KillAgent | fx.LoadMetadata) -> None:
+        if isinstance(effect, (fx.RunAgent, fx.RunFenceAgent)) and self._secret_values.needs_exchange(effect):
+            self._secret_values.wait_for_exchange(
+                effect.key, partial(self._perform_now, effect), partial(self._postpone, effect)
+            )
+        else:
+            self._perform_now(effect)
+
+    def _postpone(self, effect: fx.RunAgent | fx.RunFenceAgent) -> None:
+        """Refuse an action whose secrets have not arrived. That is no failure, and the DC requests it again.
+
+        A stop is run all the same, because this node may have promised to stop its services in time.
+        """
+        if isinstance(effect, fx.RunAgent) and effect.operation == "stop":
+            self._run_agent(effect)
+        else:
+            self._deliver(
+                ev.AgentExited(key=effect.key, rc=OCF_ERROR, is_refused=True, localized_reason=say("secrets.awaited"))
+            )
+
+    def _perform_now(self, effect: fx.RunAgent | fx.RunFenceAgent | fx.KillAgent | fx.LoadMetadata) -> None:
         match effect:
             case fx.RunAgent():
                 self._run_agent(effect)
@@ -371,9 +392,9 @@ class AgentRunner:
         """
         service = action.resource if action is not None else ""
         definition = (
-            ServiceDefinition.from_parameters(action.agent, action.parameters)
+            ServiceDefinition.from_parameters(action.agent, action.parameters, action.meta)
             if action is not None
-            else ServiceDefinition.from_parameters("", {})
+            else ServiceDefinition.from_parameters("", {}, {})
         )
         started_at = int(time.time())
         ledger_entry, mark = self.ledger.add_entry(key, f"{command.argv[0]} {operation}")
@@ -404,6 +425,8 @@ class AgentRunner:
                     exit_event = _fail_if_running(
                         exit_event, format_processes(self.services.on_probed_as_stopped(service, definition))
                     )
+                    if exit_event.rc == OCF_NOT_RUNNING:
+                        self._secret_values.forget(service)
                 parameter_values = [
                     value for name, value in command.environment.items() if name.startswith("OCF_RESKEY_")
                 ]

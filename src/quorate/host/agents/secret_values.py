@@ -7,9 +7,10 @@ from collections.abc import Callable, Mapping
 from quorate.core import effects as fx
 from quorate.host import clock
 from quorate.host.secret_arrival import ARRIVAL_POLL_SECONDS, ARRIVAL_WAIT_SECONDS
+from quorate.host.secret_exchange import SecretExchange
 from quorate.host.secrets import SecretError, SecretStore, with_secrets
 from quorate.host.timers import Loop, Timer
-from quorate.model.ids import MILLISECOND
+from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.secrets import MARK
 
 # These act on a service that may be running, so they must not fail because its secret was deleted or damaged.
@@ -19,7 +20,8 @@ _OPERATIONS_ON_RUNNING_SERVICE = frozenset({"monitor", "notify", "demote", "stop
 class SecretValues:
     """Fills in secrets, and holds back the actions whose secrets may still be on their way."""
 
-    def __init__(self, loop: Loop, store: SecretStore | None) -> None:
+    def __init__(self, loop: Loop, store: SecretStore | None, exchange: SecretExchange) -> None:
+        self._exchange = exchange
         self._loop = loop
         self._store = store
         self._last_values: dict[tuple[str, str], str] = {}  # by resource and parameter, until the resource's stop
@@ -67,6 +69,46 @@ class SecretValues:
             resume(max(timeout_ms - waited_ms, timeout_ms // 2))
 
         self._timers[key] = self._loop.call_later(ARRIVAL_POLL_SECONDS, poll)
+
+    def needs_exchange(self, action: fx.RunAgent | fx.RunFenceAgent) -> bool:
+        """Return whether the action must wait until the other members' secrets have arrived.
+
+        A stored value may be outdated. A node that joins begins with probes and with the checks of fence devices, so
+        only these wait for that reason, and no failover waits for a newcomer. A stop waits if it has no value at all.
+        """
+        if MARK not in action.parameters.values():
+            return False
+        if isinstance(action, fx.RunFenceAgent):
+            return action.monitor_tries > 0 and self._exchange.is_pending()
+        if action.operation == "stop":
+            unknown = {
+                name: value
+                for name, value in action.parameters.items()
+                if (action.resource, name) not in self._last_values
+            }
+            return self._exchange.is_pending() and not self._are_stored(action.resource, unknown)
+        return action.operation == "monitor" and not action.interval_ms and self._exchange.is_pending()
+
+    def wait_for_exchange(self, key: str, resume: Callable[[], None], postpone: Callable[[], None]) -> None:
+        """Call `resume` once the exchange is over. After `ARRIVAL_WAIT_SECONDS`, one member's secrets are enough.
+        Without any, call `postpone`.
+        """
+        deadline = clock.now() + ARRIVAL_WAIT_SECONDS * SECOND
+
+        def poll() -> None:
+            del self._timers[key]
+            if clock.now() < deadline and self._exchange.is_pending():
+                self._timers[key] = self._loop.call_later(ARRIVAL_POLL_SECONDS, poll)
+            elif self._exchange.awaits_all_peers():
+                postpone()
+            else:
+                resume()
+
+        self._timers[key] = self._loop.call_later(ARRIVAL_POLL_SECONDS, poll)
+
+    def forget(self, resource: str) -> None:
+        """Forget the values of a resource that does not run here."""
+        self._last_values = {key: value for key, value in self._last_values.items() if key[0] != resource}
 
     def _are_stored(self, resource: str, parameters: Mapping[str, str]) -> bool:
         try:

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import os
 import sys
+from collections.abc import Callable, Collection
 from pathlib import Path
 
 import msgspec
@@ -57,6 +58,7 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
     working_directory: Path = Path("/")
     variables: dict[str, str] = msgspec.field(default_factory=dict)  # Added to every agent's environment.
     secrets: Path | None = None  # The directory of the values that appear as lrm:// in the CIB.
+    peers: Callable[[], Collection[str]] = tuple  # Returns the other members, which send their secrets to this node.
     bundle_key_provider: KeyProvider | None = None  # Returns the key for the connection to a bundle's container.
     system_bus: str | None = None  # The D-Bus address for systemd, or None for the default.
     systemd_directory: Path = Path("/run/systemd/system")

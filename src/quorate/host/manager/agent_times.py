@@ -17,10 +17,12 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host import clock
 from quorate.host.timers import Loop
+from quorate.model.cib import Cib
 from quorate.model.state import durations
 
 # time until the first write, between writes, and allowed for the write on exit
 FIRST_WRITE_DELAY_S, WRITE_INTERVAL_S, FINAL_WRITE_TIMEOUT_S = 300.0, 3600.0, 1.0
+UNPRUNED_ENTRIES_MAX = 256  # how many entries may be added before those of deleted resources are dropped
 SUCCESS_CODES = (0, 8)  # agent exit codes that mean success; 8 is a monitor's "running promoted"
 
 
@@ -34,10 +36,18 @@ class AgentDurationRecorder:
     """Measures how long agent actions take, and stores the durations in a file.
 
     `wrap` places it in front of the agent runner. The runner passes its events to `on_event`, which forwards them to
-    `post`.
+    `post`. `current_cib` shows which resources still exist.
     """
 
-    def __init__(self, loop: Loop, state_dir: Path, post: Callable[[ev.Event], None]) -> None:
+    def __init__(
+        self,
+        loop: Loop,
+        state_dir: Path,
+        post: Callable[[ev.Event], None],
+        current_cib: Callable[[], Cib | None] = lambda: None,
+    ) -> None:
+        self._current_cib = current_cib
+        self._pruned_size = 0
         self._file = state_dir / durations.FILE_NAME
         self._loop, self._post = loop, post
         self._runner: AgentRunnerProtocol | None = None
@@ -74,6 +84,14 @@ class AgentDurationRecorder:
         else:
             return
         self._has_unsaved_changes = True
+        if len(self._durations) > self._pruned_size + UNPRUNED_ENTRIES_MAX and (cib := self._current_cib()) is not None:
+            self._forget_deleted_resources(cib)
+
+    def _forget_deleted_resources(self, cib: Cib) -> None:
+        # The parts of a bundle appear only in the history.
+        names = {element.get("id", "").partition(":")[0] for element in cib.root.iter("primitive", "lrm_resource")}
+        self._durations = {key: stats for key, stats in self._durations.items() if key.partition(" ")[0] in names}
+        self._pruned_size = len(self._durations)
 
     def close(self) -> None:
         if self._runner is not None:

@@ -42,6 +42,7 @@ from quorate._version import FULL_VERSION
 from quorate.core import effects, events
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.manager.settings.meeting import EngineChangeBarrier
+from quorate.core.quorum.conditions import Presence
 from quorate.host import clock, last_exit, places, realtime
 from quorate.host.alerts.service import AlertService
 from quorate.host.arbiters.arbiter_client import ArbiterClient, node_context
@@ -672,6 +673,7 @@ def _agent_runner_factory(
     checks: list[LocalCheck],
     guards: OptionalPartGuards,
     addresses: AddressDriver | None,
+    manager: Manager | None = None,
 ) -> AgentExecutorFactory:
     """Return a factory for the agent runner.
 
@@ -682,18 +684,23 @@ def _agent_runner_factory(
     from quorate.host.keys import remote_key_of
     from quorate.model.files import remote_key
 
+    def list_peers() -> list[str]:
+        presences = manager.state.presences if manager is not None else {}
+        return [name for name in presences if presences[name] is Presence.ONLINE and name != local_settings.node]
+
     variables = {"QUORATE_CONFIG": local_settings.source, "QUORATE_RUN": str(paths.run)}
     agent_settings = AgentSettings(
         run_directory=paths.run,
         variables=variables,
         secrets=paths.secrets_dir,
+        peers=list_peers,
         bundle_key_provider=lambda container, node: remote_key.render(remote_key_of(local_settings, node)),
     )
 
     def make_runner(
         loop: asyncio.AbstractEventLoop, post: Callable[[events.Event], None], check_start: StartCheck
     ) -> AgentExecutor:
-        agent_times = AgentDurationRecorder(loop, paths.state_dir, post)
+        agent_times = AgentDurationRecorder(loop, paths.state_dir, post, lambda: manager.state.cib if manager else None)
         runner = AgentRunner(loop, agent_times.on_event, agent_settings, guards["events"], check_start)
         for orphan in runner.prepare():
             severity = "error" if orphan.outcome == "survives" else "notice"
@@ -737,7 +744,15 @@ async def serve(state_machine: StateMachine, local_settings: settings.Settings, 
         local_settings,
         paths,
         log,
-        _agent_runner_factory(local_settings, paths, log, checks, guards, addresses),
+        _agent_runner_factory(
+            local_settings,
+            paths,
+            log,
+            checks,
+            guards,
+            addresses,
+            state_machine if isinstance(state_machine, Manager) else None,
+        ),
         storage,
         checks,
         guards,

@@ -39,6 +39,7 @@ PENDING_REQUESTS_MAX = 256  # unanswered requests per remote node
 # The limit on the length of a remote caller's user and group names. All members store who made a change.
 CALLER_CHARACTERS_MAX = 64 * 1024
 _KEEPALIVE = remote.encode(remote.Poke())  # `Poke` is the message that only shows that the sender is alive
+SECRET_RENEWAL_SECONDS = 1.0  # how often the secrets of remote monitors are checked for changes
 _RC_NO_PERMISSION, _RC_BUSY = 4, 11
 PostCallback = Callable[[events.Outer], None]
 
@@ -66,6 +67,9 @@ class Calls:
         self._unfinished_tasks: set[asyncio.Task[None]] = set()
         # by local client number: connection, remote node, the client's number there
         self._clients: dict[int, tuple[RemoteLink, str, int]] = {}
+        # by connection and resource: a recurring monitor with secrets, and the values that were last sent for it
+        self._monitors_with_secrets: dict[tuple[RemoteLink, str], tuple[ActionRequest, dict[str, str | None]]] = {}
+        self._renewal_timer: asyncio.TimerHandle | None = None
         self._next_client_number = remote.FIRST_CLIENT
 
     def perform(self, effect: effects.CallRemote | effects.ToRemote | effects.HangUp) -> None:
@@ -162,7 +166,32 @@ class Calls:
     def _send(self, link: RemoteLink, message: remote.ToRemote) -> None:
         if isinstance(message, remote.Committed) and isinstance(message.entry, ActionRequest):
             self._send_secrets(link, message.entry, asyncio.get_running_loop().time() + ARRIVAL_WAIT_SECONDS)
+            self._track_monitor(link, message.entry)
         link.send(remote.encode(message))
+
+    def _track_monitor(self, link: RemoteLink, request: ActionRequest) -> None:
+        """Remember the monitors that need secrets, because the remote node repeats them without another request."""
+        if request.operation == "stop":
+            self._monitors_with_secrets.pop((link, request.resource), None)
+        elif request.interval_ms and MARK in request.parameters.values():
+            self._monitors_with_secrets[link, request.resource] = request, {}
+            if self._renewal_timer is None:
+                self._renew_secrets()
+
+    def _renew_secrets(self) -> None:
+        """Send the secrets that have changed since they were sent for a monitor."""
+        for (link, resource), (request, sent_values) in list(self._monitors_with_secrets.items()):
+            if link not in self._links.values():
+                del self._monitors_with_secrets[link, resource]
+            elif secrets := tuple(
+                secret for secret in self._secrets_for(request) if sent_values.get(secret.parameter) != secret.value
+            ):
+                sent_values.update({secret.parameter: secret.value for secret in secrets})
+                link.send(remote.encode(remote.Secrets(secrets=secrets)))
+        loop = asyncio.get_running_loop()
+        self._renewal_timer = (
+            loop.call_later(SECRET_RENEWAL_SECONDS, self._renew_secrets) if self._monitors_with_secrets else None
+        )
 
     def _send_secrets(self, link: RemoteLink, request: ActionRequest, deadline: float, sent_count: int = 0) -> None:
         """Send the action's secrets. Those that reach this node by the deadline follow, and the remote node waits."""

@@ -12,14 +12,23 @@ from pathlib import PurePath
 
 import msgspec
 
+from quorate.model.values import is_true
+
 
 class ServiceDefinition(msgspec.Struct, frozen=True, kw_only=True):
     """The agent and the parameters of a resource, reduced to what identifies its processes."""
 
+    agent: str
     programs: frozenset[str]  # the names of the agent and of the files in its parameters
     checksum: int  # of the agent and the parameters
+    kills_leftovers: bool  # the meta attribute `kill-leftovers`
 
     @classmethod
-    def from_parameters(cls, agent: str, parameters: Mapping[str, str]) -> ServiceDefinition:
+    def from_parameters(cls, agent: str, parameters: Mapping[str, str], meta: Mapping[str, str]) -> ServiceDefinition:
         programs = frozenset(PurePath(value).name for value in parameters.values() if value.startswith("/")) | {agent}
-        return cls(programs=programs, checksum=zlib.crc32(repr((agent, sorted(parameters.items()))).encode()))
+        return cls(
+            agent=agent,
+            kills_leftovers=is_true(meta.get("kill_leftovers"), True),
+            programs=programs,
+            checksum=zlib.crc32(repr((agent, sorted(parameters.items()))).encode()),
+        )

@@ -17,8 +17,9 @@ from quorate.host.timers import Loop
 
 from .groups import Groups
 from .left_running import LeftRunningProcesses
-from .processes import Process, read_process, read_stat
+from .processes import Process, ProcessKey, read_process, read_stat
 from .records import RECORD_FORMAT, KeeperRecord, KeeperRecords
+from .start_periods import StartPeriods
 from .survey import (
     Survey,
     find_pid_files,
@@ -29,6 +30,8 @@ from .survey import (
     serves_fuse,
     survey,
 )
+
+HELPER_DELAY_S = 1.0  # how long a helper may take to start a program for an agent that does not wait for it
 
 
 class KnownProcesses:
@@ -50,6 +53,9 @@ class KnownProcesses:
         self._pid_files: dict[str, dict[str, Process]] = {}
         # the cgroups of main processes that were started manually
         self._adopted_cgroups: dict[str, set[str]] = {}
+        # by service, the PID of each process's parent when the stop began
+        self._parents_before_stop: dict[str, dict[int, int]] = {}
+        self.start_periods = StartPeriods()
         self.left_running = LeftRunningProcesses(loop, left_running_file, cgroups, self._main_processes.__contains__)
 
     def load(self) -> None:
@@ -60,6 +66,7 @@ class KnownProcesses:
                 record.sessions,
                 record.definition_checksum,
             )
+            self.start_periods.inherit(service)
             if record.format < RECORD_FORMAT:
                 self.set_main_processes(
                     service, record.main_processes
@@ -105,6 +112,7 @@ class KnownProcesses:
             or tuple(dict.fromkeys(root_of(pid, live_processes) for pid in live_processes)),
         )
         self._root_by_process[service] = _roots_of(live_processes) | self._orphans(service)
+        self._parents_before_stop[service] = {pid: entry.stat.parent_pid for pid, entry in live_processes.items()}
         self._programs_exited_before_stop[service] = {
             process.program for process in self.main_processes(service) if process.program and not process.is_alive()
         }
@@ -168,10 +176,12 @@ class KnownProcesses:
             self._definition_checksums,
             self._root_by_process,
             self._programs_exited_before_stop,
+            self._parents_before_stop,
             self._pid_files,
             self._adopted_cgroups,
         ):
             table.pop(service, None)
+        self.start_periods.forget(service)
         self._records.remove(service)
 
     def survey(self, service: str, extra_processes: Collection[Process] = ()) -> Survey:
@@ -227,6 +237,11 @@ class KnownProcesses:
             for main in self.main_processes(service)
             if not main.is_alive() and main.key not in left_running_keys
         ]
+        other_mains = {other: self._exclusive_main_keys(other) for other in self.services() if other != service}
+        foreign_keys = {key for keys in other_mains.values() for key in keys}
+        services_without_processes = [other for other, keys in other_mains.items() if not keys]
+        former_parents = self._parents_before_stop.get(service, {})
+        parents_of_stopped = {parent for pid, parent in former_parents.items() if pid not in live_processes}
         return exited_mains + [
             ServiceProcess(
                 pid=pid,
@@ -240,9 +255,28 @@ class KnownProcesses:
                 has_own_pid_file=pid in pids_with_own_pid_file,
                 has_crashed_child=entry.process.key in supervisor_keys,
                 serves_fuse=entry.stat.parent_pid not in live_processes and serves_fuse(pid),
+                is_foreign_main=entry.process.key in foreign_keys,
+                has_executed=entry.stat.has_executed,
+                is_group_leader=entry.stat.is_group_leader,
+                is_from_own_start=self.start_periods.may_have_created(service, entry.process),
+                is_from_other_start=self._is_from_start_of(services_without_processes, service, entry.process),
+                has_stopped_child=pid in parents_of_stopped,
+                is_newcomer=bool(former_parents) and pid not in former_parents,
             )
             for pid, entry in live_processes.items()
         ]
+
+    def _is_from_start_of(self, others: Collection[str], service: str, process: Process) -> bool:
+        """Return whether one of `others` may have had the process created. A late one counts only if `service` has no
+        better claim.
+        """
+        delay_s = 0.0 if self.start_periods.may_have_created(service, process) else HELPER_DELAY_S
+        return any(self.start_periods.may_have_created(other, process, delay_s) for other in others)
+
+    def _exclusive_main_keys(self, service: str) -> set[ProcessKey]:
+        """Return the live main processes of a service, without the helpers that an earlier stop has left running."""
+        helper_keys = {process.key for process in self.left_running.processes_of(service)}
+        return {process.key for process in self.live_main_processes(service)} - helper_keys
 
     def _orphans(self, service: str) -> dict[Process, Process]:
         """Map each process whose main process has exited to that main process."""

@@ -99,6 +99,7 @@ class ServiceTracker:
     def on_action_started(self, service: str, definition: ServiceDefinition) -> str:
         """Prepare for one of SPAWNING_ACTIONS. Return the cgroup that its agent enters, or "" if there is none."""
         self._known_processes.on_action_started(service, definition.checksum)
+        self._known_processes.start_periods.begin(service, definition.agent)
         return str(self.groups.create(service) or "")
 
     def before_keeper_kill(self, service: str, keeper_pid: int) -> None:
@@ -120,6 +121,7 @@ class ServiceTracker:
         They come from the keeper's record or, if that names none, from a survey. `killed_pgid` is the action's process
         group if the action was killed. Return the errno if the agent could not be executed, and otherwise 0.
         """
+        self._known_processes.start_periods.end(service)
         record = self._records.read(service) or KeeperRecord()
         is_start, spawned_processes = operation == "start", self._killed_action_processes.pop(service, ())
         new_mains = record.main_processes or topmost_processes(
@@ -191,6 +193,10 @@ class ServiceTracker:
             self.left_running.record(service, result.left_running)
             on_done(result)
 
+        if not definition.kills_leftovers:
+            live_processes = self._known_processes.survey(service).values()
+            on_cleared(CleanupResult(left_running=tuple(entry.process for entry in live_processes)))
+            return
         ProcessCleanup(
             self._loop.call_later,
             partial(self._known_processes.survey, service),
@@ -210,7 +216,11 @@ class ServiceTracker:
         left running.
         """
         live_processes = self._known_processes.survey(service)
-        if live_processes and self._known_processes.matches_definition(service, definition.checksum):
+        if (
+            live_processes
+            and definition.kills_leftovers
+            and self._known_processes.matches_definition(service, definition.checksum)
+        ):
             if own_pids := service_pids(self._describe(service, definition, live_processes), definition.programs):
                 return tuple(live_processes[pid].process for pid in sorted(own_pids))
         if live_processes or service in self._known_processes.services():

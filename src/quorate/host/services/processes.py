@@ -18,6 +18,7 @@ import msgspec
 _DELETED = " (deleted)"  # the suffix on the path of a program that an upgrade has replaced
 _EXITED_STATES = (b"Z", b"X")
 _CHAIN_MAX = 8  # the most processes that `only_child_chain` returns
+_PF_FORKNOEXEC = 0x40  # the flag of a process that has forked and not executed a program (linux/sched.h)
 _THREADS_MAX = 100
 _CHILDREN_MAX = 2000
 
@@ -144,6 +145,8 @@ class ProcessStat(msgspec.Struct, frozen=True, kw_only=True):
     has_exited: bool  # including all its threads
     wait_status: int
     ignores_sigterm: bool
+    is_group_leader: bool = False
+    has_executed: bool = False
 
 
 def read_stat(pid: int) -> ProcessStat | None:
@@ -164,6 +167,8 @@ def read_stat(pid: int) -> ProcessStat | None:
         has_exited=fields[0] in _EXITED_STATES and int(fields[17]) <= 1,
         wait_status=int(fields[49]),
         ignores_sigterm=bool(ignored_signals >> (signal.SIGTERM - 1) & 1),
+        is_group_leader=int(fields[2]) == pid,
+        has_executed=not int(fields[6]) & _PF_FORKNOEXEC,
     )
 
 

@@ -264,6 +264,7 @@ class SecretsOffer(msgspec.Struct, frozen=True, kw_only=True, tag="offer"):
     """
 
     secrets: tuple[Secret, ...]
+    is_last: bool = True  # The sender has now offered all that it has. Earlier releases do not say so.
 
 
 GroupPayload = Union[PeerTaskMessage, AnswerPiece, SecretsOffer]

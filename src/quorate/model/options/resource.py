@@ -87,6 +87,14 @@ PRIMITIVE_OPTIONS: tuple[Option, ...] = (
         "start of the resource.",
     ),
     Option(
+        name="kill-leftovers",
+        kind=_BOOLEAN,
+        default="true",
+        summary="Whether the resource's processes are killed if they survive its agent's successful stop",
+        description="If false, they are only reported, and the agent's word counts, as in Pacemaker. A node that "
+        "stops its resources without the DC uses the value from the resource's start.",
+    ),
+    Option(
         name="on-slow",
         kind=_SELECT,
         default="fail",

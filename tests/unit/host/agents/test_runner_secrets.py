@@ -12,7 +12,8 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.host.agents import AgentRunner
+from quorate.host import secret_exchange
+from quorate.host.agents import AgentRunner, secret_values
 from quorate.host.secrets import SecretStore
 from quorate.model.secrets import Secret
 from tests.messages import has_message
@@ -134,3 +135,48 @@ def test_a_service_keeps_the_value_that_its_node_has_lost(secretive: AgentRig, o
 def test_a_stop_gets_the_secrets_that_are_there(secretive: AgentRig) -> None:
     secretive.ocf('test "$OCF_RESKEY_password" = hush')
     assert secretive.exited(agent("stop", parameters={"password": "lrm://", **LATE})).rc == 0
+
+
+PROBE = agent("monitor", parameters=LATE)
+DEVICE_CHECK = fx.RunFenceAgent(
+    key="k", agent="fence_x", action="monitor", timeout_ms=60_000, parameters=LATE, device="r", monitor_tries=1
+)
+
+
+@pytest.fixture
+def joining(secretive: AgentRig) -> AgentRig:
+    """Return a node that has not received the secrets of n2 yet."""
+    secretive.settings = msgspec.structs.replace(secretive.settings, peers=lambda: ("n2",))
+    secretive.ocf('test "$OCF_RESKEY_late" = here')
+    secretive.fence("grep -q late=here")
+    return secretive
+
+
+@pytest.mark.parametrize(
+    ("action", "old_value"), [(PROBE, "old"), (DEVICE_CHECK, "old"), (agent("stop", parameters=LATE), None)]
+)
+def test_a_joining_node_waits_for_the_current_value(
+    joining: AgentRig, action: fx.Effect, old_value: str | None
+) -> None:
+    def receive(_: AgentRunner) -> None:
+        store_late_secret(joining, version=2_000)
+        secret_exchange.write_senders(joining.settings.run_directory, ["n2"])
+
+    store_late_secret(joining, old_value)
+    assert joining.exited(action, after=receive).rc == 0
+
+
+@pytest.mark.parametrize("action", [PROBE, DEVICE_CHECK])
+def test_a_slow_exchange_postpones_an_action_but_not_forever(
+    joining: AgentRig, action: fx.Effect, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(secret_values, "ARRIVAL_WAIT_SECONDS", 0)
+    assert joining.exited(action).is_refused
+    monkeypatch.setattr(secret_exchange, "POSTPONEMENT_NS_MAX", 0)
+    store_late_secret(joining)
+    assert joining.exited(action).rc == 0
+
+
+def test_a_failover_does_not_wait_for_the_secrets_of_a_newcomer(joining: AgentRig) -> None:
+    store_late_secret(joining)
+    assert joining.exited(agent("start", parameters=LATE)).rc == 0

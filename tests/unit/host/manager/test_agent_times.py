@@ -6,10 +6,13 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+import msgspec
+
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.manager.agent_times import AgentDurationRecorder
 from quorate.model.state.durations import FILE_NAME, action_key, parse_durations
+from tests import build
 
 
 class Turns:
@@ -76,3 +79,12 @@ def test_only_durations_that_matter_for_timeouts_are_recorded(tmp_path: Path) ->
     again.on_event(ev.AgentExited(key="f", rc=0, execution_ms=800))
     again.close()
     assert parse_durations((tmp_path / FILE_NAME).read_bytes())[action_key("db", "start")].runs == 2
+
+
+def test_the_durations_of_deleted_resources_are_forgotten(tmp_path: Path) -> None:
+    cib = build.cib(build.primitive("db"))
+    recorder = AgentDurationRecorder(Turns(), tmp_path, lambda event: None, lambda: cib).wrap(Runner())
+    for resource in ("db:1", *(f"r{number}" for number in range(1_000))):
+        recorder.perform(msgspec.structs.replace(run("k", "start"), resource=resource))
+        recorder.on_event(ev.AgentExited(key="k", rc=0))
+    assert action_key("db", "start") in recorder._durations and len(recorder._durations) < 300

@@ -10,6 +10,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+import msgspec
 import pytest
 from click.testing import CliRunner
 
@@ -284,6 +285,11 @@ def test_secrets_are_sent_for_the_action_that_needs_them(tmp_path: Path, is_late
         (outcome,) = await world.until(lambda: world.messages(remote.ActionOutcome))
         assert "hush" not in repr(outcome)
         assert SecretStore(tmp_path / "run/secrets").get("x", "password") == "hush"
+        # A recurring monitor is requested only once, and must get a changed value all the same.
+        monitor = msgspec.structs.replace(request, key="2:1:0:u", operation="monitor", interval_ms=60_000)
+        world.say(remote.Committed(entry=monitor))
+        SecretStore(tmp_path / "secrets").merge([Secret(resource="x", parameter="password", value="new", changed_at=2)])
+        await world.until(lambda: SecretStore(tmp_path / "run/secrets").get("x", "password") == "new")
 
     played(tmp_path, case)
 

@@ -6,7 +6,7 @@ attributes it carries. As in Pacemaker, a synapse is an action together with the
 
 from __future__ import annotations
 
-from functools import cache
+from functools import cache, lru_cache
 
 import msgspec
 
@@ -403,6 +403,8 @@ class _GraphBuilder:
                 meta["remote_node"] = guest
             if bundles.NODE in rsc.meta:
                 meta[bundles.NODE] = rsc.meta[bundles.NODE]
+            if "kill-leftovers" in rsc.meta:
+                meta["kill_leftovers"] = rsc.meta["kill-leftovers"]
             ancestor: Resource | None = rsc
             while ancestor is not None:
                 if ancestor.container is not None and not (ancestor.is_bundled and not ancestor.is_remote_connection):
@@ -428,15 +430,10 @@ def _meta_attributes(*meta: tuple[str, str]) -> dict[str, str]:
     return {_meta_name(name): value for name, value in sorted(meta)}
 
 
-_META_NAMES: dict[str, str] = {}
-
-
+@lru_cache(maxsize=1024)
 def _meta_name(name: str) -> str:
     """Return the `CRM_meta_` attribute name for a meta-attribute."""
-    prefixed = _META_NAMES.get(name)
-    if prefixed is None:
-        prefixed = _META_NAMES[name] = "CRM_meta_" + name.replace("-", "_")
-    return prefixed
+    return "CRM_meta_" + name.replace("-", "_")
 
 
 def resources_in_graph_order(bundle: Resource) -> list[Resource]:

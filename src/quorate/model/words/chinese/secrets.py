@@ -7,6 +7,7 @@ from collections.abc import Mapping
 SENTENCES: Mapping[str, str] = {
     "missing": "此节点上没有 {resource} 的机密参数 {parameter}（缺少 {file}）",
     "set-or-bring": "请用 `cibsecret set` 设置，或在有该值的节点上用 `cibsecret sync` 传送到这里",
+    "awaited": "其他节点的机密参数尚未到达此节点",
     "unread": "无法读取 {resource} 的机密参数 {parameter}：{error}",
     "altered": "此节点上 {resource} 的机密参数 {parameter} 不是所设置的值（摘要不同）",
     "set-again": "请重新设置，或在有该值的节点上运行 `cibsecret sync`",

@@ -11,6 +11,7 @@ SENTENCES: Mapping[str, str] = {
     "missing": "no secret {parameter} of {resource} on this node ({file} is missing)",
     # the remedy for "missing"
     "set-or-bring": "set it with `cibsecret set`, or bring it here with `cibsecret sync` on a node that has it",
+    "awaited": "the secrets of the other nodes have not arrived on this node yet",
     "unread": "the secret {parameter} of {resource} cannot be read: {error}",
     "altered": "the secret {parameter} of {resource} on this node is not what was set (its digest differs)",
     "set-again": "set it again, or run `cibsecret sync` on a node that has it",
