@@ -60,6 +60,7 @@ help-all:
 	@echo "make bench-locks      how many renewals a second the lock service makes durable"
 	@echo "make bench-size       300 primitives with a CIB of 5 MB on three simulated nodes: listing, start, loss of a node"
 	@echo "make bench-size-live  the same on three live nodes, with their memory; needs root (PRIMITIVES=1000)"
+	@echo "make bench-uptime     the memory of two live managers during COMMANDS=50000 mixed commands (root)"
 	@echo "make bench-growth     large changes and long scripts, each at two sizes"
 	@echo "make bench-services   killed services of eight stock agents and a systemd unit, beside Pacemaker (WITH=\"--only nginx --alone\")"
 	@echo "make bench-keepalived the outages of a pair without a fence device, beside keepalived's (REPEAT=5 ONLY=power,link)"
@@ -340,6 +341,10 @@ bench-size: .venv/.ready
 
 bench-size-live: .venv/.ready packages
 	@$(PYTHON) -m bench.size_live $(if $(PRIMITIVES),--primitives $(PRIMITIVES))
+
+.PHONY: bench-uptime
+bench-uptime: .venv/.ready
+	@$(PYTHON) -m bench.uptime $(if $(COMMANDS),--commands $(COMMANDS))
 
 bench-growth: .venv/.ready
 	@$(PYTHON) -m bench.growth $(if $(REPEAT),--repeat $(REPEAT))

@@ -26,6 +26,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 import msgspec
 
 from quorate.core.executor.activity import DEACTIVATING_OPERATIONS
+from quorate.model.bounded import put_bounded
 from quorate.model.entries import ActionRequest, ActionResult, HistoryCleared
 from quorate.model.graph import Action, ActionKind
 from quorate.model.ids import SECOND
@@ -39,6 +40,7 @@ FIRST_PAUSE_NS = SECOND  # each further attempt doubles the pause
 PAUSE_NS_MAX = 60 * SECOND
 QUIET_NS = 10 * SECOND  # the count restarts if an action is not requested for this long after its pause
 RECORDS_MAX = 10_000
+PRUNING_STEP = 256  # at each multiple of this many records, those of resources that have come to rest are dropped
 
 BackoffKey = tuple[str, str, str, int]  # node, resource, operation, interval in ms
 ALL_NODES = ""  # the node in a key that counts across all nodes
@@ -140,12 +142,22 @@ class ActionBackoff:
         if attempts is None or now > max(attempts.last_at, attempts.paused_until) + QUIET_NS:
             if len(self._attempts) >= RECORDS_MAX:
                 self._attempts.clear()
+            elif attempts is None and len(self._attempts) % PRUNING_STEP == 0:
+                self._forget_quiet_resources(now)
             attempts = self._attempts[key] = AttemptRecord(first_at=now)
         attempts.count += 1
         attempts.last_at = now
         attempts.skips_pause = False
         if attempts.count >= _undelayed_attempts(key):
             attempts.paused_until = now + _pause_ns(attempts.count - _undelayed_attempts(key))
+
+    def _forget_quiet_resources(self, now: int) -> None:
+        busy_resources = {
+            key[1]
+            for key, attempts in self._attempts.items()
+            if now <= max(attempts.last_at, attempts.paused_until) + QUIET_NS
+        }
+        self._attempts = {key: attempts for key, attempts in self._attempts.items() if key[1] in busy_resources}
 
     def delay_messages(self, now: int) -> list[Sentence]:
         """Return a localized message for each delayed action, for the cluster status."""
@@ -178,7 +190,8 @@ class ActionBackoff:
         self._attempts.pop(key, None)
         if (cluster_record := self._attempts.get((ALL_NODES, *key[1:]))) is not None:
             cluster_record.count, cluster_record.paused_until = cluster_record.count - 1, 0
-        attempts = self._refused_attempts.setdefault(key, AttemptRecord())
+        attempts = self._refused_attempts.get(key) or AttemptRecord()
+        put_bounded(self._refused_attempts, key, attempts, RECORDS_MAX)
         attempts.count += 1
         attempts.paused_until = now + _pause_ns(attempts.count - 1)
         attempts.skips_pause = False

@@ -32,6 +32,7 @@ from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.refuted import distrusted_devices_for, stops_node_immediately
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
+from quorate.model.bounded import put_bounded
 from quorate.model.cib import options_at
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.fencing.devices import (
@@ -82,6 +83,8 @@ LIST_VALID_NS = 60 * SECOND  # How long a device's host list is cached, as in Pa
 LEAVE_VIEW_TOKENS, LEAVE_VIEW_NS = 5, 5 * SECOND
 # While a retry waits for its turn, the device is asked at this interval whether the target is off.
 STATUS_POLL_NS = 10 * SECOND
+
+CACHED_DEVICES_MAX = 1024  # the devices whose answer to `list` is remembered
 
 
 class FenceJob(msgspec.Struct):
@@ -620,7 +623,7 @@ class FenceExecution:
                 reason=agent_failure_message(event),
                 instead="status",
             )
-            self._without_host_list[device.id] = device
+            put_bounded(self._without_host_list, device.id, device, CACHED_DEVICES_MAX)
             return None
         return False
 
@@ -651,7 +654,7 @@ class FenceExecution:
         job.check_tries = job.step_began_at = 0
         can_fence = succeeded
         if succeeded and check_action == "list":
-            self._host_lists[device.id] = (now, parse_hosts(event.output), device)
+            put_bounded(self._host_lists, device.id, (now, parse_hosts(event.output), device), CACHED_DEVICES_MAX)
             can_fence = device.node_alias(target).lower() in self._host_lists[device.id][1]
         elif check_action == "list" and not job.is_result_submitted:
             is_listed = self._on_list_failed(job, device, event)

@@ -25,6 +25,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.model import entries
+from quorate.model.bounded import put_bounded
 from quorate.model.cib import Cib
 from quorate.model.cib.holdings import connection_host, numeric_attribute
 from quorate.model.cib.remotes import is_connection, remote_nodes
@@ -42,6 +43,8 @@ DC_POLL_NS, NON_DC_POLL_NS = (
 )  # Poll intervals. Other nodes poll too, because the DC may have no route to the remote node.
 BACKOFF_NS_MIN, BACKOFF_NS_MAX = 20 * SECOND, 3600 * SECOND  # Bounds of the backoff after a node has answered.
 _FIRST_CALL = 1 << 40  # Call numbers start here, above those of this node's real connections.
+
+BACKOFFS_MAX = 1024  # The backoff of a remote node that was removed ends only by this limit.
 
 
 class OfflineRemote(msgspec.Struct, frozen=True, kw_only=True):
@@ -122,8 +125,8 @@ class OfflineRemotePoller(ManagerPart):
         if self._hosts.is_hosting(name):  # A real connection was started in the meantime and now owns the socket.
             return []
         backoff_ns = self._backoff_ns.get(name, BACKOFF_NS_MIN)
-        self._backoff_ns[name] = min(2 * backoff_ns, BACKOFF_NS_MAX)
-        self._next_call_at[name] = now + backoff_ns
+        put_bounded(self._backoff_ns, name, min(2 * backoff_ns, BACKOFF_NS_MAX), BACKOFFS_MAX)
+        put_bounded(self._next_call_at, name, now + backoff_ns, BACKOFFS_MAX)
         effects: list[fx.Effect] = [
             # The remote node would warn about a caller that sends nothing.
             fx.ToRemote(node=name, message=remote.Poke()),

@@ -18,6 +18,7 @@ from quorate.core.addresses.address import LIFETIME_S
 from quorate.core.addresses.interface import Observation
 from quorate.host import clock
 from quorate.model.addresses.parameters import NAME_BYTES_MAX, AddressParameterError, AddressParameters
+from quorate.model.bounded import put_bounded
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.network import format_mac
 from quorate.model.sentences import say
@@ -30,6 +31,8 @@ from .rtnetlink import AddressEntry, Interface
 
 _INTERFACES_FRESH_NS = 5 * SECOND  # in case the kernel's notice of a change gets lost
 _ENTRIES_FRESH_NS = 100 * MILLISECOND  # an older entry may have expired, and a renewal would bring it back
+
+_REMEMBERED_NICS_MAX = 4096
 
 
 class AddressError(LocalizedError):
@@ -185,7 +188,8 @@ class LocalAddresses:
             entry = self._network_entry(parameters.ip, "")
         if entry is None:
             return last_nic
-        nic = self._last_nics[parameters.ip] = self._interfaces[entry.index].name
+        nic = self._interfaces[entry.index].name
+        put_bounded(self._last_nics, parameters.ip, nic, _REMEMBERED_NICS_MAX)
         return nic
 
     def _new_entry(self, parameters: AddressParameters) -> AddressEntry:

@@ -37,6 +37,7 @@ from quorate.host.timers import Loop, Timer
 from quorate.model import alerts, python
 from quorate.model.agents.programs import is_unsafe_variable
 from quorate.model.alerts import answers
+from quorate.model.bounded import put_bounded
 from quorate.model.files import is_plain_file_name
 from quorate.model.sentences import say
 from quorate.model.values import parse_digits
@@ -52,6 +53,7 @@ from .journal import with_wall_time
 
 
 DEFAULT_USERS = ("hacluster", "nobody")
+_REPORTED_ATTRIBUTES_MAX = 1024
 
 _Account = pwd.struct_passwd | None  # None: keep the privileges of this process
 
@@ -172,9 +174,9 @@ class AlertRunner:
         self._settings = settings
         self._links = links
         self._report = report
-        self._refused_attributes: set[tuple[str, str]] = (
-            set()
-        )  # the (alert, attribute) pairs already logged as refused; bounded by the configuration
+        self._refused_attributes: dict[
+            tuple[str, str], None
+        ] = {}  # the (alert, attribute) pairs already logged as refused; bounded by the configuration
         self._ledger = ActionLedger(settings.run_directory / "ledger")
         self._running_processes: dict[str, RunningProcess] = {}
         self._accounts = _AccountCache(loop, settings.user)
@@ -252,7 +254,7 @@ class AlertRunner:
         for name, value in effect.recipient.parameters.items():
             if is_unsafe_variable(name):
                 if (effect.alert, name) not in self._refused_attributes:
-                    self._refused_attributes.add((effect.alert, name))
+                    put_bounded(self._refused_attributes, (effect.alert, name), None, _REPORTED_ATTRIBUTES_MAX)
                     self._report("warning", "alert-variable", {"alert": effect.alert, "name": name})
             elif (
                 name

@@ -36,6 +36,7 @@ from quorate.host.optional_parts import OptionalPartGuard
 from quorate.host.timers import Loop, Timer
 from quorate.model.addresses.parameters import AddressParameterError, AddressParameters, parse_address_parameters
 from quorate.model.addresses.reports import ADDRESS_AGENT
+from quorate.model.bounded import put_bounded
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings import Settings
 
@@ -46,6 +47,8 @@ GAP_MIN_NS = 20 * MILLISECOND  # between two plans, and between a tick and one t
 _RETRY_NS = 100 * MILLISECOND  # after the kernel's addresses could not be read
 _DEAF_NS = 30 * SECOND  # how long the driver does without probes after it could not listen
 _NOTICES_PER_READ = 64
+
+_LOGGED_FAILURES_MAX = 4096
 
 
 class PlanSource(Protocol):
@@ -477,7 +480,7 @@ class AddressDriver:
     def _log_failure(self, code: str, subject: str, fields: dict[str, str]) -> None:
         """Log a failure, unless it only repeats the last one."""
         if self._failures.get((code, subject)) != fields["error"]:
-            self._failures[code, subject] = fields["error"]
+            put_bounded(self._failures, (code, subject), fields["error"], _LOGGED_FAILURES_MAX)
             self._outputs.append(partial(self._log, "warning", code, fields))
 
     def _warn_of_memory_file(self, path: Path, cause: str) -> None:
