@@ -46,7 +46,7 @@ def find_manager(lab: Laboratory, node: str) -> int:
     """Return the PID of a node's manager. Raises StackError."""
     for pid in lab.pids(node):
         with contextlib.suppress(OSError):  # An agent may have exited meanwhile.
-            if Path(f"/proc/{pid}/comm").read_text().strip() == "quorate-manager":
+            if Path(f"/proc/{pid}/comm").read_text().strip() == "quorated":
                 return pid
     raise StackError(f"{node} has no manager")
 
