@@ -8,7 +8,7 @@ bear on that, so the plans with and without the check are compared.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING
+from typing import Protocol, TypeVar
 
 from quorate.model.state.failed_disks import MOUNTS_ATTRIBUTE, uses_failed_disk
 from quorate.model.values import is_true
@@ -18,14 +18,17 @@ from ..facts.options import health_score
 from ..facts.resource_options import parameters
 from ..working_set import ResourceVariant, Role, WorkingSet
 
-if TYPE_CHECKING:
-    from ..pipeline import Schedule
 
+class _Plan(Protocol):
+    working_set: WorkingSet | None
+
+
+_PlanT = TypeVar("_PlanT", bound=_Plan)
 DiskBans = frozenset[tuple[str, int]]  # the ID of a top-level resource, and the index of a node
 PASSES_MAX = 3  # If these find no harmless plan, nothing moves.
 
 
-def avoid_failed_disks(plan: Callable[[DiskBans], Schedule]) -> Schedule:
+def avoid_failed_disks(plan: Callable[[DiskBans], _PlanT]) -> _PlanT:
     """Return the schedule that `plan` makes with those bans that cost no service."""
     baseline = plan(frozenset())
     assert baseline.working_set is not None
