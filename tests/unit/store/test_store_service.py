@@ -95,4 +95,4 @@ def test_a_pause_of_the_machine_is_not_taken_for_a_stall(monkeypatch: pytest.Mon
     monkeypatch.setattr(module.time, "process_time", lambda: 0.0)
     with pytest.raises(SystemExit):
         service._exit_on_stall()
-    assert now[0] == 8 * 10**9
+    assert now[0] == 6 * 10**9 + module.STALL_TIMEOUT_NS
