@@ -12,6 +12,7 @@ import click
 ADDRESSES_OPTION = "--addresses"
 CROSSED_OPTION = "--crossed"  # every workload under every protection
 DAILY_OPTION = "--daily"  # everyday administration commands
+DISKS_OPTION = "--disks"  # slow, stalled and failing state disks
 LIFE_OPTION = "--life"  # changes over the lifetime of a cluster
 SERVICES_OPTION = "--services"
 STORAGE_OPTION = "--storage"
@@ -38,6 +39,11 @@ def simulate(arguments: tuple[str, ...]) -> None:
         from quorate.simulation.campaigns.crossed import campaign as crossed
 
         raise SystemExit(crossed.main([argument for argument in arguments if argument != CROSSED_OPTION], run_crm))
+    if DISKS_OPTION in arguments:
+        from quorate.analysis.shell import run_crm
+        from quorate.simulation.campaigns.disks import campaign as disks
+
+        raise SystemExit(disks.main([argument for argument in arguments if argument != DISKS_OPTION], run_crm))
     if LIFE_OPTION in arguments:
         from quorate.simulation.campaigns.life import campaign as life
 

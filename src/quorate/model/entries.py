@@ -116,7 +116,7 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     # A random ID of this run of the manager. After a restart, the node's resources must be probed.
     incarnation: int
     feature_set: str
-    promised: int  # The highest epoch that it has promised on disk.
+    promised: int  # The highest epoch that it has taken part in.
     position: Position
     cib_version: tuple[int, int, int]
     config_digest: str
@@ -161,6 +161,8 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     may_be_overtaken: bool = False
     # No other partition can obtain an arbiter's grant during this time, counted from the start of this view.
     continuity_ms: int = 0
+    # It could not erase the mark of a last survivor from its disk, so its peer must not go on alone.
+    keeps_survivor_mark: bool | msgspec.UnsetType = msgspec.UNSET
 
 
 class Snapshot(msgspec.Struct, frozen=True, kw_only=True, tag="snapshot"):
@@ -173,12 +175,17 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, tag="snapshot"):
 
 
 class Synced(msgspec.Struct, frozen=True, kw_only=True, tag="synced"):
-    """A member reports that it has the view's starting state on disk and has promised `epoch`."""
+    """A member reports that it has the view's starting state on disk and has promised `epoch`.
+
+    With `disk_problem` (see `model/state/disk_problems`), it claims both only for its memory. The member repeats the
+    message whenever that field changes. Both need the rule version `PATIENCE`.
+    """
 
     view: ViewId
     epoch: int
     node: str
     digest: str
+    disk_problem: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class Ack(msgspec.Struct, frozen=True, kw_only=True, tag="ack"):

@@ -93,6 +93,8 @@ class SimulatedNode(SimulatedSupervisor):
         self.make_manager: Callable[[ManagerConfiguration], Manager] = Manager
         self.runner = environment.runner_for(self)
         self._incarnation_count = 0
+        self._stalled_writes: list[tuple[DiskWrite, bytes, int, int]] = []
+        self._failed_run: int | None = None  # The run of the manager that may write nothing but a full copy.
         # holds back the engine's events while the nodes wait for each other after an engine switch
         self._engine_switch_barrier = EngineChangeBarrier()
         self.feeder = SimulatedFeeder(environment.world, self, manager.watchdog_ms)
@@ -434,6 +436,11 @@ class SimulatedNode(SimulatedSupervisor):
         disk.busy_until = max(disk.busy_until, world.now + self.environment.random_between(*disk.delay_range_ns))
         world.after(disk.busy_until - world.now, lambda: self._complete_write(effect, data, run, boot))
 
+    def thaw_disk(self) -> None:
+        self.machine.disk.is_stalled = False
+        while self._stalled_writes:
+            self._complete_write(*self._stalled_writes.pop(0))
+
     def _complete_write(self, effect: DiskWrite, data: bytes, run: int, boot: int) -> None:
         machine = self.machine
         if not machine.is_on or machine.boot_count != boot:
@@ -442,9 +449,14 @@ class SimulatedNode(SimulatedSupervisor):
         if has_exited and not self.has_departed:
             return  # only a manager that leaves cleanly completes its last writes
         disk = machine.disk
-        if disk.is_full:
+        if disk.is_stalled:
+            self._stalled_writes.append((effect, data, run, boot))
+            return
+        if disk.is_full or (self._failed_run == run and not isinstance(effect, fx.SaveState)):
+            self._failed_run = run
             self.deliver(ev.SaveFinished(key=effect.key, error="no space left on device"))
             return
+        self._failed_run = None
         match effect:
             case fx.SaveState():
                 disk.promised_epoch, disk.position, disk.cib = effect.promised_epoch, effect.position, data

@@ -57,6 +57,12 @@ STORE_CLOSED = _family(
     "node",
     "reason",
 )
+NODE_DEGRADED = _family(
+    "node_degraded",
+    "1 while a member cannot write to its state disk. Otherwise there is no sample",
+    "node",
+    "cause",
+)
 STORE_KEYS = _family(
     "store_keys_won",
     "Number of leader keys that programs on the node hold in the store. There is no sample if they hold none",
@@ -144,6 +150,10 @@ def add_samples(samples: MetricSamples, reply: StatusReply, status: ClusterStatu
             samples.put(
                 STORE_CLOSED, 1, cluster=cluster, node=str(message.fields["node"]), reason=cause.code.partition(".")[2]
             )
+        elif message.code == "manager.degraded":
+            cause = message.fields["cause"]
+            text = in_words(cause) if isinstance(cause, Sentence) else str(cause)
+            samples.put(NODE_DEGRADED, 1, cluster=cluster, node=str(message.fields["node"]), cause=text)
     for node_name, won_keys in reply.leader_keys_by_node:
         if won_keys.won_keys:
             samples.put(STORE_KEYS, won_keys.won_keys, cluster=cluster, node=node_name)

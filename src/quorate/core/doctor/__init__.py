@@ -187,6 +187,7 @@ FINDING_CODES = (
     "node-absent",
     "last-start",
     live.NODE_UNHEALTHY_CODE,
+    "node-degraded",
     "changes-lost",
     "left-running",
     "path-down",

@@ -130,6 +130,7 @@ def running_cluster_findings(facts: DoctorFacts) -> Iterator[Finding]:
         return
     yield from _lost_change_findings(facts)
     yield from _left_running_findings(facts.running_cluster.status)
+    yield from _degraded_nodes(facts.running_cluster.status)
     yield from _link_faults(facts.running_cluster.status)
     yield from _network_problems(facts.running_cluster, [node.name for node in facts.settings.nodes])
     yield from _node_differences(facts, facts.running_cluster)
@@ -282,6 +283,15 @@ def _absent_nodes(
         remedy=say("doctor.cables-first") if is_cut_off else remedy,
         remedy_lines=() if is_cut_off else ("quorate links",) if is_outvoted else ("systemctl enable --now quorate",),
     )
+
+
+def _degraded_nodes(status: protocol.StatusReply) -> Iterator[Finding]:
+    """Yield a finding for each member without a usable state disk, and for each failover that this prevents."""
+    for message in status.banner_messages:
+        if message.code.startswith(("manager.degraded", "manager.no-takeover-")):
+            description, remedy = problem_and_remedy(message)
+            node = str(message.fields["node"])
+            yield Finding(code="node-degraded", severity=Severity.WARNING, problem=description, location=node, remedy=remedy)
 
 
 def _link_faults(status: protocol.StatusReply) -> Iterator[Finding]:

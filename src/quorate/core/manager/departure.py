@@ -299,6 +299,6 @@ class NodeDeparture(ManagerPart):
         # them.
         running_services = " ".join(self._executor.active_services())
         if running_services:
-            self._outputs.emit(*self._own_promise.withdraw())
+            self._outputs.emit(*self._own_promise.withdraw(now))
         cause = f"let go by the DC; {running_services} runs on" if running_services else "emptied and let go by the DC"
         self._outputs.emit(fx.StopNode(mode="left", cause=cause, is_drained=True))

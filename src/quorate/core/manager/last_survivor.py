@@ -43,7 +43,9 @@ class LastSurvivor(ManagerPart):
         peer = find_waiting_peer(cluster.electorate, cluster.node)
         if peer is None:
             return ()
-        if isinstance(event, ev.TimerFired) and self._would_fence(peer) and self._is_silent(peer):
+        # A disk with a problem cannot count this start, and may have kept a mark that the node tried to erase.
+        is_due = isinstance(event, ev.TimerFired) and not replica.own_disk_problem
+        if is_due and self._would_fence(peer) and self._is_silent(peer):
             replica.stop_waiting_for_all()
             return [fx.Report(severity="warning", code="last-survivor", fields={"node": peer})]
         wait_ns = max(WAIT_NS_MIN, cluster.options.dc_deadtime_ms * MILLISECOND)

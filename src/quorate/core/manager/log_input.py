@@ -55,7 +55,7 @@ class LogInput(ManagerPart):
             ):
                 return self._on_engine_event(event, moment.now)
             case ev.SaveFinished():
-                return self._cluster.log.handle_saved(event)
+                return self._cluster.log.handle_saved(event, moment.now)
             case ev.TimerFired():
                 return self._cluster.log.handle_timer(event.name, moment.now)
         return ()

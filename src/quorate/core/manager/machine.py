@@ -21,6 +21,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+import msgspec
+
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.alerts import Alerts
@@ -53,6 +55,7 @@ from .clients import ClientRequestHandler
 from .clients.status_page import StatusReplyBuilder
 from .cluster import ClusterKnowledge, InvariantError, OutputCollector, initial_situation
 from .configuration import ManagerConfiguration
+from .degraded_nodes import DegradedNodeReporter
 from .departure import NodeDeparture
 from .effective_token import EffectiveTokenTimeout
 from .engine_restarts import HEARTBEAT_REFUSED_CODE
@@ -66,7 +69,7 @@ from .no_view import NoViewTimeout
 from .node_elements import NodeElementUpkeep
 from .own_promise import OwnPromise
 from .promise_records import PromiseRecords
-from .restart_facts import RestartFacts, restore_configuration
+from .restart_facts import RestartFacts, adopt_unsaved_state, restore_configuration
 from .router import receivers
 from .safety import SplitBrainGuard
 from .settings import SettingsTracker
@@ -129,6 +132,7 @@ class Manager:
         # what the cluster is waiting for, for the status
         self.waiting_for = WaitReporter(cluster, arbitration, engine_restarts, self.fencer, signs)
         self.last_survivor = LastSurvivor(cluster, self.fencer, signs)
+        self.degraded_nodes = DegradedNodeReporter(cluster)
         self.fork_adoption = ForkAdoption(cluster)
         self.safety = SplitBrainGuard(cluster)  # maintains the option `two-nodes-without-defence`
         self.members = NodeElementUpkeep(cluster)  # adds missing members to the CIB's `nodes` section
@@ -325,9 +329,14 @@ class Manager:
         cluster.wall_time, cluster.local_time = event.wall_time, LocalTime(event.wall_time, event.zone)
         cluster.boot_id = event.boot_id
         restore_configuration(cluster.state, stored, self._outputs)
+        if (unsaved := adopt_unsaved_state(cluster, event, self._outputs)) is not None:
+            stored = unsaved.apply_to(stored)
+            event = msgspec.structs.replace(event, stored=stored)
         cluster.replica = self._create_replica(event)
         self.settings.start()
         cluster.replica.restore(dirty=stored.is_dirty, forked=stored.fork_name, lone_starts=stored.lone_starts)
+        if unsaved is not None:
+            self._outputs.enqueue(cluster.replica.restore_unsaved(unsaved, now))
         self.restart_facts.load(event, now)
         self._reconfigure(now)
         cluster.situation = initial_situation(cluster.node, incarnation=event.incarnation)

@@ -131,7 +131,7 @@ class OwnPromise(ManagerPart):
         was_withdrawn, self._is_withdrawn = self._is_withdrawn, True
         return [] if was_withdrawn else self._advance(now)
 
-    def withdraw(self) -> list[fx.Effect]:
+    def withdraw(self, now: int) -> list[fx.Effect]:
         """Drop this node's promise, because it leaves with running services. The other nodes infer that from its
         departure.
         """
@@ -139,7 +139,7 @@ class OwnPromise(ManagerPart):
             return []
         table = self._cluster.promises
         table.binding_promise, table.is_stated, self._desired_promise = _LEFT_SERVING, False, NOTHING
-        return self._records.save()
+        return self._records.save(now)
 
     def _advance(self, now: int) -> list[ManagerOutput]:
         """Update the promise that binds this node, save it, and send a pending statement."""
@@ -173,15 +173,15 @@ class OwnPromise(ManagerPart):
                 "reason": table.binding_promise.reason,
             }
             outputs.append(fx.Report(severity="notice", code="promise-changed", fields=fields))
-        return [*self._records.save(), *outputs, *self._send_statement(now)]
+        return [*self._records.save(now), *outputs, *self._send_statement(now)]
 
     def _is_configuration_known_to_majority(self, now: int) -> bool:
         """Return whether every later quorate partition will know the current options. This node's assumed promise is
         derived from them.
         """
-        return self._cluster.log.is_configuration_committed and self._records.is_known_to_majority(
-            self._cluster.situation.online, now
-        )
+        replica = self._cluster.log
+        storing_nodes = [name for name in self._cluster.situation.online if name not in replica.disk_problems]
+        return replica.is_configuration_committed and self._records.is_known_to_majority(storing_nodes, now)
 
     def _step_towards_desired_promise(self, now: int) -> list[ManagerOutput]:
         """Take the next step towards the promise that the options ask for."""

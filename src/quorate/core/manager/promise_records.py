@@ -47,6 +47,8 @@ from quorate.model.promises import Promise, PromiseRecord
 
 from .cluster import ClusterKnowledge
 
+_LAST = 2**62  # In a record's version, this is greater than any index or time.
+
 
 class PromiseRecords(ManagerPart):
     """The part of the manager (the node's main cluster process) that maintains `ClusterKnowledge.promises`."""
@@ -85,7 +87,7 @@ class PromiseRecords(ManagerPart):
     def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         match event:
             case ev.ManagerStarted():
-                return self._load(event.stored)
+                return self._load(event.stored, moment.now)
             case group.ViewChanged() | group.EngineDied():
                 self._are_tables_merged = self._is_opening_lineage = False
                 self._statement_indexes, self._stored_indexes, self._acknowledged_index = {}, {}, 0
@@ -108,8 +110,8 @@ class PromiseRecords(ManagerPart):
 
     @property
     def is_durable(self) -> bool:
-        """Whether the latest write of the table has reached the disk."""
-        return self._durable_key == self._write_key
+        """Whether the latest write of the table has reached the disk, and so has the epoch that orders its records."""
+        return self._durable_key == self._write_key and not self._cluster.log.own_disk_problem
 
     def assumed_promise_of(self, node: str) -> Promise:
         """Return the promise that the current options imply for a node that states none."""
@@ -178,7 +180,7 @@ class PromiseRecords(ManagerPart):
         )
         return check_quorum(self._cluster.electorate, facts)[0]
 
-    def _load(self, stored: ev.StoredState) -> list[ManagerOutput]:
+    def _load(self, stored: ev.StoredState, now: int) -> list[ManagerOutput]:
         """Load the table from the stored state.
 
         If it is damaged, the node enforces the shortest promise that it can have made, until it has stated another.
@@ -196,7 +198,7 @@ class PromiseRecords(ManagerPart):
                 off_ms=derive_times(timing).lowest_off_ms, has_watchdog=timing.watchdog_ms > 0, grace_ms=timing.grace_ms
             )
             cluster.promises.is_stated = True
-            return [fx.Report(severity="error", code="promises-unreadable", fields={"error": str(error)}), *self.save()]
+            return [fx.Report(severity="error", code="promises-unreadable", fields={"error": str(error)}), *self.save(now)]
         return []
 
     def restore_unpromised(self, node: str) -> None:
@@ -207,7 +209,7 @@ class PromiseRecords(ManagerPart):
         record = PromiseRecord(promise=Promise(reason="maintenance"), is_assumed=True, is_older_release=True)
         self._cluster.promises.records.setdefault(node, record)
 
-    def save(self) -> list[fx.Effect]:
+    def save(self, now: int) -> list[fx.Effect]:
         """If the table has changed, write it to disk and put it into this node's next hello (its first message in a
         view).
         """
@@ -218,9 +220,8 @@ class PromiseRecords(ManagerPart):
         self._saved_table = self._cluster.log.self_fence_promises = data
         self._write_key -= 1
         self.version += 1
-        return [
-            fx.SaveSelfFencePromises(key=self._write_key, data=data, refuses_older_versions=table.forbids_downgrade)
-        ]
+        effect = fx.SaveSelfFencePromises(key=self._write_key, data=data, refuses_older_versions=table.forbids_downgrade)
+        return self._cluster.log.save_promise_table(effect, now)
 
     def _on_applied(self, event: ev.EntryApplied) -> None:
         cluster, entry = self._cluster, event.entry
@@ -277,7 +278,7 @@ class PromiseRecords(ManagerPart):
         if self.serving_since_term != term and (self.serving_since_term is None or not any(self._covered_services())):
             self.serving_since_term = term
         self._update_bound_members(now)
-        outputs += self.save()
+        outputs += self.save(now)
         lineage = cluster.state.position.lineage
         outputs += self._arbitration.set_lineages(
             min(lineage, cluster.promises.trusted_lineage), cluster.log.durable_lineage, now
@@ -374,11 +375,25 @@ class PromiseRecords(ManagerPart):
             if (name in older_members or name not in records or records[name].is_assumed) and not cluster.state.record(
                 name
             ).leaving:
-                self._record_assumed_promise(name, self.assumed_promise_of(name))
+                if name in cluster.log.unstored_members and not cluster.log.may_commit_config:
+                    self._keep_assumed_promise(name)
+                else:
+                    self._record_assumed_promise(name, self.assumed_promise_of(name))
         if cluster.log.are_settings_committed:
             for by_node in (records, cluster.promises.expired_in_term):
                 for name in by_node.keys() - names:
                     del by_node[name]
+
+    def _keep_assumed_promise(self, node: str) -> None:
+        """Confirm a member's assumed promise in a view whose epoch neither that member nor a majority has stored.
+
+        A later view may get a lower epoch, so this one cannot order the record. The record goes to the end of the
+        lineage instead, where the weakest promise wins.
+        """
+        records = self._cluster.promises.records
+        record = records.get(node) or PromiseRecord(promise=self.assumed_promise_of(node), is_assumed=True)
+        version = (self._cluster.state.position.lineage, _LAST, record.promise.off_ms or _LAST)
+        records[node] = msgspec.structs.replace(record, version=max(record.version, version))
 
     def _record_assumed_promise(self, node: str, promise: Promise) -> None:
         """Record an assumed promise for a node, unless the same one is already recorded for this epoch."""

@@ -33,6 +33,8 @@ from quorate.core.quorum.file_comparison import VotingSettingsByNode
 from quorate.core.replication.apply import write_node_state
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.replication.stored import replay_journal
+from quorate.core.replication.saving import fork_effects
+from quorate.core.replication.unsaved import UnsavedState
 from quorate.model import entries
 from quorate.model.cib import CibError
 from quorate.model.cib.handovers import active_on, highest_call_id, is_reloading
@@ -100,6 +102,7 @@ class _Facts(msgspec.Struct, frozen=True, kw_only=True):
     left_at: dict[int, int] = {}  # by node id: when the node left the view
     race: RaceFacts | None = None
     arriving_services: tuple[str, ...] = ()  # as in `FeederLink`
+    unsaved: UnsavedState | None = None
     format: int = 1
 
 
@@ -128,6 +131,20 @@ def restore_configuration(state: ReplicatedState, stored: ev.StoredState, output
             del replay.cib.root.attrib[name]
     state.cib, state.lineages = replay.cib, replay.lineages
     state.position = max(position, replay.last_position or position)
+
+
+def adopt_unsaved_state(cluster: ClusterKnowledge, event: ev.ManagerStarted, outputs: OutputCollector) -> UnsavedState | None:
+    """Replace the restored configuration by the one that the previous manager could not store, if there is one."""
+    try:
+        facts = decode_msgpack(event.facts, _Facts)
+    except msgspec.MsgspecError:
+        return None  # `RestartFacts.load` reports damaged facts.
+    if facts.boot_id != event.boot_id or facts.unsaved is None or not facts.unsaved.supersedes(event.stored):
+        return None
+    disk_state = msgspec.structs.replace(cluster.state, fork_name=event.stored.fork_name)
+    restore_configuration(cluster.state, facts.unsaved.state, outputs)
+    outputs.emit(*fork_effects(disk_state, cluster.state, dirty=event.stored.is_dirty, source=cluster.node))
+    return facts.unsaved
 
 
 class RestartFacts(ManagerPart):
@@ -167,12 +184,17 @@ class RestartFacts(ManagerPart):
         self._is_save_scheduled = False  # the timer for a delayed save is running
         self._last_activity_changes = 0
         self._has_resumed = False
+        self._unsaved_version: tuple[object, ...] = ()
         self._saved_arrivals: tuple[str, ...] = ()
         self._activities: tuple[entries.ActionRequest, ...] = ()
 
     def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         match event:
             case ev.DriverEventHandled():
+                replica = self._cluster.replica
+                if replica is not None and (version := replica.unsaved_version()) != self._unsaved_version:
+                    self._unsaved_version = version
+                    self.save()
                 self._schedule_save(moment.now)
             # `FailoverDecisionMade` is an operator's decision to allow or forbid the failover from a lost node
             case (
@@ -347,6 +369,7 @@ class RestartFacts(ManagerPart):
                 left_at=self._watchdog_waits.left_at,
                 arriving_services=() if is_expected else self._feeder_link.arriving_services,
                 race=None if is_exiting else self._load_tracker.facts(),
+                unsaved=None if is_exiting and not activities else replica.unsaved_state(),
             )
         )
 

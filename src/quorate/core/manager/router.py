@@ -24,6 +24,7 @@ from quorate.core.remotes import OfflineRemotePoller, RemoteConnections
 
 from .arbitration_inputs import ArbitrationInputs
 from .clients import ClientRequestHandler
+from .degraded_nodes import DegradedNodeReporter
 from .departure import NodeDeparture
 from .feeder_terms import FeederLink
 from .fork_adoption import ForkAdoption
@@ -73,6 +74,7 @@ PARTS: Mapping[str, type[ManagerPart]] = {  # the keys are attribute names of `M
     "no_view": NoViewTimeout,
     "split_risk": SplitRiskReporter,
     "last_survivor": LastSurvivor,
+    "degraded_nodes": DegradedNodeReporter,
     "log_input": LogInput,  # last, because on a membership change the other parts still need the old membership
 }
 

@@ -35,6 +35,7 @@ REMOVED_ATTRIBUTES: dict[str, tuple[str, ...]] = {
     "arbitration-inputs": ("_effective_token", "_stop_at", "_stop_ms", "keepless_since", "unmoved"),
     "boot-facts": ("keepless_since", "quorum"),
     "departure": ("_expects_first_view", "_leave_deadline"),
+    "disk-writes": ("_overdue_key",),
     "fencer": ("_measurements", "_metadata_asked", "_metadata_requested", "_races"),
     "promise-records": ("_leaving_members",),
     "situation": ("unrivalled",),
@@ -47,6 +48,7 @@ ADDED_ATTRIBUTES: dict[str, dict[str, Callable[[Any, Manager], object]]] = {
     "last-owners-count": {"_has_former_turns": lambda counter, manager: True},
     "manager": {"_marks_survivor": lambda owner, manager: False},
     "replication": {"marks_survivor": lambda replica, manager: False},
+    "saving": {"may_have_survivor_mark": lambda saver, manager: bool(saver.lone_starts or saver.survivor_write_key)},
 }
 
 # Renamed attributes and fields, by the tag of their class, as {former name: present name}. The former names are those

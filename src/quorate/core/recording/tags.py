@@ -15,6 +15,8 @@ from collections.abc import Callable
 
 from quorate.core import attributes
 from quorate.core import effects as fx
+from quorate.core.manager import degraded_nodes
+from quorate.core.replication import disk_writes
 from quorate.core import events as ev
 from quorate.core import parts as core_parts
 from quorate.core.alerts import content as alerts_content
@@ -230,10 +232,11 @@ CLASSES: dict[str, type] = {
     "continuity": continuity.QuorumContinuity,
     "controller": controller_machine.Controller,
     "delivered": group.MessageDelivered,
+    "degraded-nodes": degraded_nodes.DegradedNodeReporter,
     "departure": departure.NodeDeparture,
     "device": fencing_devices.FenceDevice,
     "diagnosis": group.Diagnosis,
-    "disk-writes": saving.DiskWrites,
+    "disk-writes": disk_writes.DiskWrites,
     "doubt": reading.InvalidOption,
     "dlm-fence-asked": protocol.DlmFenceRequest,
     "dlm-requests": dlm_requests.DlmFenceRequests,

@@ -43,7 +43,8 @@ class CommitTracker:
 
     def __init__(self) -> None:
         self.applied_index = 0
-        self.committed_index = 0
+        self.committed_index = 0  # All entries up to this one are committed or deferred.
+        self.deferred: list[UncommittedEntry] = []  # The changes that wait for a disk while later entries commit.
         self._uncommitted: dict[int, UncommittedEntry] = {}
         self.received_indexes: dict[str, int] = {}  # by member: the last entry that it acknowledged as received
         self.durable_indexes: dict[str, int] = {}  # by member: the last entry that it acknowledged as on disk
@@ -68,12 +69,23 @@ class CommitTracker:
         return tuple(name for name in names if progress.get(name, 0) >= uncommitted.index)
 
     def commit(self, uncommitted: UncommittedEntry) -> None:
-        self.committed_index = uncommitted.index
+        if uncommitted.index > self.committed_index:
+            self.committed_index = uncommitted.index
+        else:
+            self.deferred.remove(uncommitted)
         del self._uncommitted[uncommitted.index]
+
+    def defer(self, uncommitted: UncommittedEntry) -> None:
+        """Let the later entries pass this one, which stays uncommitted."""
+        self.committed_index = uncommitted.index
+        self.deferred.append(uncommitted)
 
     def have_all_received(self, names: Collection[str], index: int) -> bool:
         """Return whether all the named members have acknowledged receiving the entry at `index`."""
         return all(self.received_indexes.get(name, 0) >= index for name in names)
+
+    def have_all_stored(self, names: Collection[str], index: int) -> bool:
+        return all(self.durable_indexes.get(name, 0) >= index for name in names)
 
     def has_uncommitted_entry(self, request: str) -> bool:
         """Return whether an entry of this request is applied but not committed yet."""

@@ -10,8 +10,11 @@ starting a resource:
   members, have received it. Whether the partition may then act on it is decided in `core/quorum`.
 - A live migration also waits for its target, which must be ready to self-fence before the guest can arrive.
 
+Entries are committed in order, except that other entries pass the configuration changes that wait for a bad disk.
+
 Entries are numbered within a *view*, which is one agreed membership. At the start of a view, all members adopt the same
-state, from a snapshot if necessary. A member is *synced* once it has that state on disk.
+state, from a snapshot if necessary. A member is *synced* once it has that state on disk, or has reported
+that its disk has a problem.
 
 `EntryLog` extends `Replica`, which holds this node's copy of the state and defines the attributes used here. `commits`
 tracks the progress of the entries, and `saving` decides what is written to disk.
@@ -119,7 +122,7 @@ class EntryLog(Replica):
                 if isinstance(entry, entries.FenceResult) and not outcome.message:
                     self._update_survivor_mark(entry)
         if isinstance(entry, NEEDS_ACK) or isinstance(entry, entries.ArbiterGrant) and entry.is_withdrawal:
-            self._acks.request(is_urgent=not outcome.changes_configuration)
+            self._acks.request(is_urgent=not outcome.changes_configuration or bool(self._disk_saver.disk.problem))
         elif self._is_receipt_needed(entry):
             self._outputs.append(fx.SetTimer(name=RECEIPT_TIMER, at=self._now + RECEIPT_DELAY_NS))
         self._acknowledge()
@@ -201,16 +204,32 @@ class EntryLog(Replica):
         self._leave_and_rejoin(f"this replica differs from {dc}'s")
 
     def _commit_ready_entries(self) -> None:
-        """Commit the entries that may be committed, in order."""
-        while (uncommitted := self._commits.next_uncommitted) is not None and self._may_commit(uncommitted):
-            self._commits.commit(uncommitted)
-            if isinstance(uncommitted.entry, entries.RequestOutcomeRecorded):
-                continue
-            if isinstance(uncommitted.entry, entries.ShutdownDone) and uncommitted.entry.node == self.identity.node:
-                self._disk_saver.save_on_leave(self.identity.node, self.change_counter, self._now)
-            self._outputs.append(
-                ev.EntryCommitted(entry=uncommitted.entry, view_index=uncommitted.index, is_own=uncommitted.is_own)
-            )
+        """Commit the entries that may be committed, and defer the changes that wait for a bad disk."""
+        commits = self._commits
+        while commits.deferred and self._may_commit(commits.deferred[0]):
+            self._commit(commits.deferred[0])
+            self.change_counter += 1
+        while (uncommitted := commits.next_uncommitted) is not None:
+            entry = uncommitted.entry
+            # A change without an effect waits too, because it may only repeat one that is not on disk.
+            if commits.deferred and isinstance(entry, entries.Change) and not entry.changes_only_status:
+                commits.defer(uncommitted)
+            elif self._may_commit(uncommitted):
+                self._commit(uncommitted)
+            elif uncommitted.changes_config and self.disk_problems and self.blocking_disks:
+                commits.defer(uncommitted)
+            else:
+                break
+
+    def _commit(self, uncommitted: UncommittedEntry) -> None:
+        self._commits.commit(uncommitted)
+        if isinstance(uncommitted.entry, entries.RequestOutcomeRecorded):
+            return
+        if isinstance(uncommitted.entry, entries.ShutdownDone) and uncommitted.entry.node == self.identity.node:
+            self._disk_saver.save_on_leave(self.identity.node, self.change_counter, self._now)
+        self._outputs.append(
+            ev.EntryCommitted(entry=uncommitted.entry, view_index=uncommitted.index, is_own=uncommitted.is_own)
+        )
 
     def _may_commit(self, uncommitted: UncommittedEntry) -> bool:
         if not isinstance(uncommitted.entry, NEEDS_ACK):

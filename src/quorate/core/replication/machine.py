@@ -8,7 +8,8 @@ Each view goes through these phases:
 - COLLECTING_HELLOS: every member sends a hello message that describes its state. One member is chosen as the *source*,
   whose state all adopt.
 - AWAITING_SNAPSHOT: this node waits for a snapshot from the source, if it needs one.
-- SAVING: the starting state and the view's number (its "epoch") are written to disk.
+- SAVING: the starting state and the view's number (its "epoch") are written to disk. A problem of the disk ends
+  this wait (`disk_writes`).
 - SYNCED: this node holds the view's state.
 
 Only entries that are delivered after the last hello count. A member that waits for the snapshot keeps them in a bounded
@@ -49,7 +50,9 @@ from .entry_log import EntryLog
 from .establish import SyncPlan, establish_view_state, foreign_members, make_plan, outdated_members, self_fence_effects
 from .outbox import FLOW_TIMER
 from .replica import Phase
-from .saving import DISK_TIMER, cib_version_tuple, fork_effects
+from .disk_writes import DISK_DEADLINE_NS, DISK_TIMER
+from .unsaved import UnsavedState
+from .saving import cib_version_tuple, fork_effects
 from .state import ReplicatedState
 from .unseen import normalize_never_seen_marks
 
@@ -70,12 +73,26 @@ class ReplicationMachine(EntryLog):
         `dirty` says that the configuration has changes that were never committed. `forked` names the fork, if any: a
         saved copy of a configuration whose changes the cluster did not adopt. `lone_starts` is the mark of a last survivor.
         """
-        self._disk_saver.lone_starts = lone_starts
+        self._disk_saver.lone_starts, self._disk_saver.may_have_survivor_mark = lone_starts, lone_starts > 0
         for name, boot_id in self._disk_saver.restore(dirty=dirty, forked=forked).items():
             record = self.state.record(name)
             record.presence, record.boot_id = Presence.LEFT_WITH_SERVICES, boot_id
             record.id = dict(self.identity.nodes).get(name, record.id)
             rules.write_node_state(self.state, name)
+
+    def restore_unsaved(self, unsaved: UnsavedState, now: int) -> list[ManagerOutput]:
+        self._now = now
+        self._disk_saver.restore_unsaved(unsaved, now)
+        return self._take_outputs()
+
+    def unsaved_version(self) -> tuple[object, ...]:
+        return self._disk_saver.unsaved_version()
+
+    def unsaved_state(self) -> UnsavedState | None:
+        return self._disk_saver.unsaved_state()
+
+    def save_promise_table(self, effect: fx.SaveSelfFencePromises, now: int) -> list[fx.Effect]:
+        return self._disk_saver.save_promise_table(effect, now)
 
     def submit(self, entry: entries.Entry) -> list[ManagerOutput]:
         """Submit an entry to the log: now, or as soon as this node is synced and the engine has room."""
@@ -102,24 +119,20 @@ class ReplicationMachine(EntryLog):
                 pass  # other parts of the manager handle the remaining events
         return self._take_outputs()
 
-    def handle_saved(self, event: ev.SaveFinished) -> list[ManagerOutput]:
-        """Handle the result of a disk write. If it has failed, leave the view and exit."""
-        was_journal_record = self._disk_saver.disk.finish_write(event.key)
-        if event.error:
+    def handle_saved(self, event: ev.SaveFinished, now: int) -> list[ManagerOutput]:
+        """Handle the result of a disk write."""
+        self._now = now
+        has_progress = self._disk_saver.on_write_finished(event, now)
+        if event.error and self._must_have_disk():
             self._outputs.append(fx.Report(severity="critical", code="storage-failed", fields={"error": event.error}))
             self._leave_and_rejoin("the state cannot be stored: " + event.error)
             self._outputs.append(fx.StopNode(mode="exit", cause="storage: " + event.error))
             return self._take_outputs()
-        self._outputs += self._disk_saver.disk.note_shortage(event.disk_space_warning)
-        if event.key == self._starting_state_write_key:
-            self._starting_state_write_key = None
-            if self.phase is Phase.SAVING:
-                self._announce_synced()
-        if event.key == self._disk_saver.survivor_write_key:
-            self._disk_saver.survivor_write_key = None
-            if self._is_hello_held and self.view is not None:
-                self._send_hello(self.view, self._now)
-        if was_journal_record:
+        self._announce_synced()
+        self._release_hello()
+        if event.error:
+            self._acks.skip_disk_wait()
+        if has_progress or event.error:
             self._acknowledge()
             if not self._acks.is_wanted and not self._disk_saver.disk.has_pending_journal_records:
                 self._outputs.append(fx.CancelTimer(name=ACK_TIMER))  # it would wake the manager for nothing
@@ -128,7 +141,10 @@ class ReplicationMachine(EntryLog):
     def handle_timer(self, name: str, now: int) -> list[ManagerOutput]:
         self._now = now
         if name == DISK_TIMER:
+            self._disk_saver.check_disk(now)
             self._exit_if_disk_hangs(now)
+            self._announce_synced()
+            self._release_hello()
         if name == FLOW_TIMER:
             self._send_queued()
         if name == RECEIPT_TIMER:
@@ -139,7 +155,7 @@ class ReplicationMachine(EntryLog):
             if self._disk_saver.disk.has_pending_journal_records:
                 self._acks.skip_disk_wait()
             self._acknowledge()
-            if self._disk_saver.disk.has_pending_journal_records:
+            if self._disk_saver.disk.has_pending_journal_records and not self.own_disk_problem:
                 self._outputs.append(fx.SetTimer(name=ACK_TIMER, at=now + ACK_DELAY_NS))
         if (
             name == HELLO_TIMER
@@ -181,9 +197,22 @@ class ReplicationMachine(EntryLog):
     def _erase_survivor_mark(self, now: int) -> bool:
         """Begin to erase the mark, and return whether it may still be on disk. A hello lets the peer go on alone."""
         self._disk_saver.save_lone_starts(0, now)
-        return self._disk_saver.survivor_write_key is not None
+        return self._disk_saver.may_have_survivor_mark
+
+    def _release_hello(self) -> None:
+        """Send a held hello if the mark is erased, or if the disk has a problem and the peer will heed the mark."""
+        if not self._is_hello_held or self.view is None:
+            return
+        is_understood = len(self._hellos) == len(self.view.members) - 1 and not self._must_have_disk()
+        if not self._disk_saver.may_have_survivor_mark or (self.own_disk_problem and is_understood):
+            self._send_hello(self.view, self._now)
+
+    def _must_have_disk(self) -> bool:
+        """Return whether a member's release would take this node's memory for its disk, or wait for that disk."""
+        return bool(self.members_older_than(entries.PATIENCE))
 
     def _send_hello(self, view: group.View, now: int) -> None:
+        keeps_mark = self._is_hello_held and self._disk_saver.may_have_survivor_mark
         self._is_hello_held = False
         hello = Hello(
             view=view.id,
@@ -217,6 +246,7 @@ class ReplicationMachine(EntryLog):
             may_be_overtaken=self.may_be_overtaken,
             # no other partition can have won that vote during the first `continuity_ms` of the view
             continuity_ms=self.continuity_ms,
+            keeps_survivor_mark=keeps_mark or msgspec.UNSET,
             **self._hello_settings_fields(),
         )
         self._send(hello)
@@ -339,6 +369,7 @@ class ReplicationMachine(EntryLog):
         if hello.settings_digest != self.identity.settings_digest and not is_agreed:
             self._outputs.append(fx.Report(severity="error", code="settings-differ", fields={"node": hello.node}))
         self._hellos[hello.node] = hello
+        self._release_hello()
         self._plan_if_hellos_complete()
 
     def _on_proceed(self, message: Proceed) -> None:
@@ -461,9 +492,10 @@ class ReplicationMachine(EntryLog):
         buffered_messages, self._buffer = self._buffer, []
         for sender, message in buffered_messages:
             if isinstance(message, Synced):
-                self._mark_synced(message.node)
+                self._apply_synced(message)
             else:
                 self._apply(sender, message, is_own=False)
+        self._announce_synced()
 
     def _decompressed_hellos(self) -> dict[str, Hello]:
         """Return the hellos with their `status` decompressed. A damaged one becomes None."""
@@ -479,10 +511,22 @@ class ReplicationMachine(EntryLog):
         return hellos
 
     def _announce_synced(self) -> None:
-        """Announce that this node has the view's starting state on disk."""
+        """Announce that this node has the view's starting state, once that is on disk or the disk has a problem.
+        Announce it again when the problem changes.
+        """
+        problem, key = self._disk_saver.disk.problem, self._starting_state_write_key
+        if key is None:
+            is_due = problem != self._announced_disk_problem
+        else:
+            is_due = bool(problem) or not self._disk_saver.disk.is_in_flight(key)
+        if not is_due or self.plan is None or (problem and self._must_have_disk()):
+            return
         assert self.view is not None
+        self._starting_state_write_key, self._announced_disk_problem = None, problem
         digest = hashlib.md5(self.state.cib.config_digest().encode(), usedforsecurity=False).hexdigest()
-        self._send(Synced(view=self.view.id, epoch=self.epoch, node=self.identity.node, digest=digest))
+        self._send(
+            Synced(view=self.view.id, epoch=self.epoch, node=self.identity.node, digest=digest, disk_problem=problem or msgspec.UNSET)
+        )
 
     def _on_member_synced(self, message: Synced) -> None:
         hello = self._hellos.get(message.node)
@@ -492,37 +536,48 @@ class ReplicationMachine(EntryLog):
         if self.phase is Phase.AWAITING_SNAPSHOT:
             self._buffer.append((hello.node_id, message))
             return
-        self._mark_synced(message.node)
+        self._apply_synced(message)
 
-    def _mark_synced(self, name: str) -> None:
-        """Mark a member as synced and online, and check whether the view can now change the configuration and choose a
-        DC.
-        """
-        hello = self._hellos[name]
+    def _apply_synced(self, message: Synced) -> None:
+        """Record a member's report, and check whether the view can now change the configuration and choose a DC."""
         self.change_counter += 1
-        assert self._plan is not None and self.view is not None
-        self._synced[name] = hello
-        record = self.state.record(name)
-        record.presence = Presence.ONLINE
-        rules.write_node_state(self.state, name)
-        rules.increment_num_updates(self.state)
-        if name == self.identity.node:
-            self.phase = Phase.SYNCED
+        self._note_disk_problem(message)
+        if message.node not in self._synced:
+            self._mark_synced(message.node)
+        if self.phase is Phase.SYNCED and self.marked_survivors <= {self.identity.node}:
             # all nodes are present, or a member has seen them all
             self.has_seen_all_nodes = self.has_seen_all_nodes or self.any_member_has_seen_all_nodes
         self._maybe_become_writable()
         self._maybe_pick_dc()
+        if self.disk_problems:
+            self._commit_ready_entries()
         if self.phase is Phase.SYNCED:
             self._send_queued()
             self._acknowledge()
 
+    def _note_disk_problem(self, message: Synced) -> None:
+        if message.disk_problem is msgspec.UNSET:
+            self.disk_problems.pop(message.node, None)
+            self.unstored_members.discard(message.node)
+        else:
+            self.disk_problems[message.node] = message.disk_problem
+            if message.node not in self._synced:
+                self.unstored_members.add(message.node)
+
+    def _mark_synced(self, name: str) -> None:
+        """Mark a member as synced and online."""
+        self._synced[name] = self._hellos[name]
+        self.state.record(name).presence = Presence.ONLINE
+        rules.write_node_state(self.state, name)
+        rules.increment_num_updates(self.state)
+        if name == self.identity.node:
+            self.phase = Phase.SYNCED
+
     def _exit_if_disk_hangs(self, now: int) -> None:
-        """Leave the view and exit if the disk neither completes nor fails a write, because this member would hold up
-        the others.
-        """
-        hang_seconds, timer_effects = self._disk_saver.disk.check_for_hang(now)
-        self._outputs += timer_effects
-        if hang_seconds:
+        """Leave the view and exit if a stalled disk holds up a member with an earlier release."""
+        disk = self._disk_saver.disk
+        if disk.is_suspended and disk.lag_ns(now) >= DISK_DEADLINE_NS and self._must_have_disk():
+            hang_seconds = disk.lag_ns(now) // SECOND
             self._outputs.append(
                 fx.Report(severity="critical", code="storage-hangs", fields={"after_s": str(hang_seconds)})
             )

@@ -5,7 +5,8 @@ holds the attributes that they share, and decides whether the configuration may 
 node must leave the group and resynchronize.
 
 A *view* is an agreed membership, and its number is its *epoch*. Each member opens a view with a *hello*, a message that
-describes its state. The member is *synced* once it has the view's starting state on disk.
+describes its state. The member is *synced* once it has the view's starting state on disk, or has reported a problem of
+its disk. It then counts for everything but changes of the configuration and lineages.
 
 A configuration's *lineage* is comparable to a Raft term: it is the epoch of the last view that was allowed to change
 the configuration. When partitions merge, the configuration with the higher lineage wins. A configuration that has
@@ -15,7 +16,7 @@ diverged from the cluster's is a *fork*, and one with forced or uncommitted chan
 from __future__ import annotations
 
 import enum
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 
 import msgspec
 
@@ -30,6 +31,7 @@ from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.entries import Hello, Message, Position, Synced
 from quorate.model.settings.agreed import AgreedSettings, agreed_settings
+from quorate.model.state.disk_problems import is_unusable
 
 from .commits import AckScheduler, CommitTracker
 from .establish import SyncPlan, pick_dc
@@ -118,9 +120,12 @@ class Replica:
         self._excluded_ids: frozenset[int] = frozenset()  # The ids of members that the view started without.
         self._plan: SyncPlan | None = None
         self._synced: dict[str, Hello] = {}  # The hellos of the members that are in sync, by node name.
+        self.disk_problems: dict[str, str] = {}  # By member: the problem that it has last reported in this view.
+        self.unstored_members: set[str] = set()  # The synced members that have this view's start only in memory.
+        self._announced_disk_problem = ""
         self._buffer: list[tuple[int, entries.Entry | Synced]] = []  # Messages that arrive before the snapshot.
         self._commits = CommitTracker()
-        # The key of the disk write that makes the view's starting state durable.
+        # The key of the disk write that makes the view's starting state durable, until this node has sent `Synced`.
         self._starting_state_write_key: int | None = None
         self._now = 0
         self._last_message_at = 0  # When the last message from any member arrived, in ns.
@@ -160,7 +165,34 @@ class Replica:
     @property
     def writable(self) -> bool:
         """Whether this node is in sync and its view may commit configuration changes."""
-        return self.is_synced and self.may_commit_config
+        waits_for_disks = self._commits.deferred or (self.disk_problems and self.blocking_disks)
+        return self.is_synced and self.may_commit_config and not waits_for_disks
+
+    @property
+    def own_disk_problem(self) -> str:
+        return self._disk_saver.disk.problem
+
+    @property
+    def degraded_members(self) -> dict[str, str]:
+        """The members whose disk is stalled or failing, each with its problem."""
+        return {name: problem for name, problem in sorted(self.disk_problems.items()) if is_unusable(problem)}
+
+    @property
+    def blocking_disks(self) -> tuple[str, ...]:
+        """The members with a disk problem, if no change can be committed without them."""
+        return () if self.has_majority_without(self.disk_problems) else tuple(sorted(self.disk_problems))
+
+    def has_majority_without(self, names: Collection[str]) -> bool:
+        return self.electorate.has_majority(tuple(name for name in self._hellos if name not in names))
+
+    @property
+    def marked_survivors(self) -> set[str]:
+        """The members that have not yet been able to erase the mark of a last survivor."""
+        return {
+            name
+            for name, hello in self._hellos.items()
+            if hello.keeps_survivor_mark is True and (name not in self._synced or name in self.unstored_members)
+        }
 
     @property
     def plan(self) -> SyncPlan | None:
@@ -175,7 +207,7 @@ class Replica:
     @property
     def durable_lineage(self) -> int:
         """The lineage of this node's configuration if it is certainly on disk, otherwise 0."""
-        return 0 if self._disk_saver.disk.is_busy else self.state.position.lineage
+        return self.state.position.lineage if self._disk_saver.disk.has_whole_log else 0
 
     @property
     def promised_epoch(self) -> int:
@@ -205,6 +237,10 @@ class Replica:
         """Return whether every synced member has acknowledged entry `index` of this view."""
         return self._commits.have_all_received(self._synced, index)
 
+    def have_all_stored(self, index: int) -> bool:
+        """Return whether every synced member has the changes up to entry `index` of this view on disk."""
+        return self._commits.have_all_stored(self._synced, index)
+
     def is_applied_everywhere(self, index: int) -> bool:
         """Return whether this node is in sync and every synced member has applied entry `index`."""
         return self.is_synced and self.have_all_received(index)
@@ -230,6 +266,7 @@ class Replica:
         return (
             self.are_settings_committed
             and len(self._synced) == member_count
+            and not self.disk_problems
             and self.is_applied_everywhere(self._settings_change_index)
         )
 
@@ -241,7 +278,9 @@ class Replica:
         return conflicting_voting_settings(self.voting_settings_by_node, self._hellos, self.state.presences)
 
     def is_stable(self) -> bool:
-        """Return whether this node is in sync, all entries of this view are committed, and none is waiting to be sent."""
+        """Return whether this node is in sync, all entries of this view are committed or wait for a bad disk, and none
+        is waiting to be sent.
+        """
         return self.is_synced and self.committed_index == self.applied_index and not self._outbox.queued_entries
 
     def _maybe_become_writable(self) -> None:
@@ -260,9 +299,10 @@ class Replica:
         """
         if self.may_commit_config or self.view is None or self._plan is None:
             return
-        is_majority = self.electorate.has_majority(tuple(self._synced))
+        stored_names = tuple(name for name in self._synced if name not in self.unstored_members)
+        is_majority = self.electorate.has_majority(stored_names)
         member_count = len(self.view.members) - len(self._excluded_ids)
-        if is_majority or (len(self._synced) == member_count and self._have_absent_voters_stopped_writing()):
+        if is_majority or (len(stored_names) == member_count and self._have_absent_voters_stopped_writing()):
             self.may_commit_config = True
             if is_majority or self._hellos[self._plan.source].dirty:
                 self._begin_lineage(index=0)
@@ -318,6 +358,7 @@ class Replica:
         self._excluded_ids = frozenset()
         self._plan = None
         self._synced = {}
+        self.disk_problems, self.unstored_members = {}, set()
         self._buffer = []
         self._commits = CommitTracker()
         self._disk_saver.disk.leave_view()

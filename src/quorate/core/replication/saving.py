@@ -1,4 +1,4 @@
-"""Decides what a replica (this node's copy of the cluster state) writes to disk, and tracks the writes in flight.
+"""Decides what a replica (this node's copy of the cluster state) writes to disk, and how a disk catches up.
 
 After a restart, a node must have its configuration, and be able to tell whether that is newer than another node's. The
 disk therefore holds:
@@ -23,6 +23,7 @@ import msgspec
 from lxml import etree
 
 from quorate.core import effects as fx
+from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
 from quorate.core.quorum.conditions import Presence, stop_evidence
 from quorate.core.scheduler.outcome import unmanaged_by_node
@@ -32,13 +33,14 @@ from quorate.model.cib.held_tickets import preserve_granted_tickets
 from quorate.model.cib.holdings import holder_boot_ids, keep_only_histories, mark_as_holder
 from quorate.model.cib.migrations import assume_migrations_arrived
 from quorate.model.entries import Position
-from quorate.model.ids import SECOND
 from quorate.model.state.history import changes_since, common_ancestor, contains_all_changes, with_change
 from quorate.model.values import parse_integer
 
 from .commits import ACK_DELAY_NS, ACK_TIMER
+from .disk_writes import DISK_TIMER, RETRY_NS, DiskWrites
 from .guard import hide_internal_sets
 from .state import ReplicatedState
+from .unsaved import UnsavedState
 
 JOURNAL_BYTES_MAX = 4 * 1024 * 1024
 
@@ -53,8 +55,10 @@ class DiskSaver:
         self.dirty = False  # This node has applied configuration entries that were forced or never committed.
         self.disk = DiskWrites()
         self.saved_marks = (False, "")  # `dirty` and the name of the fork, as last written to disk.
-        self.lone_starts = 0  # The mark of a last survivor, as last written to disk.
+        self.lone_starts = 0  # The mark of a last survivor, as it should be on disk.
         self.survivor_write_key: int | None = None  # The key of that write while it is in flight.
+        self.may_have_survivor_mark = False  # The disk has the mark, or may still get it.
+        self._promise_table: fx.SaveSelfFencePromises | None = None  # The latest write of that table.
         self._holders: dict[str, str] = {}  # Node -> boot id, as last written to disk.
         self._saved_digest = ""  # The digest of the configuration on disk, or "" if it is unknown.
         self._saved_position = state.position
@@ -75,9 +79,86 @@ class DiskSaver:
         return self._holders.get(node) == boot_id
 
     def _begin_write(self, now: int) -> int:
-        key, timer = self.disk.begin_write(now)
-        self._outputs += timer
+        key = self.disk.allocate_key()
+        self._outputs += self.disk.begin_write(key, now)
         return key
+
+    def _write(self, effect: fx.Effect) -> None:
+        if not self.disk.is_suspended:
+            self._outputs.append(effect)
+
+    def save_promise_table(self, effect: fx.SaveSelfFencePromises, now: int) -> list[fx.Effect]:
+        """Return the effects that write the table of promises, or none if that must wait until the disk catches up."""
+        self._promise_table = effect
+        timer = self.disk.begin_write(effect.key, now)
+        return [] if self.disk.is_suspended else [*timer, effect]
+
+    def on_write_finished(self, event: ev.SaveFinished, now: int) -> bool:
+        """Handle the result of a write, and return whether more entries may be on disk now."""
+        disk = self.disk
+        if event.error:
+            disk.note_failure(event.error)
+            disk.finish_write(event.key)
+            self._outputs.append(fx.SetTimer(name=DISK_TIMER, at=now + RETRY_NS))
+            return False
+        was_journal_record = disk.finish_write(event.key)
+        self._outputs += disk.note_shortage(event.disk_space_warning)
+        if event.key == self.survivor_write_key:
+            self.survivor_write_key = None
+            self.may_have_survivor_mark &= self.lone_starts > 0
+        if not disk.problem or not disk.is_idle or disk.has_gap:
+            return was_journal_record
+        disk.note_recovery()
+        self.may_have_survivor_mark &= self.lone_starts > 0
+        if self.lone_starts and not self.may_have_survivor_mark:
+            self._write_survivor_mark(now)
+        return True
+
+    def check_disk(self, now: int) -> None:
+        """Judge the writes in flight. If there are none and the disk has a gap, try to close it."""
+        self._outputs += self.disk.check_progress(now)
+        if self.disk.is_idle and self.disk.has_gap:
+            self.disk.resume()
+            self._save_everything(now)
+
+    def _save_everything(self, now: int) -> None:
+        state = self._state
+        self._saved_digest = ""
+        self._save_holders(state.cib.copy(), holder_boot_ids(state.cib), now)
+        if self._promise_table is not None:
+            self._outputs += self.save_promise_table(self._promise_table, now)
+        self._write(self._promise_effect(self._begin_write(now), state.position.lineage))
+
+    def unsaved_version(self) -> tuple[object, ...]:
+        """Return a value that changes whenever the result of `unsaved_state` does."""
+        if not self.disk.problem:
+            return ()
+        marks = (self.saved_marks, self.lone_starts, self.may_have_survivor_mark)
+        return self.disk.problem, self.promised_epoch, self._state.position, self._promise_table, self._holders, marks
+
+    def unsaved_state(self) -> UnsavedState | None:
+        """Return what the next manager may not find on disk, or None while the disk works."""
+        if not self.disk.problem:
+            return None
+        return UnsavedState(
+            state=ev.StoredState(
+                promised_epoch=self.promised_epoch,
+                position=self._state.position,
+                cib=self._generation_effect(0, self._state.cib).document(),
+                is_dirty=self.dirty,
+                fork_name=self._state.fork_name,
+                lone_starts=self.lone_starts,
+            ),
+            promise_table=self._promise_table and msgspec.structs.replace(self._promise_table, key=0),
+            disk_problem=self.disk.problem,
+            may_have_survivor_mark=self.may_have_survivor_mark,
+        )
+
+    def restore_unsaved(self, unsaved: UnsavedState, now: int) -> None:
+        """Note that the state came from the previous manager's memory, and begin to write it."""
+        self._promise_table, self.may_have_survivor_mark = unsaved.promise_table, unsaved.may_have_survivor_mark
+        self.disk.note_failure(unsaved.disk_problem)
+        self.check_disk(now)
 
     def forget(self) -> None:
         """Treat the configuration on disk as invalid, so that a full copy is written when the next view starts."""
@@ -93,9 +174,9 @@ class DiskSaver:
         digest = state.cib.config_digest()
         cib = state.cib.copy() if entries_follow else state.cib
         if digest == self._saved_digest and state.position == self._saved_position:
-            self._outputs.append(self._promise_effect(key, state.position.lineage))
+            self._write(self._promise_effect(key, state.position.lineage))
         else:
-            self._outputs.append(self._generation_effect(key, cib))
+            self._write(self._generation_effect(key, cib))
             self._saved_digest, self._saved_position = digest, state.position
         return key
 
@@ -117,34 +198,40 @@ class DiskSaver:
         record = entries.encode_change(entry)
         self._journal_bytes += len(record)
         if entry.is_replayable and self._journal_bytes <= JOURNAL_BYTES_MAX:
-            self._outputs.append(fx.AppendJournal(key=key, records=((state.position, record),)))
+            self._write(fx.AppendJournal(key=key, records=((state.position, record),)))
         else:  # Write a new generation. This also keeps the journal, and the next startup, short.
             self._journal_bytes = 0
             change = entries.encode_change(msgspec.structs.replace(entry, xml=None))
-            self._outputs.append(msgspec.structs.replace(self._generation_effect(key, state.cib.copy()), change=change))
+            self._write(msgspec.structs.replace(self._generation_effect(key, state.cib.copy()), change=change))
 
     def _promise_effect(self, key: int, lineage: int) -> fx.SavePromisedEpoch:
         """Return the effect that writes the promised epoch, the lineage and the marks, without the configuration."""
         self.saved_marks = (self.dirty, self._state.fork_name)
+        # A disk with a problem gets no new mark, because it might not let the node erase that mark again.
+        self.may_have_survivor_mark |= self.lone_starts > 0 and not self.disk.problem
         return fx.SavePromisedEpoch(
             key=key,
             promised_epoch=self.promised_epoch,
             lineage=lineage,
             is_dirty=self.dirty,
             fork_name=self._state.fork_name,
-            lone_starts=self.lone_starts,
+            lone_starts=self.lone_starts if self.may_have_survivor_mark else 0,
         )
 
     def save_lone_starts(self, lone_starts: int, now: int) -> None:
         """Write the mark of a last survivor if it has changed."""
         if lone_starts != self.lone_starts:
-            self.lone_starts, self.survivor_write_key = lone_starts, self._begin_write(now)
-            self._outputs.append(self._promise_effect(self.survivor_write_key, self._state.position.lineage))
+            self.lone_starts = lone_starts
+            self._write_survivor_mark(now)
+
+    def _write_survivor_mark(self, now: int) -> None:
+        self.survivor_write_key = self._begin_write(now)
+        self._write(self._promise_effect(self.survivor_write_key, self._state.position.lineage))
 
     def save_new_lineage(self, epoch: int, now: int) -> None:
         """Write a new lineage to disk. This is needed only if no configuration change carries it into the journal."""
         self._saved_position = self._state.position
-        self._outputs.append(self._promise_effect(self._begin_write(now), epoch))
+        self._write(self._promise_effect(self._begin_write(now), epoch))
 
     def save_marks(self, now: int) -> None:
         """Write `dirty` and the name of the fork to disk if they have changed.
@@ -156,7 +243,8 @@ class DiskSaver:
         has_pending_save = any(isinstance(effect, (fx.SaveState, fx.SavePromisedEpoch)) for effect in self._outputs)
         adds_mark = (self.dirty and not self.saved_marks[0]) or (self._state.fork_name and not self.saved_marks[1])
         mark_effect = self._promise_effect(self._begin_write(now), self._state.position.lineage)
-        self._outputs.insert(0 if adds_mark and not has_pending_save else len(self._outputs), mark_effect)
+        if not self.disk.is_suspended:
+            self._outputs.insert(0 if adds_mark and not has_pending_save else len(self._outputs), mark_effect)
 
     def update_holders(self, change_counter: int, now: int) -> None:
         """Save the holders if they have changed.
@@ -173,7 +261,7 @@ class DiskSaver:
     def _save_holders(self, cib: Cib, current_holders: dict[str, str], now: int) -> None:
         self._holders = current_holders
         self._journal_bytes = 0
-        self._outputs.append(self._generation_effect(self._begin_write(now), cib))
+        self._write(self._generation_effect(self._begin_write(now), cib))
 
     def save_on_leave(self, node: str, change_counter: int, now: int) -> None:
         """Save which unmanaged resources keep running, once the DC has allowed this node to leave.
@@ -201,90 +289,6 @@ class DiskSaver:
         if (current_holders := holder_boot_ids(cib)) != self._holders:
             self._save_holders(cib, current_holders, now)
         self._holders_checked_at = change_counter
-
-
-# Disk writes in flight: how far the view's entries are durable, and whether the disk hangs.
-
-DISK_DEADLINE_NS = 30 * SECOND  # A write that takes longer counts as hung.
-DISK_TIMER = "replication-disk"
-
-
-class DiskWrites:
-    """Tracks the disk writes in flight, each identified by a key.
-
-    Some methods return timers or reports. The caller passes those on to the driver, which executes effects.
-    """
-
-    def __init__(self) -> None:
-        self._next_key = 1
-        self._started_at: dict[int, int] = {}  # Every write in flight, oldest first: key -> start time in ns.
-        self._pending_journal_records: dict[int, int] = {}  # This view's journal records in flight: key -> entry index.
-        self._overdue_key = 0  # The key of the write that was overdue at the last check.
-        self._shortage = ""  # The last reported low-space message.
-
-    def begin_write(self, now: int) -> tuple[int, tuple[fx.SetTimer, ...]]:
-        """Register a write that is issued now. Return its key, and the deadline timer if no other write is in flight."""
-        key = self._next_key
-        self._next_key += 1
-        timer = () if self._started_at else (fx.SetTimer(name=DISK_TIMER, at=now + DISK_DEADLINE_NS),)
-        self._started_at[key] = now
-        return key, timer
-
-    def note_journal_record(self, key: int, index: int) -> None:
-        """Note that the write `key` is the journal's record of entry `index` of this view."""
-        self._pending_journal_records[key] = index
-
-    def finish_write(self, key: int) -> bool:
-        """Note that a write has completed. Return whether it was a journal record of this view."""
-        self._started_at.pop(key, None)
-        return self._pending_journal_records.pop(key, None) is not None
-
-    def leave_view(self) -> None:
-        self._pending_journal_records = {}
-
-    @property
-    def is_busy(self) -> bool:
-        return bool(self._started_at)
-
-    @property
-    def has_pending_journal_records(self) -> bool:
-        return bool(self._pending_journal_records)
-
-    def durable_index(self, index: int) -> int:
-        """Return the highest index, at most `index`, up to which all entries are on disk."""
-        return min(self._pending_journal_records.values()) - 1 if self._pending_journal_records else index
-
-    @property
-    def is_low_on_space(self) -> bool:
-        """Whether the disk was low on space at the last report."""
-        return bool(self._shortage)
-
-    def note_shortage(self, shortage: str) -> tuple[fx.Report, ...]:
-        """Note whether the disk is low on space, and return a report if that has changed.
-
-        `shortage` says how little space is left. It is empty if there is enough.
-        """
-        if shortage == self._shortage:
-            return ()
-        self._shortage = shortage
-        code, severity = ("storage-low", "error") if shortage else ("storage-room", "notice")
-        return (fx.Report(severity=severity, code=code, fields={"text": shortage}),)
-
-    def check_for_hang(self, now: int) -> tuple[int, tuple[fx.SetTimer, ...]]:
-        """Check whether the disk hangs; called when `DISK_TIMER` fires.
-
-        Return the seconds for which the oldest write has been outstanding (0 while it may still complete), and the
-        timer to set.
-        """
-        key, oldest_started_at = next(iter(self._started_at.items()), (0, now))
-        if not key:
-            return 0, ()
-        if now < oldest_started_at + DISK_DEADLINE_NS:
-            return 0, (fx.SetTimer(name=DISK_TIMER, at=oldest_started_at + DISK_DEADLINE_NS),)
-        if self._overdue_key != key:  # If this process was paused, the completion may be queued behind this timer.
-            self._overdue_key = key
-            return 0, (fx.SetTimer(name=DISK_TIMER, at=now + SECOND),)
-        return (now - oldest_started_at) // SECOND, ()
 
 
 # A local configuration that the cluster did not choose is saved as a fork, and reported.

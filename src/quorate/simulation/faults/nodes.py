@@ -78,6 +78,16 @@ class DiskFull(NodeFault, frozen=True, kw_only=True):
         return f"the disk of {self.node} is full for {self.duration_s} s"
 
 
+class DiskStall(NodeFault, frozen=True, kw_only=True):
+    """A disk keeps every write waiting, as a frozen file system does."""
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        cluster.nodes[self.node].machine.disk.is_stalled = True
+
+    def end(self, cluster: SimulatedCluster) -> None:
+        cluster.nodes[self.node].thaw_disk()
+
+
 class SlowDisk(Fault, frozen=True, kw_only=True):
     """The disks of some nodes are slow. `write_time_range_ns` is the minimum and maximum time of each write."""
 

@@ -11,6 +11,7 @@ from quorate.model.sentences import LocalizedText, Sentence
 from quorate.model.words import in_words
 
 RC_ERROR, RC_PERMISSION, RC_USAGE, RC_DATA, RC_CONFIGURATION = 1, 4, 64, 65, 78
+RC_IO_ERROR = 74
 RC_DISCONNECTED, RC_NO_SUCH, RC_QUORUM, RC_UNSAFE, RC_INDETERMINATE, RC_TIMEOUT = 102, 105, 106, 107, 112, 124
 
 

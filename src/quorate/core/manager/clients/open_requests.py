@@ -27,8 +27,9 @@ from quorate.model.messages import protocol
 from quorate.model.sentences import LocalizedText, say
 
 from ..cluster import ClusterKnowledge
+from ..degraded_nodes import find_needed_disks, format_write_failure
 from . import fencing_repairs, overlap_changes
-from .answers import RC_DISCONNECTED, RC_INDETERMINATE, RC_QUORUM, RC_TIMEOUT, reply_to_client, reply_to_request
+from .answers import RC_DISCONNECTED, RC_INDETERMINATE, RC_IO_ERROR, RC_QUORUM, RC_TIMEOUT, reply_to_client, reply_to_request
 
 OPEN_REQUESTS_MAX = 2_000
 REQUEST_TIMEOUT_NS = 20 * SECOND
@@ -60,6 +61,7 @@ class OpenRequest(msgspec.Struct):
     is_repair: bool = False  # the change was last submitted as a repair of the fencing (`fencing_repairs`)
     is_held: bool = False  # the change is no repair, and waits until this partition may write
     forbids_overlap: bool = False  # the change is complete only when every node has it (`overlap_changes`)
+    was_submitted: bool = False  # in this view or an earlier one
 
 
 def _is_from_root(event: ev.Asked) -> bool:
@@ -68,6 +70,10 @@ def _is_from_root(event: ev.Asked) -> bool:
     Requests from remote nodes do not count, because root on a remote node can claim to be any user.
     """
     return event.user in acl.UNRESTRICTED_USERS and not event.remote
+
+
+def _needs_disks(entry: entries.Entry | None) -> bool:
+    return isinstance(entry, entries.Change) and not entry.changes_only_status
 
 
 class OpenRequests:
@@ -209,7 +215,9 @@ class LoggedRequests:
             return outcome
         open_request = self._open_requests.get(key)
         forced = (entry is not None and entry.forced) or (open_request is not None and open_request.is_repair)
-        return outcome if (replica.writable or (forced and replica.is_synced)) and replica.is_committed(key) else None
+        needs_no_disk = entry is not None and entry.changes_only_status and self._cluster.situation.rights.quorate
+        is_lasting = needs_no_disk if replica.disk_problems and replica.blocking_disks else forced and replica.is_synced
+        return outcome if (replica.writable or is_lasting) and replica.is_committed(key) else None
 
     def _may_submit(self, entry: entries.Entry) -> bool:
         """Return whether the entry may be submitted now.
@@ -227,6 +235,8 @@ class LoggedRequests:
         """Submit an entry in the form that fits the current state, or close the request if the change is refused.
         Return nothing if the entry has to wait.
         """
+        if self._cluster.log.disk_problems and _needs_disks(entry) and self._cluster.log.blocking_disks:
+            return []  # `advance` submits or refuses it when the disks have turned out to be slow or unusable.
         must_be_repair = not self._may_submit(entry)
         if must_be_repair and (open_request.is_held or not fencing_repairs.is_survivor(self._cluster)):
             return []
@@ -243,10 +253,12 @@ class LoggedRequests:
             verdict = overlap_changes.judge_overlap_change(self._cluster, change)
             if isinstance(verdict, changes.ChangeRefusal):
                 return [self._open_requests.close(key, rc=verdict.rc, message=verdict.message)]
+            if verdict and (degraded := self._cluster.log.degraded_members):
+                return [self._close_for_disks(key, open_request, degraded)]
             open_request.forbids_overlap = verdict
             open_request.entry = change  # It stays unforced, so that it is judged again if the log loses it.
             entry = msgspec.structs.replace(change, forced=True) if open_request.is_repair else change
-        open_request.is_submitted = True
+        open_request.is_submitted = open_request.was_submitted = True
         return [fx.SubmitEntry(entry=entry)]
 
     def find(self, entry: entries.Entry) -> OpenRequest | None:
@@ -287,8 +299,12 @@ class LoggedRequests:
         """Reply to the request if its outcome is final, or submit its entry if that is still needed."""
         if open_request.is_applied and open_request.view != self._view():  # its index belongs to a view that has ended
             open_request.is_submitted = open_request.is_applied = open_request.is_committed = False
+        if replica.disk_problems and (problems := self._find_awaited_disks(open_request, replica)):
+            return [self._close_for_disks(key, open_request, problems)]
         if not open_request.is_submitted and replica.is_synced:
             outcome = self.final_outcome(key, entry)
+            if open_request.forbids_overlap and replica.unstored_members:
+                return []
             if outcome is not None:  # it was applied before the view changed, and survived
                 return [self._close_applied(key, open_request, *outcome)]
             if key not in self._cluster.state.request_outcomes and now >= open_request.not_before:
@@ -299,6 +315,29 @@ class LoggedRequests:
             if self._can_reply(open_request, replica)
             else []
         )
+
+    def _find_awaited_disks(self, open_request: OpenRequest, replica: ReplicationMachine) -> dict[str, str]:
+        """Return the degraded members without whose disks the request cannot succeed, with their problems."""
+        if not _needs_disks(open_request.entry) or self._can_reply(open_request, replica):
+            return {}
+        degraded = replica.degraded_members
+        if open_request.forbids_overlap:
+            return degraded
+        if self._awaits_promise_release(open_request):
+            bound_nodes = self._cluster.unreleased_nodes
+            return find_needed_disks(replica) or {name: degraded[name] for name in bound_nodes if name in degraded}
+        return {} if open_request.is_committed else find_needed_disks(replica)
+
+    def _may_be_in_log(self, key: str, open_request: OpenRequest) -> bool:
+        return open_request.was_submitted or key in self._cluster.state.request_outcomes
+
+    def _close_for_disks(self, key: str, open_request: OpenRequest, problems: dict[str, str]) -> ManagerOutput:
+        if self._awaits_promise_release(open_request):
+            message = say("refusals.disk-keeps-promise", nodes=tuple(problems))
+            return self._open_requests.close(key, rc=RC_INDETERMINATE, message=message)
+        is_refused = not self._may_be_in_log(key, open_request)
+        message = format_write_failure(problems, is_refused=is_refused)
+        return self._open_requests.close(key, rc=RC_IO_ERROR if is_refused else RC_INDETERMINATE, message=message)
 
     def _close_applied(self, key: str, open_request: OpenRequest, rc: int, message: LocalizedText) -> ManagerOutput:
         """Reply with the outcome of the entry, unless a node that had to receive it was lost meanwhile."""
@@ -316,6 +355,7 @@ class LoggedRequests:
         return (
             open_request.is_committed
             and replica.is_applied_everywhere(open_request.log_index)
+            and (not open_request.forbids_overlap or replica.have_all_stored(open_request.log_index))
             and not self._awaits_promise_release(open_request)
         )
 
@@ -337,6 +377,8 @@ class LoggedRequests:
             return self._open_requests.close(
                 key, rc=RC_INDETERMINATE, message=say("promise.not-released", nodes=self._cluster.unreleased_nodes)
             )
+        if _needs_disks(open_request.entry) and self._cluster.log.blocking_disks:
+            return self._close_for_disks(key, open_request, self._cluster.log.disk_problems)
         if (
             open_request.is_submitted
             or getattr(open_request.entry, "request_id", "") in self._cluster.state.request_outcomes

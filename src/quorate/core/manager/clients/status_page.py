@@ -44,6 +44,7 @@ from quorate.model.state.run_directory import RUN_DIRECTORY_FULL
 from quorate.model.store import won
 from quorate.model.words import in_words
 
+from ..degraded_nodes import format_degraded_banners
 from ..cluster import ClusterKnowledge
 from ..link_facts import EngineLinkReports
 from ..losses import NodeLossHistory
@@ -376,6 +377,7 @@ class StatusReplyBuilder:
         cluster, situation, options = self._cluster, self._cluster.situation, self._cluster.options
         if (update := cluster.optional_parts.call("updates", None, self._updating.banner)) is not None:
             yield update
+        yield from format_degraded_banners(cluster)
         if needs_protection and not options.stonith_enabled:
             yield fencing_off_banner(cluster)
         if needs_protection and options.effective_no_quorum_policy == "ignore":

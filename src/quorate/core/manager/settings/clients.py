@@ -33,6 +33,7 @@ from quorate.model.shared_settings import SHARED_KEYS, non_default_values
 from quorate.model.words import in_words
 
 from .. import lockspaces
+from ..degraded_nodes import format_write_failure
 from ..cluster import ClusterKnowledge
 from .files import SettingsFiles
 from .forced_removal import forced_removal_refusal
@@ -147,6 +148,8 @@ class SettingsRequests:
             return RC_DISCONNECTED, say("refusals.not-joined-wait")
         if agreed is None:
             return RC_CONFIGURATION, self._no_agreement_reason()
+        if degraded := self._cluster.log.degraded_members:  # After a reboot, a node counts votes by what is on its disk.
+            return RC_UNSAFE, format_write_failure(degraded, is_refused=True)
         if not (situation.rights.quorate and situation.rights.may_write):
             # The obstacle is temporary if an arbiter (an external tie-breaker) or a disk has just not answered yet.
             if situation.rights.quorate or situation.rights.is_decision_pending:
@@ -262,6 +265,8 @@ class SettingsRequests:
                 and not agreed.is_equivalent(pending.change.new_settings)
             ):
                 return RC_UNSAFE, say("refusals.settings-undone"), True
+            if not is_final and replica is not None and (degraded := replica.degraded_members):
+                return RC_INDETERMINATE, format_write_failure(degraded, is_refused=False), True
             return (RC_UNSAFE if recorded_outcome[0] else RC_OK), recorded_outcome[1], is_final
         if pending.is_submitted and pending.target_engine:
             problem = self._engine_switcher.revert_reason

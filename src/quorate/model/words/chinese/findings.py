@@ -122,6 +122,7 @@ SENTENCES: Mapping[str, str] = {
     "node-absent": "某个节点不在集群中",
     "left-running": "停止资源后，仍有可能在为其他服务工作的进程在运行",
     "last-start": "quorate 没有在本节点运行，因为上次启动失败或仍在等待，或者它已自行退出",
+    "node-degraded": "某个成员无法写入状态磁盘，或者故障转移需要该磁盘",
     "changes-lost": "集群没有采用某个节点上的一些配置更改，而且还没有人查看过它们",
     "path-down": "到某个节点的心跳链路中断，原因尚不清楚",
     "settings-differ": "quorate.toml 中必须在所有节点上相同的值不同",

@@ -58,6 +58,15 @@ SENTENCES: Mapping[str, str] = {
     "without-alerts": "该节点不再发送告警，也不接收告警的答复",
     "run-directory-full": "{node} 的运行目录 {directory} 已满或无法写入。服务继续运行，但其资源代理可能需要空间。\n"
     "请在那里释放一些空间（docs/troubleshoot/README.md）",
+    "degraded": "{node} 已降级：无法保存集群状态（{cause}）。它仍然参与投票、执行隔离并运行服务。{effect}。\n"
+    "请修复它的磁盘，之后该节点会自行同步（docs/troubleshoot/README.md）",
+    "disk-stalled": "状态磁盘没有响应",
+    "changes-refused": "配置更改会被拒绝",
+    "changes-elsewhere": "配置更改由其他节点保存",
+    "no-takeover-mark": "如果 {node} 失联，{nodes} 无法接管：{node} 的磁盘仍将它标记为最后存活的节点。\n请修复该磁盘",
+    "no-takeover-promise": "没有隔离设备时，其他节点无法接管 {node}：它的自我隔离承诺尚未保存。\n请修复 {node} 的磁盘",
+    "no-takeover-write": "如果 {node} 失联，{nodes} 无法接管 {resources}：提升时要保存永久属性，而可用的磁盘不足。\n"
+    "请修复每个已降级节点的磁盘",
     "disk-full": "{node} 的磁盘已满或即将写满：很快将无法在那里保存配置更改。\n请释放一些空间（docs/troubleshoot/README.md）",
     "small-mtu": (
         "链路 {link} 的 MTU 过小（{paths}）：{limit} 字节的数据包能到达，完整大小的数据包不能。quorate 在该链路上改发较小的数据包。\n"

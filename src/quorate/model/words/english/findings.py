@@ -151,6 +151,7 @@ SENTENCES: Mapping[str, str] = {
     "node-absent": "a node is not in the cluster",
     "left-running": "the stop of a resource has left processes running that may serve others",
     "last-start": "quorate does not run on this node, because its last start has failed or waits, or because it has exited by itself",
+    "node-degraded": "a member cannot write to its state disk, or a failover would need that disk",
     "changes-lost": "the cluster does not use some configuration changes that a node had, and nobody has reviewed them",
     "path-down": "a heartbeat link to a node is down, and the cause is not known yet",
     "settings-differ": "values in quorate.toml that must be equal on all nodes are different",

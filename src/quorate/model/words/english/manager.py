@@ -88,6 +88,26 @@ SENTENCES: Mapping[str, str] = {
         "The run directory {directory} of {node} is full or cannot be written. Services keep running, but their "
         "agents may need space. \nFree some space there (docs/troubleshoot/README.md)"
     ),
+    "degraded": (
+        "{node} IS DEGRADED: it cannot store the cluster's state ({cause}). It still votes, fences and runs services. "
+        "{effect}. \nRepair its disk; the node then catches up by itself (docs/troubleshoot/README.md)"
+    ),
+    "disk-stalled": "the state disk does not answer",
+    # These two are inserted into "degraded" as {effect}.
+    "changes-refused": "Configuration changes are refused",
+    "changes-elsewhere": "The other nodes store configuration changes",
+    "no-takeover-mark": (
+        "{nodes} CANNOT TAKE OVER if {node} is lost: the disk of {node} still marks it as the last survivor. \n"
+        "Repair that disk"
+    ),
+    "no-takeover-promise": (
+        "The other nodes CANNOT TAKE OVER from {node} without a fence device: its promise to self-fence is not "
+        "stored. \nRepair the disk of {node}"
+    ),
+    "no-takeover-write": (
+        "{nodes} CANNOT TAKE OVER {resources} if {node} is lost: a promotion stores a permanent attribute, and too "
+        "few disks would work. \nRepair the disk of each degraded node"
+    ),
     "disk-full": (
         "THE DISK OF {node} IS FULL, or nearly so: soon no configuration change can be stored there. \nFree some "
         "space (docs/troubleshoot/README.md)"

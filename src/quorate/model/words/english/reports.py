@@ -175,6 +175,8 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "The run directory {directory} is full or cannot be written: {error}. Services keep running; free some space",
     ),
     "run-directory-room": ("The run directory {directory} has free space again",),
+    "node-degraded": ("{node} cannot store the cluster's state, and continues without its disk: {cause}",),
+    "node-caught-up": ("{node} has the cluster's state on its disk again",),
     "storage-room": ("The disk has room again",),
     "storage-hangs": (
         "The disk has not answered for {after_s} s: this manager exits, so that the other nodes need not wait for it",

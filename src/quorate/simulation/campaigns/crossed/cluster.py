@@ -25,7 +25,7 @@ from quorate.simulation.engines.views_node import ViewsEngines
 from quorate.simulation.standstill import StallChecker
 from quorate.simulation.world import World
 
-from .protections import FAILOVER_TIMES, FENCINGS, TOKENS_MS, VOTERS, build_configurations
+from .protections import FAILOVER_TIMES, FENCINGS, TOKENS_MS, ALL_VOTERS, build_configurations
 from .resets import ResetCauseChecker
 from .workloads import WORKLOADS
 
@@ -74,7 +74,7 @@ class CrossedCluster(SimulatedCluster):
         self.rng = world.random_stream("crossed")
         self.workload, self.fencing = WORKLOADS[plan.workload], FENCINGS[plan.fencing]
         self.token_ns = TOKENS_MS[plan.token] * MILLISECOND
-        settings = build_configurations(VOTERS[plan.voters], self.fencing, TOKENS_MS[plan.token])
+        settings = build_configurations(ALL_VOTERS[plan.voters], self.fencing, TOKENS_MS[plan.token])
         names = [configuration.node for configuration in settings]
         self.piece = self.workload.build(names, self.rng)
         super().__init__(world, settings, self._build_cib(names, plan), LINKS, ENGINES[plan.engine])

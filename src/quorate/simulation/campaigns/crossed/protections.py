@@ -51,6 +51,8 @@ VOTERS = {
     "four-lock": Voters(4, "lock"),
     "five": Voters(5),
 }
+PLAIN_PAIR = "pair"  # Two nodes with `two_node`. Only `--disks` draws them.
+ALL_VOTERS = {**VOTERS, PLAIN_PAIR: Voters(2)}
 FENCINGS = {
     "watchdog": Fencing(),
     "stonith-disabled": Fencing(options={"stonith-enabled": "false"}),
@@ -68,6 +70,7 @@ FAILOVER_TIMES = {f"time-{value or 'unset'}": value for value in (AUTO, "", CLEA
 def build_configurations(voters: Voters, fencing: Fencing, token_ms: int) -> list[ManagerConfiguration]:
     """Return the configuration of each node's manager."""
     ids = {f"n{number}": number for number in range(1, voters.node_count + 1)}
+    is_plain_pair = voters == ALL_VOTERS[PLAIN_PAIR]
     settings = AgreedSettings(
         cluster="daily",
         nodes=tuple(ConfiguredNode(name=name, id=number) for name, number in ids.items()),
@@ -77,7 +80,7 @@ def build_configurations(voters: Voters, fencing: Fencing, token_ms: int) -> lis
         ),
         engine="heartbeat",
         token_ms=token_ms,
-        quorum=Quorum(two_node=False, wait_for_all=False),
+        quorum=Quorum(two_node=is_plain_pair, wait_for_all=is_plain_pair),
         arbiters=voters.arbiters,
         watchdog_ms=fencing.watchdog_ms,
     )

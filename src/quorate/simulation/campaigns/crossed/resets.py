@@ -172,8 +172,10 @@ class ResetCauseChecker(Observer):
         )
 
     def _nodes_with_arbiter(self) -> frozenset[str]:
-        """Return the nodes to which the arbiter could give its vote now."""
+        """Return the nodes to which the arbiter could give its vote now. In a plain pair, the fence race is the arbiter."""
         cluster = self._cluster
+        if len(cluster.nodes) == 2 and not cluster.arbiters.models:
+            return frozenset(cluster.nodes)
         return frozenset(
             name
             for model in cluster.arbiters.voting_models

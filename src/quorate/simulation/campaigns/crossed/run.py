@@ -43,6 +43,8 @@ class CrossedOutcome(msgspec.Struct):
 class CrossedRun(Observer):
     """Runs a plan. It observes the agents, in order to aim faults at a node on which something is happening."""
 
+    may_refuse_commands = False  # A command may fail although the plan has no fault.
+
     def __init__(self, seed: int, plan: CrossedPlan, shell: Shell) -> None:
         self.cluster = CrossedCluster(seed, plan, shell)
         self.cluster.observers.append(self)
@@ -100,7 +102,7 @@ class CrossedRun(Observer):
         cluster.wait(rng.randint(0, 500 * MILLISECOND))
         if COMMANDS[self._plan.command](cluster):
             self._outcome.scenario_counts[self._plan.command] += 1
-        elif not self._plan.faults:
+        elif not self._plan.faults and not self.may_refuse_commands:
             raise Violation("command-failed", "nothing is wrong, and the command fails or does not end")
         cluster.wait_until(lambda: not self._waiting_faults, FAILOVER_TIMEOUT_NS)
         self._world.run_until(self._faults_end_at)

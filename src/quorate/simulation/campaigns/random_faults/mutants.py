@@ -30,6 +30,7 @@ from quorate.core.replication import establish as establish_module
 from quorate.core.replication import establish as plan_module
 from quorate.core.replication import machine as log
 from quorate.core.replication import saving
+from quorate.core.replication.disk_writes import DiskWrites
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.engine import group
@@ -163,7 +164,7 @@ def no_wait_for_all() -> list[Any]:
 
 @mutant("acknowledged before it is on the disk (persist after send)", kinds="upheaval")
 def persist_after_send() -> list[Any]:
-    return [mock.patch.object(saving.DiskWrites, "durable_index", lambda self, index: index)]
+    return [mock.patch.object(DiskWrites, "durable_index", lambda self, index: index)]
 
 
 @mutant("committed when delivered, without acknowledgements", kinds="partition")

@@ -1,0 +1,103 @@
+"""Reports the members whose state disk is stalled or failing, and what the cluster cannot do without those disks.
+
+Source: docs/decisions/0771-a-node-without-a-disk-stays.md.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from quorate.core import effects as fx
+from quorate.core import events as ev
+from quorate.core.effects import ManagerOutput
+from quorate.core.parts import ClusterEventContext, ManagerPart
+from quorate.core.promises.choice import no_promise_reason
+from quorate.core.replication.replica import Replica
+from quorate.model.cib.resolved import resolved
+from quorate.model.sentences import Sentence, say
+from quorate.model.state.disk_problems import format_cause
+from quorate.model.words import in_words
+
+from .cluster import ClusterKnowledge
+
+_AGENTS_THAT_WRITE = frozenset({"pgsql", "mysql", "mariadb"})  # Their promotion stores a permanent attribute.
+
+
+class DegradedNodeReporter(ManagerPart):
+    """Logs when a member becomes degraded or recovers. Every member does, because that member's log may be lost too."""
+
+    EVENTS = (ev.QueueDrained,)
+
+    def __init__(self, cluster: ClusterKnowledge) -> None:
+        self._cluster = cluster
+        self._reported_problems: dict[str, str] = {}
+
+    def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
+        replica, reported = self._cluster.replica, self._reported_problems
+        if replica is None or not (replica.disk_problems or reported):
+            return ()
+        reports: list[ManagerOutput] = []
+        for name, problem in replica.degraded_members.items():
+            if reported.get(name) != problem:
+                reported[name] = problem
+                fields = {"node": name, "cause": in_words(format_cause(problem))}
+                reports.append(fx.Report(severity="error", code="node-degraded", fields=fields))
+        for name in replica.synced_names:
+            if name not in replica.disk_problems and reported.pop(name, ""):
+                reports.append(fx.Report(severity="notice", code="node-caught-up", fields={"node": name}))
+        return reports
+
+
+def find_needed_disks(replica: Replica) -> dict[str, str]:
+    """Return the degraded members with their problems, if no change can be committed without them."""
+    degraded = replica.degraded_members
+    return degraded if degraded and not replica.has_majority_without(degraded) else {}
+
+
+def format_write_failure(problems: Mapping[str, str], *, is_refused: bool) -> Sentence:
+    """Return the message for a change that needs these members' disks. Unless it is refused, its outcome is unknown."""
+    nodes, cause = tuple(problems), format_cause(next(iter(problems.values())))
+    if is_refused:
+        return say("refusals.disk-needed", nodes=nodes, cause=cause)
+    return say("refusals.disk-lacks-change", nodes=nodes, cause=cause)
+
+
+def format_degraded_banners(cluster: ClusterKnowledge) -> Iterator[Sentence]:
+    """Yield a warning for each degraded member, and for each failover that would need its disk."""
+    replica = cluster.replica
+    if replica is None or not (degraded := replica.degraded_members):
+        return
+    effect = say("manager.changes-refused") if find_needed_disks(replica) else say("manager.changes-elsewhere")
+    for name, problem in degraded.items():
+        yield say("manager.degraded", node=name, cause=format_cause(problem), effect=effect)
+        if name in replica.marked_survivors:
+            peers = tuple(peer for peer in replica.synced_names if peer != name)
+            yield say("manager.no-takeover-mark", nodes=peers, node=name)
+        if _lacks_promise(cluster, name):
+            yield say("manager.no-takeover-promise", node=name)
+    if resources := _find_writing_resources(cluster):
+        for name in replica.synced_names:
+            if degraded.keys() - {name} and not replica.has_majority_without({name, *degraded}):
+                peers = tuple(peer for peer in replica.synced_names if peer != name)
+                yield say("manager.no-takeover-write", nodes=peers, node=name, resources=resources)
+
+
+def _lacks_promise(cluster: ClusterKnowledge, node: str) -> bool:
+    """Return whether the options ask for a promise to self-fence that the node has not made."""
+    record = cluster.promises.records.get(node)
+    return (
+        cluster.configuration.can_self_fence
+        and record is not None
+        and not record.promise.off_ms
+        and not no_promise_reason(cluster.state.cib, cluster.options, cluster.timing, node)
+    )
+
+
+def _find_writing_resources(cluster: ClusterKnowledge) -> tuple[str, ...]:
+    return tuple(
+        primitive.id
+        for primitive in resolved(cluster.state.cib).primitives()
+        if primitive.agent_class == "ocf"
+        and primitive.agent_type in _AGENTS_THAT_WRITE
+        and next(primitive.xml.iterancestors("clone", "master"), None) is not None
+    )

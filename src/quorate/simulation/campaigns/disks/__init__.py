@@ -1,0 +1,1 @@
+"""The campaign `quorate simulate --disks`: the seeds of `--crossed`, on slow, stalled and failing state disks."""
