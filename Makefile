@@ -109,6 +109,7 @@ help-all:
 	@echo "make soak-races  50 such splits on live pairs"
 	@echo "make simulate-self-fencing  SEEDS=2000 simulated runs of failover without a fence device"
 	@echo "make simulate-crossed  SEEDS=2000 simulated runs that cross workloads, protections, faults and commands (SEED=1: the first)"
+	@echo "make simulate-disks  SEEDS=2000 such runs on slow, stalled and failing state disks (SEED=1: the first)"
 	@echo "make planted-crossed  the same runs must find each of their mutants without a hint"
 	@echo "make simulate-services  SEEDS=2000 simulated gaps and crashes of a service, with events and with polling only"
 	@echo "make simulate-addresses  SEEDS=2000 simulated runs of a harmless virtual IP beside a database"
@@ -445,6 +446,10 @@ simulate-crossed: .venv/.ready
 planted-crossed: .venv/.ready
 	@$(BIN)/pytest -m soak tests/simulation/test_crossed.py tests/simulation/test_failed_reprobe.py
 	@$(BIN)/quorate simulate --crossed --mutants --seeds 10000 --first $(or $(SEED),1)
+
+.PHONY: simulate-disks
+simulate-disks: .venv/.ready
+	@$(BIN)/quorate simulate --disks --seeds $(SEEDS) --first $(or $(SEED),1)
 
 simulate-services: .venv/.ready
 	@$(BIN)/quorate simulate --services --seeds $(SEEDS)

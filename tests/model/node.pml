@@ -28,9 +28,10 @@ hidden byte no_retry, no_retry_holder, no_retry_bound, no_retry_one_arbiter, no_
 hidden byte no_holder_after_release, no_acquire_in_turn, no_renew_in_turn;
 hidden byte no_unsettle, no_every_token, no_own_token, no_wait_restart, no_short_gap, no_token_check, no_idle_release;
 hidden byte no_bound_target, no_bound_to_end, no_end_of_renewals;
+hidden byte no_stored_record, no_stored_statement, no_stored_trust;
 /* What may happen in a case, and what is checked besides "no two owners". */
 hidden byte promises, move, interruptions, fencing, leave, release, long_lease, watchdog_pauses, clock_pauses;
-hidden byte bounded, liveness, no_self_fencing, hurry, migration, orders;
+hidden byte bounded, liveness, no_self_fencing, hurry, migration, orders, disks;
 /* The violations. Each has a variable so that Spin's output names it. */
 hidden byte two_owners, overlap_too_long, no_failover, endless_fencing, locked_out, needless_wait;
 hidden byte k, m, round, ok;
@@ -55,7 +56,7 @@ byte overlap;          /* ticks for which two owners have been running */
 #define PROMISE(i, x) ((x) == 0 -> table[i] : SHORT)
 #define SELF_FENCED(i, x, w) (!no_self_fencing && (PROMISE(i, x) == NONE -> no_never : (w) >= T(PROMISE(i, x))))
 /* n1 may announce a promise only if its feeder enforces at least that. */
-#define MAY_ANNOUNCE(p) (promises && ACTIVE(0) && (p) != table[0] && (no_arm || armed <= (p)))
+#define MAY_ANNOUNCE(p) (promises && ACTIVE(0) && (p) != table[0] && !(disks && (p) == LONG) && (no_arm || armed <= (p)))
 
 inline read_case() {
   c_code {
@@ -75,6 +76,8 @@ inline read_case() {
     no_adopted_trust = WITHOUT("adopted-trust"); no_table_before_trust = WITHOUT("table-before-trust");
     no_holder_after_release = WITHOUT("holder-after-release");
     no_bound_target = WITHOUT("bound-target"); no_bound_to_end = WITHOUT("bound-to-end"); no_end_of_renewals = WITHOUT("end-of-renewals");
+    no_stored_record = WITHOUT("stored-record"); no_stored_statement = WITHOUT("stored-statement");
+    no_stored_trust = WITHOUT("stored-trust"); disks = WITH("disks");
 
     promises = WITH("promises"); move = WITH("move"); interruptions = WITH("interruptions"); fencing = WITH("fencing");
     leave = WITH("leave"); release = WITH("release"); long_lease = WITH("long-lease"); watchdog_pauses = WITH("watchdog-pauses");
@@ -119,7 +122,7 @@ inline tick_overlap() {
 
 /* The including file defines RECORDED: a majority of the votes has recorded n1's latest promise. */
 #define STEPS_OF_N1 \
-  :: d_step { promises && ACTIVE(0) && armed > SHORT -> armed--; printf("n1 arms promise %d\n", armed) } \
+  :: d_step { promises && ACTIVE(0) && armed > SHORT -> armed = (disks -> SHORT : armed - 1); printf("n1 arms promise %d\n", armed) } \
   :: d_step { ACTIVE(0) && armed < table[0] && (no_acknowledgement || RECORDED) -> armed = table[0]; printf("n1 loosens to %d\n", armed) } \
   :: d_step { no_own_promise && ACTIVE(1) && table[1] != SHORT -> table[1] = SHORT; printf("n2 writes a promise for n1\n") } \
   :: d_step { no_arm_at_boot && !up[0] -> up[0] = 1; armed = NONE; printf("n1 boots without its watchdog\n") } \

@@ -30,6 +30,12 @@ byte waited[2];        /* 1 + ticks since it began to wait for the other node to
 byte gap[2];           /* ticks without quorum while the other node is settled, up to L */
 byte foreign[2];       /* the arbiters whose next token will not show that nobody else had the grant */
 
+/* While a node's disk is bad, the variables above are only in its memory, and a crash brings back these. One disk is bad at a time. */
+byte bad;              /* 1 + that node */
+byte kept_lineage, kept_trusted, kept_table, kept_armed;
+byte kept_newer;       /* what `newer` is after that crash */
+#define STORES(i) (bad != (i) + 1)
+
 /* At an arbiter. */
 byte holder[2];        /* 1 + the last holder */
 byte lease[2];         /* ticks until the lease expires */
@@ -46,7 +52,7 @@ hidden int used;
 #define ANY_CONFIRMED(i) ((NEEDS(i, 0) && HAS_CONFIRMED(0, i)) || (NEEDS(i, 1) && HAS_CONFIRMED(1, i)))
 /* A lone node may loosen its promise or end a change of arbiter, because the other node can no longer get a grant. */
 #define EXCLUDES_OTHER(i) (!view[i] && (opened[i] || no_present_view) && (no_confirmation || ALL_CONFIRMED(i)))
-#define RECORDED ((TOGETHER && !newer) || EXCLUDES_OTHER(0))
+#define RECORDED ((STORES(0) || no_stored_statement) && ((TOGETHER && !newer && (STORES(1) || no_stored_record)) || EXCLUDES_OTHER(0)))
 
 /* The lineage that ACQUIRE presents, and whether a node that is refused as stale may ask again with the record's lineage. */
 #define PRESENTED(i) (no_trusted || (!no_minimum && lineage[i] < trusted[i]) -> lineage[i] : trusted[i])
@@ -60,26 +66,44 @@ hidden int used;
 #define MAY_ACQUIRE(i, a) (ADMITS(a, i) && AVAILABLE(a, i) && (no_acquire_in_turn || IN_TURN(i, a, PRESENTED(i))))
 /* RENEW of a lease that has not expired presents the node's own lineage. */
 #define MAY_RAISE(i, a) \
-  (NEEDS(i, a) && lease[a] && holder[a] == (i) + 1 && lineage[i] > record[a] && (no_renew_in_turn || IN_TURN(i, a, lineage[i])))
+  ((STORES(i) || kept_lineage == lineage[i]) && NEEDS(i, a) && lease[a] && holder[a] == (i) + 1 && lineage[i] > record[a] && (no_renew_in_turn || IN_TURN(i, a, lineage[i])))
 #define TOKENS_SHOW_NOBODY(i) (no_every_token -> (arbiters[i] & ~foreign[i]) != 0 : !(arbiters[i] & foreign[i]))
 #define STAYS_SETTLED(i) (no_unsettle || (!no_short_gap && gap[i] < L) || (!no_token_check && TOKENS_SHOW_NOBODY(i)))
 
 #define IN_USE \
-  ((1 << lineage[0]) | (1 << lineage[1]) | (1 << trusted[0]) | (1 << trusted[1]) | (1 << record[0]) | (1 << record[1]) | (1 << majority))
+  ((1 << lineage[0]) | (1 << lineage[1]) | (1 << trusted[0]) | (1 << trusted[1]) | (1 << record[0]) | (1 << record[1]) | (1 << majority) | \
+   (bad -> (1 << kept_lineage) | (1 << kept_trusted) : 0))
 #define HAS_ROOM (IN_USE < (1 << 2 * (LINEAGES - 1)))
 
 /* Replace each lineage by twice its rank. */
 inline rerank() {
   used = IN_USE;
   c_code {
-    uchar *all[] = { &now.lineage[0], &now.lineage[1], &now.trusted[0], &now.trusted[1], &now.record[0], &now.record[1], &now.majority };
-    for (int n = 0; n < 7; n++) *all[n] = 2 * __builtin_popcount(used & ((1 << *all[n]) - 1));
+    uchar *all[] = { &now.lineage[0], &now.lineage[1], &now.trusted[0], &now.trusted[1], &now.record[0], &now.record[1], &now.majority,
+                     &now.kept_lineage, &now.kept_trusted };
+    for (int n = 0; n < 9; n++) *all[n] = 2 * __builtin_popcount(used & ((1 << *all[n]) - 1));
   }
 }
 
 inline unsettle(i) { settled[i] = 0; gap[i] = 0; foreign[i] = 0 }
 inline change_view(i, together) { view[i] = together; grant[i] = 0; waited[i] = 0; opened[i] = 0; unsettle(i) }
-inline crash(i) { power_off(i); change_view(i, 0) }
+inline crash(i) {
+  power_off(i); change_view(i, 0);
+  if
+  :: !STORES(i) ->
+     lineage[i] = kept_lineage; trusted[i] = kept_trusted; table[i] = kept_table; newer = kept_newer;
+     armed = (i == 0 -> kept_armed : armed); rerank()
+  :: else
+  fi
+}
+inline break_disk(i) {
+  bad = i + 1; kept_lineage = lineage[i]; kept_trusted = trusted[i]; kept_table = table[i]; kept_newer = newer;
+  kept_armed = (i == 0 -> armed : 0); printf("the disk of n%d fails\n", i + 1)
+}
+inline catch_up() {
+  bad = 0; kept_lineage = 0; kept_trusted = 0; kept_table = 0; kept_armed = 0; kept_newer = 0; rerank();
+  printf("the bad disk catches up\n")
+}
 inline lose_other(i) { view[i] = 0; printf("n%d has lost the other node\n", i + 1) }
 inline settle(i) { settled[i] = 1; waited[i] = 0; printf("n%d regards the other node as off\n", i + 1) }
 inline fence(i) { printf("n%d fences the other node\n", i + 1); crash(1 - i); settle(i) }
@@ -165,6 +189,7 @@ inline write_together(reached, set) {
 }
 
 inline merge_tables() {
+  if :: bad == 1 && newer == 1 -> kept_newer = (table[0] == kept_table -> 0 : 2) :: else fi;
   if :: newer -> table[2 - newer] = table[newer - 1]; newer = 0; printf("both tables have promise %d\n", table[0]) :: else fi
 }
 
@@ -173,10 +198,15 @@ inline merge_tables() {
 inline adopt(w) {
   if :: no_serial -> table[1 - w] = table[w]; newer = 0 :: else fi;
   if :: newer == w + 1 && !no_table_before_trust -> merge_tables() :: else fi;
-  if :: !no_adopted_trust -> trusted[1 - w] = lineage[w] :: else fi;
+  ok = no_stored_trust || (STORES(1 - w) && (STORES(w) || kept_lineage == lineage[w]));   /* Both disks have the lineage. */
+  if
+  :: ok && !no_adopted_trust -> trusted[1 - w] = lineage[w]
+  :: !ok && trusted[w] > trusted[1 - w] -> trusted[1 - w] = trusted[w]
+  :: else
+  fi;
   arbiters[1 - w] = arbiters[w]; lineage[1 - w] = lineage[w]; ahead = 0; rerank();
   printf("n%d stores the configuration of n%d\n", 2 - w, w + 1);
-  locked_out = liveness && !ADMITTED(1 - w); assert(!locked_out)
+  locked_out = liveness && (ok || trusted[w] == lineage[w]) && !ADMITTED(1 - w); assert(!locked_out)
 }
 
 /* Both nodes get a new view. If `together` is 0, the meeting breaks off and each is alone again. */
@@ -221,11 +251,12 @@ inline clear() {
   for (k : 0 .. 1) {
     crash(k); table[k] = 0; arbiters[k] = 0; lineage[k] = 0; trusted[k] = 0; holder[k] = 0; lease[k] = 0; record[k] = 0
   }
-  majority = 0; ahead = 0; newer = 0; armed = 0
+  majority = 0; ahead = 0; newer = 0; armed = 0; catch_up()
 }
 
 #define ANNOUNCE(p) \
-  :: d_step { MAY_ANNOUNCE(p) -> table[0] = p; newer = (newer == 2 -> 0 : 1); printf("n1 stores promise %d with its next serial\n", p) } \
+  :: d_step { MAY_ANNOUNCE(p) && (STORES(0) || no_stored_statement) -> table[0] = p; newer = (newer == 2 -> 0 : 1); \
+       kept_newer = (bad == 2 -> 1 : kept_newer); printf("n1 stores promise %d with its next serial\n", p) } \
   :: d_step { no_own_disk_first && MAY_ANNOUNCE(p) && TOGETHER && !newer -> \
        table[1] = p; newer = 2; printf("n1 sends promise %d and crashes before it has stored it\n", p); crash(0) }
 
@@ -236,7 +267,7 @@ inline clear() {
 
 /* An even number equals a lineage in use. An odd number is a new one, just above a lineage in use. */
 #define OPEN(i, number) \
-  :: d_step { (promises || move) && ALONE(i) && (settled[i] || no_settled_first) && !opened[i] && \
+  :: d_step { (promises || move) && ALONE(i) && (settled[i] || no_settled_first) && !opened[i] && STORES(i) && \
        number > lineage[i] && number > majority && (number % 2 -> HAS_ROOM && (IN_USE >> (number - 1)) : IN_USE >> number) -> \
        open_lineage(i, number) }
 
@@ -247,13 +278,15 @@ inline clear() {
 /* The higher (lineage, index) wins the configuration. Of two lone lineages with the same number, either may win. */
 #define WINS(w) (ACTIVE(0) && ACTIVE(1) && (lineage[w] > lineage[1 - w] || (lineage[w] == lineage[1 - w] && ahead != 2 - w)))
 #define MEETINGS(w) \
-  :: d_step { WINS(w) -> meet(1); adopt(w); if :: !no_table_first -> merge_tables() :: else fi; begin_common_lineage() } \
+  :: d_step { bad && WINS(w) -> meet(1); adopt(w); merge_tables() }   /* No lineage begins. */ \
+  :: d_step { !bad && WINS(w) -> meet(1); adopt(w); if :: !no_table_first -> merge_tables() :: else fi; begin_common_lineage() } \
   :: d_step { interruptions && WINS(w) -> meet(0); adopt(w) } \
-  :: d_step { interruptions && WINS(w) && HAS_ROOM -> meet(0); adopt(w); merge_tables(); begin_common_lineage_on(0) } \
-  :: d_step { interruptions && WINS(w) && HAS_ROOM -> meet(0); adopt(w); merge_tables(); begin_common_lineage_on(1) }
+  :: d_step { interruptions && !bad && WINS(w) && HAS_ROOM -> meet(0); adopt(w); merge_tables(); begin_common_lineage_on(0) } \
+  :: d_step { interruptions && !bad && WINS(w) && HAS_ROOM -> meet(0); adopt(w); merge_tables(); begin_common_lineage_on(1) }
 
 #define NODE(i) STEPS_OF_ANY_NODE(i) ARBITER(i, 0) ARBITER(i, 1) MEETINGS(i) \
   OPEN(i, 1) OPEN(i, 2) OPEN(i, 3) OPEN(i, 4) OPEN(i, 5) OPEN(i, 6) \
+  :: d_step { disks && !bad && ACTIVE(i) -> break_disk(i) } \
   :: d_step { ACTIVE(i) && view[i] -> lose_other(i) } \
   :: d_step { ACTIVE(0) && ACTIVE(1) && view[i] && (view[1 - i] || no_deaf) && fresh[i] < F -> \
        fresh[i] = F; overdue[i] = 0; printf("n%d is renewed by the other node\n", i + 1) } \
@@ -269,9 +302,9 @@ inline clear() {
   :: d_step { move && ALONE(i) && opened[i] && arbiters[i] == (A | B) && EXCLUDES_OTHER(i) -> write_alone(i, B) }
 
 /* The other node stays off, and node i reaches its arbiters. The failover takes one lease and T, and no longer.
-   If node i is reset meanwhile, it boots at once. */
+   If node i is reset meanwhile, it boots at once. With a bad disk it would then be like a node that was absent. */
 #define CHECK_FAILOVER(i) \
-  :: d_step { liveness && ACTIVE(i) && !up[1 - i] && ADMITTED(i) && (fencing || PROMISE(i, 1 - i) != NONE) -> \
+  :: d_step { liveness && ACTIVE(i) && !up[1 - i] && ADMITTED(i) && (STORES(i) || !service[i]) && (fencing || PROMISE(i, 1 - i) != NONE) -> \
        for (round : 1 .. L + T(PROMISE(i, 1 - i)) - hurry) { up[i] = 1; serve(i); tick() } \
        up[i] = 1; serve(i); no_failover = service[i] != RUNNING; assert(!no_failover); clear() }; break
 
@@ -291,6 +324,7 @@ active proctype cluster() {
   NODE(0) NODE(1) STEPS_OF_N1
   ANNOUNCE(SHORT) ANNOUNCE(LONG) ANNOUNCE(NONE)
   CHANGE_TOGETHER(A, A | B) CHANGE_TOGETHER(A | B, B)
+  :: d_step { bad -> catch_up() }
   :: d_step { paused != 2 -> tick() }
   :: d_step { TOGETHER && newer -> merge_tables() }
   :: d_step { interruptions && ACTIVE(0) && ACTIVE(1) -> meet(0) }

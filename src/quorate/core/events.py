@@ -84,7 +84,7 @@ class TimerFired(msgspec.Struct, frozen=True, kw_only=True):
 class SaveFinished(msgspec.Struct, frozen=True, kw_only=True):
     """A `SaveState`, `SavePromisedEpoch` or `AppendJournal` has finished. The data is durable unless `error` is set."""
 
-    key: int
+    key: int  # 0 with an error means that the driver has found the disk unwritable by itself
     error: str = ""  # why it failed, such as a full disk; this node must then not acknowledge
     disk_space_warning: str = msgspec.field(
         default="", name="shortage"

@@ -146,12 +146,17 @@ def make_places(paths: Places) -> None:
             raise PlaceError(
                 f"{directory}: cannot be created: {error.strerror}; choose another {setting_name}"
             ) from None
-        if not os.access(directory, os.W_OK | os.X_OK):
+        if not os.access(directory, os.W_OK | os.X_OK) and not _has_read_only_state(directory):
             raise PlaceError(f"{directory}: cannot be written; run as root or choose another {setting_name}")
     longest_path_bytes = len(os.fsencode(paths.worker_socket))
     if longest_path_bytes > _SOCKET_PATH_MAX:
         excess = longest_path_bytes - _SOCKET_PATH_MAX
         raise PlaceError(f"{paths.run}: the path is too long for sockets by {excess} bytes; shorten run_dir")
+
+
+def _has_read_only_state(directory: Path) -> bool:
+    """Return whether a node's state is there on a read-only file system. The node then runs degraded."""
+    return os.access(directory / "cib", os.R_OK | os.X_OK) and bool(os.statvfs(directory).f_flag & os.ST_RDONLY)
 
 
 def _is_dedicated_directory(state_dir: Path) -> bool:

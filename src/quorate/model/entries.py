@@ -163,6 +163,8 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     continuity_ms: int = 0
     # It could not erase the mark of a last survivor from its disk, so its peer must not go on alone.
     keeps_survivor_mark: bool | msgspec.UnsetType = msgspec.UNSET
+    # Its disk has no epoch as high as its lineage, so it could open a lower lineage after a reboot.
+    may_forget_lineage: bool | msgspec.UnsetType = msgspec.UNSET
 
 
 class Snapshot(msgspec.Struct, frozen=True, kw_only=True, tag="snapshot"):

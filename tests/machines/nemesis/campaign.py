@@ -16,7 +16,7 @@ from quorate.lab.stacks import StackError
 from .cluster import Cluster, Played
 from .judge import SECOND, Violation, judge, longest_outage
 from .recipes import Recipe
-from .scenarios import Episode, draw_episode, scenario_names
+from .scenarios import SCENARIOS, Episode, draw_episode, scenario_names
 from .timeline import format_timeline
 
 
@@ -62,7 +62,8 @@ def run_recipe(recipe: Recipe, options: Options, report: Callable[[str], None], 
             if number < options.episode:
                 continue
             if cluster is None:
-                cluster = Cluster(recipe, options.mutant)
+                has_state_disks = any("state-disk" in chosen for chosen in options.scenarios or SCENARIOS)
+                cluster = Cluster(recipe, options.mutant, has_state_disks=has_state_disks)
                 cluster.start()
             episode = draw_episode(recipe, options.seed, number, name, cluster.active_node())
             played = cluster.play(episode)

@@ -24,6 +24,7 @@ from .faults import Injector
 from .judge import SECOND, Answer, Evidence, Pause, Promise, Shot, parse_writes
 from .recipes import Recipe
 from .scenarios import Episode
+from .state_disks import StateDisks
 from .steps import Command, Confirm, Fault, Kind, Repair, Setting, SlowStop, Step, Until, Wait, format_step
 
 POLL_S = 0.1
@@ -62,10 +63,12 @@ class _Tail:
 class Cluster:
     """Call `start`, then `play` for each episode, and `close` in any case."""
 
-    def __init__(self, recipe: Recipe, mutant: str = "") -> None:
+    def __init__(self, recipe: Recipe, mutant: str = "", *, has_state_disks: bool = False) -> None:
         self.recipe = recipe
         self._stack = QuorateStack()
-        self._lab = Laboratory(machines.plan_lab(recipe, mutant))
+        self._state_disks = StateDisks(recipe.nodes) if has_state_disks else None
+        plan = machines.plan_lab(recipe, mutant)
+        self._lab = Laboratory(self._state_disks.add_to(plan) if self._state_disks else plan)
         self._notes: list[tuple[int, str]] = []
         self._faults: Counter[str] = Counter()
         self._address_answers: list[Answer] = []
@@ -77,7 +80,10 @@ class Cluster:
         self._writes = _Tail(machines.make_shared_files(lab, self.recipe))
         self._requests = _Tail(Path(lab.directory, "client.log"))
         self._injector = Injector(
-            lab, has_quorum_disk=self.recipe.voter == "disk", has_dead_switch=self.recipe.has_dead_switch
+            lab,
+            has_quorum_disk=self.recipe.voter == "disk",
+            has_dead_switch=self.recipe.has_dead_switch,
+            state_disks=self._state_disks,
         )
         lab.power_on()
         self._stack.wait_until_online(lab, self.recipe.nodes)
@@ -88,6 +94,8 @@ class Cluster:
     def close(self) -> None:
         for fault in [fault for fault in self._injector.lasting if fault.kind is Kind.FREEZE] if self._began else ():
             self._injector.repair(fault)
+        if self._state_disks is not None:
+            self._state_disks.close()
         self._lab.close()
         self._administrator.is_idle()
 

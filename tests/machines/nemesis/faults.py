@@ -12,6 +12,7 @@ from quorate.lab import Laboratory
 from quorate.lab.plan import CLIENT_NAME
 from tests.cluster.third_party import THIRD
 
+from .state_disks import StateDisks
 from .steps import Fault, Kind
 
 # A word of each daemon's command line. The supervisor's is also in those of its forks, so it is found as their parent.
@@ -39,7 +40,9 @@ class Injector:
         daemons: Mapping[str, str] = DAEMONS,
         has_quorum_disk: bool = False,
         has_dead_switch: bool = False,
+        state_disks: StateDisks | None = None,
     ) -> None:
+        self._state_disks = state_disks
         self._lab, self._heartbeat_networks, self._daemons = lab, heartbeat_networks, daemons
         self._has_quorum_disk, self._has_dead_switch = has_quorum_disk, has_dead_switch
         self._extra_drops: list[set[tuple[str, str, str]]] = []
@@ -61,6 +64,9 @@ class Injector:
                 self._lab.cut(fault.node, *_PULLED_NETWORKS[fault.kind])
             case Kind.PAUSE:
                 self._lab.pause(fault.node)
+            case Kind.DISK_STALL | Kind.DISK_FAILURE:
+                assert self._state_disks is not None
+                self._state_disks.inject(fault)
             case Kind.KILL | Kind.FREEZE:
                 if not self._signal_daemon(fault):
                     return False
@@ -82,6 +88,9 @@ class Injector:
                 self._plug_in(fault)
             case Kind.PAUSE if self._lab.state(fault.node)["runs"]:
                 self._lab.resume(fault.node)
+            case Kind.DISK_STALL | Kind.DISK_FAILURE:
+                assert self._state_disks is not None
+                self._state_disks.repair(fault)
             case Kind.FREEZE:
                 _send(self._frozen.pop(fault), signal.SIGCONT)
             case Kind.KILL if fault.value == "supervisor":

@@ -23,6 +23,7 @@ COMMAND_S = 20.0  # how long a command that prepares an episode may take
 OVERTIME_S = 3.0  # a fault outlasts the promised failover by this time, so that its repair cannot hide a late one
 LONG_FAILOVER_S = 18  # a failover-time with which a node outlives its lease of 8 s by several seconds
 ADDRESS_MOVE_S = 30.0  # a harmless address that has not left a dead NIC after this time is stuck
+DISK_WAIT_S = 2.0  # how long a stalled state disk may hold up a failover
 POLICIES = ("freeze", "ignore", "demote")  # with these, a node does not stop its services without quorum
 
 
@@ -366,6 +367,34 @@ def storm(episode: Episode) -> None:
             episode.repair(lasting.pop(rng.randrange(len(lasting))))
     if rng.random() < 0.7:
         episode.await_failover()
+
+
+@scenario()
+def state_disks_only(episode: Episode) -> None:
+    """Some state disks stall or fail for longer than any timeout, while a change is due."""
+    rng, nodes = episode.rng, episode.recipe.nodes
+    for node in rng.sample(nodes, rng.randint(1, len(nodes))):
+        episode.inject(rng.choice((Kind.DISK_STALL, Kind.DISK_FAILURE)), node)
+    episode.type(Setting.STOP_TIMEOUT, rng.choice(nodes), "25s")
+    episode.promise = Promise(spared=episode.active)
+    episode.wait(35, 40)
+
+
+@scenario()
+def state_disk_of_survivor(episode: Episode) -> None:
+    """The standby node's state disk stalls or fails, and then the active node loses its power."""
+    episode.inject(episode.rng.choice((Kind.DISK_STALL, Kind.DISK_FAILURE)), episode.standby)
+    episode.wait(0, 7)
+    SCENARIOS["power-cut"].write(episode)
+    if episode.promise.outage_s is not None:
+        episode.promise = Promise(outage_s=episode.promise.outage_s + DISK_WAIT_S)
+
+
+@scenario()
+def state_disk_in_storm(episode: Episode) -> None:
+    """A state disk fails before a storm. None is frozen, because the lab could then not power off its node."""
+    episode.inject(Kind.DISK_FAILURE, episode.rng.choice(episode.recipe.nodes))
+    SCENARIOS["storm"].write(episode)
 
 
 def daemons(recipe: Recipe) -> list[str]:

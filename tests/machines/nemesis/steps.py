@@ -20,6 +20,8 @@ class Kind(enum.Enum):
     ONE_WAY_CUT = "one-way-cut"  # "out": the node's heartbeats are lost; "in": those of the others are
     ARBITER_CUT = "arbiter-cut"  # the node does not reach the third machine, or the quorum disk refuses its writes
     ARBITER_CRASH = "arbiter-crash"  # the third machine loses its power
+    DISK_STALL = "disk-stall"  # the state disk is frozen
+    DISK_FAILURE = "disk-failure"  # the state disk refuses all writes
     KILL = "kill"  # the daemon
     FREEZE = "freeze"  # the daemon
     PAUSE = "pause"  # the whole node is paused, including its watchdog

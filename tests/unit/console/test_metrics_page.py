@@ -90,6 +90,13 @@ def test_the_node_of_a_primary_by_the_store_has_a_row() -> None:
     assert rows(reply)["quorate_store_keys_won"] == {("shop", "db1"): 1}
 
 
+def test_a_degraded_node_has_a_row_with_its_cause() -> None:
+    sentence = say("manager.degraded", node="db1", cause=say("manager.disk-stalled"), effect="")
+    assert rows(msgspec.structs.replace(HEALTHY, banner_messages=(sentence,)))["quorate_node_degraded"] == {
+        ("shop", "db1", "the state disk does not answer"): 1
+    }
+
+
 def test_a_closed_store_has_a_row_with_its_reason() -> None:
     sentence = say("manager.store-closed", node="db1", why=say("store.may-be-old", node="db2"))
     assert "quorate_store_closed" not in rows()

@@ -215,7 +215,9 @@ RULES_BY_CODE: dict[str, AlertRule] = {
     "storage-room": AlertRule(kind="storage", task="room", subject="room", clears_subject=True),
     "storage-failed": AlertRule(kind="storage", task="failed", subject="storage", repeat_after_s=_HOUR_S),
     "node-degraded": AlertRule(kind="storage", task="failed", subject="degraded:{node}", node_field="node"),
-    "node-caught-up": AlertRule(kind="storage", task="recovered", subject="degraded:{node}", clears_subject=True, node_field="node"),
+    "node-caught-up": AlertRule(
+        kind="storage", task="recovered", subject="degraded:{node}", clears_subject=True, node_field="node"
+    ),
     "foreign-state": AlertRule(
         kind="configuration", task="foreign-state", subject="foreign:{node}", repeat_after_s=_HOUR_S
     ),

@@ -291,7 +291,9 @@ def _degraded_nodes(status: protocol.StatusReply) -> Iterator[Finding]:
         if message.code.startswith(("manager.degraded", "manager.no-takeover-")):
             description, remedy = problem_and_remedy(message)
             node = str(message.fields["node"])
-            yield Finding(code="node-degraded", severity=Severity.WARNING, problem=description, location=node, remedy=remedy)
+            yield Finding(
+                code="node-degraded", severity=Severity.WARNING, problem=description, location=node, remedy=remedy
+            )
 
 
 def _link_faults(status: protocol.StatusReply) -> Iterator[Finding]:

@@ -73,6 +73,8 @@ def format_degraded_banners(cluster: ClusterKnowledge) -> Iterator[Sentence]:
         if name in replica.marked_survivors:
             peers = tuple(peer for peer in replica.synced_names if peer != name)
             yield say("manager.no-takeover-mark", nodes=peers, node=name)
+        if cluster.electorate.arbiter_votes and cluster.state.position.lineage > cluster.promises.trusted_lineage:
+            yield say("manager.no-takeover-arbiter", node=name)
         if _lacks_promise(cluster, name):
             yield say("manager.no-takeover-promise", node=name)
     if resources := _find_writing_resources(cluster):

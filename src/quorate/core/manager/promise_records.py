@@ -83,6 +83,7 @@ class PromiseRecords(ManagerPart):
         self._stored_indexes: dict[str, int] = {}  # by member: up to which index it has the promises on disk
         self._acknowledged_index = 0  # up to which index this node has reported them as stored
         self._is_opening_lineage = False  # a `LineageOpened` entry has been submitted in this view
+        self._adopted_lineage = (0, 0)  # The peer's lineage, and the epoch that must be on disk before it is trusted.
 
     def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         match event:
@@ -198,7 +199,10 @@ class PromiseRecords(ManagerPart):
                 off_ms=derive_times(timing).lowest_off_ms, has_watchdog=timing.watchdog_ms > 0, grace_ms=timing.grace_ms
             )
             cluster.promises.is_stated = True
-            return [fx.Report(severity="error", code="promises-unreadable", fields={"error": str(error)}), *self.save(now)]
+            return [
+                fx.Report(severity="error", code="promises-unreadable", fields={"error": str(error)}),
+                *self.save(now),
+            ]
         return []
 
     def restore_unpromised(self, node: str) -> None:
@@ -220,7 +224,9 @@ class PromiseRecords(ManagerPart):
         self._saved_table = self._cluster.log.self_fence_promises = data
         self._write_key -= 1
         self.version += 1
-        effect = fx.SaveSelfFencePromises(key=self._write_key, data=data, refuses_older_versions=table.forbids_downgrade)
+        effect = fx.SaveSelfFencePromises(
+            key=self._write_key, data=data, refuses_older_versions=table.forbids_downgrade
+        )
         return self._cluster.log.save_promise_table(effect, now)
 
     def _on_applied(self, event: ev.EntryApplied) -> None:
@@ -271,6 +277,8 @@ class PromiseRecords(ManagerPart):
         if not self._are_tables_merged and (plan := cluster.log.plan) is not None:
             self._are_tables_merged = True
             outputs += self._merge(plan)
+        if self._adopted_lineage[0]:
+            self._trust_adopted_lineage()
         if cluster.situation.synced:
             self._assume_for_members()
             self._trust_lineage(now)
@@ -326,10 +334,9 @@ class PromiseRecords(ManagerPart):
             # more, so a node that adopts its peer's configuration also trusts the peer's lineage.
             if name == plan.source != cluster.node:
                 adopts_peer_configuration = cluster.node in plan.needs_snapshot and len(cluster.electorate.names) == 2
-                table.trusted_lineage = max(
-                    table.trusted_lineage,
-                    hello.position.lineage if adopts_peer_configuration else other_table.trusted_lineage,
-                )
+                table.trusted_lineage = max(table.trusted_lineage, other_table.trusted_lineage)
+                if adopts_peer_configuration and hello.may_forget_lineage is not True:
+                    self._adopted_lineage = (hello.position.lineage, plan.epoch)
         expiry = table.expired_in_term.get(cluster.node)
         if (
             expiry is not None
@@ -413,15 +420,24 @@ class PromiseRecords(ManagerPart):
         ):
             records[node] = record
 
+    def _trust_adopted_lineage(self) -> None:
+        """Trust the peer's lineage once this node's disk has it, so that neither node can open a lower one any more."""
+        (lineage, epoch), replica, table = self._adopted_lineage, self._cluster.log, self._cluster.promises
+        if replica.stored_epoch >= epoch:
+            table.trusted_lineage = max(table.trusted_lineage, lineage)
+        if replica.stored_epoch >= epoch or replica.own_disk_problem:
+            self._adopted_lineage = (0, 0)
+
     def _trust_lineage(self, now: int) -> None:
         """Mark the current lineage as trusted, which allows this node to present it to the arbiters.
 
-        Either a majority of the nodes must have the lineage, or enough arbiters for quorum must have confirmed it.
+        Either a majority of the nodes must have the lineage on disk, or enough arbiters for quorum must have confirmed it.
         """
         cluster, table = self._cluster, self._cluster.promises
         lineage = cluster.state.position.lineage
         if lineage <= table.trusted_lineage:
             return
-        opened_by_majority = lineage == cluster.log.epoch and cluster.electorate.has_majority(cluster.situation.online)
-        if opened_by_majority or self._have_quorum(cluster.situation.online, now, lineage):
+        stored_nodes = tuple(name for name in cluster.situation.online if name not in cluster.log.unstored_members)
+        opened_by_majority = lineage == cluster.log.epoch and cluster.electorate.has_majority(stored_nodes)
+        if opened_by_majority or self._have_quorum(stored_nodes, now, lineage):
             table.trusted_lineage = lineage

@@ -31,9 +31,9 @@ from quorate.core.promises.table import QuorumTerm
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.quorum.file_comparison import VotingSettingsByNode
 from quorate.core.replication.apply import write_node_state
+from quorate.core.replication.saving import fork_effects
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.replication.stored import replay_journal
-from quorate.core.replication.saving import fork_effects
 from quorate.core.replication.unsaved import UnsavedState
 from quorate.model import entries
 from quorate.model.cib import CibError
@@ -133,7 +133,9 @@ def restore_configuration(state: ReplicatedState, stored: ev.StoredState, output
     state.position = max(position, replay.last_position or position)
 
 
-def adopt_unsaved_state(cluster: ClusterKnowledge, event: ev.ManagerStarted, outputs: OutputCollector) -> UnsavedState | None:
+def adopt_unsaved_state(
+    cluster: ClusterKnowledge, event: ev.ManagerStarted, outputs: OutputCollector
+) -> UnsavedState | None:
     """Replace the restored configuration by the one that the previous manager could not store, if there is one."""
     try:
         facts = decode_msgpack(event.facts, _Facts)

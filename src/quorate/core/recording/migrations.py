@@ -47,7 +47,10 @@ ADDED_ATTRIBUTES: dict[str, dict[str, Callable[[Any, Manager], object]]] = {
     "last-owners": {"has_former_turns": lambda tracker, manager: True},
     "last-owners-count": {"_has_former_turns": lambda counter, manager: True},
     "manager": {"_marks_survivor": lambda owner, manager: False},
-    "replication": {"marks_survivor": lambda replica, manager: False},
+    "replication": {
+        "marks_survivor": lambda replica, manager: False,
+        "stored_epoch": lambda replica, manager: replica.promised_epoch,
+    },
     "saving": {"may_have_survivor_mark": lambda saver, manager: bool(saver.lone_starts or saver.survivor_write_key)},
 }
 

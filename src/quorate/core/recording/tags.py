@@ -15,8 +15,6 @@ from collections.abc import Callable
 
 from quorate.core import attributes
 from quorate.core import effects as fx
-from quorate.core.manager import degraded_nodes
-from quorate.core.replication import disk_writes
 from quorate.core import events as ev
 from quorate.core import parts as core_parts
 from quorate.core.alerts import content as alerts_content
@@ -54,6 +52,7 @@ from quorate.core.manager import (
     arbitration_inputs,
     cluster,
     configuration,
+    degraded_nodes,
     departure,
     effective_token,
     engine_restarts,
@@ -98,7 +97,7 @@ from quorate.core.promises import table as promise_table
 from quorate.core.promises import times as promise_times
 from quorate.core.quorum import conditions, rights
 from quorate.core.remotes import hosts, offline
-from quorate.core.replication import commits, establish, notices, outbox, replica, saving, state
+from quorate.core.replication import commits, disk_writes, establish, notices, outbox, replica, saving, state, unsaved
 from quorate.core.replication import machine as replication_machine
 from quorate.model import (
     alerts,
@@ -520,6 +519,7 @@ CLASSES: dict[str, type] = {
     "troubles-reply": protocol.NetworkProblemsReply,
     "turn": model_update.NodeUpdateTurn,
     "udp-link": settings_parts.UdpLink,
+    "unsaved-state": unsaved.UnsavedState,
     "unversioned-state": clients_requests.UnversionedChangeDetector,
     "update-change": messages_update.UpdateChange,
     "update-run": model_update.UpdateRun,

@@ -46,14 +46,14 @@ from quorate.model.settings.agreed import agreed_settings
 
 from . import apply as rules
 from .commits import ACK_DELAY_NS, ACK_RETRY_NS, ACK_TIMER, RECEIPT_TIMER
+from .disk_writes import DISK_DEADLINE_NS, DISK_TIMER
 from .entry_log import EntryLog
 from .establish import SyncPlan, establish_view_state, foreign_members, make_plan, outdated_members, self_fence_effects
 from .outbox import FLOW_TIMER
 from .replica import Phase
-from .disk_writes import DISK_DEADLINE_NS, DISK_TIMER
-from .unsaved import UnsavedState
 from .saving import cib_version_tuple, fork_effects
 from .state import ReplicatedState
+from .unsaved import UnsavedState
 from .unseen import normalize_never_seen_marks
 
 HELLO_DEADLINE_NS = 3 * SECOND  # after this much silence, the view continues without the missing hellos
@@ -81,7 +81,7 @@ class ReplicationMachine(EntryLog):
             rules.write_node_state(self.state, name)
 
     def restore_unsaved(self, unsaved: UnsavedState, now: int) -> list[ManagerOutput]:
-        self._now = now
+        self._now, self.stored_epoch = now, 0
         self._disk_saver.restore_unsaved(unsaved, now)
         return self._take_outputs()
 
@@ -92,6 +92,8 @@ class ReplicationMachine(EntryLog):
         return self._disk_saver.unsaved_state()
 
     def save_promise_table(self, effect: fx.SaveSelfFencePromises, now: int) -> list[fx.Effect]:
+        if not self.marks_survivor:  # A recording that is this old may have no answer to the write.
+            return [effect]
         return self._disk_saver.save_promise_table(effect, now)
 
     def submit(self, entry: entries.Entry) -> list[ManagerOutput]:
@@ -247,6 +249,7 @@ class ReplicationMachine(EntryLog):
             # no other partition can have won that vote during the first `continuity_ms` of the view
             continuity_ms=self.continuity_ms,
             keeps_survivor_mark=keeps_mark or msgspec.UNSET,
+            may_forget_lineage=self.state.position.lineage > self.stored_epoch or msgspec.UNSET,
             **self._hello_settings_fields(),
         )
         self._send(hello)
@@ -523,9 +526,17 @@ class ReplicationMachine(EntryLog):
             return
         assert self.view is not None
         self._starting_state_write_key, self._announced_disk_problem = None, problem
+        if not problem:
+            self.stored_epoch = self.epoch
         digest = hashlib.md5(self.state.cib.config_digest().encode(), usedforsecurity=False).hexdigest()
         self._send(
-            Synced(view=self.view.id, epoch=self.epoch, node=self.identity.node, digest=digest, disk_problem=problem or msgspec.UNSET)
+            Synced(
+                view=self.view.id,
+                epoch=self.epoch,
+                node=self.identity.node,
+                digest=digest,
+                disk_problem=problem or msgspec.UNSET,
+            )
         )
 
     def _on_member_synced(self, message: Synced) -> None:

@@ -108,6 +108,7 @@ class Replica:
         self.phase = Phase.NO_VIEW
         self.view: group.View | None = None
         self.epoch = 0
+        self.stored_epoch = promised_epoch  # The disk has at least this epoch, and the starting state of its view.
         self.may_commit_config = False
         # True if the members are a minority that may change the configuration but has not done so yet.
         self._is_lineage_due = False

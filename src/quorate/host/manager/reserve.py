@@ -2,8 +2,7 @@
 releases them step by step, and empty files hold inodes.
 
 Whatever fills a disk (logs, dumps) tends to fill it on all nodes at about the same time. A node that cannot store CIB
-changes and replication votes must leave the cluster, so all nodes could fail together. The reserved space is enough for
-a cluster to keep running and to fail over.
+changes is degraded, so the whole cluster would refuse changes just when an administrator needs to make them.
 
 The module `storage` releases the space when a write fails, and reports the full disk.
 """
@@ -42,7 +41,9 @@ class DiskSpaceReserve:
         if self.is_complete:
             return
         try:
-            descriptor = os.open(self._path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+            # On a frozen file system, `O_CREAT` waits even if the file exists.
+            creation = 0 if self._path.exists() else os.O_CREAT
+            descriptor = os.open(self._path, os.O_RDWR | creation | os.O_CLOEXEC, 0o600)
         except OSError:
             return
         try:
@@ -67,7 +68,8 @@ class DiskSpaceReserve:
             filesystem = os.statvfs(self._path.parent)
             if not filesystem.f_files or filesystem.f_ffree >= 2 * _RESERVED_INODES:
                 for path in self._inode_files:
-                    path.touch(0o600)
+                    if not path.exists():
+                        path.touch(0o600)
                 self._has_all_inodes = True
 
     def _release_inode(self) -> bool:
@@ -93,6 +95,7 @@ class DiskSpaceReserve:
             os.truncate(self._path, new_size)
         except OSError:
             new_size = 0
-            self._path.unlink(missing_ok=True)
+            with contextlib.suppress(OSError):
+                self._path.unlink(missing_ok=True)
         self._reserved_bytes = new_size
         return True

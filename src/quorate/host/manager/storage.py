@@ -19,6 +19,8 @@ When a call returns, its data is durable. The data of an interrupted call is eit
 is damaged, the previous one is loaded instead, with the journals that still follow from it. The damaged file is kept
 under another name and reported in `StoredState.damage_report`.
 
+An undamaged directory can be loaded from a read-only or frozen file system.
+
 The caller decides when to save. This module enforces two safety rules of the replication protocol itself:
 
 - A promise never decreases. If damage may have lost one, `PROMISE_GAP` is added to the highest known epoch. Skipping
@@ -29,6 +31,7 @@ The caller decides when to save. This module enforces two safety rules of the re
 
 from __future__ import annotations
 
+import contextlib
 import errno
 import fcntl
 import os
@@ -219,6 +222,7 @@ class StateStorage:
 
     def _save_survivor_mark(self, lone_starts: int) -> None:
         if lone_starts or self._lone_starts:
+            self._lone_starts = max(lone_starts, self._lone_starts)  # A write that fails may still leave the mark.
             self._write_atomically(SURVIVOR_FILE, self._encode_survivor_mark(lone_starts))
             self._lone_starts = lone_starts
 
@@ -299,6 +303,14 @@ class StateStorage:
             return ""
         return f"the file system of {self.directory} is full, or nearly so; free some space"
 
+    def check_writable(self) -> None:
+        """Raise StorageError if the file system has become read-only or has been shut down. This writes nothing."""
+        try:
+            os.close(os.open(self.directory / "lock", os.O_WRONLY | os.O_CLOEXEC))
+        except OSError as error:
+            if error.errno in (errno.EROFS, errno.EIO):  # A lack of descriptors, for example, is not the disk's fault.
+                raise _storage_error("write to", self.directory, error) from error
+
     def close(self) -> None:
         self._close_journal()
         if self._lock_fd is not None:
@@ -312,7 +324,7 @@ class StateStorage:
         except OSError as error:
             raise _storage_error("create", path, error) from error
         try:
-            self._lock_fd = os.open(path / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+            self._lock_fd = _open_lock_file(path / "lock")
         except OSError as error:
             raise _storage_error("write to", path, error) from error
         try:
@@ -324,7 +336,8 @@ class StateStorage:
             raise StorageError(message) from None
         for entry in path.iterdir():
             if atomic_file.is_unfinished(entry.name):
-                entry.unlink(missing_ok=True)
+                with contextlib.suppress(OSError):  # Nothing reads such a file.
+                    entry.unlink(missing_ok=True)
 
     def _file_numbers(self, pattern: re.Pattern[str]) -> list[int]:
         """Return the generation numbers of the files whose names match `pattern`, highest first."""
@@ -451,7 +464,8 @@ class StateStorage:
             finally:
                 os.close(descriptor)
         except OSError as error:
-            raise _storage_error("cut", path, error) from error
+            # The valid records can be used, but none may be added before the rest of the torn one.
+            self._append_error = str(_storage_error("cut", path, error))
 
     def _write_atomically(self, name: str, data: bytes) -> None:
         path = self.directory / name
@@ -505,6 +519,18 @@ class StateStorage:
             for number in self._file_numbers(pattern):
                 if number <= last_expired:
                     (self.directory / template.format(number)).unlink(missing_ok=True)
+
+
+def _open_lock_file(path: Path) -> int:
+    """Open the file without writing, unless it has to be created. Raises OSError."""
+    try:
+        return os.open(path, os.O_RDWR | os.O_CLOEXEC)
+    except FileNotFoundError:
+        return os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+    except OSError as error:
+        if error.errno != errno.EROFS:
+            raise
+        return os.open(path, os.O_RDONLY | os.O_CLOEXEC)
 
 
 def _fork_file_name(safe_name: str, number: int) -> str:

@@ -4,6 +4,8 @@ Requests that arrive during a flush are written together, and consecutive journa
 is answered with its own `SaveFinished` event, which contains the error if the write failed. The same thread also writes
 the long-term history of the configuration.
 
+After a failure, every write fails until a full copy has been stored, because it would describe data that is missing.
+
 The thread stores the CIB, its journal, and three things for the replication protocol (see `storage` for details):
 
 - The promised epoch, which corresponds to Raft's current term (`save_promise`).
@@ -17,6 +19,7 @@ import contextlib
 import os
 import queue
 import threading
+from collections import deque
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Protocol
@@ -31,6 +34,10 @@ from quorate.model.state.history import (
     LostChangesNote,
     encode_note,
 )
+
+from .storage import FORKS_MAX, StorageError
+
+IDLE_CHECK_SECONDS = 5.0  # A file system that has become read-only is noticed within this time, even without a write.
 
 PostCallback = Callable[[events.Event], None]
 LogCallback = Callable[[str, str, dict[str, str]], None]
@@ -50,6 +57,8 @@ class StateStore(Protocol):
     def save_promise_table(self, data: bytes, *, binds_release: bool) -> None: ...
 
     def save_fork(self, name: str, xml: bytes, note: bytes) -> Path: ...
+
+    def check_writable(self) -> None: ...
 
     @property
     def shortage(self) -> str:
@@ -103,6 +112,8 @@ class StorageWriter:
         self._store = store
         self._history = history
         self._history_error = ""
+        self._error = ""  # The first failure since the last full copy.
+        self._unsaved_forks: deque[_SaveForkJob] = deque(maxlen=FORKS_MAX)
         # The name of the fork that was just saved. The history records it with the configuration that replaces it.
         self._last_fork_name = ""
         self._post = post
@@ -148,7 +159,11 @@ class StorageWriter:
         with contextlib.suppress(PermissionError):
             os.setpriority(os.PRIO_PROCESS, 0, nice)
         while True:
-            jobs = [self._jobs.get()]
+            try:
+                jobs = [self._jobs.get(timeout=IDLE_CHECK_SECONDS)]
+            except queue.Empty:
+                self._check_idle_disk()
+                continue
             while not self._jobs.empty():
                 jobs.append(self._jobs.get())
             for group in _group_jobs(jobs):
@@ -158,6 +173,12 @@ class StorageWriter:
                 if isinstance(group[0], _SaveStateJob) and len(group[0].xml) >= memory.LARGE_DOCUMENT_BYTES:
                     memory.trim_heap()
 
+    def _check_idle_disk(self) -> None:
+        try:
+            self._store.check_writable()
+        except StorageError as failure:
+            self._post(events.SaveFinished(key=0, error=str(failure)))
+
     def _write_and_acknowledge(self, group: list[_Job]) -> None:
         error = shortage = ""
         try:
@@ -165,7 +186,9 @@ class StorageWriter:
             shortage = self._store.shortage
         except Exception as failure:  # whatever the cause, the data is not durable, and the manager must know
             error = str(failure) or type(failure).__name__
-            self._report("error", "storage-failed", {"what": _describe_job(group[0]), "error": error})
+            if not self._error:
+                self._error = error
+                self._report("error", "storage-failed", {"what": _describe_job(group[0]), "error": error})
         # Post the events newest first. The manager acts on finished jobs only in order, so it does nothing until the
         # oldest job's event arrives. It then acknowledges the whole group to the cluster with one message.
         for job in reversed(group):
@@ -200,24 +223,35 @@ class StorageWriter:
 
     def _save(self, group: list[_Job]) -> None:
         job = group[0]
-        if isinstance(job, effects.AppendJournal):
+        if isinstance(job, _SaveForkJob):
+            self._unsaved_forks.append(job)
+            self._save_forks()
+        elif isinstance(job, _SaveStateJob):
+            self._save_forks()  # The new generation replaces the only other copy.
+            self._store.save_state(job.promised_epoch, job.position, job.xml)
+            self._error = ""
+        elif self._error:
+            raise StorageError(self._error)
+        elif isinstance(job, effects.AppendJournal):
             appends = [append_job for append_job in group if isinstance(append_job, effects.AppendJournal)]
             self._store.append([record for append_job in appends for record in append_job.records])
-        elif isinstance(job, _SaveStateJob):
-            self._store.save_state(job.promised_epoch, job.position, job.xml)
         elif isinstance(job, effects.SavePromisedEpoch):
             self._store.save_promise(
                 job.promised_epoch, job.lineage, dirty=job.is_dirty, forked=job.fork_name, lone_starts=job.lone_starts
             )
         elif isinstance(job, effects.SaveSelfFencePromises):
             self._store.save_promise_table(job.data, binds_release=job.refuses_older_versions)
-        elif isinstance(job, _SaveForkJob):
+
+    def _save_forks(self) -> None:
+        while self._unsaved_forks:
+            job = self._unsaved_forks[0]
             note = (
                 encode_note(LostChangesNote(replaced_at=clock.wall(), common_position=job.base))
                 if job.has_lost_changes
                 else b""
             )
             path = self._store.save_fork(job.name, job.xml, note)
+            self._unsaved_forks.popleft()
             self._last_fork_name = path.stem if job.has_lost_changes else ""
             self._report("warning", "fork-kept", {"file": str(path)})
 

@@ -337,6 +337,17 @@ BITES: list[tuple[str, Severity, DoctorFacts]] = [
         ),
     ),
     (
+        "node-degraded",
+        W,
+        facts(
+            running_cluster=running(
+                banner_messages=(
+                    say("manager.degraded", node="n2", cause="EIO", effect=say("manager.changes-refused")),
+                )
+            )
+        ),
+    ),
+    (
         "changes-lost",
         W,
         facts(configuration=pair_cib(POWER, WEB, status=started("power") + LOSS), running_cluster=running()),

@@ -198,21 +198,26 @@ def test_an_exiting_manager_starts_nothing_more() -> None:
     assert truncate_at_stop_node([leave, report]) == [leave, report]
 
 
-def test_a_hanging_disk_makes_the_manager_exit():
-    """Otherwise a member that never gets the state onto its disk would block the decisions of the others forever."""
+@pytest.mark.parametrize("is_older", [False, True])
+@pytest.mark.parametrize("code", ["storage-hangs", "storage-failed"])
+def test_a_bad_disk_makes_the_manager_exit_only_beside_an_earlier_release(is_older, code, monkeypatch):
+    """That release would wait for the disk forever, or take the member's memory for its disk."""
+    monkeypatch.setattr(entries, "RULES", entries.PATIENCE - is_older)
     nodes = Several(3)
     nodes.disk_hangs = {"n3"}
     nodes.views((1, 2, 3))
-    (timer,) = [e for e in nodes.effects["n3"] if isinstance(e, fx.SetTimer) and e.name == "replication-disk"]
-    nodes.now = timer.at
-    # The disk's reply may be queued behind the timer, so it waits once more.
-    nodes.give("n3", ev.TimerFired(name="replication-disk"))
-    assert not any(isinstance(effect, fx.StopNode) for effect in nodes.effects["n3"])
-    nodes.now += SECOND
-    nodes.give("n3", ev.TimerFired(name="replication-disk"))
-    assert any(isinstance(effect, fx.StopNode) and effect.mode == "exit" for effect in nodes.effects["n3"])
-    assert any(isinstance(effect, fx.Report) and effect.code == "storage-hangs" for effect in nodes.effects["n3"])
-    nodes.give("n1", ev.TimerFired(name="replication-disk"))
+    if code == "storage-failed":
+        nodes.give("n3", ev.SaveFinished(key=1, error="read-only"))
+    for _ in range(31):
+        nodes.now += SECOND
+        for name in ("n1", "n3"):
+            nodes.give(name, ev.TimerFired(name="replication-disk"))
+        nodes.run()
+    assert any(isinstance(effect, fx.StopNode) and effect.mode == "exit" for effect in nodes.effects["n3"]) == is_older
+    assert any(isinstance(effect, fx.Report) and effect.code == code for effect in nodes.effects["n3"]) == is_older
+    assert ("n3" in nodes.managers["n1"].situation.online) != is_older
+    reports = [effect for effect in nodes.effects["n1"] if isinstance(effect, fx.Report)]
+    assert [report.fields["node"] for report in reports if report.code == "node-degraded"] == ["n3"] * (not is_older)
     assert not any(isinstance(effect, fx.StopNode) for effect in nodes.effects["n1"])
 
 

@@ -113,7 +113,7 @@ class Bus:
                     self.wire.append((name, submit))
                 case fx.SaveState(key=key) | fx.SavePromisedEpoch(key=key) | fx.AppendJournal(key=key):
                     if member.disk_works:
-                        self.carry(name, member.replica.handle_saved(ev.SaveFinished(key=key)))
+                        self.carry(name, member.replica.handle_saved(ev.SaveFinished(key=key), 0))
                     else:
                         member.unsaved.append(key)
                 case fx.SaveFork(name=fork):

@@ -52,7 +52,7 @@ def test_change_waits_for_a_majority_of_disks():
     assert not any(m.committed for m in bus.members.values())
     from quorate.core import events as ev
 
-    bus.carry("n2", bus.members["n2"].replica.handle_saved(ev.SaveFinished(key=bus.members["n2"].unsaved.pop())))
+    bus.carry("n2", bus.members["n2"].replica.handle_saved(ev.SaveFinished(key=bus.members["n2"].unsaved.pop()), 0))
     bus.run()
     assert all(change(1) in m.committed for m in bus.members.values())
 
@@ -61,7 +61,7 @@ def test_a_full_disk_and_its_recovery_are_each_reported_once():
     replica = Bus(1).members["n1"].replica
     report_codes = []
     for shortage in ("", "full", "full", "", ""):
-        effects = replica.handle_saved(ev.SaveFinished(key=77, disk_space_warning=shortage))
+        effects = replica.handle_saved(ev.SaveFinished(key=77, disk_space_warning=shortage), 0)
         report_codes += [effect.code for effect in effects if isinstance(effect, fx.Report)]
     assert report_codes == ["storage-low", "storage-room"]
 
@@ -421,7 +421,7 @@ def test_a_change_is_acknowledged_once_and_after_the_disk():
     bus.submit("n1", change(1))
     assert acks_while_running(bus) == 0 and not bus.members["n1"].committed
     for name, member in bus.members.items():
-        bus.carry(name, member.replica.handle_saved(ev.SaveFinished(key=member.unsaved.pop())))
+        bus.carry(name, member.replica.handle_saved(ev.SaveFinished(key=member.unsaved.pop()), 0))
     assert [ack.durable for ack in acks(bus)] == [ack.received for ack in acks(bus)] and len(acks(bus)) == 3
     bus.run()
     assert bus.members["n1"].committed == [change(1)]
@@ -437,7 +437,7 @@ def test_the_acknowledgement_timer_is_cancelled_when_the_last_change_is_on_disk(
     bus.run()
     cancellations = []
     for key in member.unsaved:
-        outputs = member.replica.handle_saved(ev.SaveFinished(key=key))
+        outputs = member.replica.handle_saved(ev.SaveFinished(key=key), 0)
         cancellations.append(fx.CancelTimer(name=ACK_TIMER) in outputs)
         bus.carry("n3", outputs)
         bus.run()
@@ -490,7 +490,7 @@ def test_changes_one_after_the_other_are_acknowledged_once_each():
         bus.submit("n1", change(number))
         assert acks_while_running(bus) == 0
         for name, member in bus.members.items():
-            bus.carry(name, member.replica.handle_saved(ev.SaveFinished(key=member.unsaved.pop())))
+            bus.carry(name, member.replica.handle_saved(ev.SaveFinished(key=member.unsaved.pop()), 0))
         assert acks_while_running(bus) == 3
         for name, member in bus.members.items():
             bus.carry(name, member.replica.handle_timer(ACK_TIMER, 10**9))

@@ -12,6 +12,7 @@ import pytest
 
 from quorate.core import effects, events
 from quorate.host import realtime
+from quorate.host.manager.storage import StorageError
 from quorate.host.manager.writer import StorageWriter
 from quorate.model.cib import Cib
 from quorate.model.entries import Position
@@ -41,7 +42,12 @@ class FakeDisk:
     def save_promise(self, promised: int, lineage: int, *, dirty: bool, forked: str, lone_starts: int) -> None:
         self.calls.append(("promise", promised))
 
+    def check_writable(self) -> None:
+        if self.full:
+            raise StorageError("read-only")
+
     def save_fork(self, name: str, xml: bytes, note: bytes) -> Path:
+        self.check_writable()
         self.calls.append(("fork", name))
         return Path("/forks") / name
 
@@ -110,6 +116,31 @@ def test_a_full_disk_is_reported_for_each_request() -> None:
     answered = sorted(listener.everything(), key=lambda saved: saved.key)
     assert answered == [events.SaveFinished(key=key, error="no space left") for key in (1, 2)]
     assert {code for _, code, _ in listener.told} == {"storage-failed"}
+
+
+def test_after_a_failure_the_missing_fork_and_a_full_copy_are_written_first() -> None:
+    disk, listener = FakeDisk(), Listener()
+    disk.full = True
+    writer = StorageWriter(disk, listener.saved.put, listener.tell)
+    writer.put(effects.SaveFork(name="lost", cib=Cib.empty()))
+    writer.put(effects.SaveState(key=1, promised_epoch=1, position=AT, cib=Cib.empty()))
+    assert listener.saved.get(timeout=PATIENCE_SECONDS).error
+    disk.full = False
+    writer.put(effects.SavePromisedEpoch(key=2, promised_epoch=9, lineage=9))
+    writer.put(effects.SaveState(key=3, promised_epoch=9, position=AT, cib=Cib.empty()))
+    writer.put(effects.SavePromisedEpoch(key=4, promised_epoch=9, lineage=9))
+    writer.close()
+    assert [saved.key for saved in listener.everything() if not saved.error] == [3, 4]
+    assert [kind for kind, _ in disk.calls] == ["fork", "state", "promise"]
+
+
+def test_a_read_only_disk_is_reported_without_a_write(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("quorate.host.manager.writer.IDLE_CHECK_SECONDS", 0.01)
+    disk, listener = FakeDisk(), Listener()
+    disk.full = True
+    writer = StorageWriter(disk, listener.saved.put, listener.tell)
+    assert listener.saved.get(timeout=PATIENCE_SECONDS) == events.SaveFinished(key=0, error="read-only")
+    writer.close()
 
 
 class FakeBook:

@@ -29,7 +29,15 @@ from quorate.model.sentences import LocalizedText, say
 from ..cluster import ClusterKnowledge
 from ..degraded_nodes import find_needed_disks, format_write_failure
 from . import fencing_repairs, overlap_changes
-from .answers import RC_DISCONNECTED, RC_INDETERMINATE, RC_IO_ERROR, RC_QUORUM, RC_TIMEOUT, reply_to_client, reply_to_request
+from .answers import (
+    RC_DISCONNECTED,
+    RC_INDETERMINATE,
+    RC_IO_ERROR,
+    RC_QUORUM,
+    RC_TIMEOUT,
+    reply_to_client,
+    reply_to_request,
+)
 
 OPEN_REQUESTS_MAX = 2_000
 REQUEST_TIMEOUT_NS = 20 * SECOND

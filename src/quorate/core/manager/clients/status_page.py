@@ -44,8 +44,8 @@ from quorate.model.state.run_directory import RUN_DIRECTORY_FULL
 from quorate.model.store import won
 from quorate.model.words import in_words
 
-from ..degraded_nodes import format_degraded_banners
 from ..cluster import ClusterKnowledge
+from ..degraded_nodes import format_degraded_banners
 from ..link_facts import EngineLinkReports
 from ..losses import NodeLossHistory
 from ..safety import SplitBrainGuard

@@ -33,8 +33,8 @@ from quorate.model.shared_settings import SHARED_KEYS, non_default_values
 from quorate.model.words import in_words
 
 from .. import lockspaces
-from ..degraded_nodes import format_write_failure
 from ..cluster import ClusterKnowledge
+from ..degraded_nodes import format_write_failure
 from .files import SettingsFiles
 from .forced_removal import forced_removal_refusal
 from .steps import finish_obstacle, quorum_loss_refusal, removed_nodes_in_ring_refusal
@@ -148,7 +148,9 @@ class SettingsRequests:
             return RC_DISCONNECTED, say("refusals.not-joined-wait")
         if agreed is None:
             return RC_CONFIGURATION, self._no_agreement_reason()
-        if degraded := self._cluster.log.degraded_members:  # After a reboot, a node counts votes by what is on its disk.
+        if (
+            degraded := self._cluster.log.degraded_members
+        ):  # After a reboot, a node counts votes by what is on its disk.
             return RC_UNSAFE, format_write_failure(degraded, is_refused=True)
         if not (situation.rights.quorate and situation.rights.may_write):
             # The obstacle is temporary if an arbiter (an external tie-breaker) or a disk has just not answered yet.

@@ -96,6 +96,10 @@ SENTENCES: Mapping[str, str] = {
     # These two are inserted into "degraded" as {effect}.
     "changes-refused": "Configuration changes are refused",
     "changes-elsewhere": "The other nodes store configuration changes",
+    "no-takeover-arbiter": (
+        "{node} MAY BE UNABLE TO TAKE OVER: the arbiter may ask for a configuration that this node has not stored. \n"
+        "Repair its disk"
+    ),
     "no-takeover-mark": (
         "{nodes} CANNOT TAKE OVER if {node} is lost: the disk of {node} still marks it as the last survivor. \n"
         "Repair that disk"

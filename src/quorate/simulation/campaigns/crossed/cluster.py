@@ -25,7 +25,7 @@ from quorate.simulation.engines.views_node import ViewsEngines
 from quorate.simulation.standstill import StallChecker
 from quorate.simulation.world import World
 
-from .protections import FAILOVER_TIMES, FENCINGS, TOKENS_MS, ALL_VOTERS, build_configurations
+from .protections import ALL_VOTERS, FAILOVER_TIMES, FENCINGS, TOKENS_MS, build_configurations
 from .resets import ResetCauseChecker
 from .workloads import WORKLOADS
 

@@ -91,7 +91,10 @@ class DiskChecker:
             disk = node.machine.disk
             if replica.own_disk_problem or replica.disk_problems:
                 return f"{node.name} still reports a bad disk"
-            if (disk.promised_epoch, disk.self_fencing_promises) != (replica.promised_epoch, replica.self_fence_promises):
+            if (disk.promised_epoch, disk.self_fencing_promises) != (
+                replica.promised_epoch,
+                replica.self_fence_promises,
+            ):
                 return f"the disk of {node.name} lacks an epoch or a promise"
             if replay_journal(disk.cib or b"", disk.journal).cib.config_digest() != replica.state.cib.config_digest():
                 return f"the disk of {node.name} has another configuration"

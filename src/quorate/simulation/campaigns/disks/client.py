@@ -41,7 +41,9 @@ class WritingClient:
             return
         serial, name = cluster.new_request("note")
         xml = f'<cluster_property_set id="{name}"/>'.encode()
-        change = protocol.CibChange(serial=serial, request=name, client="simulated", kind="create", section="crm_config", xml=xml)
+        change = protocol.CibChange(
+            serial=serial, request=name, client="simulated", kind="create", section="crm_config", xml=xml
+        )
         cluster.world.note("client", f"writes {name} on {node}")
         cluster.ask(node, change, partial(self._on_answer, node, name, cluster.world.now))
 

@@ -49,17 +49,25 @@ def lineage_in_memory() -> list[Any]:
     return [mock.patch.object(ReplicationMachine, "_note_disk_problem", note_disk_problem)]
 
 
-@mutant("a promise in memory counts as stored", f"{_SIMPLE} three watchdog set-failover-time no-fault disk-fails one-disk")
+@mutant(
+    "a promise in memory counts as stored", f"{_SIMPLE} three watchdog set-failover-time no-fault disk-fails one-disk"
+)
 def promise_in_memory() -> list[Any]:
     return [mock.patch.object(PromiseRecords, "is_durable", True)]
 
 
-@mutant("a survivor's mark counts as erased when it is erased in memory", f"{_SIMPLE} pair no-command power-cut disk-flaps all-disks")
+@mutant(
+    "a survivor's mark counts as erased when it is erased in memory",
+    f"{_SIMPLE} pair no-command power-cut disk-flaps all-disks",
+)
 def mark_erased_in_memory() -> list[Any]:
     return [mock.patch.object(ReplicationMachine, "marked_survivors", set())]
 
 
-@mutant("a restarted manager goes back to the state on its disk", f"{_SIMPLE} pair no-command kill-manager disk-fails all-disks")
+@mutant(
+    "a restarted manager goes back to the state on its disk",
+    f"{_SIMPLE} pair no-command kill-manager disk-fails all-disks",
+)
 def restart_forgets() -> list[Any]:
     return [
         mock.patch.object(DiskSaver, "unsaved_state", lambda _: None),

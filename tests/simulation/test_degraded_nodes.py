@@ -1,0 +1,139 @@
+"""A node without a usable state disk stays in the cluster, and its memory never counts as disk (decision 0771)."""
+
+from __future__ import annotations
+
+from unittest import mock
+
+import msgspec
+import pytest
+
+from quorate.analysis.shell import run_crm
+from quorate.core.manager.promise_records import PromiseRecords
+from quorate.core.replication.machine import ReplicationMachine
+from quorate.core.replication.saving import DiskSaver
+from quorate.model.ids import SECOND
+from quorate.simulation.campaigns.disks.campaign import run_seed
+from quorate.simulation.campaigns.disks.mutants import BUGS
+from quorate.simulation.campaigns.runner import bug_applied
+from quorate.simulation.faults.nodes import DiskFull, DiskStall
+from quorate.simulation.faults.surroundings import ArbiterDown
+
+from .crossed_cluster import form_cluster
+from .outages import Outage
+from .regressions import assert_catches
+
+VIOLATIONS = {
+    "degraded-node-quits": "",
+    "change-blocks-log": "held-up",
+    "failed-write-counts": "not-on-disk",
+    "lineage-in-memory": "epoch-not-on-disk",
+    "promise-in-memory": "promise-not-owed",
+    "mark-erased-in-memory": "mark-remains",
+    "restart-forgets": "state-forgotten",
+    "gap-remains": "not-caught-up",
+    "slow-is-stalled": "needless-failure",
+    "unknown-is-refused": "false-refusal",
+}
+
+
+@pytest.mark.parametrize("name", BUGS)
+def test_the_campaign_catches_a_mutant(name: str) -> None:
+    bug = BUGS[name]
+    outcomes = (run_seed(seed, run_crm, bug.scenarios, bug) for seed in range(60))
+    caught = next(outcome for outcome in outcomes if outcome.violation)
+    assert caught.violation.startswith(VIOLATIONS[name])
+    assert run_seed(caught.seed, run_crm, bug.scenarios).violation == ""
+
+
+def banners(outage: Outage) -> dict[str, object]:
+    return {message.code: message.fields.get("node") for message in outage.status().banner_messages}
+
+
+@pytest.mark.parametrize("kind", [DiskFull, DiskStall])
+def test_a_pair_names_the_disk_that_it_needs_and_changes_again_after_the_repair(kind: type[DiskFull]) -> None:
+    outage, fault = Outage(2), kind(node="n2")
+    fault.begin(outage.cluster)
+    for value, answer in ((1, "the outcome is unknown"), (2, "nothing was changed")):
+        code, output = outage.crm(f"configure property batch-limit={value}")
+        assert code and answer in output and "n2" in output
+    assert banners(outage) == {"manager.degraded": "n2"}
+    fault.end(outage.cluster)
+    outage.wait(3)
+    assert banners(outage) == {} and outage.crm("configure property batch-limit=3")[0] == 0
+
+
+def test_three_nodes_refuse_only_the_changes_that_every_node_must_store() -> None:
+    outage = Outage(3, "resource meta web set overlap harmless")
+    DiskFull(node="n3").begin(outage.cluster)
+    code, output = outage.crm("resource meta web delete overlap")
+    assert code and "the outcome is unknown" in output
+    assert outage.crm("resource meta web set overlap harmless")[0] == 0
+    assert "nothing was changed" in outage.crm("resource meta web delete overlap")[1]
+    assert outage.change(lambda agreed, _: msgspec.structs.replace(agreed, token_ms=2000), "") == "refusals.disk-needed"
+
+
+@pytest.mark.parametrize("is_marked", [False, True])
+def test_only_a_mark_that_has_reached_the_bad_disk_keeps_the_peer_from_taking_over(is_marked: bool) -> None:
+    outage = Outage(2)
+    disk = outage.nodes["n1"].machine.disk
+    disk.is_full = not is_marked
+    outage.cut("n2")
+    outage.power_off("n2")
+    outage.wait(40)
+    disk.is_full = True
+    outage.heal()
+    outage.wait(10)
+    assert outage.owners == ["n1"] and ("manager.no-takeover-mark" in banners(outage)) == is_marked
+    outage.cut("n1")
+    outage.power_off("n1")
+    outage.reboot("n1")
+    assert outage.owners == ([] if is_marked else ["n2"])
+
+
+def test_a_restarted_manager_keeps_the_configuration_that_its_disk_lacks() -> None:
+    def scenario() -> None:
+        outage = Outage(2, "resource move web n1")
+        assert outage.crm("resource stop web")[0] == 0
+        outage.nodes["n2"].ask_to_stop()
+        outage.wait(10)
+        assert outage.crm("resource start web")[0] == 0
+        DiskFull(node="n2").begin(outage.cluster)
+        outage.reboot("n2")
+        outage.cut("n1")
+        outage.power_off("n1")
+        outage.wait(40)
+        assert outage.owners == ["n2"]
+        outage.nodes["n2"].kill_manager()
+        outage.wait(20)
+        assert outage.owners == ["n2"], "the old configuration is back"
+
+    assert_catches(mock.patch.object(DiskSaver, "unsaved_state", lambda _: None), scenario, "is back")
+
+
+def test_a_meeting_in_memory_makes_no_unconfirmed_lineage_trusted() -> None:
+    def scenario() -> None:
+        cluster = form_cluster("primitive", "device")
+        first, second = cluster.nodes.values()
+        second.ask_to_stop()
+        cluster.wait(15 * SECOND)
+        ArbiterDown(arbiter="lock").inject(cluster)
+        assert cluster.crm("configure property batch-limit=1")
+        DiskFull(node="n2").begin(cluster)
+        second.start_software()
+        cluster.wait(5 * SECOND)
+        for manager in (first.manager, second.manager):
+            assert manager.situation.online == ("n1", "n2")
+            assert manager.promises.trusted_lineage < manager.state.position.lineage, "is trusted"
+
+    def trust_at_once(records: PromiseRecords) -> None:
+        records._cluster.promises.trusted_lineage = records._adopted_lineage[0]
+
+    assert_catches(mock.patch.object(PromiseRecords, "_trust_adopted_lineage", trust_at_once), scenario, "is trusted")
+
+
+def test_the_status_says_which_node_could_not_promote_a_database_that_writes_attributes() -> None:
+    outage = Outage(2)
+    for line in ("primitive db ocf:heartbeat:pgsql meta target-role=Stopped", "clone dbs db meta promotable=true"):
+        outage.nodes["n2"].machine.disk.is_full = line.startswith("clone")
+        outage.crm(f"-F configure {line}")
+    assert [text for text in outage.status().banners if "TAKE OVER" in text][0].startswith("n2 CANNOT TAKE OVER db")
