@@ -28,7 +28,7 @@ hidden byte no_retry, no_retry_holder, no_retry_bound, no_retry_one_arbiter, no_
 hidden byte no_holder_after_release, no_acquire_in_turn, no_renew_in_turn;
 hidden byte no_unsettle, no_every_token, no_own_token, no_wait_restart, no_short_gap, no_token_check, no_idle_release;
 hidden byte no_bound_target, no_bound_to_end, no_end_of_renewals;
-hidden byte no_stored_record, no_stored_statement, no_stored_trust;
+hidden byte no_stored_record, no_stored_statement, no_stored_trust, no_ceiling;
 /* What may happen in a case, and what is checked besides "no two owners". */
 hidden byte promises, move, interruptions, fencing, leave, release, long_lease, watchdog_pauses, clock_pauses;
 hidden byte bounded, liveness, no_self_fencing, hurry, migration, orders, disks;
@@ -77,7 +77,7 @@ inline read_case() {
     no_holder_after_release = WITHOUT("holder-after-release");
     no_bound_target = WITHOUT("bound-target"); no_bound_to_end = WITHOUT("bound-to-end"); no_end_of_renewals = WITHOUT("end-of-renewals");
     no_stored_record = WITHOUT("stored-record"); no_stored_statement = WITHOUT("stored-statement");
-    no_stored_trust = WITHOUT("stored-trust"); disks = WITH("disks");
+    no_stored_trust = WITHOUT("stored-trust"); no_ceiling = WITHOUT("ceiling"); disks = WITH("disks");
 
     promises = WITH("promises"); move = WITH("move"); interruptions = WITH("interruptions"); fencing = WITH("fencing");
     leave = WITH("leave"); release = WITH("release"); long_lease = WITH("long-lease"); watchdog_pauses = WITH("watchdog-pauses");

@@ -34,7 +34,9 @@ byte foreign[2];       /* the arbiters whose next token will not show that nobod
 byte bad;              /* 1 + that node */
 byte kept_lineage, kept_trusted, kept_table, kept_armed;
 byte kept_newer;       /* what `newer` is after that crash */
+bit  has_met;          /* that node has met the other one since, so it names no lineage above kept_trusted */
 #define STORES(i) (bad != (i) + 1)
+#define CAPPED(i) (!STORES(i) && has_met)
 
 /* At an arbiter. */
 byte holder[2];        /* 1 + the last holder */
@@ -55,9 +57,9 @@ hidden int used;
 #define RECORDED ((STORES(0) || no_stored_statement) && ((TOGETHER && !newer && (STORES(1) || no_stored_record)) || EXCLUDES_OTHER(0)))
 
 /* The lineage that ACQUIRE presents, and whether a node that is refused as stale may ask again with the record's lineage. */
-#define PRESENTED(i) (no_trusted || (!no_minimum && lineage[i] < trusted[i]) -> lineage[i] : trusted[i])
+#define PRESENTED(i) (CAPPED(i) -> kept_trusted : (no_trusted || (!no_minimum && lineage[i] < trusted[i]) -> lineage[i] : trusted[i]))
 #define MAY_RETRY(i, a) \
-  (!no_retry && (no_retry_holder || holder[a] == (i) + 1) && (no_retry_bound || record[a] <= lineage[i]))
+  (!no_retry && !CAPPED(i) && (no_retry_holder || holder[a] == (i) + 1) && (no_retry_bound || record[a] <= lineage[i]))
 #define ADMITS(a, i) (PRESENTED(i) >= record[a] || MAY_RETRY(i, a))
 #define ADMITTED(i) ((!NEEDS(i, 0) || ADMITS(0, i)) && (!NEEDS(i, 1) || ADMITS(1, i)))
 #define AVAILABLE(a, i) (!lease[a] || holder[a] == (i) + 1)
@@ -66,7 +68,7 @@ hidden int used;
 #define MAY_ACQUIRE(i, a) (ADMITS(a, i) && AVAILABLE(a, i) && (no_acquire_in_turn || IN_TURN(i, a, PRESENTED(i))))
 /* RENEW of a lease that has not expired presents the node's own lineage. */
 #define MAY_RAISE(i, a) \
-  ((STORES(i) || kept_lineage == lineage[i]) && NEEDS(i, a) && lease[a] && holder[a] == (i) + 1 && lineage[i] > record[a] && (no_renew_in_turn || IN_TURN(i, a, lineage[i])))
+  (!CAPPED(i) && (STORES(i) || kept_lineage == lineage[i]) && NEEDS(i, a) && lease[a] && holder[a] == (i) + 1 && lineage[i] > record[a] && (no_renew_in_turn || IN_TURN(i, a, lineage[i])))
 #define TOKENS_SHOW_NOBODY(i) (no_every_token -> (arbiters[i] & ~foreign[i]) != 0 : !(arbiters[i] & foreign[i]))
 #define STAYS_SETTLED(i) (no_unsettle || (!no_short_gap && gap[i] < L) || (!no_token_check && TOKENS_SHOW_NOBODY(i)))
 
@@ -91,7 +93,7 @@ inline crash(i) {
   power_off(i); change_view(i, 0);
   if
   :: !STORES(i) ->
-     lineage[i] = kept_lineage; trusted[i] = kept_trusted; table[i] = kept_table; newer = kept_newer;
+     lineage[i] = kept_lineage; trusted[i] = kept_trusted; table[i] = kept_table; newer = kept_newer; has_met = 0;
      armed = (i == 0 -> kept_armed : armed); rerank()
   :: else
   fi
@@ -101,7 +103,7 @@ inline break_disk(i) {
   kept_armed = (i == 0 -> armed : 0); printf("the disk of n%d fails\n", i + 1)
 }
 inline catch_up() {
-  bad = 0; kept_lineage = 0; kept_trusted = 0; kept_table = 0; kept_armed = 0; kept_newer = 0; rerank();
+  bad = 0; has_met = 0; kept_lineage = 0; kept_trusted = 0; kept_table = 0; kept_armed = 0; kept_newer = 0; rerank();
   printf("the bad disk catches up\n")
 }
 inline lose_other(i) { view[i] = 0; printf("n%d has lost the other node\n", i + 1) }
@@ -206,12 +208,13 @@ inline adopt(w) {
   fi;
   arbiters[1 - w] = arbiters[w]; lineage[1 - w] = lineage[w]; ahead = 0; rerank();
   printf("n%d stores the configuration of n%d\n", 2 - w, w + 1);
-  locked_out = liveness && (ok || trusted[w] == lineage[w]) && !ADMITTED(1 - w); assert(!locked_out)
+  locked_out = liveness && STORES(1 - w) && (ok || trusted[w] == lineage[w]) && !ADMITTED(1 - w); assert(!locked_out)
 }
 
 /* Both nodes get a new view. If `together` is 0, the meeting breaks off and each is alone again. */
 inline meet(together) {
   printf("the nodes meet; they stay together: %d\n", together);
+  has_met = bad && !no_ceiling;
   ok = (TWO_RUN && !no_hear -> settled[1] + 2 * settled[0] : 0);
   for (k : 0 .. 1) {
     change_view(k, together);
@@ -315,7 +318,7 @@ inline clear() {
 
 /* The arbiters always admit one of the nodes, and they admit each node that has the majority's lineage while they know no newer one. */
 #define IS_CURRENT(i) (lineage[i] == majority && record[0] <= majority && record[1] <= majority)
-#define LOCKED_OUT ((!ADMITTED(0) && !ADMITTED(1)) || (IS_CURRENT(0) && !ADMITTED(0)) || (IS_CURRENT(1) && !ADMITTED(1)))
+#define LOCKED_OUT ((!has_met && !ADMITTED(0) && !ADMITTED(1)) || (IS_CURRENT(0) && !ADMITTED(0)) || (IS_CURRENT(1) && !ADMITTED(1)))
 
 active proctype cluster() {
   read_case();

@@ -10,6 +10,7 @@ import pytest
 from quorate.analysis.shell import run_crm
 from quorate.core.manager.promise_records import PromiseRecords
 from quorate.core.replication.machine import ReplicationMachine
+from quorate.core.replication.replica import Replica
 from quorate.core.replication.saving import DiskSaver
 from quorate.model.ids import SECOND
 from quorate.simulation.campaigns.disks.campaign import run_seed
@@ -23,7 +24,7 @@ from .outages import Outage
 from .regressions import assert_catches
 
 VIOLATIONS = {
-    "degraded-node-quits": "",
+    "degraded-node-quits": "manager-quits",
     "change-blocks-log": "held-up",
     "failed-write-counts": "not-on-disk",
     "lineage-in-memory": "epoch-not-on-disk",
@@ -129,6 +130,31 @@ def test_a_meeting_in_memory_makes_no_unconfirmed_lineage_trusted() -> None:
         records._cluster.promises.trusted_lineage = records._adopted_lineage[0]
 
     assert_catches(mock.patch.object(PromiseRecords, "_trust_adopted_lineage", trust_at_once), scenario, "is trusted")
+
+
+def test_a_lineage_that_is_only_in_memory_gets_no_grant_and_the_status_says_so() -> None:
+    def scenario() -> None:
+        cluster = form_cluster("primitive", "device")
+        first, second = cluster.nodes.values()
+        second.ask_to_stop()
+        cluster.wait(15 * SECOND)
+        assert cluster.crm("configure property batch-limit=1")
+        cluster.wait(2 * SECOND)
+        DiskFull(node="n2").begin(cluster)
+        for start in (second.start_software, second.kill_manager):
+            start()
+            cluster.wait(5 * SECOND)
+        status = run_crm(cluster, "n1", "status")[1]
+        first.power_off()
+        cluster.wait(30 * SECOND)
+        assert not cluster.owners("one"), "has taken over"
+        assert "n2 MAY BE UNABLE TO TAKE OVER" in status
+        DiskFull(node="n2").end(cluster)
+        cluster.wait(30 * SECOND)
+        assert cluster.owners("one") == ["n2"]
+
+    mutant = mock.patch.object(Replica, "presentable_lineage", property(lambda replica: replica.state.position.lineage))
+    assert_catches(mutant, scenario, "has taken over")
 
 
 def test_the_status_says_which_node_could_not_promote_a_database_that_writes_attributes() -> None:

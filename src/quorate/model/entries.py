@@ -165,6 +165,8 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     keeps_survivor_mark: bool | msgspec.UnsetType = msgspec.UNSET
     # Its disk has no epoch as high as its lineage, so it could open a lower lineage after a reboot.
     may_forget_lineage: bool | msgspec.UnsetType = msgspec.UNSET
+    # The highest lineage that it presents to an arbiter until its disk works again.
+    lineage_ceiling: int | msgspec.UnsetType = msgspec.UNSET
 
 
 class Snapshot(msgspec.Struct, frozen=True, kw_only=True, tag="snapshot"):

@@ -165,7 +165,7 @@ class ArbitrationInputs(ManagerPart):
         configuration could be changed).
         """
         replica = self._cluster.replica
-        return (0, 0) if replica is None else (replica.epoch, self._cluster.state.position.lineage)
+        return (0, 0) if replica is None else (replica.epoch, replica.presentable_lineage)
 
     def _is_active_member(self) -> bool:
         """Return whether this node runs the most services, weighted by priority and promotion (`partition_weight`).

@@ -73,7 +73,7 @@ def format_degraded_banners(cluster: ClusterKnowledge) -> Iterator[Sentence]:
         if name in replica.marked_survivors:
             peers = tuple(peer for peer in replica.synced_names if peer != name)
             yield say("manager.no-takeover-mark", nodes=peers, node=name)
-        if cluster.electorate.arbiter_votes and cluster.state.position.lineage > cluster.promises.trusted_lineage:
+        if cluster.electorate.arbiter_votes and _lacks_lineage(cluster, name):
             yield say("manager.no-takeover-arbiter", node=name)
         if _lacks_promise(cluster, name):
             yield say("manager.no-takeover-promise", node=name)
@@ -82,6 +82,14 @@ def format_degraded_banners(cluster: ClusterKnowledge) -> Iterator[Sentence]:
             if degraded.keys() - {name} and not replica.has_majority_without({name, *degraded}):
                 peers = tuple(peer for peer in replica.synced_names if peer != name)
                 yield say("manager.no-takeover-write", nodes=peers, node=name, resources=resources)
+
+
+def _lacks_lineage(cluster: ClusterKnowledge, node: str) -> bool:
+    """Return whether an arbiter may have recorded a higher lineage than the degraded node presents."""
+    hello = cluster.log.hellos[node]
+    ceiling = hello.lineage_ceiling if isinstance(hello.lineage_ceiling, int) else hello.position.lineage
+    is_behind = min(ceiling, cluster.promises.trusted_lineage) < cluster.state.position.lineage
+    return is_behind and node in cluster.log.unstored_members
 
 
 def _lacks_promise(cluster: ClusterKnowledge, node: str) -> bool:

@@ -277,6 +277,8 @@ class PromiseRecords(ManagerPart):
         if not self._are_tables_merged and (plan := cluster.log.plan) is not None:
             self._are_tables_merged = True
             outputs += self._merge(plan)
+        elif cluster.log.lineage_ceiling is not None and self.is_durable and cluster.log.durable_lineage:
+            cluster.log.lineage_ceiling = None
         if self._adopted_lineage[0]:
             self._trust_adopted_lineage()
         if cluster.situation.synced:
@@ -316,6 +318,8 @@ class PromiseRecords(ManagerPart):
         """
         cluster, table = self._cluster, self._cluster.promises
         outputs: list[ManagerOutput] = []
+        if cluster.log.lineage_ceiling is None and len(cluster.log.hellos) > 1:
+            cluster.log.lineage_ceiling = table.trusted_lineage
         known_expiry = table.expired_in_term.get(cluster.node)
         for name, hello in sorted(cluster.log.hellos.items()):
             try:

@@ -103,6 +103,7 @@ class _Facts(msgspec.Struct, frozen=True, kw_only=True):
     race: RaceFacts | None = None
     arriving_services: tuple[str, ...] = ()  # as in `FeederLink`
     unsaved: UnsavedState | None = None
+    lineage_ceiling: int | None = None  # as in `Replica`, together with `unsaved`
     format: int = 1
 
 
@@ -233,6 +234,7 @@ class RestartFacts(ManagerPart):
             return
         replica = self._cluster.log
         replica.has_seen_all_nodes = facts.seen_all
+        replica.lineage_ceiling = facts.lineage_ceiling
         replica.last_dc = facts.last_dc
         replica.voting_settings_by_node = facts.voting_settings
         replica.is_outcast = facts.is_outcast
@@ -372,6 +374,7 @@ class RestartFacts(ManagerPart):
                 arriving_services=() if is_expected else self._feeder_link.arriving_services,
                 race=None if is_exiting else self._load_tracker.facts(),
                 unsaved=None if is_exiting and not activities else replica.unsaved_state(),
+                lineage_ceiling=replica.lineage_ceiling if replica.own_disk_problem else None,
             )
         )
 

@@ -250,6 +250,7 @@ class ReplicationMachine(EntryLog):
             continuity_ms=self.continuity_ms,
             keeps_survivor_mark=keeps_mark or msgspec.UNSET,
             may_forget_lineage=self.state.position.lineage > self.stored_epoch or msgspec.UNSET,
+            lineage_ceiling=self.presentable_lineage if self.own_disk_problem else msgspec.UNSET,
             **self._hello_settings_fields(),
         )
         self._send(hello)

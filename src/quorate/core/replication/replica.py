@@ -109,6 +109,8 @@ class Replica:
         self.view: group.View | None = None
         self.epoch = 0
         self.stored_epoch = promised_epoch  # The disk has at least this epoch, and the starting state of its view.
+        # The lineage that this node trusted before it met other nodes, until its disk has what it learnt from them.
+        self.lineage_ceiling: int | None = None
         self.may_commit_config = False
         # True if the members are a minority that may change the configuration but has not done so yet.
         self._is_lineage_due = False
@@ -209,6 +211,12 @@ class Replica:
     def durable_lineage(self) -> int:
         """The lineage of this node's configuration if it is certainly on disk, otherwise 0."""
         return self.state.position.lineage if self._disk_saver.disk.has_whole_log else 0
+
+    @property
+    def presentable_lineage(self) -> int:
+        """The highest lineage that this node may name to an arbiter, which remembers its holder beyond a reboot."""
+        lineage, ceiling = self.state.position.lineage, self.lineage_ceiling
+        return lineage if ceiling is None or not self.own_disk_problem else min(lineage, ceiling)
 
     @property
     def promised_epoch(self) -> int:

@@ -64,9 +64,9 @@ SENTENCES: Mapping[str, str] = {
     "changes-refused": "配置更改会被拒绝",
     "changes-elsewhere": "配置更改由其他节点保存",
     "no-takeover-arbiter": "{node} 可能无法接管：仲裁者可能要求该节点尚未保存的配置。\n请修复它的磁盘",
-    "no-takeover-mark": "如果 {node} 失联，{nodes} 无法接管：{node} 的磁盘仍将它标记为最后存活的节点。\n请修复该磁盘",
+    "no-takeover-mark": "如果 {node} 失联，{nodes:listed} 无法接管：{node} 的磁盘仍将它标记为最后存活的节点。\n请修复该磁盘",
     "no-takeover-promise": "没有隔离设备时，其他节点无法接管 {node}：它的自我隔离承诺尚未保存。\n请修复 {node} 的磁盘",
-    "no-takeover-write": "如果 {node} 失联，{nodes} 无法接管 {resources}：提升时要保存永久属性，而可用的磁盘不足。\n"
+    "no-takeover-write": "如果 {node} 失联，{nodes:listed} 无法接管 {resources:listed}：提升时要保存永久属性，而可用的磁盘不足。\n"
     "请修复每个已降级节点的磁盘",
     "disk-full": "{node} 的磁盘已满或即将写满：很快将无法在那里保存配置更改。\n请释放一些空间（docs/troubleshoot/README.md）",
     "small-mtu": (

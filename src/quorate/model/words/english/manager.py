@@ -101,7 +101,7 @@ SENTENCES: Mapping[str, str] = {
         "Repair its disk"
     ),
     "no-takeover-mark": (
-        "{nodes} CANNOT TAKE OVER if {node} is lost: the disk of {node} still marks it as the last survivor. \n"
+        "{nodes:listed} CANNOT TAKE OVER if {node} is lost: the disk of {node} still marks it as the last survivor. \n"
         "Repair that disk"
     ),
     "no-takeover-promise": (
@@ -109,7 +109,7 @@ SENTENCES: Mapping[str, str] = {
         "stored. \nRepair the disk of {node}"
     ),
     "no-takeover-write": (
-        "{nodes} CANNOT TAKE OVER {resources} if {node} is lost: a promotion stores a permanent attribute, and too "
+        "{nodes:listed} CANNOT TAKE OVER {resources:listed} if {node} is lost: a promotion stores a permanent attribute, and too "
         "few disks would work. \nRepair the disk of each degraded node"
     ),
     "disk-full": (

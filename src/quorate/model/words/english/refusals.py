@@ -36,13 +36,13 @@ SENTENCES: Mapping[str, str] = {
     # a retry has replaced this request
     "asked-again": "a retry with the same request id has replaced this request, and gets the reply",
     "not-confirmed": "not confirmed in time; retry with the same request id",
-    "disk-needed": "nothing was changed, because {nodes} cannot store the change ({cause})",
+    "disk-needed": "nothing was changed, because {nodes:listed} cannot store the change ({cause})",
     "disk-lacks-change": (
-        "the outcome is unknown: the change may be in effect, but a reboot can undo it, because {nodes} cannot store "
+        "the outcome is unknown: the change may be in effect, but a reboot can undo it, because {nodes:listed} cannot store "
         "it ({cause})"
     ),
     "disk-keeps-promise": (
-        "the change is stored, but self-fencing stays armed until {nodes} can write to the state disk again"
+        "the change is stored, but self-fencing stays armed until {nodes:listed} can write to the state disk again"
     ),
     "not-idle": "the cluster is not idle yet",
     "no-node": "{node} is not a node of this cluster",

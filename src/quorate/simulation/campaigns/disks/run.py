@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
+from quorate.core import effects as fx
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.campaigns.crossed.cluster import CrossedPlan
 from quorate.simulation.campaigns.crossed.plan import MOVING
@@ -71,6 +72,10 @@ class DiskRun(CrossedRun):
         if (fault := self._disk_faults.pop(node, None)) is not None:
             self._world.note("peace", f"the disk of {node} works")
             fault.end(self.cluster)
+
+    def on_report(self, node: str, report: fx.Report) -> None:
+        if report.code in ("storage-failed", "storage-hangs"):
+            raise Violation("manager-quits", f"the manager of {node} exits because of its disk")
 
     def on_service_stopped(self, node: str, resource: str) -> None:
         if self._is_quiet and self._is_troubled:
