@@ -9,13 +9,11 @@ import pytest
 
 from quorate.analysis.shell import run_crm
 from quorate.core.manager.promise_records import PromiseRecords
-from quorate.core.replication.machine import ReplicationMachine
 from quorate.core.replication.replica import Replica
 from quorate.core.replication.saving import DiskSaver
 from quorate.model.ids import SECOND
 from quorate.simulation.campaigns.disks.campaign import run_seed
 from quorate.simulation.campaigns.disks.mutants import BUGS
-from quorate.simulation.campaigns.runner import bug_applied
 from quorate.simulation.faults.nodes import DiskFull, DiskStall
 from quorate.simulation.faults.surroundings import ArbiterDown
 

@@ -29,7 +29,6 @@ from quorate.core.replication import apply as apply_module
 from quorate.core.replication import establish as establish_module
 from quorate.core.replication import establish as plan_module
 from quorate.core.replication import machine as log
-from quorate.core.replication import saving
 from quorate.core.replication.disk_writes import DiskWrites
 from quorate.model import entries
 from quorate.model.cib import status
