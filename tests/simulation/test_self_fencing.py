@@ -13,6 +13,7 @@ from quorate.simulation.campaigns.random_faults.plan import SELF_FENCING_RECIPES
 from quorate.simulation.faults.nodes import MachinePause, PowerCut, WatchdogMissing
 
 from . import regressions
+from .crossed_cluster import form_cluster
 from .regressions import assert_catches
 from .schedules import Schedule
 
@@ -67,7 +68,18 @@ def test_the_watchdog_may_fire_early_after_a_frozen_feeder_has_missed_its_last_t
 
 
 def test_a_node_whose_full_disk_has_missed_the_epoch_of_a_majority_is_not_taken_for_off() -> None:
-    assert_catches(regressions.ignore_the_arbiters_epoch(), lambda: replay(700679), "taken-for-off")
+    def scenario() -> None:
+        cluster = form_cluster("primitive", "watchdog")
+        first, second = cluster.nodes.values()
+        second.machine.disk.is_full = True
+        for step in (first.kill_manager, second.power_off, first.power_off, second.boot):
+            step()
+            cluster.wait(35 * SECOND)
+        assert cluster.owners("one") == ["n2"]
+        first.boot()
+        cluster.wait(5 * SECOND)
+
+    assert_catches(regressions.ignore_the_arbiters_epoch(), scenario, "taken this node for off")
 
 
 def test_a_node_with_an_assumed_promise_and_no_watchdog_starts_services() -> None:

@@ -76,6 +76,8 @@ class FakeDisk:
 
     def save_promise(self, *_: object, **__: object) -> None: ...
 
+    def check_writable(self) -> None: ...
+
     def save_fork(self, *_: object) -> Path:
         return Path("/fork")
 

@@ -70,7 +70,8 @@ def _parser() -> argparse.ArgumentParser:
         epilog="Other runs have options of their own: quorate simulate --daily --help (an administrator's commands, with promotable "
         "clones and other services), --life --help (changes of the cluster's settings), --storage --help (two storage controllers), "
         "--store --help (the store of two nodes), --services --help (gaps and crashes of a service), "
-        "--addresses --help (a harmless virtual IP), --crossed --help (every workload under every protection).",
+        "--addresses --help (a harmless virtual IP), --crossed --help (every workload under every protection), "
+        "--disks --help (bad state disks).",
     )
     parser.add_argument(
         "--seeds",

@@ -246,8 +246,8 @@ def taken_for_off_and_stays() -> list[Any]:
 def expiry_not_on_disk() -> list[Any]:
     original = PromiseRecords._load
 
-    def load(self: Any, stored: Any) -> Any:
-        outputs = original(self, stored)
+    def load(self: Any, stored: Any, now: int) -> Any:
+        outputs = original(self, stored, now)
         self._cluster.promises.expired_in_term.clear()
         return outputs
 

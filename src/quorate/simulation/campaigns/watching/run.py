@@ -199,9 +199,7 @@ def compare_runs(plan: Plan, event_run: ServiceRun, polling_run: ServiceRun) -> 
     may_move = (
         plan.gap_ns > short_gap_ns and not (plan.is_promotable or is_known_stop) or plan.act == "crash-and-failed-start"
     )
-    allowed_damage = (
-        Damage.FENCED if not plan.has_reserve else Damage.MOVED if may_move else Damage.NONE
-    )  # Without reserved disk space (`has_reserve`), a node with a full disk cannot write its state and may be fenced.
+    allowed_damage = Damage.MOVED if may_move else Damage.NONE
     if event_run.damage > max(polling_run.damage, allowed_damage):
         raise Violation(
             "worse-than-polling",
