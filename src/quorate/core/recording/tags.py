@@ -53,6 +53,7 @@ from quorate.core.manager import (
     arbitration_inputs,
     cluster,
     configuration,
+    degraded_nodes,
     departure,
     effective_token,
     engine_restarts,
@@ -98,7 +99,7 @@ from quorate.core.promises import table as promise_table
 from quorate.core.promises import times as promise_times
 from quorate.core.quorum import conditions, rights
 from quorate.core.remotes import hosts, offline
-from quorate.core.replication import commits, establish, notices, outbox, replica, saving, state
+from quorate.core.replication import commits, disk_writes, establish, notices, outbox, replica, saving, state, unsaved
 from quorate.core.replication import machine as replication_machine
 from quorate.model import (
     alerts,
@@ -232,10 +233,11 @@ CLASSES: dict[str, type] = {
     "continuity": continuity.QuorumContinuity,
     "controller": controller_machine.Controller,
     "delivered": group.MessageDelivered,
+    "degraded-nodes": degraded_nodes.DegradedNodeReporter,
     "departure": departure.NodeDeparture,
     "device": fencing_devices.FenceDevice,
     "diagnosis": group.Diagnosis,
-    "disk-writes": saving.DiskWrites,
+    "disk-writes": disk_writes.DiskWrites,
     "doubt": reading.InvalidOption,
     "dlm-fence-asked": protocol.DlmFenceRequest,
     "dlm-requests": dlm_requests.DlmFenceRequests,
@@ -527,6 +529,7 @@ CLASSES: dict[str, type] = {
     "troubles-reply": protocol.NetworkProblemsReply,
     "turn": model_update.NodeUpdateTurn,
     "udp-link": settings_parts.UdpLink,
+    "unsaved-state": unsaved.UnsavedState,
     "unversioned-state": clients_requests.UnversionedChangeDetector,
     "update-change": messages_update.UpdateChange,
     "update-run": model_update.UpdateRun,
