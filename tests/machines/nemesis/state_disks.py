@@ -36,7 +36,7 @@ class StateDisks:
     def add_to(self, plan: LabPlan) -> LabPlan:
         """Return the plan in which each node mounts its disk before it starts quorate."""
         start = ("sh", "-ec", _MOUNT_AND_RUN, self._directory, *plan.boot[0])
-        return dataclasses.replace(plan, boot=(start, *plan.boot[1:]))
+        return dataclasses.replace(plan, boot=(start, *plan.boot[1:]), keep_paths=(*plan.keep_paths, self._directory))
 
     def inject(self, fault: Fault) -> None:
         disk = self._disks[fault.node]
