@@ -63,8 +63,8 @@ class Pair:
             options={"stonith-timeout": "200s", **(options or {})},
             sections=self._topology_xml(devices),
         )
-        text = f"token_ms = {token_ms}\n" + 'engine = "corosync"\n' * (engine == "corosync")
-        settings = Settings.parse(text + format_settings(Path("/unused"), NODES), "quorate.toml")
+        text = 'engine = "corosync"\n' * (engine == "corosync")
+        settings = Settings.parse(text + format_settings(Path("/unused"), NODES, token_ms=token_ms), "quorate.toml")
         self.cluster = SimulatedCluster.from_settings(World(seed), settings, configuration.encode(), ENGINES[engine])
         self._answer_query, self.cluster.fence = self.cluster.fence, self._run_agent
         for node in self.cluster.nodes.values():
