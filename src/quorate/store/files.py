@@ -16,7 +16,6 @@ import queue
 import re
 import secrets
 import struct
-import threading
 import time
 import zlib
 from collections.abc import Callable
@@ -25,6 +24,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.base import atomic_file, directories
+from quorate.base.shortages import try_start_thread
 from quorate.core.store.effects import AppendToJournal, RewriteStoreFiles
 from quorate.core.store.events import WriteCompleted, WriteFailed
 from quorate.host import clock
@@ -209,8 +209,16 @@ class WriterThread:
         self.jobs: queue.SimpleQueue[tuple[AppendToJournal | RewriteStoreFiles, int] | None] = queue.SimpleQueue()
         self.busy_since = 0
         self._is_torn = False  # a write has failed, so appends are refused until the next image is written
-        self.thread = threading.Thread(target=self._run, name="store-disk", daemon=True)
-        self.thread.start()
+        self._thread = try_start_thread("store-disk", self._run)
+
+    def submit(self, effect: AppendToJournal | RewriteStoreFiles, image_number: int) -> None:
+        """Queue a write. It fails while the system has no thread to spare, and the state machine tries again later."""
+        self._thread = self._thread or try_start_thread("store-disk", self._run)
+        if self._thread is None:
+            self._is_torn = True
+            self._post_result(WriteFailed(effect.write_number, "no thread can be started", "disk"))
+        else:
+            self.jobs.put((effect, image_number))
 
     def _run(self) -> None:
         job = self.jobs.get()
@@ -285,4 +293,4 @@ class BackgroundStoreWriter:
                     return
                 self._thread.jobs.put(None)
                 self._thread = WriterThread(StoreFileWriter(self._directory, 0), self._post_result)
-        self._thread.jobs.put((effect, self._image_number))
+        self._thread.submit(effect, self._image_number)

@@ -43,6 +43,7 @@ from quorate.core.store import events as ev
 from quorate.core.store.machine import TICK_NS, Store
 from quorate.host import clock, places, run_reserve, unprivileged
 from quorate.host.log import Log
+from quorate.host.retries import PatientExecutor, start_thread_when_possible
 from quorate.host.sockets import listen, listen_for_group
 from quorate.model import settings
 from quorate.model.ids import SECOND
@@ -113,6 +114,7 @@ class StoreService:
         """Run the store until cancelled."""
         loop = asyncio.get_running_loop()
         loop.add_signal_handler(signal.SIGHUP, self._log.reopen)
+        loop.set_default_executor(PatientExecutor(loop))
         threading.excepthook = lambda hook_args: self.disable(hook_args.exc_value or hook_args.exc_type())
         directory = self._paths.state_dir / "store"
         disk_id, image, image_number, disk_problem = "", StoreSnapshot(), 0, ""
@@ -158,7 +160,7 @@ class StoreService:
             directory, image_number, lambda answer: _post_to_loop(loop, self._dispatch, answer)
         )
         self._ticked_at = clock.now()  # loading the files may have taken a long time
-        threading.Thread(target=self._exit_on_stall, name="store-watch", daemon=True).start()
+        start_thread_when_possible(loop, "store-watch", self._exit_on_stall)
         async with self._listening(), asyncio.TaskGroup() as tasks:
             tasks.create_task(self._disable_on_error(self._tick()))
             tasks.create_task(self._disable_on_error(self._manager_follower.run()))

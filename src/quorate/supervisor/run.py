@@ -12,6 +12,7 @@ from pathlib import Path
 
 import click
 
+from quorate.base.locations import CONFIG_FILE_DEFAULT
 from quorate.host import builds, kept_settings, keys, last_exit, places, realtime, state_format
 from quorate.host.engine import corosync_process
 from quorate.host.engine.adapters import LinkError
@@ -30,6 +31,7 @@ from .notify import Notifier
 from .run_lock import AlreadyRunningError, lock_run_dir
 from .succession import ReloadCoordinator
 from .supervisor import EXIT_CONFIGURATION, EXIT_LEFT_CLUSTER, Supervisor
+from .unsupervised import wait_beside_survivors
 
 
 def _warn_on_first_start(node_settings: settings.Settings, log: Log) -> None:
@@ -66,27 +68,41 @@ def _check_keys(path: Path) -> None:
         raise authkey.AuthKeyError("", problem)
 
 
+def _guess_run_dir(config: Path) -> Path | None:
+    """Return the likely run directory for settings that cannot be read. The default one belongs to the default file."""
+    if run_dir := os.environ.get("QUORATE_RUN"):
+        return Path(run_dir)
+    return Path("/run/quorate") if config == Path(CONFIG_FILE_DEFAULT) else None
+
+
 def run_node(config: str | None) -> int:
     """Run the supervisor with the quorate.toml at `config` (None: the default), and return its exit code."""
     os.umask(places.UMASK)  # All children inherit it.
     path = places.config_path(config).absolute()
-    paths = None
-    try:
-        node_settings = kept_settings.node_settings(path)
-        paths = places.places(node_settings)
-        state_format.check_format(paths.state_dir)
-        places.make_places(paths)
-        if node_settings.engine == "heartbeat":  # Corosync has its own key.
-            _check_keys(Path(node_settings.key_file))
-        else:
-            corosync_process.check_configuration(node_settings)
-        lock_fd = lock_run_dir(paths)
-        state_format.write_format(paths.state_dir)
-    except (places.PlaceError, settings.SettingsError, authkey.AuthKeyError) as error:
-        click.echo(str(error), err=True)
-        if paths is not None and not isinstance(error, AlreadyRunningError):
-            last_exit.record_reason(paths.run, str(error))
-        return EXIT_CONFIGURATION
+    paths, problem = None, ""
+    while True:
+        try:
+            node_settings = kept_settings.node_settings(path)
+            paths = places.places(node_settings)
+            state_format.check_format(paths.state_dir)
+            places.make_places(paths)
+            if node_settings.engine == "heartbeat":  # Corosync has its own key.
+                _check_keys(Path(node_settings.key_file))
+            else:
+                corosync_process.check_configuration(node_settings)
+            lock_fd = lock_run_dir(paths)
+            state_format.write_format(paths.state_dir)
+            break
+        except (places.PlaceError, settings.SettingsError, authkey.AuthKeyError) as error:
+            if problem != (problem := str(error)):
+                click.echo(problem, err=True)
+            if isinstance(error, AlreadyRunningError):
+                return EXIT_CONFIGURATION
+            if paths is not None:
+                last_exit.record_reason(paths.run, problem)
+            run_dir = _guess_run_dir(path) if paths is None else paths.run
+            if run_dir is None or not wait_beside_survivors(run_dir, problem):
+                return EXIT_CONFIGURATION
     last_exit.clear_reason(paths.run)
     realtime.name_process("quorate")
     log = Log(node_settings.node, "supervisor", node_settings.log_file)

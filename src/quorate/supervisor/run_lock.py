@@ -5,6 +5,7 @@ from __future__ import annotations
 import fcntl
 import os
 import time
+from pathlib import Path
 
 from quorate.host import clock, places, run_reserve
 from quorate.model.ids import SECOND
@@ -22,6 +23,12 @@ def _try_lock(descriptor: int) -> bool:
     except BlockingIOError:
         return False
     return True
+
+
+def is_run_dir_locked(run_dir: Path) -> bool:
+    """Return whether a supervisor holds the run directory. Raises OSError."""
+    with open(os.open(run_dir / "supervisor.lock", os.O_RDONLY | os.O_CREAT, 0o600), "rb") as file:
+        return not _try_lock(file.fileno())
 
 
 def lock_run_dir(paths: places.Places, wait_ns: int = LOCK_WAIT_NS) -> int:

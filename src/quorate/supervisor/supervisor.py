@@ -339,7 +339,7 @@ class Supervisor:
             return
         if child.name == "manager" and self._engine_switcher is not None:
             self._engine_switcher.on_manager_exited(now)
-        is_first_start = not child.failure_times and now - child.started_at < _STABLE_RUN_TIME_NS
+        is_first_start = not child.has_failed and now - child.started_at < _STABLE_RUN_TIME_NS
         if child.name == "engine" and code == EXIT_CONFIGURATION and is_first_start:
             self._exit_code = EXIT_CONFIGURATION  # The engine has logged the reason.
             return
@@ -375,7 +375,7 @@ class Supervisor:
             self._exit_code = EXIT_LEFT_CLUSTER
         elif code == EXIT_NODE_MUST_GO_DOWN:
             self._exit_code = EXIT_NODE_MUST_GO_DOWN
-        elif code == EXIT_CONFIGURATION and not self._children["manager"].failure_times:
+        elif code == EXIT_CONFIGURATION and not self._children["manager"].has_failed:
             self._exit_code = EXIT_CONFIGURATION
         return self._exit_code is not None
 

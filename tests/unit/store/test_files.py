@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import queue
 import threading
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -119,3 +121,15 @@ def test_after_an_error_nothing_is_appended_until_all_is_rewritten(tmp_path: Pat
         assert arrived.acquire(timeout=30)
     assert [type(answer) for answer in answers] == [WriteFailed, WriteFailed, WriteCompleted, WriteCompleted]
     assert StoreFiles(directory).image.tail == (b"one",)
+
+
+def test_a_refused_thread_is_started_for_a_later_write(directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    answers: queue.SimpleQueue[WriteCompleted | WriteFailed] = queue.SimpleQueue()
+    with monkeypatch.context() as patch:
+        patch.setattr(threading.Thread, "start", Mock(side_effect=RuntimeError("can't start new thread")))
+        disk = BackgroundStoreWriter(directory, 1, answers.put)
+        disk.write(AppendToJournal(1, (EntryRecord(3, b"three"),)))
+    disk.write(AppendToJournal(2, (EntryRecord(4, b"four"),)))
+    disk.write(RewriteStoreFiles(3, NEWER))
+    assert [type(answers.get(timeout=30)) for _ in range(3)] == [WriteFailed, WriteFailed, WriteCompleted]
+    assert StoreFiles(directory).image == NEWER

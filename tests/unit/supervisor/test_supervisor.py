@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+import socket
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
@@ -69,7 +70,12 @@ def manager():
     if manager_does == "leaves":
         signal.sigwait({signal.SIGTERM})
         return 0
-    if manager_does == "finds no thread":
+    if manager_does == "cannot start after it had no thread":
+        while "watchdog started" not in (directory / "notes").read_text():
+            time.sleep(0.005)
+        if (directory / "notes").read_text().count("manager started") > 1:
+            return 78
+    if manager_does.endswith("no thread"):
         raise RuntimeError("can't start new thread")
     dies = manager_does == "dies" and (directory / "notes").read_text().count("manager started") == 1
     signal.signal(signal.SIGTERM, lambda *_: (note("manager told"), os._exit(1 if dies else 0)))
@@ -328,3 +334,23 @@ def test_children_that_nobody_could_adopt_die_with_the_supervisor(house: House) 
     kill_supervisor(house, "cannot be listed")
     (house.directory / "run/processes").rmdir()
     house.until(lambda: not any(alive(process) for _, process in house.notes()))
+
+
+def test_a_failed_restart_after_a_shortage_leaves_the_watchdog_armed(house: House) -> None:
+    """The first manager may have started services."""
+    house.start("cannot start after it had no thread")
+    assert (house.code(), house.count("watchdog told")) == (70, 0)
+
+
+def test_a_supervisor_that_cannot_start_still_stops_the_survivors(house: House) -> None:
+    kill_supervisor(house, "leaves")
+    program = "import sys; from quorate.supervisor.run import run_node; sys.exit(run_node(sys.argv[1]))"
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
+        systemd.bind(address := str(house.directory / "notify"))
+        systemd.settimeout(PATIENCE_SECONDS)
+        argv = [sys.executable, "-c", program, str(house.directory / "quorate.toml")]
+        house.process = subprocess.Popen(argv, env={**os.environ, "NOTIFY_SOCKET": address})
+        assert b"authkey" in systemd.recv(4096)  # The key file is missing.
+    house.process.terminate()
+    assert house.code() == 78
+    assert house.count("engine told") == house.count("watchdog told") == 1

@@ -35,6 +35,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from quorate.base import atomic_file, frames
+from quorate.base.shortages import try_start_thread
 from quorate.core.groups.machine import GroupLayer
 from quorate.core.membership import configuration
 from quorate.core.membership.configuration import engine_configuration_for
@@ -679,13 +680,14 @@ class EngineProcess:
         write at the same moment.
         """
         if effect.value > self._highest_counter_to_store:
-            self._highest_counter_to_store = effect.value
-            previous_writer = self._counter_writer
             threading.stack_size(_STACK_BYTES)
-            self._counter_writer = threading.Thread(
-                target=self._write_view_counter, args=(effect.value, previous_writer), daemon=True
-            )
-            self._counter_writer.start()
+            if writer := try_start_thread("counter", self._write_view_counter, effect.value, self._counter_writer):
+                self._counter_writer = writer
+            elif effect.must_wait_for_write:
+                self._write_view_counter(effect.value, self._counter_writer)
+            else:
+                return  # The state machine asks again before a view uses this value.
+            self._highest_counter_to_store = effect.value
         # a view depends on the stored value, so wait for the write
         if effect.must_wait_for_write and self._counter_writer is not None:
             self._counter_writer.join()

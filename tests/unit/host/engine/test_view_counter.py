@@ -6,6 +6,7 @@ import os
 import stat
 import threading
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -78,5 +79,16 @@ def test_no_heartbeat_waits_for_a_counter_that_is_stored_early(disk: Disk) -> No
     assert not engine._view_counter_file.exists()
     disk.answers.set()
     engine._store_view_counter(StoreViewCounter(1500))
+    disk.lose_power()
+    assert Engine(disk)._load_view_counter() == 1500
+
+
+def test_a_counter_is_stored_without_a_thread_once_a_view_needs_it(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
+    engine = Engine(disk)
+    with monkeypatch.context() as patch:
+        patch.setattr(threading.Thread, "start", Mock(side_effect=RuntimeError("can't start new thread")))
+        engine._store_view_counter(StoreViewCounter(1500, must_wait_for_write=False))
+        assert not engine._view_counter_file.exists()
+        engine._store_view_counter(StoreViewCounter(1500))
     disk.lose_power()
     assert Engine(disk)._load_view_counter() == 1500
