@@ -42,7 +42,7 @@ from .apply import drop_pending_actions, increment_num_updates, mark_lost_again,
 from .membership import sync_nodes_with_settings
 from .notices import find_unreported_operations, on_node_lost
 from .refuted import own_fencing_report, presumed_device, refute_fencing
-from .remotes import reprobe_node, reprobe_remotes_of
+from .remotes import forget_closed_connections, reprobe_node, reprobe_remotes_of
 from .sought import seek_unrecorded_services
 from .state import ReplicatedState, entry_for_rules, fence_result_for_rules
 from .unseen import is_still_followed, set_followed_since_boot
@@ -386,6 +386,8 @@ def _admit_member(
         drop_pending_actions(state, hello.node, kept_keys=())
         if plan.rules_version >= entries.WATCHDOGS and is_configured_node(state.cib, hello.node):
             seek_unrecorded_services(state.cib, hello.node, hello.active)
+            if has_restarted and not hello.synced:
+                forget_closed_connections(state, hello.node, hello.active)
     elif hello.node in plan.members_with_own_history and hello.status is not None:
         status.replace_node_state(state.cib, hello.status)
         unreported_operations = find_unreported_operations(state.pending_actions.values(), hello.node, hello.running)

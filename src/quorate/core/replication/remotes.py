@@ -11,6 +11,8 @@ connected to. When it rejoins, those nodes are probed again too.
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from quorate.core.quorum.conditions import Presence, is_present, stop_evidence
 from quorate.model.cib import status
 from quorate.model.cib.clearing import clear_history
@@ -66,6 +68,18 @@ def reprobe_remotes_of(state: ReplicatedState, host: str) -> None:
         if connection is not None and may_be_running(connection):
             reprobe_node(state, name)
             set_followed_since_boot(state.cib, name, False)
+
+
+def forget_closed_connections(state: ReplicatedState, host: str, active_resources: Collection[str]) -> None:
+    """Forget the connections that a new manager has not inherited, as after a reboot of `host`.
+
+    Its predecessor has closed them in another partition. Their monitors would fail, and get the remote nodes fenced.
+    """
+    for name in sorted(remote_names(state.cib)):
+        if name not in active_resources and _has_working_connection(state, host, name):
+            connection = status.find_history(state.cib, host, name)
+            if connection is not None and (parent := connection.getparent()) is not None:
+                parent.remove(connection)
 
 
 def unreachable_remotes(state: ReplicatedState) -> list[str]:
