@@ -27,6 +27,7 @@ from quorate import group
 from quorate.base import directories, frames
 from quorate.host import places, secret_exchange
 from quorate.host.log import Log
+from quorate.host.retries import PatientExecutor
 from quorate.host.secrets import SecretError, SecretStore
 from quorate.host.sockets import listen, listen_for_group
 from quorate.host.sockets.admission import is_allowed
@@ -168,7 +169,9 @@ class PeerRpcService:
 
     async def run(self) -> None:
         """Serve requests until cancelled."""
-        asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, self._log.reopen)
+        loop = asyncio.get_running_loop()
+        loop.set_default_executor(PatientExecutor(loop))
+        loop.add_signal_handler(signal.SIGHUP, self._log.reopen)
         self._record_secret_senders(set())
         path = self._paths.peer_rpc_socket
         path.unlink(missing_ok=True)
