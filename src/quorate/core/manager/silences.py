@@ -9,7 +9,7 @@ Source: rule 4 of docs/decisions/0500-self-fencing-promises.md.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
@@ -35,6 +35,7 @@ class SilenceTracker(ManagerPart):
         self._heard_at: dict[int, dict[int, int]] = {}  # by member, then by absent node
         self._voting_rules: object = None
         self._not_before = 0  # no silence counts from before this time
+        self._ordered_at: dict[int, int] = {}  # by node: the last view change at which it had an open action
 
     def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         match event:
@@ -42,6 +43,7 @@ class SilenceTracker(ManagerPart):
                 self._view, self._heard_at = event.view, {}
                 # An engine that has never heard a peer cannot speak for the engine that ran before it.
                 self._unstated_heard_at = {peer: at for peer, at, _ in event.last_contacts or () if at}
+                self._track_actions(moment.state.pending_actions.values(), moment.now)
                 if any(action.operation == "migrate_to" for action in moment.state.pending_actions.values()):
                     self._not_before = moment.now
             case ev.EntryApplied(entry=entries.ActionResult(operation="migrate_to")):
@@ -66,6 +68,14 @@ class SilenceTracker(ManagerPart):
     def _observations(self, view: group.View, node_id: int, now: int) -> list[int]:
         return [self._heard_at.get(member, {}).get(node_id, now) for member in view.members]
 
+    def _track_actions(self, actions: Iterable[entries.ActionRequest], now: int) -> None:
+        """Note the nodes that may have received an action although nobody heard them.
+
+        An idle node then counts its promise from that action, and not from its last renewal.
+        """
+        for action in actions:
+            self._ordered_at[self._cluster.state.record(action.executor).id] = now
+
     def _track_voting_rules(self, now: int) -> None:
         """Note a change of the voters. Before it, a majority may have consisted of nodes that are not here."""
         voting_rules = self._cluster.electorate, self._cluster.timing.counts_from_silence
@@ -77,7 +87,8 @@ class SilenceTracker(ManagerPart):
         if not heard_at or not cluster.timing.counts_from_silence or cluster.log.members_older_than(entries.PATIENCE):
             return ()
         silences_ms = tuple(
-            (peer, (now - max(at, self._not_before)) // MILLISECOND) for peer, at in sorted(heard_at.items())
+            (peer, (now - max(at, self._not_before, self._ordered_at.get(peer, 0))) // MILLISECOND)
+            for peer, at in sorted(heard_at.items())
         )
         statement = entries.SilenceStated(node_id=cluster.configuration.node_id, silences_ms=silences_ms)
         return [fx.SubmitEntry(entry=statement)]

@@ -7,6 +7,9 @@ Renewals need no packets of their own, because a heartbeat echoes the timestamps
 received. Suppose that this node sends a heartbeat at time T, and a peer in the same view (agreed member list) echoes T.
 That proves that the peer still counted this node as a member at T, however late the echo arrives.
 
+A view change may wait a whole token for one silent node after another, which is longer than a promise. So with a long
+token, a peer keeps renewing during the change, and echoes only the nodes that it has not agreed to drop.
+
 This module only records T for each peer. The process that feeds the watchdog checks whether those peers are a majority
 (`core/promises/feeding`).
 """
@@ -19,6 +22,9 @@ from quorate.model.promises import Renewals
 
 from .ordered_delivery import OrderedDelivery
 
+# A bit of `wire.Heartbeat.flags`: the sender is frozen, but its echoes count. Earlier releases ignore it.
+FLAG_STILL_RENEWS = 65536
+
 
 class HeartbeatRenewals:
     """Records, for each peer, when this node sent the latest heartbeat that the peer has echoed."""
@@ -29,14 +35,16 @@ class HeartbeatRenewals:
         self._manager_confirmed_at = 0  # when an echo last arrived while this node's manager was a member of the view
 
     def on_echo(self, peer: int, beat: wire.Heartbeat, sent_at: int, now: int) -> None:
-        """Count an echo, unless the peer is in another view or has agreed to leave this one.
+        """Count an echo, unless the peer is in another view or may have agreed to one without this node.
 
         One more rule applies while this node's manager (its main cluster process) is absent. A peer that was in a
         different view meanwhile may have declared this node stopped. Only a running manager would learn of that and
         react. So an echo counts only if the peer has been in every view of this node since the manager left.
         """
         delivery = self._delivery
-        if delivery.view is None or beat.view != delivery.view_key or beat.flags & wire.FLAG_FROZEN or sent_at > now:
+        if delivery.view is None or beat.view != delivery.view_key or sent_at > now:
+            return
+        if beat.flags & wire.FLAG_FROZEN and not beat.flags & FLAG_STILL_RENEWS:
             return
         if delivery.is_manager_member:
             self._manager_confirmed_at = now

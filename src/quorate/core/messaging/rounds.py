@@ -27,7 +27,7 @@ These rules handle competing rounds and unresponsive nodes:
   member may not know the new nodes yet.
 * After this node was paused, it asks for a new round and takes no part in earlier ones. For a while, it also proposes
   and accepts no view that drops a former member that it still hears. That member has probably dropped this node during
-  the pause, and needs time to readmit it.
+  the pause, and needs time to readmit it. With a long token, this ends once all have shown that they kept it.
 """
 
 from __future__ import annotations
@@ -105,6 +105,7 @@ class ViewChangeProtocol:
         self._should_skip_hold_down = False  # propose without waiting for `hold_down_ns`
         # after a pause: until this time, no member that is still heard may be dropped
         self._keep_members_after_pause_until = 0
+        self._resumed_at = 0  # when the last pause ended
         self._keep_members_until = 0  # the same while the configured nodes change (see `keep_heard_members`)
         # the round that was promised before a pause; its packets that waited in the sockets are obsolete
         self._obsolete_round = wire.NO_VIEW_KEY
@@ -113,6 +114,8 @@ class ViewChangeProtocol:
         self._out_of_step_since: dict[int, int] = {}
         # candidates that have failed to propose since the last view
         self._idle_candidates: set[int] = set()
+        # the members of the view that are also in every round that this node has promised since
+        self._staying_members: set[int] = set()
 
     def start(self, run: int, counter_floor: int, now: int) -> None:
         self._run = run
@@ -133,6 +136,14 @@ class ViewChangeProtocol:
         members = {node for node, _ in self._own_proposal.members} if self._own_proposal is not None else set()
         return frozenset(members | set(view.runs if view is not None else ()))
 
+    @property
+    def renews_while_frozen(self) -> bool:
+        """Whether this node is frozen, but keeps confirming the members that stay (renewals.py)."""
+        return self._delivery.is_frozen and self._delivery.view is not None and self._configuration.is_patient
+
+    def may_echo(self, node: NodeId) -> bool:
+        return not self.renews_while_frozen or node in self._staying_members
+
     def observe_counter(self, counter: int) -> None:
         self.view_counter = max(self.view_counter, counter)
 
@@ -140,6 +151,8 @@ class ViewChangeProtocol:
         """Check whether a view change is due, and propose it if this node is the candidate."""
         self._reserve_counter(VIEW_COUNTERS_PER_WRITE // 2)
         self._neighbourhood.expire_entries(now)
+        if now < self._keep_members_after_pause_until and self._has_survived_pause():
+            self._keep_members_after_pause_until = 0
         members = self._neighbourhood.choose_members(
             self._delivery.view_key, self.wants_new_round, self._delivery.member_since
         )
@@ -164,6 +177,18 @@ class ViewChangeProtocol:
                     )
             self._should_skip_hold_down = True
             self._waiting_since = now
+
+    def _has_survived_pause(self) -> bool:
+        """Return whether all members still counted this node as one of them a whole pace after its last pause."""
+        delivery, configuration = self._delivery, self._configuration
+        if delivery.view is None or delivery.is_frozen or not configuration.is_patient:
+            return False
+        return all(
+            delivery.echoed_at.get(node, 0) > self._resumed_at + configuration.pace_ns
+            and self._neighbourhood.is_heard_by(self._own_id, node)
+            for node in delivery.view.nodes
+            if node != self._own_id
+        )
 
     def _desired_runs(self) -> tuple[tuple[int, int], ...]:
         """Return (node ID, run) for each desired member."""
@@ -324,6 +349,7 @@ class ViewChangeProtocol:
         self.view_counter = max(self.view_counter, self.promised_round[0], self._delivery.view_key[0]) + 1
         self._reserve_counter()
         self.promised_round = (self.view_counter, self._own_id)
+        self._staying_members &= {node for node, _ in members}
         self._delivery.freeze()
         proposal = OwnProposal(self.promised_round, members, now)
         proposal.states[self._own_id] = self._delivery.state_packet(self.promised_round)
@@ -423,6 +449,7 @@ class ViewChangeProtocol:
             return
         if packet.round != self.promised_round:
             self.promised_round = packet.round
+            self._staying_members &= {node for node, _ in packet.members}
             self._own_proposal = None
             self._unconfirmed_install = None
             self._delivery.freeze()
@@ -478,6 +505,7 @@ class ViewChangeProtocol:
         self.wants_new_round = False
         self._out_of_step_since.clear()
         self._idle_candidates.clear()
+        self._staying_members = set(view.nodes)
         self._waiting_since = now
         if previous_view is None or all(node in view.runs for node in previous_view.runs):
             self._keep_members_after_pause_until = 0
@@ -503,6 +531,7 @@ class ViewChangeProtocol:
 
         Other nodes may have declared it lost. If the stall exceeds the whole token timeout, they certainly have.
         """
+        self._resumed_at = now
         self._keep_members_after_pause_until = (
             now + self._configuration.link_probation_ns_max + self._configuration.pause_window_ns
         )
@@ -510,6 +539,7 @@ class ViewChangeProtocol:
             self._own_proposal = None
             self._unconfirmed_install = None
             self._obsolete_round = self.promised_round
+            self._staying_members.clear()
             self._delivery.freeze()
             self.wants_new_round = True
             self._desired_since = self._waiting_since = now
