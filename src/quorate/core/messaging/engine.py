@@ -57,7 +57,7 @@ from quorate.core.messaging.interface import (
 )
 from quorate.core.messaging.ordered_delivery import OrderedDelivery
 from quorate.core.messaging.outbox import Outbox
-from quorate.core.messaging.renewals import FLAG_STILL_RENEWS, HeartbeatRenewals
+from quorate.core.messaging.renewals import HeartbeatRenewals
 from quorate.core.messaging.rounds import KEEP_HEARD_MEMBERS_NS, ViewChangeProtocol
 from quorate.model.engine import group, wire
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
@@ -458,7 +458,7 @@ class HeartbeatEngine:
             | (wire.FLAG_NEW_ROUND_REQUESTED if self._view_changes.wants_new_round else 0)
             | (wire.FLAG_SLOW_LINKS if delivery.uses_slow_link else 0)
             | (wire.FLAG_FROZEN if delivery.is_frozen else 0)  # this node is in the middle of a view change
-            | (FLAG_STILL_RENEWS if self._view_changes.renews_while_frozen else 0)
+            | (wire.FLAG_STILL_RENEWS if self._view_changes.renews_while_frozen else 0)
             | (wire.FLAG_SPLIT_RISK if self.detector.has_split_risk else 0)
             | (wire.FLAG_SENDS_REQUESTS if self.pacing.sends_requests else 0)
             | (wire.FLAG_PATIENT if self.configuration.is_patient else 0)

@@ -22,9 +22,6 @@ from quorate.model.promises import Renewals
 
 from .ordered_delivery import OrderedDelivery
 
-# A bit of `wire.Heartbeat.flags`: the sender is frozen, but its echoes count. Earlier releases ignore it.
-FLAG_STILL_RENEWS = 65536
-
 
 class HeartbeatRenewals:
     """Records, for each peer, when this node sent the latest heartbeat that the peer has echoed."""
@@ -44,7 +41,7 @@ class HeartbeatRenewals:
         delivery = self._delivery
         if delivery.view is None or beat.view != delivery.view_key or sent_at > now:
             return
-        if beat.flags & wire.FLAG_FROZEN and not beat.flags & FLAG_STILL_RENEWS:
+        if beat.flags & wire.FLAG_FROZEN and not beat.flags & wire.FLAG_STILL_RENEWS:
             return
         if delivery.is_manager_member:
             self._manager_confirmed_at = now

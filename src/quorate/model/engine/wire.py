@@ -197,6 +197,7 @@ FLAG_CALM: Final = 8192  # This is a numbered heartbeat at the calm rate.
 # flag and the next.
 FLAG_PATIENT: Final = 16384
 FLAG_HAS_SILENT_PEER: Final = 32768  # One of the sender's `heard_peers` is silent, and may turn out to be lost.
+FLAG_STILL_RENEWS: Final = 65536  # The sender is frozen, but its echoes count as renewals.
 LINK_METHODS: Final = ("udp", "multicast", "broadcast", "serial")
 
 
