@@ -8,6 +8,7 @@ import msgspec
 import pytest
 
 from quorate.analysis.shell import run_crm
+from quorate.core import events as ev
 from quorate.core.manager.promise_records import PromiseRecords
 from quorate.core.replication.replica import Replica
 from quorate.core.replication.saving import DiskSaver
@@ -18,7 +19,7 @@ from quorate.simulation.faults.nodes import DiskFull, DiskStall
 from quorate.simulation.faults.surroundings import ArbiterDown
 
 from .crossed_cluster import form_cluster
-from .outages import Outage
+from .outages import WATCHDOG, Outage
 from .regressions import assert_catches
 
 VIOLATIONS = {
@@ -161,3 +162,64 @@ def test_the_status_says_which_node_could_not_promote_a_database_that_writes_att
         outage.nodes["n2"].machine.disk.is_full = line.startswith("clone")
         outage.crm(f"-F configure {line}")
     assert [text for text in outage.status().banners if "TAKE OVER" in text][0].startswith("n2 CANNOT TAKE OVER db")
+
+
+def test_no_failover_relies_on_an_assumed_promise_that_its_node_has_forgotten() -> None:
+    def scenario() -> None:
+        options = "configure property stonith-enabled=false failover-time=compatible no-quorum-policy=freeze"
+        outage = Outage(3, "configure location home web inf: n2", options, tables=WATCHDOG)
+        for name in ("n2", "n3"):
+            DiskFull(node=name).begin(outage.cluster)
+        assert outage.crm("configure property no-quorum-policy=stop")[0]
+        outage.cut("n1")
+        outage.power_off("n2", "n3")
+        outage.nodes["n2"].boot()
+        outage.reboot("n3")
+        outage.power_off("n1")
+        if (manager := outage.nodes["n2"].manager) is not None and manager.situation.rights.quorate:
+            outage.confirm("n1", through="n2")
+        outage.wait(10)
+        outage.power_off("n3")
+        outage.heal()
+        outage.cut("n2")
+        DiskFull(node="n3").end(outage.cluster)
+        outage.nodes["n1"].boot()
+        outage.reboot("n3")
+        outage.wait(60)
+        assert len(outage.owners) <= 1, "two owners"
+
+    assert_catches(mock.patch.object(PromiseRecords, "has_assumed_promises", lambda _: False), scenario, "two owners")
+
+
+def test_a_node_that_needs_its_disk_stays_while_it_has_nothing_to_write() -> None:
+    outage = Outage(3, "configure property failover-time=compatible", tables=WATCHDOG)
+    node = outage.nodes["n1"]
+    manager = node.manager
+    node.deliver(ev.SaveFinished(key=0, error="read-only file system"))
+    outage.wait(5)
+    assert node.manager is manager and manager.situation.synced
+
+
+def test_a_paused_node_learns_that_it_was_taken_for_off_under_a_reused_epoch() -> None:
+    def scenario() -> None:
+        outage = Outage(3, "configure property stonith-enabled=false failover-time=auto", tables=WATCHDOG)
+        for name in outage.nodes:
+            DiskFull(node=name).begin(outage.cluster)
+        for _ in range(3):
+            outage.nodes["n3"].kill_manager()
+            outage.wait(5)
+        outage.power_off(*outage.owners)
+        outage.wait(30)
+        owner = outage.nodes[outage.owners[0]]
+        boot_count = owner.machine.boot_count
+        owner.pause(90 * SECOND, with_watchdog=True, with_clock=True)
+        for node in outage.nodes.values():
+            if node is not owner:
+                node.power_off()
+                node.boot()
+        outage.wait(95)
+        assert outage.has_run_twice
+        assert not owner.machine.is_on or owner.machine.boot_count > boot_count, "has not reset itself"
+
+    mutant = mock.patch.object(PromiseRecords, "_lasting_term", PromiseRecords._current_term)
+    assert_catches(mutant, scenario, "has not reset itself")

@@ -375,6 +375,7 @@ class Manager:
         replica.active_resources = self._active_resources
         replica.uses_agreed_settings = configuration.file_settings is not None
         replica.proposed_settings = self._proposal
+        replica.has_assumed_promises = self.promise_records.has_assumed_promises
         return replica
 
     # The callbacks below are methods and not closures, because a checkpoint (`core/recording`) stores them by name.

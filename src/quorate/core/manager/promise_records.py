@@ -43,7 +43,7 @@ from quorate.model import entries
 from quorate.model.cib.holdings import possibly_active_resources
 from quorate.model.engine import group
 from quorate.model.entries import MAJORITY_STEP, PROMISES
-from quorate.model.promises import Promise, PromiseRecord
+from quorate.model.promises import COMPATIBLE, Promise, PromiseRecord
 
 from .cluster import ClusterKnowledge
 
@@ -113,6 +113,15 @@ class PromiseRecords(ManagerPart):
     def is_durable(self) -> bool:
         """Whether the latest write of the table has reached the disk, and so has the epoch that orders its records."""
         return self._durable_key == self._write_key and not self._cluster.log.own_disk_problem
+
+    def has_assumed_promises(self) -> bool:
+        """Return whether a failover could rely on a promise that its node has not stated."""
+        cluster, records = self._cluster, self._cluster.promises.records
+        if not cluster.configuration.can_self_fence or cluster.electorate.allows_dual_quorum:
+            return False
+        return cluster.options.failover_time_ms == COMPATIBLE or any(
+            name not in records or records[name].is_assumed for name in cluster.electorate.names
+        )
 
     def assumed_promise_of(self, node: str) -> Promise:
         """Return the promise that the current options imply for a node that states none."""
@@ -268,6 +277,13 @@ class PromiseRecords(ManagerPart):
             self._cluster.log.epoch, self._arbitration.recorded_epoch
         ) // MAJORITY_STEP, self._arbitration.needed_fencing_token
 
+    def _lasting_term(self) -> QuorumTerm:
+        """Return the current term, or that of the lineage if a reboot could make a majority forget the current one."""
+        replica = self._cluster.log
+        if replica.unstored_members and not replica.may_commit_config and not self._arbitration.needed_fencing_token:
+            return self._cluster.state.position.lineage // MAJORITY_STEP, 0
+        return self._current_term()
+
     def _update(self, now: int) -> list[ManagerOutput]:
         """Bring the table up to date, save it, present the lineage to the arbiters, and acknowledge the promises that
         are on disk.
@@ -284,7 +300,7 @@ class PromiseRecords(ManagerPart):
         if cluster.situation.synced:
             self._assume_for_members()
             self._trust_lineage(now)
-        term = self._current_term() if cluster.situation.rights.quorate else None
+        term = self._lasting_term() if cluster.situation.rights.quorate else None
         if self.serving_since_term != term and (self.serving_since_term is None or not any(self._covered_services())):
             self.serving_since_term = term
         self._update_bound_members(now)

@@ -51,6 +51,7 @@ ADDED_ATTRIBUTES: dict[str, dict[str, Callable[[Any, Manager], object]]] = {
     "last-owners-count": {"_has_former_turns": lambda counter, manager: True},
     "manager": {"_marks_survivor": lambda owner, manager: False},
     "replication": {
+        "has_assumed_promises": lambda replica, manager: manager.promise_records.has_assumed_promises,
         "marks_survivor": lambda replica, manager: False,
         "stored_epoch": lambda replica, manager: replica.promised_epoch,
     },

@@ -583,6 +583,7 @@ METHODS: dict[str, Callable[..., object]] = {
     "manager.running": manager_machine.Manager._running_keys,
     "manager.serves": manager_machine.Manager._has_services,
     "manager.stop-ms": manager_machine.Manager._stop_ms,
+    "promise-records.has-assumed": promise_records.PromiseRecords.has_assumed_promises,
 }
 
 CLASS_TAGS = {cls: tag for tag, cls in CLASSES.items()}

@@ -124,6 +124,8 @@ class ReplicationMachine(EntryLog):
     def handle_saved(self, event: ev.SaveFinished, now: int) -> list[ManagerOutput]:
         """Handle the result of a disk write."""
         self._now = now
+        if not event.key and event.error and self._disk_saver.disk.is_idle and self._must_have_disk():
+            return []  # The driver's own check has failed. The node can stay until it has something to write.
         has_progress = self._disk_saver.on_write_finished(event, now)
         if event.error and self._must_have_disk():
             self._outputs.append(fx.Report(severity="critical", code="storage-failed", fields={"error": event.error}))
@@ -210,8 +212,11 @@ class ReplicationMachine(EntryLog):
             self._send_hello(self.view, self._now)
 
     def _must_have_disk(self) -> bool:
-        """Return whether a member's release would take this node's memory for its disk, or wait for that disk."""
-        return bool(self.members_older_than(entries.PATIENCE))
+        """Return whether a member's release would take this node's memory for its disk, or a promise is only assumed.
+
+        Such a promise follows uncommitted options, and only the stored record of a later view corrects it.
+        """
+        return bool(self.members_older_than(entries.PATIENCE)) or self.has_assumed_promises()
 
     def _send_hello(self, view: group.View, now: int) -> None:
         keeps_mark = self._is_hello_held and self._disk_saver.may_have_survivor_mark
@@ -586,7 +591,7 @@ class ReplicationMachine(EntryLog):
             self.phase = Phase.SYNCED
 
     def _exit_if_disk_hangs(self, now: int) -> None:
-        """Leave the view and exit if a stalled disk holds up a member with an earlier release."""
+        """Leave the view and exit if the disk is stalled and this node cannot stay without it."""
         disk = self._disk_saver.disk
         if disk.is_suspended and disk.lag_ns(now) >= DISK_DEADLINE_NS and self._must_have_disk():
             hang_seconds = disk.lag_ns(now) // SECOND

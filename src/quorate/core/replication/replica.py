@@ -98,6 +98,7 @@ class Replica:
         self.active_resources: Callable[[], tuple[str, ...]] = lambda: ()
         # The encoded table of the nodes' promises to self-fence, for this node's hello.
         self.self_fence_promises = b""
+        self.has_assumed_promises: Callable[[], bool] = lambda: False
         # True after a long time without quorum: another partition may have won an external tie-breaker's vote. This
         # field and the next are sent in the hello.
         self.may_be_overtaken = False

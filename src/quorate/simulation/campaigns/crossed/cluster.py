@@ -82,6 +82,7 @@ class CrossedCluster(SimulatedCluster):
             self.add_remote(REMOTE_NODE_NAME)
         self.undo_commands: list[str] = []  # the crm commands that end what the administrator has begun
         self.must_fail_over = True  # Nothing has happened that allows a service to stay down during a fault.
+        self.failover_times = [value for value in FAILOVER_TIMES.values() if value]  # A command may set these.
         self._shell = shell
         self._stop_ns = self.rng.choice(self.workload.stop_choices_s) * SECOND
         self.agents.duration_override = self._action_duration_ns

@@ -9,7 +9,6 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 
 from .cluster import CrossedCluster
-from .protections import FAILOVER_TIMES
 
 LEAVE_TIMEOUT_NS = 120 * SECOND
 REJOIN_TIMEOUT_NS = 30 * SECOND
@@ -56,7 +55,7 @@ def maintenance_mode(cluster: CrossedCluster) -> bool:
 
 
 def set_failover_time(cluster: CrossedCluster) -> bool:
-    value = cluster.rng.choice([value for value in FAILOVER_TIMES.values() if value])
+    value = cluster.rng.choice(cluster.failover_times)
     if value == "10s" and cluster.token_ns > 3 * SECOND:
         value = "15s"  # Less is refused with the longest token. This is accepted, but still too short.
     return cluster.crm(_set_property(f"failover-time={value}"))

@@ -17,7 +17,8 @@ from quorate.simulation.campaigns.runner import ScenarioMutant, bug_applied, par
 from .mutants import BUGS
 from .run import EXTENTS, TROUBLES, DiskRun
 
-VALUES = (*TROUBLES, *EXTENTS, PLAIN_PAIR, *crossed.VALUES)
+_ASSUMED_TIME = "time-compatible"  # With assumed promises, a node with a bad disk leaves.
+VALUES = (*TROUBLES, *EXTENTS, PLAIN_PAIR, *(value for value in crossed.VALUES if value != _ASSUMED_TIME))
 # Each of these sets replaces its dimension in a share of the seeds, unless the user has chosen a value there.
 _FAVOURITES = (
     ("voters", 0.3, (PLAIN_PAIR,)),
@@ -37,6 +38,8 @@ def run_seed(
             values.update(favourites)
     trouble, extent = (rng.choice([name for name in names if name in values] or names) for names in (TROUBLES, EXTENTS))
     plan = crossed.draw_plan(seed, values)
+    if plan.failover_time == _ASSUMED_TIME:
+        plan = msgspec.structs.replace(plan, failover_time="time-unset")
     if PLAIN_PAIR in values:
         faults = tuple(fault for fault in plan.faults if not fault.startswith("arbiter-"))
         plan = msgspec.structs.replace(plan, voters=PLAIN_PAIR, fencing="device", faults=faults)

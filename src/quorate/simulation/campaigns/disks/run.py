@@ -6,6 +6,7 @@ from functools import partial
 
 from quorate.core import effects as fx
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.promises import COMPATIBLE
 from quorate.simulation.campaigns.crossed.cluster import CrossedPlan
 from quorate.simulation.campaigns.crossed.plan import MOVING
 from quorate.simulation.campaigns.crossed.run import CrossedRun
@@ -30,6 +31,7 @@ class DiskRun(CrossedRun):
 
     def __init__(self, seed: int, plan: CrossedPlan, shell: Shell, trouble: str, extent: str) -> None:
         super().__init__(seed, plan, shell)
+        self.cluster.failover_times.remove(COMPATIBLE)
         self._trouble, self._extent = trouble, extent
         # The disks are the only thing that happens.
         self._is_quiet = not plan.faults and plan.command == "no-command" and plan.moment != MOVING
