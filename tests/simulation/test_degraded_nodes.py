@@ -12,6 +12,7 @@ from quorate.core import events as ev
 from quorate.core.manager.promise_records import PromiseRecords
 from quorate.core.replication.replica import Replica
 from quorate.core.replication.saving import DiskSaver
+from quorate.core.scheduler.constraints.defence import ACCEPTED
 from quorate.model.ids import SECOND
 from quorate.simulation.campaigns.disks.campaign import run_seed
 from quorate.simulation.campaigns.disks.mutants import BUGS
@@ -167,7 +168,8 @@ def test_the_status_says_which_node_could_not_promote_a_database_that_writes_att
 def test_no_failover_relies_on_an_assumed_promise_that_its_node_has_forgotten() -> None:
     def scenario() -> None:
         options = "configure property stonith-enabled=false failover-time=compatible no-quorum-policy=freeze"
-        outage = Outage(3, "configure location home web inf: n2", options, tables=WATCHDOG)
+        accept = f"configure property two-nodes-without-defence={ACCEPTED}"
+        outage = Outage(3, "configure location home web inf: n2", options, accept, tables=WATCHDOG)
         for name in ("n2", "n3"):
             DiskFull(node=name).begin(outage.cluster)
         assert outage.crm("configure property no-quorum-policy=stop")[0]
