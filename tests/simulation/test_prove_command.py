@@ -144,7 +144,7 @@ def test_bad_input_has_one_message(
 def test_an_error_in_quorate_toml_is_reported_with_its_line(tmp_path: Path) -> None:
     result = prove(tmp_path, SOUND, toml=TOML.replace('node = "db1"', 'node = "db9"'))
     assert result.return_value == 3
-    assert "quorate.toml, line 2: node: " in result.output
+    assert "quorate.toml, line 3: node: " in result.output
 
 
 def test_what_cannot_be_simulated_is_left_out_and_named(tmp_path: Path) -> None:

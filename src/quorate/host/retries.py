@@ -6,12 +6,14 @@ import asyncio
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
-from typing import ParamSpec, TypeVar
+from typing import TYPE_CHECKING, ParamSpec, TypeVar
 
 from quorate.base.shortages import RETRY_SECONDS, TryAgain, try_start_thread
 
 from . import clock
-from .timers import Loop
+
+if TYPE_CHECKING:  # The supervisor of an earlier release may import this module beside its own `timers`.
+    from .timers import Loop
 
 THREADS_MAX = 64  # Further calls wait.
 _P = ParamSpec("_P")

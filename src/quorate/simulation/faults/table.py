@@ -43,6 +43,7 @@ FAULTS: dict[str, FaultRow] = {
     "blackout": FaultRow(nodes.Blackout, Campaign.RANDOM),
     "disk-full": FaultRow(nodes.DiskFull, Campaign.RANDOM | Campaign.DAILY),
     "slow-disk": FaultRow(nodes.SlowDisk, Campaign.RANDOM),
+    "disk-stall": FaultRow(nodes.DiskStall, Campaign.NONE),
     "pause": FaultRow(nodes.MachinePause, Campaign.NONE),
     "watchdog-missing": FaultRow(nodes.WatchdogMissing, Campaign.NONE),
     "clock-ahead": FaultRow(nodes.ClockAhead, Campaign.NONE),
