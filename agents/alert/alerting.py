@@ -23,6 +23,7 @@ _RECOVERY_TASKS = (
     "answers",
     "settled",
     "gained",
+    "recovered",
     "room",
     "decided",
     "decided-now",

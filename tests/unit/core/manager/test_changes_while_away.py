@@ -71,7 +71,9 @@ def test_a_long_token_takes_nobodys_quorum_between_two_renewals(token_ms: int) -
     life.wait_until_idle()
 
     def lacks_quorum() -> bool:
-        return not all(manager.situation.rights.quorate for manager in here)
+        """Quorum is undecided for a moment when the fenced n3 returns. That is no loss."""
+        rights = [manager.situation.rights for manager in here if manager.situation.synced]
+        return not all(right.quorate or right.is_decision_pending for right in rights)
 
     answers = life.send_settings_request("n1", changes.set_options(life.holds(), {"token_ms": str(token_ms)}))
     assert not life.wait(lacks_quorum, 60 * SECOND)

@@ -21,7 +21,7 @@ from quorate.model.words.reports import format_report
 SOURCE = Path(quorate.__path__[0])
 PARTS = {
     "addressing": ("host/addresses", "model/addresses"),
-    "advice": ("model/settings/__init__.py", "core/doctor/dependencies.py", "core/doctor/dependencies.py"),
+    "advice": ("model/settings/__init__.py", "model/settings/short_token.py", "core/doctor/dependencies.py"),
     "agents": ("model/agents",),
     "answers": ("model/alerts", "host/alerts/alert_links.py", "core/manager/clients/liveness_checks.py"),
     "changes": ("model/settings",),
@@ -64,7 +64,13 @@ PARTS = {
         "tools/doctor/machine.py",
         "tools/doctor/storage_files.py",
     ),
-    "manager": ("core/manager", "core/controller", "model/state/link_faults.py", "model/state/optional_parts.py"),
+    "manager": (
+        "core/manager",
+        "core/controller",
+        "model/state/disk_problems.py",
+        "model/state/link_faults.py",
+        "model/state/optional_parts.py",
+    ),
     "migration": ("model/migration", "tools/migration/unit_ties.py", "cli/import_.py"),
     "mistakes": ("model/settings", "model/arbiters", "model/files/saved_text.py", "model/files/toml.py"),
     "pages": ("console/pages",),
@@ -72,7 +78,7 @@ PARTS = {
     "recordings": ("core/recording", "model/state/recording.py", "tools/report/recordings.py"),
     "refusals": ("core/access", "core/fencing", "core/manager", "core/quorum", "core/remotes", "core/replication"),
     "rules": ("model/rules",),
-    "secrets": ("host/secrets.py", "model/secrets.py"),
+    "secrets": ("host/secrets.py", "host/agents/runner.py", "model/secrets.py"),
     "settings": ("core/quorum", "model/settings"),
     "update": (
         "host/update",
