@@ -10,7 +10,7 @@ from tests.simulation.regressions import assert_catches
 
 
 def test_the_stopped_nodes_are_not_fenced(monkeypatch):
-    monkeypatch.setitem(protections.VOTERS, "four-lock", protections.Voters(4, "lock", holds_grant=True))
+    monkeypatch.setitem(protections.ALL_VOTERS, "four-lock", protections.Voters(4, "lock", holds_grant=True))
 
     def scenario():
         cluster = form_cluster("primitive", "device", "four-lock")
