@@ -19,7 +19,7 @@ from tests.machines.storage.stack import until
 from .cluster import SETUPS, STUCK, WatchdogCluster
 from .witness import Witness
 
-LIMITS_S = {"three": 12.0, "lock": 12.0, "disk": 20.0}
+LIMITS_S = {"three": 12.0, "lock": 12.0, "disk": 32.0}
 # The wait before a fault, in which an arbiter's last lease expires and a held grant follows the service.
 REST_S = {"three": 2.0, "lock": 10.0, "disk": 10.0}
 

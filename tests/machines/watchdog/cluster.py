@@ -160,7 +160,7 @@ class WatchdogCluster:
 
     def _settings(self) -> dict[str, str]:
         nodes = _THREE if self.setup == "three" else _PAIR
-        self.machines.run("c1", f"quorate init --force --cluster dog {nodes} && quorate keygen --force")
+        self.machines.run("c1", f"quorate init --force --token-ms 1000 --cluster dog {nodes} && quorate keygen --force")
         text = re.sub(r"(?m)^(two_node|wait_for_all|node) = .*\n", "", self.machines.run("c1", f"cat {_SETTINGS}"))
         return {
             _SETTINGS: f'{text}\n[watchdog]\ndevice = "/dev/watchdog1"\n{_ARBITERS[self.setup]}',

@@ -243,6 +243,8 @@ class ActionDispatcher:
                     and transition.fencing_targets()
                 ):
                     return False  # the previous connection host is not fenced yet, so the executor would refuse
+                if transition.external_operations and _awaits_migration_source(action, transition, situation):
+                    return False
                 if _disturbs_fence_race(action, transition, situation, state):
                     return False
                 return executor_of(action) in situation.online and self._is_resource_idle(transition, action)
@@ -381,6 +383,19 @@ def _may_precede_lapse(action: Action) -> bool:
     if action.kind is ActionKind.PSEUDO:
         return action.operation != "stonith"  # "stonith" would declare a guest of the lost node stopped
     return action.operation == "monitor" or requests.has_relaxed_requires(action) or requests.is_harmless(action)
+
+
+def _awaits_migration_source(action: Action, transition: Transition, situation: ev.ClusterSituation) -> bool:
+    """Return whether a lost node may still be sending the action's resource to another node.
+
+    Until that node is fenced, no stop or probe proves that the resource will not arrive.
+    """
+    return situation.rights.may_fence and any(
+        request.resource == action.resource
+        and request.migrates_to
+        and request.node not in (*situation.online, action.node)
+        for request in transition.external_operations.values()
+    )
 
 
 def _has_operations_in_flight(node: str, state: ReplicatedState) -> bool:

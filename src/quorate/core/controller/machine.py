@@ -609,7 +609,11 @@ class Controller(ManagerPart):
         may_act = self._may_act(situation, state)
         if self.transition is not None:
             for key in [key for key in self.transition.external_operations if key not in state.pending_actions]:
-                self.transition.remove_external(key)  # its node is down, so no result will come
+                request = self.transition.remove_external(key)  # its node is down, so no result will come
+                if request is not None and request.migrates_to:  # The next graph probes the target.
+                    self._request_schedule(
+                        f"{request.resource} may have arrived on {request.migrates_to}", ABORT_AFTER_WAIT
+                    )
             if may_act:
                 self._dispatcher.start_ready_actions(self.transition, situation, now, state, within_deadtime)
         # Abort only after starting the ready actions, so that fencing that is now allowed need not wait for a new

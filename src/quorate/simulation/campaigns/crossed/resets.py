@@ -149,6 +149,8 @@ class ResetCauseChecker(Observer):
             boot.stall.update(name in present and name not in working, now, harmless_ns)
             is_secure = bool(self.viable_groups) and all(name in group for group in self._possible_groups)
             loss.update(not is_secure and (is_fault_new or loss.since is not None), now, harmless_ns)
+            if loss.since is not None and self._has_timed_out_link(node):
+                loss.serious_at = now  # An earlier fault has used up the token.
             if node.has_departed:  # The fault is no longer the only reason for which a node is missing.
                 self._spared_groups = []
             if node.has_departed == (boot.unaware_nodes is None):
@@ -157,6 +159,13 @@ class ResetCauseChecker(Observer):
             is_lost = not remote.machine.is_on or not remote.is_network_connected
             has_lost_host = any(self._losses[member].since is not None for member in cluster.nodes)
             self._losses[name].update(is_lost or has_lost_host, now, 0)
+
+    def _has_timed_out_link(self, node: SimulatedNode) -> bool:
+        cluster = self._cluster
+        cuts_at = (
+            cluster.network.unreachable_since(node.id, peer.id) for peer in cluster.nodes.values() if peer is not node
+        )
+        return any(at is not None and cluster.world.now - at >= self._token_ns for at in cuts_at)
 
     def _nodes_that_cannot_hear(self, sender: SimulatedNode) -> frozenset[str]:
         cluster = self._cluster
