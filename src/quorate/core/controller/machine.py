@@ -46,6 +46,7 @@ from quorate.model.cib.copies import (
     multiple_active_findings,
     recording_updates,
 )
+from quorate.model.cib.migrations import unreported_arrivals
 from quorate.model.cib.private import is_private_on
 from quorate.model.cib.start_requirements import has_harmless_services, has_relaxed_start_requirement
 from quorate.model.cib.status_marks import RESOLVES_NEVER_SEEN_META
@@ -775,6 +776,9 @@ class Controller(ManagerPart):
         )
         if not is_graph_current:
             self._schedule_reason = self._schedule_reason or "something has ended that the graph does not know of"
+        if (probes := self.transition.planned_probes()) and probes & unreported_arrivals(state.cib):
+            # The graph takes the guest for running. If the probe does not find it, it runs nowhere.
+            self._schedule_reason = self._schedule_reason or "the target of a migration was probed"
         self._set_recheck(graph, now, state)
         if graph.synapses:
             self._effects.report(

@@ -16,13 +16,14 @@ from collections.abc import Mapping
 from quorate.model.entries import ActionResult
 from quorate.model.values import parse_integer
 
-from .document import Cib, Element
+from .document import Cib, Element, element_xpath
 from .holdings import ARRIVING_FROM_ATTRIBUTE, may_be_running
 from .status import COMPLETE, PENDING, RC_REFUSED, find_history, find_node_state
 from .status_marks import mark_awaiting_probe
 
 # The operations whose result shows whether a node has the resource.
 _REPORTING_OPERATIONS = frozenset({"start", "stop", "monitor", "migrate_from"})
+_departures = element_xpath("node_state/lrm/lrm_resources/lrm_resource/lrm_rsc_op[@operation='migrate_to']")
 
 
 def mark_migration_target(cib: Cib, resource: str, operation: str, endpoints: Mapping[str, str | None]) -> None:
@@ -70,6 +71,18 @@ def is_outdated_probe_result(cib: Cib, result: ActionResult) -> bool:
         and result.operation == "monitor"
         and not result.interval_ms
     )
+
+
+def unreported_arrivals(cib: Cib) -> set[tuple[str, str]]:
+    """Return the target and the resource of each recorded migration whose target has lost its history."""
+    arrivals = set()
+    for record in _departures(cib.status):
+        history, target = record.getparent(), record.get("migrate_target", "")
+        resource = "" if history is None else history.get("id", "")
+        target_history = find_history(cib, target, resource)
+        if target_history is None or all(entry.get("op-status") == str(PENDING) for entry in target_history):
+            arrivals.add((target, resource))
+    return arrivals
 
 
 def _finish_migration(cib: Cib, resource: str, source: str, target: str) -> None:
