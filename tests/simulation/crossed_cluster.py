@@ -6,8 +6,8 @@ from quorate.simulation.campaigns.crossed.cluster import CrossedCluster
 from quorate.simulation.campaigns.crossed.plan import draw_plan
 
 
-def form_cluster(workload, fencing, nodes="pair-lock", token="token-1s"):
-    plan = draw_plan(1, (workload, fencing, nodes, token, "time-auto", "views"))
+def form_cluster(workload, fencing, nodes="pair-lock"):
+    plan = draw_plan(1, (workload, fencing, nodes, "token-1s", "time-auto", "views"))
     cluster = CrossedCluster(1, plan, run_crm)
     cluster.agents.duration_override = lambda node, effect: SECOND // 20
     for node in cluster.all_nodes.values():

@@ -4,10 +4,11 @@ from unittest import mock
 
 import pytest
 
+from quorate.analysis.shell import run_crm
 from quorate.core.controller import machine as controller
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation import node as simulated_node
-from quorate.simulation.faults.nodes import PowerCut
+from quorate.simulation.campaigns.crossed.campaign import run_seed
 from tests.simulation.crossed_cluster import form_cluster
 from tests.simulation.regressions import assert_catches
 
@@ -30,17 +31,6 @@ def test_the_target_leaves_only_after_the_migration(monkeypatch, fencing, schedu
 
 
 def test_a_guest_is_recovered_if_its_target_has_rebooted_before_it_reported_the_arrival():
-    def scenario():
-        cluster = form_cluster("guest", "device", "three", token="token-6s")
-        cluster.agents.duration_override = lambda node, effect: (
-            SECOND if effect.operation == "migrate_to" else SECOND // 20
-        )
-        assert cluster.crm("resource move vm n1")
-        cluster.wait(SECOND // 5)
-        PowerCut(node="n1", duration_ns=3 * SECOND).inject(cluster)
-        cluster.wait_until(lambda: (manager := cluster.nodes["n1"].manager) and manager.situation.synced, 6 * SECOND)
-        assert cluster.crm("resource clear vm")
-        cluster.wait(20 * SECOND)
-        assert cluster.owners("vm"), "stays down"
-
-    assert_catches(mock.patch.object(controller, "unreported_arrivals", lambda cib: set()), scenario, "stays down")
+    """In this seed, no other event leads to a new plan after the target's probe."""
+    mutant = mock.patch.object(controller, "unreported_arrivals", lambda cib: set())
+    assert_catches(mutant, lambda: run_seed(77400809, run_crm).violation, "active on no node")
