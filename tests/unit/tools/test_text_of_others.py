@@ -109,6 +109,7 @@ def file(tmp_path: Path) -> Path:
 def shown(file: Path, command: str, *, at_a_terminal: bool = False) -> tuple[str, str]:
     name, *args = shlex.split(command.format(file=file))
     call, out, err = capturing_invocation(name, *args, environ={"CIB_file": str(file), "USER": "root"})
+    call.wall_clock = lambda: file.stat().st_mtime  # Outputs are compared, and some of them show the time.
     if at_a_terminal:
         call.out_is_tty, call.out = True, TerminalSink(out)
     pacemaker_commands.execute(call)
