@@ -5,6 +5,8 @@ from unittest import mock
 import pytest
 
 from quorate.core.manager.silences import SilenceTracker
+from quorate.core.replication.replica import Replica
+from quorate.model.entries import PATIENCE
 from quorate.model.ids import SECOND
 from tests.simulation.regressions import assert_catches
 from tests.simulation.watchdog_cluster import LOCK, WatchdogCluster
@@ -38,7 +40,7 @@ def test_a_cut_of_almost_six_seconds_costs_nothing(size):
     assert (cluster.reset, cluster.stopped, cluster.owners("db")) == ([], [], ["n1"])
 
 
-@pytest.mark.parametrize(("size", "time", "seconds"), [(3, "auto", 13), (3, "20s", 20), (2, "auto", 22)])
+@pytest.mark.parametrize(("size", "time", "seconds"), [(3, "auto", 11), (3, "20s", 20), (2, "auto", 20)])
 def test_the_failover_takes_the_documented_time(size, time, seconds):
     cluster = make_cluster(size, options={"failover-time": time})
     cluster.cut("n1")
@@ -76,7 +78,7 @@ def test_a_member_that_states_nothing_may_have_heard_the_node_until_the_view_cha
         lambda part, now: () if part._cluster.node == "n3" else state_silences(part, now),
     ):
         cluster.cut("n1")
-        assert await_failover(cluster) > 18.5
+        assert await_failover(cluster) > TOKEN_MS / 1_000 + 9.5
 
 
 def test_the_usual_timeout_of_diskless_sbd_is_met_without_a_warning():
@@ -84,3 +86,16 @@ def test_the_usual_timeout_of_diskless_sbd_is_met_without_a_warning():
     assert "(set by stonith-watchdog-timeout)" in cluster.crm("status")
     cluster.cut("n1")
     assert await_failover(cluster) < TOKEN_MS / 1_000 + 10
+
+
+def test_the_promise_allows_for_the_rare_heartbeats_of_an_earlier_release_until_it_is_upgraded():
+    def promised_ms():
+        return cluster.nodes["n1"].manager._cluster.promises.binding_promise.off_ms
+
+    with mock.patch.object(Replica, "members_older_than", lambda _, rules: ("n3",) if rules >= PATIENCE else ()):
+        cluster = make_cluster()
+        assert promised_ms() == 11_750
+    cluster.nodes["n3"].power_off()
+    cluster.nodes["n3"].boot()
+    cluster.wait(20)
+    assert (promised_ms(), cluster.reset) == (9_000, [])

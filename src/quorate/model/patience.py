@@ -7,7 +7,12 @@ must outlast, and the pace for everything else.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
+from quorate.model.settings.parts import Link, SerialLink
+
 PACE_MS_MAX = 1_000
+FULL_PACE_BAUD = 115_200  # A slower serial line cannot carry the packets of that pace.
 
 
 def pace_ms(token_ms: int) -> int:
@@ -17,3 +22,9 @@ def pace_ms(token_ms: int) -> int:
 def extra_patience_ms(token_ms: int) -> int:
     """Return by how much the token timeout exceeds the pace."""
     return token_ms - pace_ms(token_ms)
+
+
+def pace_limit_ms(links: Iterable[Link]) -> int:
+    """Return how long the engine's pace can become on these links."""
+    bauds = [link.baud for link in links if isinstance(link, SerialLink)]
+    return PACE_MS_MAX * FULL_PACE_BAUD // min([FULL_PACE_BAUD, *bauds])

@@ -22,6 +22,7 @@ from quorate.model.fencing.devices import FenceDevice
 from quorate.model.messages import protocol
 from quorate.model.messages.peer_requests import MachineProblem as MachineProblem
 from quorate.model.options import DEFAULT_CLUSTER_OPTIONS, ClusterOptions
+from quorate.model.patience import pace_limit_ms
 from quorate.model.promises import COMPATIBLE, has_feeder
 from quorate.model.settings import Settings
 from quorate.model.state.drills import DrillRecord
@@ -117,6 +118,7 @@ def timing_of(settings: Settings) -> PromiseTiming:
         engine=settings.engine,
         node_count=len(settings.nodes),
         shares_quorum=settings.quorum.two_node and len(settings.nodes) == 2,
+        pace_limit_ms=pace_limit_ms(settings.links),
     )
 
 

@@ -12,6 +12,7 @@ from quorate.core.promises.times import PromiseTiming
 from quorate.core.quorum.agreement import arbiters_to_ask, incoming_arbiters, leaving_arbiters
 from quorate.core.quorum.rights import Electorate
 from quorate.model.arbiters import Arbiter
+from quorate.model.patience import PACE_MS_MAX, pace_limit_ms
 from quorate.model.promises import has_feeder
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import AgreedSettings
@@ -57,6 +58,7 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     # The former and the next engine, if an engine change may not have finished on all nodes.
     engine_change: tuple[str, ...] = msgspec.field(default=(), name="between")
     network_links: tuple[str, ...] = ()  # the names of the heartbeat links that use a NIC
+    pace_limit_ms: int = PACE_MS_MAX  # a slow serial line raises it
 
     @classmethod
     def from_settings(cls, settings: Settings, version: str) -> ManagerConfiguration:
@@ -100,6 +102,7 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
             token_ms=timeout_settings.token_ms,
             engine=agreed.engine,
             network_links=tuple(link.name for link in agreed.links if link.kind != "serial"),
+            pace_limit_ms=max(pace_limit_ms(settings.links) for settings in versions),
         )
 
     @property
@@ -127,9 +130,9 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
             return False  # This is asked several times for every event.
         return has_feeder(self.watchdog_ms, (*self.arbiters, *self.incoming_arbiters))
 
-    def timing(self, *, shares_quorum: bool) -> PromiseTiming:
+    def timing(self, *, shares_quorum: bool, is_paced_by_token: bool = False) -> PromiseTiming:
         """Return the settings from which promises are computed. `shares_quorum` says whether two partitions can be
-        quorate at once.
+        quorate at once, and `is_paced_by_token` that the heartbeats of some member get rarer with a longer token.
         """
         return PromiseTiming(
             token_ms=self.token_ms,
@@ -140,6 +143,7 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
             engine=self.engine,
             node_count=len(self.nodes),
             shares_quorum=shares_quorum,
+            pace_limit_ms=self.token_ms if is_paced_by_token else self.pace_limit_ms,
         )
 
     def name_of(self, node_id: int) -> str:

@@ -256,7 +256,7 @@ class OwnPromise(ManagerPart):
         then extended, so that the node does not self-fence during the switch.
         """
         cluster = self._cluster
-        key = (cluster.configuration_cache_key(), self._records.version)
+        key = (cluster.configuration_cache_key(), self._records.version, cluster.is_paced_by_token)
         if key != self._choice_cache[0]:
             desired = desired_promise(cluster.state.cib, cluster.options, cluster.timing, cluster.node)
             self._choice_cache = (key, desired, self._records.assumed_promise_of(cluster.node))

@@ -292,6 +292,7 @@ class PromiseRecords(ManagerPart):
         outputs: list[ManagerOutput] = []
         if not self._are_tables_merged and (plan := cluster.log.plan) is not None:
             self._are_tables_merged = True
+            cluster.is_paced_by_token = bool(cluster.log.members_older_than(entries.PATIENCE))
             outputs += self._merge(plan)
         elif cluster.log.lineage_ceiling is not None and self.is_durable and cluster.log.durable_lineage:
             cluster.log.lineage_ceiling = None

@@ -24,13 +24,12 @@ import msgspec
 from quorate.model import settings
 from quorate.model.engine import wire
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
-from quorate.model.patience import PACE_MS_MAX
+from quorate.model.patience import pace_limit_ms
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.options import SETTABLE_KEY_NAMES
 
 TOKEN_MS_MIN = 200
 TOKEN_MS_MAX = 30_000
-FULL_PACE_BAUD = 115_200  # A slower serial line cannot carry the packets of that pace.
 NODES_MAX = 32
 LARGE_BLOCK_BYTES = 7800  # the payload of a large block; including headers, it fits into wire.PACKET_BYTES_MAX
 
@@ -208,8 +207,7 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     @cached_property
     def pace_ns(self) -> int:
         """The time from which the intervals of the protocol are derived. It is the same on all nodes."""
-        bauds = [link.baud for link in self.agreed.links if isinstance(link, settings.SerialLink)]
-        return min(self.token_ms, PACE_MS_MAX * FULL_PACE_BAUD // min([FULL_PACE_BAUD, *bauds])) * MILLISECOND
+        return min(self.token_ms, pace_limit_ms(self.agreed.links)) * MILLISECOND
 
     @cached_property
     def is_patient(self) -> bool:

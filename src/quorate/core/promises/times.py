@@ -29,7 +29,7 @@ RENEWAL_FRESH_MS_MIN = 2_000  # An arbiter's grant is renewed once a second, reg
 WATCHDOG_MS_MIN = 2_000  # No release has promised less time for the watchdog.
 _DEFAULT_WATCHDOG_MS = WatchdogSettings().timeout_ms
 _PING_FRESH_MS = 4_000  # With Corosync, renewals are the managers' messages, which are less punctual than heartbeats.
-_HEARTBEAT_SLACK_MS = 1_500  # An echoed heartbeat is up to half a token old. This covers lost and late ones.
+_HEARTBEAT_SLACK_MS = 1_500  # An echoed heartbeat is up to half a pace old. This covers lost and late ones.
 _FEED_INTERVAL_MS = CHECK_INTERVAL_NS // MILLISECOND
 
 
@@ -44,6 +44,7 @@ class PromiseTiming(msgspec.Struct, frozen=True, kw_only=True):
     engine: str  # the name of the messaging layer, such as "corosync"
     shares_quorum: bool  # each of two partitions may have quorum (two_node)
     node_count: int
+    pace_limit_ms: int = PACE_MS_MAX  # heartbeats go at the pace of the token, up to this limit
 
     @property
     def drift_ppm(self) -> int:
@@ -97,7 +98,8 @@ def derive_times(timing: PromiseTiming, *, stop_ms: int = 0, watchdog_wait_ms: i
     """Return a node's times. Its services need `stop_ms` to stop, and `watchdog_wait_ms` is stonith-watchdog-timeout."""
     token_ms, is_corosync = timing.token_ms, timing.engine == "corosync"
     usual_fresh_ms = _PING_FRESH_MS if is_corosync else RENEWAL_FRESH_MS_MIN
-    fresh_ms = usual_fresh_ms if is_corosync else max(usual_fresh_ms, token_ms // 2 + _HEARTBEAT_SLACK_MS)
+    echo_age_ms = min(token_ms, timing.pace_limit_ms) // 2
+    fresh_ms = usual_fresh_ms if is_corosync else max(usual_fresh_ms, echo_age_ms + _HEARTBEAT_SLACK_MS)
 
     # The default timeout is only an upper limit. The watchdog must outlast any pause that the token allows.
     is_chosen = timing.watchdog_ms not in (0, _DEFAULT_WATCHDOG_MS) or 0 < timing.watchdog_ms < watchdog_wait_ms
@@ -137,5 +139,5 @@ def derive_times(timing: PromiseTiming, *, stop_ms: int = 0, watchdog_wait_ms: i
             token_ms + timing.arbiter_wait_ms + handover_ms + stop_ms + MARGIN_MS,
             timing.stall_ms + max(timing.watchdog_ms, WATCHDOG_MS_MIN),
         ),
-        lowest_off_ms=fresh_ms + WATCHDOG_MS_MIN,
+        lowest_off_ms=usual_fresh_ms + WATCHDOG_MS_MIN,
     )
