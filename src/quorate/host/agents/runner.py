@@ -49,6 +49,7 @@ from quorate.model.words import LocalizedError, in_words
 
 from . import agents_log, bundle_keys
 from .agents_log import AgentsLog
+from .blocked_recoveries import BlockedRecoveries
 from .environment import shared_environment
 from .fence_sessions import FenceSessions
 from .ledger import ACTION_MARK_VARIABLE, ActionLedger, OrphanedAction
@@ -122,6 +123,7 @@ class AgentRunner:
         self.services = ServiceTracker(
             loop, settings.run_directory, self._on_service_event, service_event_guard or OptionalPartGuard("events")
         )
+        self._blocked_recoveries = BlockedRecoveries(self.services.has_died)
         self._shutdown_detector = SystemShutdownDetector(loop)
         self._loop = loop
         self._deliver_to_core = deliver
@@ -260,10 +262,11 @@ class AgentRunner:
         self, effect: _Action, attempted_at: int, cause: TryAgain, retry: Callable[[_Action], None]
     ) -> None:
         """Try an action again with the rest of its timeout. Nothing has been done for it yet."""
+        must_fail = isinstance(effect, fx.RunAgent) and self._blocked_recoveries.record_obstacle(effect, cause)
 
         def resume(waited_s: float, is_killed: bool) -> None:
             timeout_ms = effect.timeout_ms - round(waited_s * 1000)
-            if is_killed or timeout_ms <= 0:
+            if is_killed or must_fail or timeout_ms <= 0:
                 reason = _format_obstacle(effect.agent, cause)
                 self._deliver(
                     ev.AgentExited(
@@ -503,6 +506,7 @@ class AgentRunner:
         def track(process: RunningProcess, *, is_supervised: bool) -> None:
             self._running_processes[key] = process
             if service:
+                self._blocked_recoveries.on_action_started(service)
                 target = partial(self._sample_target, process.pid, service, is_supervised=is_supervised)
                 self._samplers.on_action_started(key, process_options["timeout_s"], target)
 
@@ -522,6 +526,8 @@ class AgentRunner:
                     **process_options,
                 )
             except TryAgain as cause:
+                if action is not None and self._blocked_recoveries.record_obstacle(action, cause):
+                    process_options["timeout_s"] = 0
                 obstacle = _format_obstacle(command.argv[0], cause)
                 self._postponed.add(key, attempted_at, partial(resume, None, obstacle=obstacle))
             except SpawnError as error:

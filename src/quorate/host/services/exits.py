@@ -92,6 +92,11 @@ class ServiceExitWatcher:
         )
 
     @guarded(False)
+    def has_died(self, service: str) -> bool:
+        chains, exits = self._chains.get(service, ()), self._exits.get(service, {})
+        return bool(chains) and all(chain[0] in exits for chain in chains)
+
+    @guarded(False)
     def is_recovering(self, service: str) -> bool:
         """Return whether a supervisor seems to be restarting the service: it has forked a new child since an exit."""
         watched_pids = {process.pid for chain in self._chains.get(service, ()) for process in chain}

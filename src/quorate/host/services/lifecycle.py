@@ -269,6 +269,10 @@ class ServiceTracker:
         """Return whether a supervising process of the service has forked a new child since a watched process exited."""
         return self._exits.is_recovering(service)
 
+    def has_died(self, service: str) -> bool:
+        """Return whether all watched main processes of the service have exited. This needs no free descriptor."""
+        return self._exits.has_died(service)
+
     def has_unit(self, service: str) -> bool:
         """Return whether the service runs as a systemd unit whose cgroup is known."""
         return service in self._unit_cgroups

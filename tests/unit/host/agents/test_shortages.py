@@ -6,12 +6,14 @@ import errno
 import os
 from collections.abc import Callable, Iterator
 
+import msgspec
 import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host import clock
-from quorate.host.agents import AgentRunner
+from quorate.host.agents import AgentRunner, blocked_recoveries
+from quorate.host.services.lifecycle import ServiceTracker
 from quorate.model.ids import MILLISECOND
 
 from .conftest import AgentRig, agent
@@ -70,3 +72,15 @@ def test_a_fence_agent_does_not_begin_after_its_turn(rig: AgentRig, end_shortage
 
     (exited,) = rig.run(after=fence, answers=1)
     assert isinstance(exited, ev.AgentExited) and exited.is_refused and not exited.output
+
+
+@pytest.mark.parametrize("has_died", [False, True])
+def test_only_a_dead_service_ends_the_wait_of_its_monitor_and_of_the_stops(rig, end_shortage, monkeypatch, has_died):
+    monkeypatch.setattr(blocked_recoveries, "PATIENCE_NS", 0)
+    monkeypatch.setattr(ServiceTracker, "has_died", lambda _, service: has_died and service == agent().resource)
+    other_actions = [
+        msgspec.structs.replace(agent(operation), key=operation, resource=f"other-{operation}")
+        for operation in ("stop", "monitor")
+    ]
+    exits = rig.run(agent(), *other_actions, after=lambda _: end_shortage(), answers=3)
+    assert {event.key: event.timed_out for event in exits} == {"k": has_died, "stop": has_died, "monitor": False}

@@ -1,0 +1,39 @@
+"""Ends the wait for a free process or descriptor when a dead service is waiting for its recovery.
+
+Waiting out a shortage costs nothing while the services run. Once one has died, its outage would last for the timeouts
+of its monitor and of its stop, although another node could take over.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from quorate.base.shortages import TryAgain, is_shortage
+from quorate.core import effects as fx
+from quorate.host import clock
+from quorate.model.ids import SECOND
+
+PATIENCE_NS = 5 * SECOND
+
+
+class BlockedRecoveries:
+    """The dead services whose monitor cannot begin. `has_died` tells whether all main processes of one have exited."""
+
+    def __init__(self, has_died: Callable[[str], bool]) -> None:
+        self._has_died = has_died
+        self._give_up_at: dict[str, int] = {}
+
+    def record_obstacle(self, action: fx.RunAgent, cause: TryAgain) -> bool:
+        """Record that an action could not begin, and return whether it must fail now.
+
+        Any stop may precede the recovery. A disk that does not answer is awaited for the whole timeout, as in Pacemaker.
+        """
+        if cause.__cause__ is None or not is_shortage(cause.__cause__):
+            return False
+        now = clock.now()
+        if action.operation == "monitor" and self._has_died(action.resource):
+            return now >= self._give_up_at.setdefault(action.resource, now + PATIENCE_NS)
+        return action.operation == "stop" and any(now >= at for at in self._give_up_at.values())
+
+    def on_action_started(self, service: str) -> None:
+        self._give_up_at.pop(service, None)
