@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
+from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import TYPE_CHECKING, ParamSpec, TypeVar
@@ -57,15 +58,17 @@ async def wait_until_possible(attempt: Callable[[], _T], timeout_s: float) -> _T
 
 
 class PatientExecutor(ThreadPoolExecutor):
-    """A loop's default executor, whose calls wait until the system has a thread to spare.
+    """An executor for `run_in_executor`, whose calls wait in order until the system has a thread to spare.
 
-    Each call has a daemon thread of its own, so a name lookup that hangs delays neither other calls nor the exit.
+    Up to `threads_max` calls have a daemon thread each, so a name lookup that hangs delays neither other calls nor the
+    exit. A thread exits when no call is waiting.
     """
 
-    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+    def __init__(self, threads_max: int = THREADS_MAX) -> None:
         super().__init__()
-        self._loop = loop
-        self._slots = threading.Semaphore(THREADS_MAX)
+        self._lock = threading.Lock()
+        self._calls: deque[Callable[[], None]] = deque()
+        self._free_slots = threads_max
 
     def submit(self, function: Callable[_P, _T], /, *arguments: _P.args, **keywords: _P.kwargs) -> Future[_T]:
         future: Future[_T] = Future()
@@ -76,16 +79,25 @@ class PatientExecutor(ThreadPoolExecutor):
                     future.set_result(function(*arguments, **keywords))
             except BaseException as error:
                 future.set_exception(error)
-            finally:
-                self._slots.release()
 
-        def start() -> None:
-            if self._slots.acquire(blocking=False):
-                if try_start_thread("call", run) is not None:
+        def start_thread() -> None:
+            with self._lock:
+                if not self._free_slots or not self._calls:
                     return
-                self._slots.release()
-            if not future.cancelled():
-                self._loop.call_later(RETRY_SECONDS, start)
+                if try_start_thread("call", self._run_calls) is None:
+                    asyncio.get_running_loop().call_later(RETRY_SECONDS, start_thread)
+                else:
+                    self._free_slots -= 1
 
-        start()
+        self._calls.append(run)
+        start_thread()
         return future
+
+    def _run_calls(self) -> None:
+        while True:
+            with self._lock:
+                if not self._calls:
+                    self._free_slots += 1
+                    return
+                call = self._calls.popleft()
+            call()

@@ -170,7 +170,7 @@ class PeerRpcService:
     async def run(self) -> None:
         """Serve requests until cancelled."""
         loop = asyncio.get_running_loop()
-        loop.set_default_executor(PatientExecutor(loop))
+        loop.set_default_executor(PatientExecutor())
         loop.add_signal_handler(signal.SIGHUP, self._log.reopen)
         self._record_secret_senders(set())
         path = self._paths.peer_rpc_socket

@@ -114,7 +114,7 @@ class StoreService:
         """Run the store until cancelled."""
         loop = asyncio.get_running_loop()
         loop.add_signal_handler(signal.SIGHUP, self._log.reopen)
-        loop.set_default_executor(PatientExecutor(loop))
+        loop.set_default_executor(PatientExecutor())
         threading.excepthook = lambda hook_args: self.disable(hook_args.exc_value or hook_args.exc_type())
         directory = self._paths.state_dir / "store"
         disk_id, image, image_number, disk_problem = "", StoreSnapshot(), 0, ""

@@ -16,11 +16,13 @@ import pytest
 from quorate.base.shortages import TryAgain
 from quorate.host import disk_threads, netlink
 from quorate.host.addresses import rtnetlink
+from quorate.host.alerts import answering
 from quorate.host.disk_threads import read_in_thread
 from quorate.host.engine.carrier import fault_of
 from quorate.host.log import Log
 from quorate.host.retries import PatientExecutor, wait_until_possible
 from quorate.host.stamp import StampReader, StampWriter
+from quorate.peer_requests.visitors import judge
 from tests.waiting import PATIENCE_SECONDS, until
 
 
@@ -72,12 +74,27 @@ def test_a_read_that_hangs_runs_once_and_holds_up_no_other(thaw: threading.Event
     assert asyncio.run(wait_until_possible(lambda: read_in_thread(read), PATIENCE_SECONDS)) and calls == [1]
 
 
-def test_a_call_waits_for_a_thread(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_calls_beyond_the_limit_run_once_and_in_order(thaw: threading.Event) -> None:
+    async def call() -> list[int]:
+        loop, executor, numbers = asyncio.get_running_loop(), PatientExecutor(threads_max=1), []
+        calls = [loop.run_in_executor(executor, thaw.wait)]
+        calls += [loop.run_in_executor(executor, numbers.append, number) for number in range(3)]
+        assert not numbers
+        thaw.set()
+        await asyncio.gather(*calls)
+        await loop.run_in_executor(executor, numbers.append, 3)
+        return numbers
+
+    assert asyncio.run(call()) == [0, 1, 2, 3]
+
+
+@pytest.mark.parametrize("executor", [PatientExecutor(), judge._LOOKUP_POOL, answering._EXECUTOR])
+def test_a_call_waits_for_a_thread(executor: PatientExecutor, monkeypatch: pytest.MonkeyPatch) -> None:
     async def call() -> int:
         loop = asyncio.get_running_loop()
         with monkeypatch.context() as shortage:
             shortage.setattr(threading.Thread, "start", refuse_thread)
-            result = loop.run_in_executor(PatientExecutor(loop), int, "4")
+            result = loop.run_in_executor(executor, int, "4")
         return await result
 
     assert asyncio.run(call()) == 4

@@ -13,13 +13,13 @@ its POST submits the answer. Programs POST directly, and get JSON if they ask fo
 from __future__ import annotations
 
 import asyncio
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from urllib.parse import parse_qs
 
 import msgspec
 
 from quorate.host.manager_client import ask
+from quorate.host.retries import PatientExecutor
 from quorate.host.sockets.exchange import NotRunning
 from quorate.model.alerts import answers
 from quorate.model.messages import protocol
@@ -35,9 +35,8 @@ QUERY_FIELDS_MAX = 20
 MANAGER_SECONDS = 20
 NOT_SUBMITTED_MESSAGE = say("entry.nothing-yet")
 PENDING_REQUESTS_MAX = 16  # concurrent requests to the manager; four are served and the others wait
-_EXECUTOR = ThreadPoolExecutor(
-    max_workers=4, thread_name_prefix="answers"
-)  # a separate pool, so that anonymous clients cannot delay other work of the process
+# This pool is separate, so that anonymous clients cannot delay other work of the process.
+_EXECUTOR = PatientExecutor(threads_max=4)
 ACCEPTED_MESSAGE = say("entry.taken")
 _HTTP_STATUS_BY_ERROR = {
     "malformed": 400,

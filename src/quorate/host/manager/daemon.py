@@ -242,7 +242,7 @@ class Daemon:
 
     def start(self, stored_state: events.StoredState) -> None:
         self._loop.set_exception_handler(self._on_loop_exception)
-        self._loop.set_default_executor(PatientExecutor(self._loop))
+        self._loop.set_default_executor(PatientExecutor())
         # Fallback handlers. A supervisor starts the manager with these signals blocked, and they are then read below.
         for signal_number in STOP_SIGNALS:
             self._loop.add_signal_handler(signal_number, self._on_stop_signal, StopSignal(name=signal_number.name))

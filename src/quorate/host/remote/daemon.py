@@ -423,7 +423,7 @@ def run_remote_node(key_file: str, address: str | None, port: int, run_dir: str,
             log.write("info", "realtime-refused", {"what": refusal})
 
     async def serve() -> int:
-        asyncio.get_running_loop().set_default_executor(PatientExecutor(asyncio.get_running_loop()))
+        asyncio.get_running_loop().set_default_executor(PatientExecutor())
         daemon = RemoteNodeDaemon(
             Path(key_file), key.node, run_path, log, container.container_boot_id() if bundle_key_file else ""
         )

@@ -13,7 +13,6 @@ import asyncio
 import os
 import secrets
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import TypeVar
 
@@ -24,6 +23,7 @@ from quorate.host.accounts import DirectoryUnavailable, NoSuchUser, groups_of
 from quorate.host.alerts.alert_links import sign_token
 from quorate.host.listening import read_socket_id
 from quorate.host.places import Places
+from quorate.host.retries import PatientExecutor
 from quorate.host.web.access import token_hash
 from quorate.model import signed
 from quorate.model.decoding import decoded
@@ -56,7 +56,7 @@ CACHED_USER_TIMEOUT_SECONDS = 0.5  # The shorter timeout for a user who is in th
 _CACHE_MAX = 1_000
 T = TypeVar("T")
 # Separate, so that a hung lookup blocks nothing else.
-_LOOKUP_POOL = ThreadPoolExecutor(max_workers=4, thread_name_prefix="directory")
+_LOOKUP_POOL = PatientExecutor(threads_max=4)
 
 
 async def run_lookup(lookup: Callable[..., T], *args: object) -> T:
