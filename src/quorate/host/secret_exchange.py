@@ -25,8 +25,11 @@ def write_senders(run_directory: Path, senders: Collection[str]) -> None:
 class SecretExchange:
     """The manager's view of the exchange. `peers` returns the other members that are online."""
 
-    def __init__(self, run_directory: Path, peers: Callable[[], Collection[str]]) -> None:
-        self._file, self._peers = run_directory / FILE_NAME, peers
+    def __init__(
+        self, run_directory: Path, peers: Callable[[], Collection[str]], dc: Callable[[], str | None] = lambda: None
+    ) -> None:
+        self._file, self._peers, self._dc = run_directory / FILE_NAME, peers, dc
+        self._dc_awaited_since: int | None = None
         self._awaited_peers: frozenset[str] = frozenset()
         self._awaited_since = 0
 
@@ -42,6 +45,20 @@ class SecretExchange:
     def awaits_all_peers(self) -> bool:
         """Return whether the exchange is pending, and no member's secrets have arrived."""
         return self.is_pending() and self._awaited_peers == frozenset(self._peers())
+
+    def awaits_dc(self, limit_s: float) -> bool:
+        """Return whether the DC's secrets are missing, and the first action has waited less than `limit_s` for them.
+
+        The DC keeps its role when others join, so this holds only on the nodes that join. The actions share the limit,
+        so that their waits do not add up. It begins again after `POSTPONEMENT_NS_MAX`.
+        """
+        dc, now = self._dc(), clock.now()
+        if dc not in self._peers() or dc in self._read_senders():
+            self._dc_awaited_since = None
+            return False
+        if self._dc_awaited_since is None or now > self._dc_awaited_since + POSTPONEMENT_NS_MAX:
+            self._dc_awaited_since = now
+        return now < self._dc_awaited_since + limit_s * SECOND
 
     def _read_senders(self) -> set[str]:
         try:

@@ -147,7 +147,9 @@ class AgentRunner:
         self._systemd = SystemdClient(settings)
         self._log = AgentsLog(settings.agents_log)
         self._secrets = ThreadedSecretStore(settings.secrets) if settings.secrets is not None else None
-        self._secret_values = SecretValues(loop, self._secrets, SecretExchange(settings.run_directory, settings.peers))
+        self._secret_values = SecretValues(
+            loop, self._secrets, SecretExchange(settings.run_directory, settings.peers, settings.dc)
+        )
         self._number = 0
 
     def prepare(self) -> list[OrphanedAction]:
@@ -166,12 +168,23 @@ class AgentRunner:
         return self.ledger.kill_orphans()
 
     def perform(self, effect: fx.RunAgent | fx.RunFenceAgent | fx.KillAgent | fx.LoadMetadata) -> None:
-        if isinstance(effect, (fx.RunAgent, fx.RunFenceAgent)) and self._secret_values.needs_exchange(effect):
+        if not isinstance(effect, (fx.RunAgent, fx.RunFenceAgent)):
+            self._perform_now(effect)
+        elif self._secret_values.needs_exchange(effect):
             self._secret_values.wait_for_exchange(
                 effect.key, partial(self._perform_now, effect), partial(self._postpone, effect)
             )
+        elif self._secret_values.may_be_outdated(effect):
+            self._secret_values.wait_for_current_values(effect, partial(self._perform_late, effect))
         else:
             self._perform_now(effect)
+
+    def _perform_late(self, effect: fx.RunAgent | fx.RunFenceAgent, timeout_ms: int) -> None:
+        """Run an action with the rest of its timeout, unless the node has lost its right to start services."""
+        if isinstance(effect, fx.RunAgent) and (refusal := self._check_start(effect)):
+            self._deliver(refusal)
+        else:
+            self._perform_now(msgspec.structs.replace(effect, timeout_ms=timeout_ms))
 
     def _postpone(self, effect: fx.RunAgent | fx.RunFenceAgent) -> None:
         """Refuse an action whose secrets have not arrived. That is no failure, and the DC requests it again.

@@ -17,6 +17,7 @@ from quorate.model.secrets import MARK
 
 # These act on a service that may be running, so they must not fail because its secret was deleted or damaged.
 _OPERATIONS_ON_RUNNING_SERVICE = frozenset({"monitor", "notify", "demote", "stop"})
+FENCING_WAIT_SECONDS = 2.0  # A failover waits too, and an outdated password costs a fencing only one attempt.
 
 
 class ThreadedSecretStore(SecretStore):
@@ -66,12 +67,33 @@ class SecretValues:
 
         The wait takes at most half of the timeout.
         """
+        self._wait_while(lambda: not self._are_stored(resource, parameters), key, timeout_ms, resume)
+
+    def may_be_outdated(self, action: fx.RunAgent | fx.RunFenceAgent) -> bool:
+        """Return whether a start, a fencing or a similar action should wait, because this node has just joined.
+
+        A service may be down meanwhile, so the wait is short, and the action then runs with the stored values. A
+        fencing in a fence race does not wait, because it would miss its turn.
+        """
+        if MARK not in action.parameters.values():
+            return False
+        if isinstance(action, fx.RunFenceAgent):
+            return not action.monitor_tries and not action.start_by and self._exchange.awaits_dc(FENCING_WAIT_SECONDS)
+        return action.operation not in _OPERATIONS_ON_RUNNING_SERVICE and self._exchange.awaits_dc(ARRIVAL_WAIT_SECONDS)
+
+    def wait_for_current_values(self, action: fx.RunAgent | fx.RunFenceAgent, resume: Callable[[int], None]) -> None:
+        """Wait as `wait` does, but for as long as `may_be_outdated` holds."""
+        self._wait_while(lambda: self.may_be_outdated(action), action.key, action.timeout_ms, resume)
+
+    def _wait_while(
+        self, must_wait: Callable[[], bool], key: str, timeout_ms: int, resume: Callable[[int], None]
+    ) -> None:
         started_at = clock.now()
         limit_ms = min(ARRIVAL_WAIT_SECONDS * 1000, timeout_ms / 2)
 
         def poll() -> None:
             waited_ms = (clock.now() - started_at) // MILLISECOND
-            if waited_ms < limit_ms and not self._are_stored(resource, parameters):
+            if waited_ms < limit_ms and must_wait():
                 self._timers[key] = self._loop.call_later(ARRIVAL_POLL_SECONDS, poll)
                 return
             del self._timers[key]
@@ -83,7 +105,7 @@ class SecretValues:
         """Return whether the action must wait until the other members' secrets have arrived.
 
         A stored value may be outdated. A node that joins begins with probes and with the checks of fence devices, so
-        only these wait for that reason, and no failover waits for a newcomer. A stop waits if it has no value at all.
+        only these wait for all members, and no failover waits for a newcomer. A stop waits if it has no value at all.
         """
         if MARK not in action.parameters.values():
             return False

@@ -6,6 +6,8 @@ An action waits for a value that is missing. If none arrives, it fails on this n
 from __future__ import annotations
 
 import asyncio
+from pathlib import Path
+from types import SimpleNamespace
 
 import msgspec
 import pytest
@@ -15,6 +17,7 @@ from quorate.core import events as ev
 from quorate.host import secret_exchange
 from quorate.host.agents import AgentRunner, secret_values
 from quorate.host.secrets import SecretStore
+from quorate.model.ids import SECOND
 from quorate.model.secrets import Secret
 from tests.messages import has_message
 
@@ -101,7 +104,11 @@ def test_a_waiting_action_can_be_killed(secretive: AgentRig) -> None:
     assert (exited.killed, exited.output) == (True, "")
 
 
-def test_a_start_that_has_waited_is_refused_if_the_node_may_no_longer_start_services(secretive: AgentRig) -> None:
+@pytest.mark.parametrize("dc", ["n1", "n2"])
+def test_a_start_that_has_waited_is_refused_if_the_node_may_no_longer_start_services(
+    secretive: AgentRig, dc: str
+) -> None:
+    secretive.settings = msgspec.structs.replace(secretive.settings, peers=lambda: ("n2",), dc=lambda: dc)
     secretive.ocf("echo ran")
     refusal = ev.AgentExited(key="k", rc=99, is_refused=True)
 
@@ -111,6 +118,8 @@ def test_a_start_that_has_waited_is_refused_if_the_node_may_no_longer_start_serv
         runner.perform(agent("start", parameters=LATE))
         assert runner.running_count == 1
         store_late_secret(secretive)
+        secretive.settings.run_directory.mkdir(exist_ok=True)
+        secret_exchange.write_senders(secretive.settings.run_directory, ["n2"])
         try:
             return await result
         finally:
@@ -180,3 +189,45 @@ def test_a_slow_exchange_postpones_an_action_but_not_forever(
 def test_a_failover_does_not_wait_for_the_secrets_of_a_newcomer(joining: AgentRig) -> None:
     store_late_secret(joining)
     assert joining.exited(agent("start", parameters=LATE)).rc == 0
+
+
+START = agent("start", parameters=LATE)
+FENCING = msgspec.structs.replace(DEVICE_CHECK, action="off", monitor_tries=0)
+
+
+@pytest.mark.parametrize(
+    ("action", "dc", "waits"),
+    [
+        (START, "n2", True),
+        (FENCING, "n2", True),
+        (START, "n1", False),
+        (FENCING, "n1", False),
+        (msgspec.structs.replace(FENCING, start_by=2**62), "n2", False),
+    ],
+)
+def test_starts_and_fencings_wait_on_the_newcomer_alone(
+    joining: AgentRig, action: fx.Effect, dc: str, waits: bool
+) -> None:
+    def receive(runner: AgentRunner) -> None:
+        assert runner._secret_values.waiting_count == waits
+        store_late_secret(joining, version=2_000)
+        secret_exchange.write_senders(joining.settings.run_directory, ["n2"])
+
+    joining.settings = msgspec.structs.replace(joining.settings, dc=lambda: dc)
+    store_late_secret(joining, "old" if waits else "here")
+    assert joining.exited(action, after=receive).rc == 0
+
+
+def test_a_fencing_uses_the_stored_value_if_no_other_arrives(
+    joining: AgentRig, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(secret_values, "FENCING_WAIT_SECONDS", 0.01)
+    joining.settings = msgspec.structs.replace(joining.settings, dc=lambda: "n2")
+    store_late_secret(joining)
+    assert joining.exited(FENCING).rc == 0
+
+
+def test_the_waits_for_the_dc_do_not_add_up(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    exchange, seconds = secret_exchange.SecretExchange(tmp_path, lambda: ("n2",), lambda: "n2"), [0, 1, 2, 60, 121]
+    monkeypatch.setattr(secret_exchange, "clock", SimpleNamespace(now=lambda: seconds.pop(0) * SECOND))
+    assert [exchange.awaits_dc(2) for _ in range(5)] == [True, True, False, False, True]
