@@ -392,7 +392,7 @@ soak-disks: .venv/.ready packages
 	@$(BIN)/pytest -s -m soak tests/cluster/test_disk_faults.py
 
 soak-trouble: .venv/.ready packages
-	@$(BIN)/pytest -m soak tests/cluster/test_machine_trouble.py
+	@$(BIN)/pytest -m soak tests/cluster/test_machine_trouble.py tests/cluster/test_login_sessions.py
 
 soak-links: .venv/.ready packages
 	@$(BIN)/pytest -m soak tests/cluster/test_links.py

@@ -1,5 +1,5 @@
 """Run a service that its agent starts with `su` under real systemd and logind, in a container on an overlay of the
-host.
+host. Also stop the unit around a kill of its supervisor.
 """
 
 from __future__ import annotations
@@ -53,6 +53,17 @@ crm resource stop db; crm_resource --wait
 for _ in $(seq 30); do test -e /run/user/2502 || ipcs -s | grep -qw dba || break; sleep 1; done; /state stopped
 crm resource start db; crm_resource --wait
 """
+KILL_STEPS = """main_pid() { systemctl show --value -p MainPID quorate; }
+await_restart() { while [ $(main_pid) = $pid ] || [ $(main_pid) = 0 ]; do sleep 0.02; done; }
+kill_supervisor() { pid=$(main_pid); kill -9 $pid; }
+note() { echo "after $1:" $(ps -o comm= -C quorated,quorate-engine -p $(cat /home/dba/pid) | sort) >>/result; }
+start() { systemctl start quorate; until kill -0 $(cat /home/dba/pid); do sleep 1; done; crm_resource --wait; }
+kill_supervisor; await_restart; systemctl start quorate; note "a kill"
+kill_supervisor; systemctl stop quorate; note "a stop before the restart"; start
+kill_supervisor; await_restart; systemctl stop quorate; note "a stop during the restart"; start
+systemctl stop --no-block quorate; until pgrep -fx 'sleep 4'; do sleep 0.1; done
+kill_supervisor; systemctl stop quorate; note "a kill during the stop"
+"""
 UNIT = f"""[Unit]
 Wants=dbus.service systemd-logind.service systemd-user-sessions.service
 After=dbus.service systemd-logind.service systemd-user-sessions.service
@@ -65,13 +76,14 @@ StandardOutput=file:/steps.log
 """
 
 
-def test_a_service_keeps_what_logind_gives_its_user_until_the_cluster_stops_it(tmp_path: Path) -> None:
+def run_steps(tmp_path: Path, steps: str) -> str:
+    """Run the shell commands in a new container, and return its output."""
     if missing := [path for path in NEEDED if not os.path.exists(path)]:
         pytest.skip(f"systemd, dbus and libpam-systemd are needed: there is no {missing[0]}")
     files = {
         "state": STATE,
         "database": DATABASE,
-        "steps": STEPS,
+        "steps": steps,
         "usr/lib/ocf/resource.d/test/database": AGENT,
         "etc/systemd/system/steps.service": UNIT,
         "etc/systemd/system/default.target": "[Unit]\nWants=steps.service\n",
@@ -86,7 +98,21 @@ def test_a_service_keeps_what_logind_gives_its_user_until_the_cluster_stops_it(t
         path.write_text(text)
         path.chmod(0o755)
 
-    output = run_machine(tmp_path)
+    return run_machine(tmp_path)
+
+
+def test_a_stop_of_the_unit_stops_a_node_whose_supervisor_was_killed(tmp_path: Path) -> None:
+    output = run_steps(tmp_path, STEPS + KILL_STEPS)
+    assert [line for line in output.splitlines() if line.startswith("after ")] == [
+        "after a kill: quorate-engine quorated sleep",
+        "after a stop before the restart:",
+        "after a stop during the restart:",
+        "after a kill during the stop:",
+    ], output
+
+
+def test_a_service_keeps_what_logind_gives_its_user_until_the_cluster_stops_it(tmp_path: Path) -> None:
+    output = run_steps(tmp_path, STEPS)
 
     everything = "semaphore memory directory manager process"
     states = [line for line in output.splitlines() if line.startswith(("running:", "at the stop:", "stopped:"))]

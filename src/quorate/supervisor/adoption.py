@@ -43,6 +43,7 @@ class ProcessList(msgspec.Struct, frozen=True, kw_only=True):
     boot_id: str
     engine: str  # It is "" during a switch to another engine.
     processes: tuple[ListedProcess, ...]
+    is_stopping: bool = False  # The manager has had a stop signal. A second one would leave the services running.
 
 
 def find_survivors(run_dir: Path) -> ProcessList | None:
@@ -73,10 +74,10 @@ class Adoption:
         self._pidfds: dict[int, int] = {}  # by PID
         self._exited_pids: list[int] = []
 
-    def list_children(self, children: Iterable[ChildProcess], engine: str) -> bool:
+    def list_children(self, children: Iterable[ChildProcess], engine: str, *, is_stopping: bool) -> bool:
         """Bring the list up to date, and return whether that worked."""
         running_children = [child for child in children if child.pid]
-        state = (engine, [(child.pid, child.is_final) for child in running_children])
+        state = (engine, is_stopping, [(child.pid, child.is_final) for child in running_children])
         if state == self._listed_state:
             return True
         processes = tuple(
@@ -89,7 +90,9 @@ class Adoption:
             for child in running_children
             if (stat := read_stat(child.pid)) is not None
         )
-        data = msgspec.json.encode(ProcessList(boot_id=self._boot_id, engine=engine, processes=processes))
+        data = msgspec.json.encode(
+            ProcessList(boot_id=self._boot_id, engine=engine, processes=processes, is_stopping=is_stopping)
+        )
         try:
             run_reserve.write(self._run_dir / _LIST_FILE, data, 0o600, recycles=True)
         except OSError:

@@ -31,7 +31,7 @@ from .notify import Notifier
 from .run_lock import AlreadyRunningError, lock_run_dir
 from .succession import ReloadCoordinator
 from .supervisor import EXIT_CONFIGURATION, EXIT_LEFT_CLUSTER, Supervisor
-from .unsupervised import wait_beside_survivors
+from .unsupervised import stop_survivors_with_unit, wait_beside_survivors
 
 
 def _warn_on_first_start(node_settings: settings.Settings, log: Log) -> None:
@@ -73,6 +73,18 @@ def _guess_run_dir(config: Path) -> Path | None:
     if run_dir := os.environ.get("QUORATE_RUN"):
         return Path(run_dir)
     return Path("/run/quorate") if config == Path(CONFIG_FILE_DEFAULT) else None
+
+
+def finish_unit(config: str | None, unit: str) -> None:
+    """Complete a stop of the systemd unit that found no supervisor. The unit calls this after each exit of one."""
+    path = places.config_path(config).absolute()
+    run_dir: Path | None
+    try:
+        run_dir = places.places(places.load_settings(path)).run
+    except (places.PlaceError, settings.SettingsError):
+        run_dir = _guess_run_dir(path)
+    if run_dir is not None:
+        stop_survivors_with_unit(run_dir, unit)
 
 
 def run_node(config: str | None) -> int:

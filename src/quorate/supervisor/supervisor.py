@@ -198,7 +198,7 @@ class Supervisor:
     def _list_children(self) -> bool:
         switch = self._engine_switcher
         engine = self._initial_engine if switch is None else "" if switch.next_engine else switch.engine
-        return self._adoption.list_children(self._children.values(), engine)
+        return self._adoption.list_children(self._children.values(), engine, is_stopping=self._stop_signal_count > 0)
 
     def _record_exit(self, code: int) -> None:
         """Record the reason for the exit, for `quorate doctor`. A child that could not start has recorded its own."""

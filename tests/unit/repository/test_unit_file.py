@@ -58,7 +58,7 @@ def test_no_cgroup_controller_is_delegated(name: str) -> None:
 @pytest.mark.skipif(shutil.which("systemd-analyze") is None, reason="systemd-analyze is not installed")
 def test_systemd_finds_no_fault_in_the_unit(tmp_path: Path) -> None:
     copy = tmp_path / UNIT.name
-    copy.write_text(UNIT.read_text().replace("=/usr/sbin/quorate", f"={sys.executable}"))
+    copy.write_text(UNIT.read_text().replace("/usr/sbin/quorate", sys.executable))
     command = ["systemd-analyze", "verify", "--man=no", str(copy)]
     done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=PATIENCE_SECONDS)
     assert [line for line in done.stderr.splitlines() if "quorate.service" in line] == []

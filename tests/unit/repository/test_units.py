@@ -29,7 +29,7 @@ each_unit = pytest.mark.parametrize("unit", UNITS, ids=lambda unit: unit.name)
 def analyze(unit: Path, place: Path, *words: str) -> subprocess.CompletedProcess[str]:
     """Run systemd-analyze on a copy of the unit that points to the installed programs."""
     programs = Path(sys.executable).parent
-    text = re.sub(r"^(Exec\w+=)/usr/sbin/(\S+)", rf"\1{programs}/\2", unit.read_text(), flags=re.MULTILINE)
+    text = re.sub(r"^(Exec\w+=-?)/usr/sbin/(\S+)", rf"\1{programs}/\2", unit.read_text(), flags=re.MULTILINE)
     (place / unit.name).write_text(text)
     return subprocess.run(["systemd-analyze", *words, str(place / unit.name)], capture_output=True, text=True)
 

@@ -45,7 +45,7 @@ ZSH_COMPLETION_DIR = "share/zsh/site-functions"
 DEBIAN_ZSH_COMPLETION_DIR = "share/zsh/vendor-completions"
 GENERATED_HEADER = "# Written by `quorate setup`; `quorate setup --remove` deletes it.\n"
 _TEST_ONLY_AGENTS = frozenset({"fence_laboratory"})
-_EXEC_PATH_PATTERN = re.compile(r"^(Exec\w+=)/usr/sbin/", re.MULTILINE)
+_EXEC_PATH_PATTERN = re.compile(r"^(Exec\w+=-?)/usr/sbin/", re.MULTILINE)
 
 
 class Symlink(msgspec.Struct, frozen=True):
