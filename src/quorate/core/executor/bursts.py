@@ -3,7 +3,8 @@
 With polling, a crashed service stays down until its next monitor, and cannot crash again meanwhile. An event brings it
 back at once, into whatever killed it. So a failure that is counted ahead of its regular monitor opens a *burst*, which
 lasts for one monitor interval from the recovery. Further failures that events reveal in that time are recovered, but
-add nothing to the fail count. Each member follows the results of all nodes, because the recovery may be a move.
+add nothing to the fail count. Each member follows the results of all nodes, because the recovery may be a move. A
+remote node sees only its own results, so the request for a monitor says how long a burst still lasts there.
 
 The reasons are in docs/decisions/0301.
 """
@@ -14,13 +15,15 @@ import msgspec
 
 from quorate.model.bounded import put_bounded
 from quorate.model.cib.status import COMPLETE, expected_rc_of
-from quorate.model.entries import ActionResult, HistoryCleared, ServiceEvent
+from quorate.model.entries import ActionRequest, ActionResult, HistoryCleared, ServiceEvent
 from quorate.model.ids import MILLISECOND
+from quorate.model.values import parse_digits
 
 from .gaps import RECOVERY_NS
 from .results import OCF_OK, OCF_PROMOTED
 
 BURSTS_MAX = 1024
+BURST_META = "burst_left_ms"  # The meta attribute in requests to a remote node.
 
 
 class FailureBurst(msgspec.Struct, kw_only=True):
@@ -29,8 +32,8 @@ class FailureBurst(msgspec.Struct, kw_only=True):
     interval_ms: int  # of the monitor that failed
     recovering_operation: str  # "start", or "promote" if a promoted instance has failed
     ends_at: int | None = None  # None until the service has been recovered
-    # The service was recovered on this node. The other instances of a clone count their own failures.
-    is_local: bool = False
+    # The service was recovered on these nodes. The other instances of a clone count their own failures.
+    nodes: tuple[str, ...] = ()
 
 
 class FailureBursts:
@@ -42,8 +45,27 @@ class FailureBursts:
 
     def covers(self, resource: str, failed_at: int) -> bool:
         """Return whether a failure on this node at that time belongs to one that was already counted."""
+        return self._time_left_ns(resource, self._node, failed_at) > 0
+
+    def _time_left_ns(self, resource: str, node: str, now: int) -> int:
         burst = self._bursts.get(resource)
-        return burst is not None and burst.is_local and burst.ends_at is not None and failed_at < burst.ends_at
+        return 0 if burst is None or burst.ends_at is None or node not in burst.nodes else burst.ends_at - now
+
+    def mark_request(self, request: ActionRequest, now: int) -> ActionRequest:
+        """Return a request for a remote node. A recurring monitor gets the time that is left of a burst there."""
+        left_ms = self._time_left_ns(request.resource, request.node, now) // MILLISECOND
+        if left_ms <= 0 or not request.interval_ms:
+            return request
+        return msgspec.structs.replace(request, meta=request.meta | {BURST_META: str(left_ms)})
+
+    def on_monitor_requested(self, monitor: ActionRequest, now: int) -> None:
+        """Continue the burst that `mark_request` has entered in the request."""
+        if BURST_META in monitor.meta and monitor.meta[BURST_META].isdecimal():
+            ends_at = now + parse_digits(monitor.meta[BURST_META]) * MILLISECOND
+            burst = FailureBurst(
+                interval_ms=monitor.interval_ms, recovering_operation="start", ends_at=ends_at, nodes=(self._node,)
+            )
+            put_bounded(self._bursts, monitor.resource, burst, BURSTS_MAX)
 
     def mark_event(self, resource: str, event: ServiceEvent, monitor_due_at: int, now: int) -> ServiceEvent:
         """Return the event of a failed monitor, with the mark that says whether it opens or continues a burst."""
@@ -61,7 +83,8 @@ class FailureBursts:
             burst = self._bursts[result.resource]
             if (result.operation, result.status, result.rc) == (burst.recovering_operation, COMPLETE, OCF_OK):
                 burst.ends_at = burst.ends_at or now + burst.interval_ms * MILLISECOND + RECOVERY_NS
-                burst.is_local |= result.node == self._node
+                if now < burst.ends_at and result.node not in burst.nodes:
+                    burst.nodes += (result.node,)
 
     def on_history_cleared(self, cleanup: HistoryCleared) -> None:
         """Let the next failure count, because the one that opened the burst has been forgotten."""

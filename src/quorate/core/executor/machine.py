@@ -230,6 +230,10 @@ class Executor(ManagerPart):
         }
         return self._activity.possibly_active(starting)
 
+    def mark_remote_request(self, request: ActionRequest, now: int) -> ActionRequest:
+        """Return a request for a remote node, with what that node must know of a burst of failures."""
+        return self._bursts.mark_request(request, now) if self._supports_bursts() else request
+
     def allocate_call_id(self) -> int:
         """Return a new call ID, for the result of an operation that this executor did not run."""
         self._last_call_id += 1
@@ -384,6 +388,7 @@ class Executor(ManagerPart):
                     self._drop_recurring(resource_queue, monitor)
 
     def _begin_recurring(self, resource_queue: ResourceQueue, request: ActionRequest, now: int) -> None:
+        self._bursts.on_monitor_requested(request, now)
         monitor = RecurringMonitor(request=request, call_id=self._last_call_id)
         previous_monitor = resource_queue.recurring_monitors.get(monitor.operation_key)
         if previous_monitor is not None:

@@ -467,6 +467,9 @@ class Manager:
                     )
                 case fx.KillAgent() if (kill_outputs := self.hosts.kill_operation(output.key)) is not None:
                     outputs.enqueue(kill_outputs)
+                case fx.ToRemote(message=remote.Committed(entry=entries.ActionRequest() as request)):
+                    message = remote.Committed(entry=self.executor.mark_remote_request(request, now))
+                    outputs.emit(fx.ToRemote(node=output.node, message=message))
                 case _:
                     outputs.emit(output)
         raise InvariantError("the machines of this node keep each other busy without end")
