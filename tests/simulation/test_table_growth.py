@@ -25,11 +25,10 @@ LIMITS = {
     "core.executor.activity.DELETED_RESOURCES_MAX": 1,
     "core.executor.early_monitors.RUNS_PER_MINUTE_MAX": 2,
     "core.executor.early_monitors.TRACKED_MAX": 4,
-    "core.executor.machine.SEEN_KEYS_MAX": 16,
+    "core.executor.machine.IDLE_SEEN_KEYS_MAX": 16,
     "core.manager.losses.LOSSES_KEPT_MAX": 2,
     "core.replication.state.FENCES_MAX": 2,
     "core.replication.state.REQUEST_OUTCOMES_MAX": 32,
-    "model.cib.status.HISTORY_CACHE_PRUNING_STEP": 1,
     "model.state.history.LINEAGES_MAX": 2,
 }
 

@@ -13,6 +13,7 @@ import functools
 import os
 import resource
 import signal
+import sys
 import time
 
 from quorate.base.shortages import (
@@ -81,7 +82,12 @@ def fill_heap_gaps() -> None:
 
 
 def keep_small() -> None:
-    """Start a thread that releases free pages whenever this process has grown or has freed a lot."""
+    """Start a thread that releases free pages whenever this process has grown or has freed a lot.
+
+    Also turn `sys.intern` off. pathlib calls it for each part of a path, so short-lived names such as PIDs use up the
+    slots of Python's table of interned strings, which then grows by a megabyte.
+    """
+    vars(sys)["intern"] = str
     try_start_thread("memory", _trim_periodically)  # Without it, this process merely stays larger.
 
 

@@ -65,3 +65,15 @@ def test_the_periodic_check_leaves_no_garbage_in_a_process_whose_collector_is_of
         assert gc.collect() < 100
     finally:
         gc.enable()
+
+
+def test_paths_with_ever_new_names_do_not_replace_the_table_of_interned_strings() -> None:
+    program = """import pathlib, tracemalloc
+from quorate.host import memory
+memory.keep_small()
+tracemalloc.start()
+for pid in range(30_000):
+    pathlib.PurePath(f"{pid}/{pid}.stat").name
+print(tracemalloc.get_traced_memory()[0])
+"""
+    assert int(subprocess.check_output([sys.executable, "-c", program], timeout=PATIENCE_SECONDS)) < 100_000

@@ -39,10 +39,10 @@ class EarlyMonitors:
         self.polled_only_services: dict[ResourceKey, None] = {}
 
     def record_start(self, resource_key: ResourceKey, now: int) -> None:
-        """Record the time at which a service's start finished."""
-        self._started_at[resource_key] = now
-        if len(self._started_at) > TRACKED_MAX:
-            self._started_at.pop(next(iter(self._started_at)))
+        """Record the time at which a service's start finished, and forget the services that have settled."""
+        put_bounded(self._started_at, resource_key, now, TRACKED_MAX)
+        while self._started_at[oldest_key := next(iter(self._started_at))] < now - SETTLE_TIME_NS:
+            del self._started_at[oldest_key]
 
     def record_monitor_run(self, resource_key: ResourceKey, event: ev.AgentExited) -> None:
         """Record whether the service depends on polling alone, as the agent's exit event reports."""

@@ -58,6 +58,7 @@ from .results import METADATA_TIMER, MetadataWaitQueue
 
 PARALLEL_AGENTS_MAX = 64  # concurrent agents; actions that stop or demote are not counted
 SEEN_KEYS_MAX = 8192  # transition keys remembered, so that a request runs once
+IDLE_SEEN_KEYS_MAX = 1024  # the same while all results are in the log, so that no request is due to be sent again
 _TIMER_PREFIX = "executor-"
 RESUBMIT_TIMER = f"{_TIMER_PREFIX}again"
 RESUBMIT_NS = 200 * MILLISECOND
@@ -319,6 +320,13 @@ class Executor(ManagerPart):
             self._bursts.on_result_applied(entry, now)
             if is_own:
                 self._unapplied_results.pop(entry, None)
+                self._forget_old_keys()
+
+    def _forget_old_keys(self) -> None:
+        is_busy = self._unapplied_results or self._queues_by_run_key
+        if not is_busy and len(self._seen_keys) > IDLE_SEEN_KEYS_MAX and not self.in_flight_transition_keys():
+            while len(self._seen_keys) > IDLE_SEEN_KEYS_MAX:
+                self._seen_keys.popitem(last=False)
 
     def _on_entry_lost(self, event: ev.EntryLost, now: int) -> None:
         """Submit a lost result to the log again, after a pause if the log had no room for it."""

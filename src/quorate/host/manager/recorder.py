@@ -26,7 +26,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import Manager
 from quorate.core.recording import checkpoint, moments
-from quorate.host import clock
+from quorate.host import clock, memory
 from quorate.host.optional_parts import OptionalPartGuard, guarded
 from quorate.model.ids import SECOND
 from quorate.model.state.recording import FILE_NAME, FrameEncoder, RecordingHeader
@@ -178,6 +178,7 @@ class EventRecorder:
             if isinstance(item, RecordingHeader):
                 self._ring.append_events(batch)
                 self._ring.begin_file(item)
+                memory.trim_heap()  # Taking the checkpoint has needed several times its size.
                 batch = []
             else:
                 batch.append(item)

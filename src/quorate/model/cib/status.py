@@ -45,7 +45,6 @@ RC_UNKNOWN = 193  # The return code of a pending operation.
 RC_REFUSED = 99
 INFINITY = 1_000_000
 HISTORY_CACHE_SIZE_MAX = 20_000
-HISTORY_CACHE_PRUNING_STEP = 256  # At each multiple of this size, the cache drops the histories that were deleted.
 SET_TYPES = ("instance_attributes", "utilization")
 PRIVATE_SET_TAG = "private_attributes"  # See the module `private`.
 # The children of a node_state that hold the node's history and attributes.
@@ -495,9 +494,9 @@ def _lookup_history(cib: Cib, state: Element, node: str, resource: str) -> Eleme
         return None
     if len(cib.history_cache) >= HISTORY_CACHE_SIZE_MAX:
         cib.history_cache.clear()
-    elif len(cib.history_cache) % HISTORY_CACHE_PRUNING_STEP == 0:
+    elif len(cib.history_cache).bit_count() == 1:  # Each doubling frees the XML of the histories that were deleted.
         cib.history_cache = {
-            key: history for key, history in cib.history_cache.items() if history.getparent() is not None
+            key: history for key, history in cib.history_cache.items() if cib.root in history.iterancestors()
         }
     cib.history_cache[(node, resource)] = matches[0]
     return matches[0]
