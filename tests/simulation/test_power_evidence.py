@@ -7,6 +7,7 @@ from unittest import mock
 import pytest
 
 from quorate.core import effects as fx
+from quorate.core.controller.absence import AbsentNodeWaits
 from quorate.core.fencing import power_evidence
 from quorate.core.fencing.power_evidence import EvidenceContext, PowerEvidence
 from quorate.model.ids import MILLISECOND, SECOND
@@ -28,7 +29,7 @@ ON, ERROR, OFF, HANGS = 0, 1, 2, None
 class Cluster:
     """A patient cluster whose service runs on n1. `answers` overrules what the devices say to a query."""
 
-    def __init__(self, nodes=3, devices=POWER, **more):
+    def __init__(self, nodes=3, devices=POWER, early_node="", **more):
         home = '<rsc_location id="home" rsc="web" node="n1" score="50"/>'
         cib = cib_xml(devices + format_primitive("web", "Service"), home, nodes=nodes, **more)
         head = "token_ms = 6500\n" + ("[quorum]\ntwo_node = true\n" if nodes == 2 else "")
@@ -40,8 +41,12 @@ class Cluster:
         self.simulated.devices["power"] = FenceDevice(duration_range_ns=(50 * MILLISECOND, 50 * MILLISECOND))
         self._run_agent, self.simulated.fence = self.simulated.fence, self._on_agent
         self._observe, self.simulated.observe = self.simulated.observe, self._on_effect
-        for node in self.nodes.values():
-            node.boot()
+        if early_node:
+            self.nodes[early_node].boot()
+            self.wait(2)
+        for name, node in self.nodes.items():
+            if name != early_node:
+                node.boot()
         self.wait(5)
         assert self.simulated.owners("web") == ["n1"]
 
@@ -196,3 +201,12 @@ def test_a_fenced_member_is_not_waited_for():
         cluster.assert_failover_within(2.2)
 
     assert_catches(mock.patch.object(power_evidence, "_is_fenced", lambda *_: False), scenario, "no failover")
+
+
+def test_a_power_cut_soon_after_all_nodes_have_met_does_not_wait_for_late_nodes():
+    def scenario():
+        cluster = Cluster(early_node="n2")
+        cluster.nodes["n1"].power_off()
+        cluster.assert_failover_within(1)
+
+    assert_catches(mock.patch.object(AbsentNodeWaits, "_on_all_returned", lambda *_: None), scenario, "no failover")

@@ -31,6 +31,7 @@ promise makes that needless.
 | an operator runs `stonith_admin --reboot`  | all: such a request needs only the partition's permission to fence |
 | an operator runs `stonith_admin --confirm` | all; refused while the node shows signs of life, unless forced     |
 | an operator runs `quorate takeover now`    | the failover delay; refused in the same way                        |
+| all nodes are back, or known to be stopped | quorum regained, but it lasts at least twice the pace              |
 | the node's machine stops responding        | the engine restart                                                 |
 | the node has DLM lockspaces                | the engine restart, which does not begin                           |
 
@@ -159,13 +160,15 @@ def meeting_until(started_at: int) -> int:
     return started_at + MEETING_NS
 
 
-def quorum_regained_until(regained_at: int, token_ms: int) -> int:
+def quorum_regained_until(regained_at: int, token_ms: int, *, have_all_returned: bool = False) -> int:
     """Return when the wait ends that follows the return of quorum.
 
     When a network split heals, some links recover a moment later than others. Their nodes must not be fenced for that.
-    They get a token timeout to be heard, and the time for a link's probation.
+    They get a token timeout to be heard, and the time for a link's probation. Once all nodes have been back at the same
+    time, no silence is left to outlast, and the membership only gets the time to settle.
     """
-    return regained_at + (token_ms + pace_ms(token_ms)) * MILLISECOND
+    silence_ms = pace_ms(token_ms) if have_all_returned else token_ms
+    return regained_at + (silence_ms + pace_ms(token_ms)) * MILLISECOND
 
 
 def rejoin_until(planned_at: int, dc_deadtime_ms: int) -> int:

@@ -26,7 +26,7 @@ from collections.abc import Collection
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration import lost_node_waits as waits
-from quorate.core.quorum.conditions import Presence
+from quorate.core.quorum.conditions import Presence, blocks_failover
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib
@@ -56,16 +56,37 @@ class AbsentNodeWaits:
         self._spared: frozenset[str] = frozenset()
         self._could_fence = True  # as of the last agreed membership
         self._fence_permitted_at: int | None = None  # when this partition got permission to fence, in ns
+        self._have_all_returned = False  # whether some membership since then has lacked only stopped nodes
         self._deadtime_timer_at = 0
 
-    def on_situation(self, situation: ev.ClusterSituation, now: int) -> None:
+    def on_situation(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> None:
         if self.started_at is None:
             self.started_at = now
         if situation.synced and not situation.rights.is_decision_pending:
             if situation.rights.may_fence and not self._could_fence:
-                self._fence_permitted_at = now
-                self._effects.set_timer(QUORUM_REGAINED_TIMER, waits.quorum_regained_until(now, self.token_ms))
+                self._fence_permitted_at, self._have_all_returned = now, False
+                self._effects.set_timer(QUORUM_REGAINED_TIMER, self._quorum_regained_until)
             self._could_fence = situation.rights.may_fence
+            if not any(blocks_failover(state.presence(name)) for name in situation.absent):
+                self._on_all_returned(now)
+
+    def _on_all_returned(self, now: int) -> None:
+        """Shorten the wait after regained quorum.
+
+        The return of a single node is not enough, because it may lose its place again while other links are still down.
+        """
+        former_end = self._quorum_regained_until
+        self._have_all_returned = True
+        if now < self._quorum_regained_until < former_end:
+            self._effects.set_timer(QUORUM_REGAINED_TIMER, self._quorum_regained_until)
+
+    @property
+    def _quorum_regained_until(self) -> int:
+        if self._fence_permitted_at is None:
+            return 0
+        return waits.quorum_regained_until(
+            self._fence_permitted_at, self.token_ms, have_all_returned=self._have_all_returned
+        )
 
     def on_became_dc(self) -> None:
         """Reset the state, because this node has become DC."""
@@ -108,14 +129,11 @@ class AbsentNodeWaits:
         """Return whether it is too early to act against this absent node. `within_deadtime` is the result of
         `is_within_deadtime`.
         """
-        has_regained = self._fence_permitted_at is not None and now < waits.quorum_regained_until(
-            self._fence_permitted_at, self.token_ms
-        )
         return not situation.rights.may_fence or waits.is_fencing_held_back(
             state.presence(node),
             is_postponed=node in situation.postponed_nodes,
             awaits_never_seen=within_deadtime,
-            has_regained_quorum=has_regained,
+            has_regained_quorum=now < self._quorum_regained_until,
         )
 
     def update_spared(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> frozenset[str]:

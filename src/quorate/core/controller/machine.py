@@ -192,7 +192,7 @@ class Controller(ManagerPart):
 
     def _on_situation(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> None:
         previous, self.situation = self.situation, situation
-        self._absent_node_waits.on_situation(situation, now)
+        self._absent_node_waits.on_situation(situation, now, state)
         self._incarnation = situation.incarnation
         self._manager_grace.on_situation(situation, now)
         if previous is not None and not set(previous.online) <= set(situation.online):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import msgspec
+import pytest
 
 from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
@@ -39,6 +40,25 @@ def test_who_got_its_quorum_back_gives_the_others_a_moment_to_come_back_too() ->
     rig.situation()
     rig.schedule(synapse(fencing(1, "n3")))
     rig.wait(1_900)
+    assert not any(isinstance(entry, entries.FenceRequest) for entry in rig.logged)
+    rig.wait(200)
+    assert any(isinstance(entry, entries.FenceRequest) for entry in rig.logged)
+
+
+@pytest.mark.parametrize(("third_node", "wait_ms"), [("online", 2_000), ("down", 2_000), ("lost", 7_500)])
+def test_a_long_token_lengthens_that_wait_only_until_all_nodes_have_been_back(third_node: str, wait_ms: int) -> None:
+    rig = active(cib_with(resources=device("f", pcmk_host_list="n1 n2 n3")))
+    rig.controller._absent_node_waits.token_ms = 6_500
+    rig.presence(n3="lost", n2="lost")
+    rig.situation(rights=msgspec.structs.replace(RIGHTS, may_fence=False, quorate=False, may_take_over=False))
+    rig.schedule()
+    rig.presence(n2="online", n3=third_node)
+    rig.situation()
+    rig.schedule()
+    rig.presence(n2="lost", n3="online")
+    rig.situation()
+    rig.schedule(synapse(fencing(1, "n2")))
+    rig.wait(wait_ms - 100)
     assert not any(isinstance(entry, entries.FenceRequest) for entry in rig.logged)
     rig.wait(200)
     assert any(isinstance(entry, entries.FenceRequest) for entry in rig.logged)
