@@ -103,7 +103,7 @@ help-all:
 	@echo "make soak-gone   live nodes that stay away: a forced removal, and the reboot of a last survivor"
 	@echo "make soak-disks  a pair with quorum disks: pulled cables, and one of three disks lost together with a node"
 	@echo "make soak-links  live nodes behind a small MTU, and nodes whose addresses are configured late"
-	@echo "make soak-trouble  a live pair without free file descriptors, and with a killed supervisor"
+	@echo "make soak-trouble  a live pair without free file descriptors, with a bad disk, and with a killed supervisor"
 	@echo "make soak-claims the store on live nodes: 10,000 claims at once, long histories under faults, each refusal, an upgrade and the way back"
 	@echo "make soak-access a read-only user and a restricted operator send random requests to a live cluster, for HOURS=1 or MINUTES=... (SEED=1)"
 	@echo "make simulate    SEEDS=2000 simulated clusters with faults"
@@ -392,7 +392,7 @@ soak-disks: .venv/.ready packages
 	@$(BIN)/pytest -s -m soak tests/cluster/test_disk_faults.py
 
 soak-trouble: .venv/.ready packages
-	@$(BIN)/pytest -m soak tests/cluster/test_machine_trouble.py
+	@$(BIN)/pytest -m soak tests/cluster/test_machine_trouble.py tests/cluster/test_frozen_counter.py
 
 soak-links: .venv/.ready packages
 	@$(BIN)/pytest -m soak tests/cluster/test_links.py
@@ -474,7 +474,7 @@ simulate-store: .venv/.ready
 # Each seed is a separate test. They run on 2, 3, 5 and 8 nodes, on both engines, and during settings changes.
 groups: .venv/.ready
 	@QUORATE_GROUP_SEEDS=$(SEEDS) $(BIN)/pytest -n $(shell nproc) tests/simulation/test_group.py tests/simulation/test_group_changes.py \
-		tests/simulation/test_corosync.py tests/simulation/test_mtu.py tests/simulation/test_patience.py \
+		tests/simulation/test_corosync.py tests/simulation/test_mtu.py tests/simulation/test_patience.py tests/simulation/test_view_counters.py \
 		-k "invariants_hold or loses_nobody or nobody_who_stays or until_it_heals"
 
 planted: .venv/.ready

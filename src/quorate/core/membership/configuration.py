@@ -303,6 +303,11 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True, dict=True):
         return self.token_ns if self.is_patient else self.token_ns // 2
 
     @property
+    def counter_wait_ns(self) -> int:
+        """A round waits this long for the disk to store its counter. That is at most half of `answer_timeout_ns`."""
+        return self.pace_ns // 4
+
+    @property
     def install_timeout_ns(self) -> int:
         """A view change is repeated if a member has not installed its view within this time."""
         return self.token_ns // 2

@@ -54,6 +54,7 @@ from quorate.core.messaging.interface import (
     Started,
     StopRequested,
     TimerFired,
+    ViewCounterStored,
 )
 from quorate.core.messaging.ordered_delivery import OrderedDelivery
 from quorate.core.messaging.outbox import Outbox
@@ -242,6 +243,9 @@ class HeartbeatEngine:
                 self._report_diagnosis_throttled(code, peer, link, dict(fields), now)
             case Started():
                 self._on_started(event, now)
+            case ViewCounterStored(value=limit):
+                self._view_changes.reservation.on_stored(limit)
+                self._needs_view_check = True
             case StopRequested(cause=cause):
                 self._on_stop(cause)
             case _:
@@ -252,7 +256,7 @@ class HeartbeatEngine:
         self._last_now = now
         run = event.incarnation & wire.RUN_MASK
         self._delivery.start(run)
-        self._view_changes.start(run, event.counter_floor, now)
+        self._view_changes.start(run, event.counter_floor, now, confirms_writes=event.confirms_writes)
         self._outbox.report("started", token_ms=self.configuration.token_ms, run=run)
         self._run_periodic_tasks(now)
 

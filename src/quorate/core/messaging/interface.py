@@ -42,6 +42,14 @@ class Started(msgspec.Struct, frozen=True, kw_only=True):
 
     incarnation: int
     counter_floor: int
+    # The driver sends `ViewCounterStored`. Otherwise each write is durable before the next effect, as in a simulation.
+    confirms_writes: bool = False
+
+
+class ViewCounterStored(msgspec.Struct, frozen=True, kw_only=True):
+    """The value of a `StoreViewCounter` has become durable."""
+
+    value: int
 
 
 class PacketReceived(msgspec.Struct, frozen=True, kw_only=True):
@@ -89,6 +97,7 @@ class StopRequested(msgspec.Struct, frozen=True, kw_only=True):
 
 Event = Union[
     Started,
+    ViewCounterStored,
     PacketReceived,
     TimerFired,
     ManagerRequest,
@@ -130,14 +139,11 @@ class StoreViewCounter(msgspec.Struct, frozen=True):
     """Write `value` to disk as an upper limit for the view counter, which numbers the memberships (views).
 
     After a restart, the engine counts on from the stored value, so that no view number is used twice. The effect occurs
-    after each start, and then about once in a thousand views.
-
-    If `must_wait_for_write` is true, a view already depends on the new value. The driver must then finish the write
-    before it executes the next effect.
+    after the start of any node, and then about once in 500 views. The driver repeats a failed write, and may skip a
+    value in favour of a later one.
     """
 
     value: int
-    must_wait_for_write: bool = msgspec.field(default=True, name="is_used")
 
 
 # The effects that send no packet.

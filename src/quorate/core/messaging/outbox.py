@@ -222,8 +222,8 @@ class Outbox:
     def report(self, code: str, **fields: object) -> None:
         self._effects.append(EngineReport(code, tuple((name, str(value)) for name, value in fields.items())))
 
-    def store_view_counter(self, value: int, must_wait_for_write: bool) -> None:
-        self._effects.append(StoreViewCounter(value, must_wait_for_write))
+    def store_view_counter(self, value: int) -> None:
+        self._effects.append(StoreViewCounter(value))
 
     def set_timer(self, name: str, at: int) -> None:
         if self._timers.get(name) != at:

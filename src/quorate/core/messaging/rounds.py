@@ -18,6 +18,7 @@ These rules handle competing rounds and unresponsive nodes:
   directions.
 * A change is delayed by `hold_down_ns` so that further changes can join it, unless all remaining nodes report that they
   hear exactly each other.
+* A node proposes or answers once its disk covers the counter, or after `counter_wait_ns` (view_counter.py).
 * A member that is still heard is not dropped while the reports that speak against it are in doubt (silence.py).
 * A member that does not answer within `answer_timeout_ns` is left out of the next round, and so is a candidate that
   does not propose within `proposer_timeout_ns`. Both are *shunned* (excluded) only temporarily. If several candidates
@@ -41,10 +42,10 @@ from quorate.core.membership.links import FailureDetector
 from quorate.core.membership.neighbourhood import Neighbourhood
 from quorate.core.messaging.ordered_delivery import OrderedDelivery
 from quorate.core.messaging.outbox import Outbox
+from quorate.core.messaging.view_counter import CounterReservation
 from quorate.model.engine import wire
 from quorate.model.ids import SECOND, NodeId
 
-VIEW_COUNTERS_PER_WRITE = 1000  # how many view counter values each disk write reserves
 # after this time, a node that has not adopted a change to the list of nodes no longer blocks view changes
 KEEP_HEARD_MEMBERS_NS = 30 * SECOND
 
@@ -91,9 +92,7 @@ class ViewChangeProtocol:
         self._run = 0  # identifies this incarnation of the engine
         self._started_at = 0
         self.view_counter = 0  # the highest view counter seen so far
-        self._stored_counter = 0
-        # the counter was stored in advance, and no effect has waited for that write yet
-        self._is_stored_early = False
+        self.reservation = CounterReservation(outbox)
         self.promised_round = wire.NO_VIEW_KEY  # the latest round that this node has proposed or answered
         self._own_proposal: OwnProposal | None = None
         self._unconfirmed_install: UnconfirmedInstall | None = None
@@ -117,11 +116,12 @@ class ViewChangeProtocol:
         # the members of the view that are also in every round that this node has promised since
         self._staying_members: set[int] = set()
 
-    def start(self, run: int, counter_floor: int, now: int) -> None:
+    def start(self, run: int, counter_floor: int, now: int, *, confirms_writes: bool) -> None:
         self._run = run
         self._started_at = now
-        self.view_counter = self._stored_counter = counter_floor
-        self._reserve_counter(VIEW_COUNTERS_PER_WRITE // 2)
+        self.view_counter = counter_floor
+        self.reservation.start(run, counter_floor, confirms_writes=confirms_writes)
+        self.reservation.reserve(counter_floor, now)
 
     def apply_configuration(self, configuration: EngineConfiguration) -> None:
         self._configuration = configuration
@@ -149,7 +149,7 @@ class ViewChangeProtocol:
 
     def check_view_change(self, now: int) -> None:
         """Check whether a view change is due, and propose it if this node is the candidate."""
-        self._reserve_counter(VIEW_COUNTERS_PER_WRITE // 2)
+        self.reservation.reserve(self.view_counter, now)
         self._neighbourhood.expire_entries(now)
         if now < self._keep_members_after_pause_until and self._has_survived_pause():
             self._keep_members_after_pause_until = 0
@@ -229,6 +229,8 @@ class ViewChangeProtocol:
         if proposal is not None and proposal.members == self._desired_runs():
             if now - proposal.started_at >= self._configuration.answer_timeout_ns:
                 self._exclude_silent_members(proposal, now)
+            else:
+                self._resume_retries(now)
             return
         if self._delivery.pending_install is not None and self.promised_round[1] == self._own_id:
             if now - self._desired_since < self._configuration.install_timeout_ns:
@@ -240,6 +242,11 @@ class ViewChangeProtocol:
             self._outbox.set_timer("round", due_at)
             return
         self._propose(now)
+
+    def _resume_retries(self, now: int) -> None:
+        """Repeat the open proposal in time, even if a brief change of the desired members has moved the timer."""
+        retry_at = now + self._configuration.retry_ns
+        self._outbox.set_timer("round", min(retry_at, self._outbox.timer_deadline("round") or retry_at))
 
     def _proposal_due_at(self, now: int) -> int | None:
         """Return the time at which to propose the desired members.
@@ -264,7 +271,8 @@ class ViewChangeProtocol:
                 hold_until = max(hold_until, self._started_at + pace_ns)
                 is_agreed = False
         due_at = now if is_agreed or self._should_skip_hold_down else hold_until
-        return max(due_at, self._next_proposal_at, self._reports_trusted_at(now))
+        stored_at = self.reservation.usable_at(self.view_counter + 1, configuration.counter_wait_ns)
+        return max(due_at, stored_at, self._next_proposal_at, self._reports_trusted_at(now))
 
     def _reports_trusted_at(self, now: int) -> int:
         """Return when the desired view may drop a member that is in contact with this node, or 0 if it drops none.
@@ -346,8 +354,9 @@ class ViewChangeProtocol:
 
     def _propose(self, now: int) -> None:
         members = self._desired_runs()
-        self.view_counter = max(self.view_counter, self.promised_round[0], self._delivery.view_key[0]) + 1
-        self._reserve_counter()
+        highest_counter = max(self.view_counter, self.promised_round[0], self._delivery.view_key[0])
+        self.view_counter = self.reservation.counter_after(highest_counter)
+        self.reservation.reserve(self.view_counter, now)
         self.promised_round = (self.view_counter, self._own_id)
         self._staying_members &= {node for node, _ in members}
         self._delivery.freeze()
@@ -448,6 +457,9 @@ class ViewChangeProtocol:
             self._outbox.send_control((peer,), wire.ProposalRefusal(packet.round, counter, unheard_members))
             return
         if packet.round != self.promised_round:
+            self.reservation.reserve(self.view_counter, now)
+            if now < self.reservation.usable_at(packet.round[0], self._configuration.counter_wait_ns):
+                return  # The proposal is repeated.
             self.promised_round = packet.round
             self._staying_members &= {node for node, _ in packet.members}
             self._own_proposal = None
@@ -498,7 +510,6 @@ class ViewChangeProtocol:
     def _install_view(self, now: int) -> None:
         previous_view = self._delivery.view
         self.view_counter = max(self.view_counter, self.promised_round[0])
-        self._reserve_counter()
         self._delivery.complete_install(now)
         view = self._delivery.view
         assert view is not None
@@ -511,19 +522,6 @@ class ViewChangeProtocol:
             self._keep_members_after_pause_until = 0
         self._delivery.confirm_view_installed()
         self._outbox.report("view", view=view.id, nodes=view.nodes, protocol=view.version)
-
-    def _reserve_counter(self, margin: int = 0) -> None:
-        """Make sure that the view counter is stored on disk before a view uses it.
-
-        With a `margin`, the counter is stored early and in the background, so that heartbeats never wait for the disk
-        and views rarely do.
-        """
-        needs_new_reservation = self.view_counter + margin > self._stored_counter
-        if needs_new_reservation:
-            self._stored_counter = self.view_counter + VIEW_COUNTERS_PER_WRITE
-        if needs_new_reservation or (self._is_stored_early and not margin):
-            self._is_stored_early = margin > 0
-            self._outbox.store_view_counter(self._stored_counter, must_wait_for_write=not margin)
 
     def on_stall(self, gap_ns: int, now: int) -> None:
         """Handle a stall in which this node did nothing for `gap_ns`, which is more than half the token timeout (the

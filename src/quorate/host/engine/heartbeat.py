@@ -28,14 +28,12 @@ import os
 import select
 import socket
 import sys
-import threading
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import msgspec
 
-from quorate.base import atomic_file, frames
-from quorate.base.shortages import try_start_thread
+from quorate.base import frames
 from quorate.core.groups.machine import GroupLayer
 from quorate.core.membership import configuration
 from quorate.core.membership.configuration import engine_configuration_for
@@ -59,6 +57,7 @@ from . import parts
 from . import process as engine_process
 from .adapters import Link, LinkError
 from .carrier import drain_netlink_monitor, open_netlink_monitor
+from .counter_file import ViewCounterFile
 from .link_set import LinkSet, make_links, open_links
 from .local_socket import LocalSocket, open_socket
 from .process import report_start_failure, run_until_stopped
@@ -80,8 +79,6 @@ _EVENT_ROUNDS_MAX = 100  # events that remain after this many rounds wait for th
 _POLL_AFTER_CHANGE_NS = 2 * SECOND  # the NICs are polled for this long after an interface has changed
 _NONCE_BITS = 63
 _PROBLEM_KINDS_MAX = 256
-# a small stack for the thread that writes the view counter, because all memory of this process is locked
-_STACK_BYTES = 256 * 1024
 # The manager logs the reports with these codes itself. While it is connected, they are logged here at debug level.
 _LOGGED_BY_MANAGER = frozenset({"link-up", "link-down", "view", "proposing", "diagnosis", "paused"})
 
@@ -135,9 +132,7 @@ class EngineProcess:
         self._problem_reported_at: dict[tuple[str, NodeId | None, int], int] = {}
         self._iteration_began_at = 0
         # the view counter numbers the views, and is kept on disk across restarts
-        self._view_counter_file = view_counter_file
-        self._highest_counter_to_store = 0
-        self._counter_writer: threading.Thread | None = None
+        self._counter_file = ViewCounterFile(view_counter_file, log)
         group_layer = GroupLayer(config.node, {node.id: node.name for node in config.nodes})
         manager_liveness = StampReader(liveness_file)
         self._local_socket = LocalSocket(
@@ -163,7 +158,11 @@ class EngineProcess:
         now = clock.now()
         self._iteration_ended_at = now
         self._links.start(now)
-        self._enqueue(interface.Started(incarnation=self._incarnation, counter_floor=self._load_view_counter()))
+        self._enqueue(
+            interface.Started(
+                incarnation=self._incarnation, counter_floor=self._counter_file.load(), confirms_writes=True
+            )
+        )
         self._process_events(now)
 
     def run_once(self) -> None:
@@ -566,7 +565,12 @@ class EngineProcess:
         self._poll_timeout_ns = max(0, deadline - now)
         return self._poll_timeout_ns / SECOND
 
+    def _advance_counter_file(self, now: int) -> None:
+        if (stored_limit := self._counter_file.advance(now)) is not None:
+            self._enqueue(interface.ViewCounterStored(value=stored_limit))
+
     def _run_due_work(self, now: int) -> None:
+        self._advance_counter_file(now)
         while (name := self._timers.pop_due(now)) is not None:
             self._enqueue(interface.TimerFired(name=name))
         if now >= self._local_socket.next_deadline_check_at - _DEADLINE_CHECK_EARLY_NS:
@@ -647,7 +651,8 @@ class EngineProcess:
         elif isinstance(effect, interface.CancelTimer):
             self._timers.cancel(effect.name)
         elif isinstance(effect, interface.StoreViewCounter):
-            self._store_view_counter(effect)
+            self._counter_file.request_write(effect.value)
+            self._advance_counter_file(now)
         else:
             self._log_report(effect)
 
@@ -660,45 +665,6 @@ class EngineProcess:
             fields["peer"] = self._node_names.get(int(fields["peer"]), fields["peer"])
         is_logged_by_manager = self._local_socket.has_manager and effect.code in _LOGGED_BY_MANAGER
         self._log.write("debug" if is_logged_by_manager else "notice", effect.code, fields)
-
-    def _load_view_counter(self) -> int:
-        """Return the last stored view counter. On a new or damaged disk, return the wall-clock time, which exceeds any
-        earlier counter.
-        """
-        try:
-            return int(self._view_counter_file.read_text())
-        except FileNotFoundError:
-            return clock.wall()
-        except (OSError, ValueError) as error:
-            self._log.write("warning", "counter-damaged", {"file": str(self._view_counter_file), "error": str(error)})
-            return clock.wall()
-
-    def _store_view_counter(self, effect: interface.StoreViewCounter) -> None:
-        """Store the view counter in a thread.
-
-        The write must not block the loop. It may take longer than the token timeout, and a node's start makes all nodes
-        write at the same moment.
-        """
-        if effect.value > self._highest_counter_to_store:
-            threading.stack_size(_STACK_BYTES)
-            if writer := try_start_thread("counter", self._write_view_counter, effect.value, self._counter_writer):
-                self._counter_writer = writer
-            elif effect.must_wait_for_write:
-                self._write_view_counter(effect.value, self._counter_writer)
-            else:
-                return  # The state machine asks again before a view uses this value.
-            self._highest_counter_to_store = effect.value
-        # a view depends on the stored value, so wait for the write
-        if effect.must_wait_for_write and self._counter_writer is not None:
-            self._counter_writer.join()
-
-    def _write_view_counter(self, value: int, previous_writer: threading.Thread | None) -> None:
-        if previous_writer is not None:
-            previous_writer.join()
-        try:
-            atomic_file.write(self._view_counter_file, str(value).encode(), 0o644)
-        except OSError as error:
-            self._log.write("error", "storage-failed", {"what": "The engine's counter", "error": str(error.strerror)})
 
 
 def run(node_settings: settings.Settings, may_start_without_links: bool) -> int:

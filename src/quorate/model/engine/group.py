@@ -5,6 +5,7 @@ socket (`encode`, `decode_event`, `decode_request`), and the simulator passes th
 membership. The contract, tested by one suite for all engines:
 
 * View IDs grow on each node. Every view contains the node itself, and views with the same ID are equal on all nodes.
+  Only an engine that restarts after its disk has stalled or failed may go on with a lower ID, which is new too.
 * Messages are delivered in one agreed order, at most once, and first-in first-out for each sender. A message is
   delivered in a view in which its sender is a member. Members that move together from one view to the next
   (`transitional`) have delivered the same messages in the earlier one.

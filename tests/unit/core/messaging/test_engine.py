@@ -73,8 +73,6 @@ def test_a_single_node_cluster_serves_at_once_and_stores_its_counter_first() -> 
         effect for effect in alone.effects if isinstance(effect, (StoreViewCounter, EngineReport)) and _is_view(effect)
     )
     assert isinstance(first, StoreViewCounter) and first.value >= 501
-    waited_for = [effect.must_wait_for_write for effect in alone.effects if isinstance(effect, StoreViewCounter)]
-    assert waited_for == [False, True], "early and beside all else, then, before a view counts on it, certainly"
     events = alone.ask(group.JoinRequest(incarnation=9))
     view = next(event.view for event in events if isinstance(event, group.ViewChanged))
     assert view == group.View(id=ViewId(501, 1, 1), nodes=(NodeId(1),), members=(NodeId(1),), transitional=(NodeId(1),))

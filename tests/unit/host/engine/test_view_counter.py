@@ -1,7 +1,9 @@
-"""The engine's view counter never goes back after a power loss, because one ID could otherwise name two views."""
+"""A confirmed limit of the view counter survives a power loss, and the engine never waits for a disk that hangs."""
 
 from __future__ import annotations
 
+import _thread
+import errno
 import os
 import stat
 import threading
@@ -10,10 +12,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from quorate.core.messaging.interface import StoreViewCounter
-from quorate.host.engine.heartbeat import EngineProcess
+from quorate.host.engine.counter_file import RETRY_NS, ViewCounterFile
 from quorate.host.log import Log
-from tests.waiting import PATIENCE_SECONDS
+from tests.waiting import PATIENCE_SECONDS, until
 
 
 class Disk:
@@ -46,49 +47,57 @@ class Disk:
             (self.directory / name).write_bytes(content)
 
 
-class Engine(EngineProcess):
-    """Only the part of the engine that stores the counter, without links or sockets."""
+def open_file(disk: Disk, log: Log | None = None) -> ViewCounterFile:
+    return ViewCounterFile(disk.directory / "engine-counter", log or Log("n1", "engine"))
 
-    def __init__(self, disk: Disk) -> None:
-        self._view_counter_file = disk.directory / "engine-counter"
-        self._highest_counter_to_store = 0
-        self._counter_writer = None
-        self._log = Log("n1", "engine")
+
+def assert_stored(disk: Disk, file: ViewCounterFile, limit: int, now: int = 0) -> None:
+    until(lambda: file.advance(now) == limit)
+    assert file.advance(now) is None
+    disk.lose_power()
+    assert open_file(disk).load() == limit
 
 
 @pytest.fixture
 def disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Disk:
     instance = Disk(tmp_path)
     monkeypatch.setattr(os, "fsync", instance.fsync)
-    # The real call would affect the threads of later tests.
-    monkeypatch.setattr(threading, "stack_size", lambda size: 0)
     return instance
 
 
-def test_a_counter_that_a_view_has_used_outlives_a_power_cut(disk: Disk) -> None:
-    for value in (1500, 2500):
-        Engine(disk)._store_view_counter(StoreViewCounter(value))
-        disk.lose_power()
-        assert Engine(disk)._load_view_counter() == value
+def test_a_confirmed_limit_outlives_a_power_cut(disk: Disk) -> None:
+    for limit in (1500, 2500):
+        file = open_file(disk)
+        file.request_write(limit)
+        assert_stored(disk, file, limit)
 
 
-def test_no_heartbeat_waits_for_a_counter_that_is_stored_early(disk: Disk) -> None:
-    engine = Engine(disk)
+def test_a_disk_that_hangs_confirms_nothing_and_gets_the_newest_limit_afterwards(disk: Disk) -> None:
+    file = open_file(disk)
     disk.answers.clear()
-    engine._store_view_counter(StoreViewCounter(1500, must_wait_for_write=False))
-    assert not engine._view_counter_file.exists()
+    for limit in (1500, 2500, 3500):
+        file.request_write(limit)
+        assert file.advance(0) is None
     disk.answers.set()
-    engine._store_view_counter(StoreViewCounter(1500))
-    disk.lose_power()
-    assert Engine(disk)._load_view_counter() == 1500
+    assert_stored(disk, file, 3500)
 
 
-def test_a_counter_is_stored_without_a_thread_once_a_view_needs_it(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
-    engine = Engine(disk)
+def test_a_write_outlasts_a_lack_of_threads(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
+    file = open_file(disk)
     with monkeypatch.context() as patch:
-        patch.setattr(threading.Thread, "start", Mock(side_effect=RuntimeError("can't start new thread")))
-        engine._store_view_counter(StoreViewCounter(1500, must_wait_for_write=False))
-        assert not engine._view_counter_file.exists()
-        engine._store_view_counter(StoreViewCounter(1500))
-    disk.lose_power()
-    assert Engine(disk)._load_view_counter() == 1500
+        patch.setattr(_thread, "start_new_thread", Mock(side_effect=RuntimeError("can't start new thread")))
+        file.request_write(1500)
+        assert file.advance(0) is None
+    assert_stored(disk, file, 1500)
+
+
+def test_a_failed_write_is_logged_once_and_repeated(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
+    file = open_file(disk, log := Mock())
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "fsync", fsync := Mock(side_effect=OSError(errno.EROFS, "Read-only file system")))
+        file.request_write(1500)
+        for now in (0, RETRY_NS - 1, RETRY_NS):
+            assert file.advance(now) is None
+            until(lambda: not file._is_writing)
+    assert (fsync.call_count, log.write.call_count) == (2, 1)
+    assert_stored(disk, file, 1500, 2 * RETRY_NS)

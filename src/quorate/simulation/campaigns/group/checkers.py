@@ -117,6 +117,10 @@ class GroupChecker:
         self._paused_since.pop(node, None)
         self._finished_pauses.pop(node, None)
 
+    def on_counter_forgotten(self, node: int) -> None:
+        """Record that a node has crashed while its disk was stalled. Its next view id may be lower, but must be new."""
+        self._last_view_ids.pop(node, None)
+
     def on_removed(self, node: int) -> None:
         """Record that a node was removed from the settings. It still runs, but no view has to include it."""
         self._up_since.pop(node, None)

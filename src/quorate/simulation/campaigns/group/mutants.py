@@ -31,6 +31,7 @@ from quorate.core.messaging.changeover import Changeover
 from quorate.core.messaging.mtu_probes import MtuProber
 from quorate.core.messaging.order import OrderLog, Sequencer, SubmissionQueue
 from quorate.core.messaging.ordered_delivery import OrderedDelivery
+from quorate.core.messaging.outbox import Outbox
 from quorate.core.messaging.replay import ReplayGuard
 from quorate.core.messaging.rounds import ViewChangeProtocol
 from quorate.model.engine import wire
@@ -290,7 +291,7 @@ def _search_mtu_only_once(original: Callable[..., None]) -> Callable[..., None]:
     return check_path
 
 
-def _skip_storing_view_counter(self: ViewChangeProtocol, margin: int = 0) -> None:
+def _skip_storing_view_counter(self: Outbox, value: int) -> None:
     """Do not store the view counter."""
     return
 
@@ -544,8 +545,8 @@ MUTANTS: tuple[GroupMutant, ...] = (
     GroupMutant(
         "counter-lost",
         "view counters are not stored",
-        ViewChangeProtocol,
-        "_reserve_counter",
+        Outbox,
+        "store_view_counter",
         _skip_storing_view_counter,
     ),
     GroupMutant(
