@@ -39,10 +39,19 @@ def test_a_frozen_log_keeps_its_first_lines_and_counts_the_rest(
     tmp_path: Path, thaw: threading.Event, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     log, write = Log("n1", "engine", str(tmp_path / "log")), os.write
+    frozen = threading.Event()
+
+    def write_after_thaw(file: int, data: bytes) -> int:
+        if file == log.file:
+            frozen.set()
+            thaw.wait()
+        return write(file, data)
+
     monkeypatch.setattr(disk_threads, "WRITES_MAX", 3)
-    monkeypatch.setattr(os, "write", lambda file, data: (file != log.file or thaw.wait()) and write(file, data))
+    monkeypatch.setattr(os, "write", write_after_thaw)
     for number in range(10):
         log.write("notice", "x", {"number": str(number)})
+        assert frozen.wait(PATIENCE_SECONDS)
     thaw.set()
     until(lambda: "number=2" in (tmp_path / "log").read_text())
     assert "7 lines were left out" in (tmp_path / "log").read_text()

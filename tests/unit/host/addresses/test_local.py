@@ -31,10 +31,12 @@ def observe(machine: Machine, addresses: LocalAddresses, address: AddressParamet
 def test_an_address_expires_alone_and_a_late_renewal_does_not_bring_it_back(first: Machine, vip: str) -> None:
     addresses, address = LocalAddresses(), parameters(vip)
     routes = first.ip("route show table all")
-    first.call(addresses.add, address, 1)
-    first.call(addresses.set_lifetime, address, 1)
+    first.call(addresses.add, address, 600)
+    assert first.entries(vip)[0]["valid_life_time"] <= 600
+    first.call(addresses.set_lifetime, address, 600)
     (entry,) = first.entries(vip)
     assert (entry["nic"], entry["prefixlen"]) == ("eth0", 64 if ":" in vip else 24) and "tentative" not in entry
+    first.call(addresses.set_lifetime, address, 1)
     until(lambda: not first.entries(vip))
     first.call(addresses.set_lifetime, address, 1)
     assert first.entries(vip) == []

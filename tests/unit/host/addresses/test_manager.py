@@ -76,8 +76,8 @@ def test_the_manager_adopts_an_address_and_makes_it_permanent_if_it_leaves_it_ru
         try:
             until(lambda: lifetimes() or manager.poll() is not None)
             until(lambda: (config.parent / "state/addresses").exists() or manager.poll() is not None)
-            time.sleep(1.2)
-            assert lifetimes() == [3]
+            time.sleep(1.2)  # From now on, only a renewal gives the full lifetime.
+            until(lambda: lifetimes() == [3], lifetimes)
             manager.send_signal(ending)
             manager.wait(PATIENCE_SECONDS)
         finally:

@@ -166,7 +166,7 @@ def test_only_the_processes_of_this_machine_that_face_a_network_count(tmp_path: 
             (tmp_path / f"proc/{number}/{file}").write_text(text)
 
     put(10, "quorate-console", "quorate-console (complain)\n")
-    put(11, "quorate-console", "quorate-console (enforce)\n", began=9)
+    put(11, "quorate-console", "quorate-console (enforce)\n", began=90_000)
     put(12, "quorate-engine", "unconfined\n", "python\0-m\0quorate.host.engine.corosync\0")
     put(13, "quorate-etcd", "unconfined\n", inner="\t4")
     put(14, "quorate-arbiter", "unconfined\n", "quorate-arbiter\0check\0")
