@@ -11,6 +11,7 @@ from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.lab import PATH
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
+from tests.waiting import make_punctual
 
 from .keepalived_pair import (
     GAP_NS_MAX,
@@ -55,7 +56,9 @@ def lab() -> Iterator[Laboratory]:
         lab.power_on()
         lab.client_start(VIRTUAL_IP)
         wait_for_holder(lab, "lb1")
-        QuorateStack().wait_until("keepalived has notified", lambda: "MASTER" in transitions(lab, "lb1")[-1])
+        wait_for_transitions(lab, "INSTANCE web MASTER 100", "INSTANCE web BACKUP 90")
+        for pid in lab.pids("lb1", "nginx: worker"):
+            make_punctual(pid)  # A server that waits for the CPU would look like a missing address.
         yield lab
 
 
@@ -66,6 +69,13 @@ def wait_for_holder(lab: Laboratory, node: str) -> None:
 
 def transitions(lab: Laboratory, node: str) -> list[str]:
     return lab.run(node, ["cat", "/var/log/transitions"]).stdout.splitlines()
+
+
+def wait_for_transitions(lab: Laboratory, *last_lines: str) -> None:
+    QuorateStack().wait_until(
+        f"the nodes' last notifications are {last_lines}",
+        lambda: tuple(line for node in NODES for line in transitions(lab, node)[-1:]) == last_lines,
+    )
 
 
 def test_the_address_is_served_during_the_switch_and_fails_over_afterwards(lab: Laboratory) -> None:
@@ -81,7 +91,7 @@ def test_the_address_is_served_during_the_switch_and_fails_over_afterwards(lab: 
     lab.run("lb1", ["touch", "/var/lib/sick"])
     wait_for_holder(lab, "lb2")
     lab.run("lb1", ["crm_resource", "--wait"])
-    assert [transitions(lab, node)[-1] for node in NODES] == ["INSTANCE web BACKUP 80", "INSTANCE web MASTER 90"]
+    wait_for_transitions(lab, "INSTANCE web BACKUP 80", "INSTANCE web MASTER 90")
     lab.run("lb1", ["rm", "/var/lib/sick"])
     wait_for_holder(lab, "lb1")
     lab.power_off("lb1")

@@ -310,6 +310,7 @@ def with_secret(site: Site) -> None:
 
 
 def secret_restored(site: Site) -> None:
+    site.online(*site.members())  # A restored node is ready before it has joined, and then lacks the resource.
     for node in site.members():
         assert site.sh(node, "cibsecret get postgres fake").strip() == SECRET
     site.stack.wait_until("the database runs", site.database_node)
@@ -458,6 +459,7 @@ BEFORE: dict[str, Callable[[Site], None]] = {  # keyed by section, or by a comma
     "A wrong clock": wrong_clock,
 }
 AFTER: dict[str, Callable[[Site], None]] = {
+    "Add a node": lambda site: site.online(*NODES),
     "Patch the nodes": patched,
     "Run a drill": database_back_on_n2,
     "Take a node out for maintenance": database_back_on_n2,

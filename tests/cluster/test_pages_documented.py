@@ -46,6 +46,7 @@ class Past:
         stack = QuorateStack()
         lab.power_on()
         stack.wait_until_online(lab)
+        until(lambda: re.search(r"^ *\d+ ", self.types("quorate history"), re.MULTILINE), "the history has begun")
         self.began = time.strftime("%F %T")
         for line in (
             "crm configure primitive power stonith:fence_laboratory pcmk_host_list='n1 n2' op monitor interval=60s",

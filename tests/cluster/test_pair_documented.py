@@ -125,7 +125,7 @@ def test_the_configuration_can_be_changed_once_the_lost_peer_is_confirmed_off(pa
     pair.await_holder("n2")
     pair.lab.power_off("n2")
     pair.await_holder("n1")
-    assert "UNCLEAN" in pair.type("n1", "crm_mon -1")
+    until(lambda: "UNCLEAN" in pair.type("n1", "crm_mon -1"), "the lost peer is unclean")
     (line,) = pair.commands("Change the configuration while the peer is lost")
     pair.type("n1", line, stdin="y\n")
     until(lambda: pair.lab.run("n1", ["crm", "resource", "clear", "vip"], check=False).returncode == 0)
