@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import os
 from pathlib import Path
 from types import ModuleType
 from typing import Any
@@ -118,11 +117,12 @@ def agent() -> ModuleType:
 
 
 def _service(agent: ModuleType, interface: str, status: int, body: bytes) -> Any:
-    os.environ["OCF_RESKEY_url"] = "http://arbiter:5480"
-    os.environ["OCF_RESKEY_interface"], os.environ["OCF_RESKEY_insecure"] = interface, "true"
-    os.environ["OCF_RESKEY_lock"] = "web"
+    parameters = {"url": "http://arbiter:5480", "interface": interface, "insecure": "true", "lock": "web"}
     service = agent.Service.__new__(agent.Service)
-    service.c, service.owner, service.token, service.context = agent.Configuration(), "n1", "t", None
+    with pytest.MonkeyPatch.context() as patch:
+        for name, value in parameters.items():
+            patch.setenv(f"OCF_RESKEY_{name}", value)
+        service.c, service.owner, service.token, service.context = agent.Configuration(), "n1", "t", None
     service.exchange = lambda operation, token: (status, body)
     return service
 
