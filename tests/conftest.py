@@ -11,6 +11,7 @@ from typing import Any
 
 import hypothesis
 import pytest
+from hypothesis.internal.conjecture import providers
 
 from quorate.host import disk_threads
 from quorate.lab import missing_prerequisite
@@ -29,11 +30,12 @@ OF_THE_PRODUCT = (
     "/var/lib/quorate-witness",
 )
 SLOW = (hypothesis.HealthCheck.too_slow,)  # a busy machine must not fail a test
+# Only `make properties` searches at random. Every other run tries the same examples, so that its result is no chance.
 hypothesis.settings.register_profile(
-    "default", deadline=None, max_examples=50, print_blob=True, suppress_health_check=SLOW
+    "fuzz", deadline=None, max_examples=5000, print_blob=True, suppress_health_check=SLOW, derandomize=False
 )
 hypothesis.settings.register_profile(
-    "fuzz", deadline=None, max_examples=5000, print_blob=True, suppress_health_check=SLOW
+    "default", deadline=None, max_examples=50, print_blob=True, suppress_health_check=SLOW, derandomize=True
 )
 hypothesis.settings.load_profile("default")
 # Make a failed assertion in a helper module show its values, as it does in a test file.
@@ -67,6 +69,15 @@ def no_peer_installed(monkeypatch: pytest.MonkeyPatch) -> None:
 def disks_answer_in_time() -> None:
     """Keep a busy machine from looking like a disk that hangs. Tests of such disks set their own time."""
     disk_threads.WAIT_SECONDS = PATIENCE_SECONDS
+
+
+@pytest.fixture(autouse=True, scope="session")
+def examples_ignore_earlier_tests() -> Iterator[None]:
+    """Keep Hypothesis from drawing constants from the modules that happen to be loaded. It has no setting for this."""
+    with pytest.MonkeyPatch.context() as patch:
+        if hypothesis.settings().derandomize:
+            patch.setattr(providers, "_get_local_constants", providers.Constants)
+        yield
 
 
 def pytest_configure() -> None:
