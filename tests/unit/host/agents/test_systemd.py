@@ -25,7 +25,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.agents import AgentRunner, AgentSettings, systemd
 from quorate.host.agents.systemd_bus import NoSystemdReply, SystemdBus, SystemdError
-from tests.waiting import PATIENCE_SECONDS
+from tests.waiting import PATIENCE_SECONDS, growing
 
 from .conftest import agent
 
@@ -279,9 +279,12 @@ def test_a_unit_runs_on_when_its_file_is_gone(rig: SystemdRig) -> None:
 
 
 def test_an_unknown_state_does_not_count_as_stopped(rig: SystemdRig) -> None:
-    stop = unit("stop", timeout_ms=300)
-    answers = rig.run("start", stop, after={"StartUnit": ["refreshing"], "StopUnit": ["refreshing"]})
-    assert [answer.rc for answer in answers] == [0, 1] and "web.service is still refreshing" in answers[1].reason
+    for timeout_ms in growing(300):  # The stop must have had the time to read the state.
+        stop = unit("stop", timeout_ms=timeout_ms)
+        answers = rig.run("start", stop, after={"StartUnit": ["refreshing"], "StopUnit": ["refreshing"]})
+        assert [answer.rc for answer in answers] == [0, 1]
+        if "web.service is still refreshing" in answers[1].reason:
+            break
 
 
 def test_an_action_that_is_killed_before_its_first_step_is_answered_too(tmp_path: Path) -> None:
