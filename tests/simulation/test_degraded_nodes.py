@@ -225,3 +225,63 @@ def test_a_paused_node_learns_that_it_was_taken_for_off_under_a_reused_epoch() -
 
     mutant = mock.patch.object(PromiseRecords, "_lasting_term", PromiseRecords._current_term)
     assert_catches(mutant, scenario, "has not reset itself")
+
+
+def pause_an_owner_that_was_taken_for_off_in_memory() -> Outage:
+    """Return three nodes with bad disks. n1 has returned, runs the service, and is paused for 60 s from now."""
+    options = "configure property stonith-enabled=false failover-time=auto"
+    outage = Outage(3, "configure location home web inf: n1", options, tables=WATCHDOG)
+    for name in outage.nodes:
+        DiskFull(node=name).begin(outage.cluster)
+    outage.power_off("n1")
+    outage.wait(10)
+    assert outage.owners
+    for start in (outage.nodes["n1"].boot, outage.nodes["n1"].kill_manager):
+        start()
+        outage.wait(5)
+    assert outage.owners == ["n1"], "what it already knew has reset it"
+    outage.nodes["n1"].pause(60 * SECOND, with_watchdog=True, with_clock=True)
+    return outage
+
+
+def reboot_at_once(outage: Outage, *names: str) -> None:
+    for name in names:
+        outage.nodes[name].power_off()
+        outage.nodes[name].boot()
+
+
+def assert_resets_after_its_pause(outage: Outage) -> None:
+    machine = outage.nodes["n1"].machine
+    boot_count = machine.boot_count
+    outage.wait(65)
+    assert outage.has_run_twice
+    assert not machine.is_on or machine.boot_count > boot_count, "has not reset itself"
+
+
+@pytest.mark.parametrize("is_repaired", [False, True])
+def test_a_forgotten_term_does_not_hide_from_a_paused_node_that_it_was_taken_for_off_again(is_repaired: bool) -> None:
+    def scenario() -> None:
+        outage = pause_an_owner_that_was_taken_for_off_in_memory()
+        for name in ("n2", "n3") if is_repaired else ():
+            DiskFull(node=name).end(outage.cluster)
+        reboot_at_once(outage, "n2", "n3")
+        assert_resets_after_its_pause(outage)
+
+    def record_in_table(records: PromiseRecords, node: str) -> None:
+        records._cluster.promises.record_expiry(node, records._current_term())
+
+    assert_catches(mock.patch.object(PromiseRecords, "_record_expiry", record_in_table), scenario, "has not reset")
+
+
+def test_a_repaired_disk_learns_which_node_counts_as_off() -> None:
+    def scenario() -> None:
+        outage = pause_an_owner_that_was_taken_for_off_in_memory()
+        outage.wait(50)
+        for name in ("n2", "n3"):
+            DiskFull(node=name).end(outage.cluster)
+        outage.wait(7)
+        reboot_at_once(outage, "n2", "n3")
+        assert_resets_after_its_pause(outage)
+
+    mutant = mock.patch.object(PromiseRecords, "_store_unstored_expiries", lambda _: None)
+    assert_catches(mutant, scenario, "has not reset")

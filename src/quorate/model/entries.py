@@ -103,6 +103,10 @@ PATIENCE = 17  # Waits no longer grow with multiples of the token, and a member 
 RULES = max(PATIENCE, *(key.rules for key in SHARED_KEYS.values()))
 
 
+# A node that was taken for off in a view which no majority had stored: (term, node, digest of the view's members).
+UnstoredExpiry = tuple[tuple[int, int], str, int]
+
+
 class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     """The first message of a member in each view.
 
@@ -167,6 +171,7 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     may_forget_lineage: bool | msgspec.UnsetType = msgspec.UNSET
     # The highest lineage that it presents to an arbiter until its disk works again.
     lineage_ceiling: int | msgspec.UnsetType = msgspec.UNSET
+    unstored_expiries: tuple[UnstoredExpiry, ...] | msgspec.UnsetType = msgspec.UNSET
 
 
 class Snapshot(msgspec.Struct, frozen=True, kw_only=True, tag="snapshot"):

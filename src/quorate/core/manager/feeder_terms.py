@@ -143,7 +143,9 @@ class FeederLink(ManagerPart):
             self._activity_cache_key = cache_key
             for request in self._executor.activating_requests() if self._unprobed_services else ():
                 self._unprobed_services.pop(request.resource, None)  # The executor answers for it from now on.
-            self._has_services = any(covered_services(cluster.state.cib, self._binding_requests()))
+            self._has_services = (
+                any(covered_services(cluster.state.cib, self._binding_requests())) or self._awaits_permit()
+            )
         if cluster.situation.rights.quorate != self._was_quorate:
             self._was_quorate = cluster.situation.rights.quorate
             if self._was_quorate:
@@ -212,6 +214,14 @@ class FeederLink(ManagerPart):
         if self.had_quorum:
             return requests
         return [request for request in requests if request.operation in ACTIVATING_OPERATIONS]
+
+    def _awaits_permit(self) -> bool:
+        """Return whether a service on this node is exempt from the promise only by an uncommitted change."""
+        ids = self._cluster.log.pending_permits
+        return bool(ids) and any(
+            request.resource in ids or request.resource.rpartition(":")[0] in ids
+            for request in self._binding_requests()
+        )
 
     def _expect_arrival(self, migration: entries.ActionRequest) -> None:
         services = covered_services(self._cluster.state.cib, [migration])

@@ -45,6 +45,7 @@ from quorate.model.engine import group
 from quorate.model.entries import MAJORITY_STEP, PROMISES
 from quorate.model.promises import COMPATIBLE, Promise, PromiseRecord
 
+from . import unstored_expiries
 from .cluster import ClusterKnowledge
 
 _LAST = 2**62  # In a record's version, this is greater than any index or time.
@@ -257,14 +258,27 @@ class PromiseRecords(ManagerPart):
                 self._stored_indexes[entry.node] = entry.index
             # the DC has declared that the wait for an absent node's promise is over
             case entries.PeerLeaseExpired(cause="lapse"):
-                cluster.promises.record_expiry(entry.node, self._current_term())
+                self._record_expiry(entry.node)
             case entries.FenceResult(confirmed=True) if entry.device in (SELF_FENCING_DEVICE, WATCHDOG_DEVICE):
-                cluster.promises.record_expiry(entry.target, self._current_term())
+                self._record_expiry(entry.target)
             case entries.ShutdownDone() if self.is_in_use and possibly_active_resources(cluster.state.cib, entry.node):
                 # A stated withdrawal stays. An assumed one would follow the options again after a change of the view.
                 record = cluster.promises.records.get(entry.node)
                 if record is None or record.is_assumed or record.promise.off_ms:
                     self._record_assumed_promise(entry.node, Promise(reason="left-serving"))
+
+    def _record_expiry(self, node: str) -> None:
+        self._cluster.promises.record_expiry(node, self._lasting_term())
+        if self._may_forget_term():
+            unstored_expiries.record_expiry(self._cluster.log, node, self._current_term())
+
+    def _store_unstored_expiries(self) -> None:
+        """Record the nodes that still count as off once more, if the term has become one that lasts."""
+        cluster = self._cluster
+        if cluster.situation.rights.quorate and cluster.log.may_commit_config:
+            for _, node, _ in cluster.log.unstored_expiries:
+                if cluster.state.presence(node) is Presence.PRESUMED_OFF:
+                    cluster.promises.record_expiry(node, self._current_term())
 
     def _current_term(self) -> QuorumTerm:
         """Return the current term, a pair of numbers that identifies this period of quorum.
@@ -279,10 +293,17 @@ class PromiseRecords(ManagerPart):
 
     def _lasting_term(self) -> QuorumTerm:
         """Return the current term, or that of the lineage if a reboot could make a majority forget the current one."""
-        replica = self._cluster.log
-        if replica.unstored_members and not replica.may_commit_config and not self._arbitration.needed_fencing_token:
+        if self._may_forget_term():
             return self._cluster.state.position.lineage // MAJORITY_STEP, 0
         return self._current_term()
+
+    def _may_forget_term(self) -> bool:
+        replica = self._cluster.log
+        return (
+            bool(replica.unstored_members)
+            and not replica.may_commit_config
+            and not self._arbitration.needed_fencing_token
+        )
 
     def _update(self, now: int) -> list[ManagerOutput]:
         """Bring the table up to date, save it, present the lineage to the arbiters, and acknowledge the promises that
@@ -300,6 +321,8 @@ class PromiseRecords(ManagerPart):
         if cluster.situation.synced:
             self._assume_for_members()
             self._trust_lineage(now)
+            if cluster.log.unstored_expiries:
+                self._store_unstored_expiries()
         term = self._lasting_term() if cluster.situation.rights.quorate else None
         if self.serving_since_term != term and (self.serving_since_term is None or not any(self._covered_services())):
             self.serving_since_term = term
@@ -358,12 +381,10 @@ class PromiseRecords(ManagerPart):
                 if adopts_peer_configuration and hello.may_forget_lineage is not True:
                     self._adopted_lineage = (hello.position.lineage, plan.epoch)
         expiry = table.expired_in_term.get(cluster.node)
-        if (
-            expiry is not None
-            and expiry != known_expiry
-            and self.serving_since_term is not None
-            and self.serving_since_term <= expiry
-        ):
+        new_terms = unstored_expiries.merge_hellos(cluster.log)
+        if expiry is not None and expiry != known_expiry:
+            new_terms.append(expiry)
+        if new_terms and self.serving_since_term is not None and self.serving_since_term <= max(new_terms):
             outputs += self._self_fence()
         return outputs
 

@@ -51,7 +51,7 @@ from .losses import NodeLossHistory
 from .promise_records import PromiseRecords
 from .watchdog_waits import WatchdogWaits
 
-FACTS_FORMAT = 2  # docs/operate/upgrade.md, "What is stored". Every release ignores the fields that it does not know.
+FACTS_FORMAT = 3  # docs/operate/upgrade.md, "What is stored". Every release ignores the fields that it does not know.
 FACTS_TIMER = "node-facts"
 FACTS_DELAY_NS = 100 * MILLISECOND  # changes of the running services within this time are saved in one write
 LEASE_STEP_NS = 2 * SECOND  # a lease's expiry is saved with this precision, so not every renewal is written
@@ -104,6 +104,7 @@ class _Facts(msgspec.Struct, frozen=True, kw_only=True):
     arriving_services: tuple[str, ...] = ()  # as in `FeederLink`
     unsaved: UnsavedState | None = None
     lineage_ceiling: int | None = None  # as in `Replica`, together with `unsaved`
+    unstored_expiries: tuple[entries.UnstoredExpiry, ...] = ()  # as in `Replica`
     format: int = 1
 
 
@@ -235,6 +236,7 @@ class RestartFacts(ManagerPart):
         replica = self._cluster.log
         replica.has_seen_all_nodes = facts.seen_all
         replica.lineage_ceiling = facts.lineage_ceiling
+        replica.unstored_expiries = facts.unstored_expiries
         replica.last_dc = facts.last_dc
         replica.voting_settings_by_node = facts.voting_settings
         replica.is_outcast = facts.is_outcast
@@ -375,6 +377,7 @@ class RestartFacts(ManagerPart):
                 race=None if is_exiting else self._load_tracker.facts(),
                 unsaved=None if is_exiting and not activities else replica.unsaved_state(),
                 lineage_ceiling=replica.lineage_ceiling if replica.own_disk_problem else None,
+                unstored_expiries=replica.unstored_expiries,
             )
         )
 

@@ -25,12 +25,14 @@ from __future__ import annotations
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.model import entries
+from quorate.model.cib.uncommitted_overlaps import read_suspended_ids, write_suspended_ids
 from quorate.model.entries import Ack, Position
 from quorate.model.settings.agreed import agreed_settings
 from quorate.model.store import won
 from quorate.model.words import in_words
 
 from . import apply as rules
+from . import overlap_permits
 from .commits import NEEDS_ACK, RECEIPT_DELAY_NS, RECEIPT_TIMER, UncommittedEntry
 from .membership import apply_with_membership
 from .replica import Phase, Replica
@@ -75,7 +77,10 @@ class EntryLog(Replica):
         shared_rules = rules.ApplyContext(
             feature_set=plan.feature_set, can_commit_configuration=self.may_commit_config, version=plan.rules_version
         )
-        outcome = apply_with_membership(self.state, entry, shared_rules)
+        if isinstance(entry, entries.Change) and plan.rules_version >= entries.PATIENCE:
+            outcome = self._apply_change(entry, shared_rules)
+        else:
+            outcome = apply_with_membership(self.state, entry, shared_rules)
         if outcome.is_void:
             # The entry is outdated and was ignored. A no-op (`RequestOutcomeRecorded`) takes its index, and its submitter is told.
             self._commits.add(
@@ -127,6 +132,20 @@ class EntryLog(Replica):
             self._outputs.append(fx.SetTimer(name=RECEIPT_TIMER, at=self._now + RECEIPT_DELAY_NS))
         self._acknowledge()
         self._commit_ready_entries()
+
+    def _apply_change(self, change: entries.Change, shared_rules: rules.ApplyContext) -> rules.EntryOutcome:
+        """Apply a change, and note which services it allows to overlap. No client can begin or end a suspension."""
+        state = self.state
+        suspended_ids, permits = read_suspended_ids(state.cib.root), overlap_permits.find_permits(state.cib)
+        outcome = apply_with_membership(state, change, shared_rules)
+        write_suspended_ids(state.cib, frozenset() if self.may_commit_config else suspended_ids)
+        if suspended_ids:
+            state.cib.note_configuration_change()  # The change itself may have deleted the mark.
+            self.change_counter += 1
+        if outcome.changes_configuration:
+            for resource in overlap_permits.find_newly_permitted_ids(state.cib, permits):
+                self._disk_saver.pending_permits[resource] = self.applied_index
+        return outcome
 
     def _update_survivor_mark(self, result: entries.FenceResult) -> None:
         if self.marks_survivor and result.target == find_waiting_peer(self.electorate, self.identity.node):
@@ -223,6 +242,11 @@ class EntryLog(Replica):
 
     def _commit(self, uncommitted: UncommittedEntry) -> None:
         self._commits.commit(uncommitted)
+        if uncommitted.changes_config and (permits := self._disk_saver.pending_permits):
+            self._disk_saver.pending_permits = {
+                name: index for name, index in permits.items() if index > uncommitted.index
+            }
+            self.change_counter += 1
         if isinstance(uncommitted.entry, entries.RequestOutcomeRecorded):
             return
         if isinstance(uncommitted.entry, entries.ShutdownDone) and uncommitted.entry.node == self.identity.node:

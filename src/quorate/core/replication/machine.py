@@ -39,6 +39,7 @@ from quorate.core.quorum.file_comparison import collect_voting_settings, voting_
 from quorate.model import entries
 from quorate.model.cib import CibError, status
 from quorate.model.cib.remotes import min_rules_version_for_remotes, remote_names
+from quorate.model.cib.uncommitted_overlaps import write_suspended_ids
 from quorate.model.engine import group
 from quorate.model.entries import Ack, Hello, Message, MessageFragment, Proceed, Snapshot, Synced
 from quorate.model.ids import SECOND
@@ -256,6 +257,7 @@ class ReplicationMachine(EntryLog):
             keeps_survivor_mark=keeps_mark or msgspec.UNSET,
             may_forget_lineage=self.state.position.lineage > self.stored_epoch or msgspec.UNSET,
             lineage_ceiling=self.presentable_lineage if self.own_disk_problem else msgspec.UNSET,
+            unstored_expiries=self.unstored_expiries or msgspec.UNSET,
             **self._hello_settings_fields(),
         )
         self._send(hello)
@@ -428,6 +430,8 @@ class ReplicationMachine(EntryLog):
         them alike (see the module `unseen`).
         """
         normalize_never_seen_marks(self.state.cib, plan.rules_version, self._hellos.values(), plan.needs_snapshot)
+        if plan.rules_version < entries.PATIENCE:  # An earlier release would never remove this mark.
+            write_suspended_ids(self.state.cib)
 
     def _exclude_incompatible_members(self) -> bool:
         """Exclude the members with another cluster's state or outdated software. Return whether this node itself is

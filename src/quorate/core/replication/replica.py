@@ -28,6 +28,7 @@ from quorate.core.quorum.conditions import has_stopped_writing
 from quorate.core.quorum.file_comparison import VotingSettingsByNode, conflicting_voting_settings
 from quorate.core.quorum.rights import Electorate
 from quorate.model import entries
+from quorate.model.cib.uncommitted_overlaps import read_suspended_ids, write_suspended_ids
 from quorate.model.engine import group
 from quorate.model.entries import Hello, Message, Position, Synced
 from quorate.model.settings.agreed import AgreedSettings, agreed_settings
@@ -36,6 +37,7 @@ from quorate.model.state.disk_problems import is_unusable
 from .commits import AckScheduler, CommitTracker
 from .establish import SyncPlan, pick_dc
 from .outbox import Outbox
+from .overlap_permits import build_mark_deletion
 from .saving import DiskSaver
 from .state import ReplicatedState
 
@@ -98,6 +100,7 @@ class Replica:
         self.active_resources: Callable[[], tuple[str, ...]] = lambda: ()
         # The encoded table of the nodes' promises to self-fence, for this node's hello.
         self.self_fence_promises = b""
+        self.unstored_expiries: tuple[entries.UnstoredExpiry, ...] = ()  # These go into the hello too.
         self.has_assumed_promises: Callable[[], bool] = lambda: False
         # True after a long time without quorum: another partition may have won an external tie-breaker's vote. This
         # field and the next are sent in the hello.
@@ -229,6 +232,11 @@ class Replica:
         """How often this node may still start without its peer (`survivor_mark`)."""
         return self._disk_saver.lone_starts
 
+    @property
+    def pending_permits(self) -> Collection[str]:
+        """The primitives that an uncommitted change of this view allows to overlap (`overlap_permits`)."""
+        return self._disk_saver.pending_permits
+
     def stop_waiting_for_all(self) -> None:
         """Let this node have quorum as if it had seen all nodes."""
         self.has_seen_all_nodes = True
@@ -314,10 +322,18 @@ class Replica:
         member_count = len(self.view.members) - len(self._excluded_ids)
         if is_majority or (len(stored_names) == member_count and self._have_absent_voters_stopped_writing()):
             self.may_commit_config = True
+            self._end_suspension()
             if is_majority or self._hellos[self._plan.source].dirty:
                 self._begin_lineage(index=0)
             else:
                 self._is_lineage_due = True
+
+    def _end_suspension(self) -> None:
+        """Put the suspended permissions into effect. Once there is a DC, an entry does that, so that it plans again."""
+        if self.dc is None:
+            write_suspended_ids(self.state.cib)
+        elif self.dc == self.identity.node and read_suspended_ids(self.state.cib.root):
+            self._outputs.append(fx.SubmitEntry(entry=build_mark_deletion(self.dc)))
 
     def _begin_lineage(self, *, index: int) -> None:
         self._is_lineage_due = False
@@ -357,6 +373,8 @@ class Replica:
         self.change_counter += 1
         if self._commits.has_uncommitted_configuration:
             self._disk_saver.dirty = True
+            write_suspended_ids(self.state.cib, self._disk_saver.find_uncommitted_ids())
+            self._disk_saver.pending_permits = {}
         lost_entries = self._outbox.abandon_view()
         if self.dc is not None:
             self.last_dc = self.dc

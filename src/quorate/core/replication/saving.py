@@ -10,6 +10,7 @@ disk therefore holds:
 - two *marks*, which say that the stored configuration is not the cluster's: `dirty` (it has uncommitted changes) and
   the name of a *fork* (it has diverged);
 - the mark of a pair's last survivor (`survivor_mark`);
+- the permissions to overlap that are not known to be committed (`overlap_permits`);
 - the *holders*: the nodes that left the cluster with resources still running. After a restart of the whole cluster
   there may be no other record of them.
 
@@ -32,6 +33,7 @@ from quorate.model.cib import Cib, status
 from quorate.model.cib.held_tickets import preserve_granted_tickets
 from quorate.model.cib.holdings import holder_boot_ids, keep_only_histories, mark_as_holder
 from quorate.model.cib.migrations import assume_migrations_arrived
+from quorate.model.cib.uncommitted_overlaps import read_suspended_ids, write_suspended_ids
 from quorate.model.entries import Position
 from quorate.model.state.history import changes_since, common_ancestor, contains_all_changes, with_change
 from quorate.model.values import parse_integer
@@ -60,6 +62,8 @@ class DiskSaver:
         self.may_have_survivor_mark = False  # The disk has the mark, or may still get it.
         self._promise_table: fx.SaveSelfFencePromises | None = None  # The latest write of that table.
         self._holders: dict[str, str] = {}  # Node -> boot id, as last written to disk.
+        self.pending_permits: dict[str, int] = {}  # By primitive: the index of the change that lets it overlap.
+        self._saved_suspended_ids: frozenset[str] = frozenset()
         self._saved_digest = ""  # The digest of the configuration on disk, or "" if it is unknown.
         self._saved_position = state.position
         self._journal_bytes = 0  # Bytes appended since the last generation.
@@ -72,7 +76,12 @@ class DiskSaver:
         self.dirty, self._state.fork_name = dirty, forked
         self.saved_marks = (dirty, forked)
         self._holders = holder_boot_ids(self._state.cib)
+        self._saved_suspended_ids = self.find_uncommitted_ids()
         return self._holders
+
+    def find_uncommitted_ids(self) -> frozenset[str]:
+        """Return the primitives whose permission to overlap is pending or suspended."""
+        return read_suspended_ids(self._state.cib.root).union(self.pending_permits)
 
     def is_holder(self, node: str, boot_id: str) -> bool:
         """Return whether the disk records that the node left in this boot with resources running."""
@@ -133,7 +142,7 @@ class DiskSaver:
         """Return a value that changes whenever the result of `unsaved_state` does."""
         if not self.disk.problem:
             return ()
-        marks = (self.saved_marks, self.lone_starts, self.may_have_survivor_mark)
+        marks = (self.saved_marks, self.lone_starts, self.may_have_survivor_mark, self._saved_suspended_ids)
         return self.disk.problem, self.promised_epoch, self._state.position, self._promise_table, self._holders, marks
 
     def unsaved_state(self) -> UnsavedState | None:
@@ -181,7 +190,13 @@ class DiskSaver:
         return key
 
     def _generation_effect(self, key: int, cib: Cib) -> fx.SaveState:
-        state = self._state
+        """Return the effect that writes a generation. With the key 0, it is not meant for the disk."""
+        state, suspended_ids = self._state, self.find_uncommitted_ids()
+        if key:
+            self._saved_suspended_ids = suspended_ids
+        if self.pending_permits:
+            cib = cib.copy()
+            write_suspended_ids(cib, suspended_ids)
         return fx.SaveState(
             key=key, promised_epoch=self.promised_epoch, position=state.position, cib=cib, lineages=state.lineages
         )
@@ -197,7 +212,7 @@ class DiskSaver:
         state.lineages = with_change(state.lineages, state.position, entry.request_id)
         record = entries.encode_change(entry)
         self._journal_bytes += len(record)
-        if entry.is_replayable and self._journal_bytes <= JOURNAL_BYTES_MAX:
+        if entry.is_replayable and self._journal_bytes <= JOURNAL_BYTES_MAX and not self.pending_permits:
             self._write(fx.AppendJournal(key=key, records=((state.position, record),)))
         else:  # Write a new generation. This also keeps the journal, and the next startup, short.
             self._journal_bytes = 0
@@ -247,7 +262,7 @@ class DiskSaver:
             self._outputs.insert(0 if adds_mark and not has_pending_save else len(self._outputs), mark_effect)
 
     def update_holders(self, change_counter: int, now: int) -> None:
-        """Save the holders if they have changed.
+        """Save the holders and the suspended permissions if they have changed.
 
         A holder is a node that left the cluster with resources still running. Only the remaining nodes know what it
         runs, so each of them stores that on disk, where it survives a restart of the manager.
@@ -255,7 +270,8 @@ class DiskSaver:
         if self._holders_checked_at == change_counter:
             return
         self._holders_checked_at = change_counter
-        if (current_holders := holder_boot_ids(self._state.cib)) != self._holders:
+        current_holders = holder_boot_ids(self._state.cib)
+        if current_holders != self._holders or self.find_uncommitted_ids() != self._saved_suspended_ids:
             self._save_holders(self._state.cib.copy(), current_holders, now)
 
     def _save_holders(self, cib: Cib, current_holders: dict[str, str], now: int) -> None:

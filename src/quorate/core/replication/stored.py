@@ -1,6 +1,7 @@
 """Rebuilds the configuration from disk: the last generation (a full copy) plus the changes in the journal after it.
 
-The status section is discarded, except for the "holders": nodes that left the cluster with resources still running.
+The status section is discarded, except for the "holders" (nodes that left the cluster with resources still running) and
+the suspended permissions (`overlap_permits`).
 
 This is used by the manager (the node's main cluster process) at startup, by tools that read the configuration while no
 manager runs, and by the configuration history.
@@ -16,6 +17,7 @@ from lxml import etree
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.holdings import forget_all_but_holders
+from quorate.model.cib.uncommitted_overlaps import read_suspended_ids, write_suspended_ids
 from quorate.model.entries import Position
 from quorate.model.state.history import Lineages, parse_lineages_comment, with_change
 
@@ -39,8 +41,8 @@ def replay_journal(xml: bytes, journal: Sequence[tuple[Position, bytes]]) -> Rep
     configuration.
     """
     cib = Cib.parse(xml)
-    forget_all_but_holders(cib)
-    cib.invalidate_caches()
+    suspended_ids = read_suspended_ids(cib.root)
+    _discard_status(cib, suspended_ids)
     last_position: Position | None = None
     lineages = parse_lineages_comment(xml)
     for position, record in journal:
@@ -52,9 +54,14 @@ def replay_journal(xml: bytes, journal: Sequence[tuple[Position, bytes]]) -> Rep
             return ReplayResult(cib=cib, lineages=lineages, last_position=last_position, problem=problem)
         last_position = position if last_position is None else max(last_position, position)
         lineages = with_change(lineages, position, change.request_id)
-    forget_all_but_holders(cib)  # A change may have brought status entries with it.
-    cib.invalidate_caches()
+    _discard_status(cib, suspended_ids)  # A change may have brought status entries with it.
     return ReplayResult(cib=cib, lineages=lineages, last_position=last_position)
+
+
+def _discard_status(cib: Cib, suspended_ids: frozenset[str]) -> None:
+    forget_all_but_holders(cib)
+    write_suspended_ids(cib, suspended_ids)
+    cib.invalidate_caches()
 
 
 def apply_stored_change(cib: Cib, change: entries.Change, *, is_new: bool = False) -> str:

@@ -21,6 +21,7 @@ from quorate.model.values import is_true
 
 from .document import CONFIGURATION_SECTIONS, Cib, Element, element_xpath
 from .resolved import META, ResolvedResource, Resolver
+from .uncommitted_overlaps import read_suspended_ids
 
 OVERLAP_META = "overlap"
 HARMLESS = "harmless"
@@ -86,11 +87,14 @@ def overlap_declarations(root: Element) -> OverlapDeclarations:
     if any(name == OVERLAP_META and value.lower() == HARMLESS for name, value, _ in default_pairs):
         refusals.append(OverlapRefusal("rsc_defaults", say("overlap.in-defaults")))
     harmless_ids, restricted_ids = set(), set()
+    suspended_ids = read_suspended_ids(root)
     for primitive in resolver.primitives():
         pairs = _meta_pairs([owner.own_sets(META) for owner in primitive.lineage])
         if not _is_declared_harmless(pairs):
             continue
         refusal = _refusal_message(primitive, pairs)
+        if refusal is None and primitive.id in suspended_ids:
+            refusal = say("overlap.uncommitted", resource=primitive.id)
         if refusal is None:
             harmless_ids.add(primitive.id)
             if _is_restricted(pairs + default_pairs):

@@ -17,6 +17,7 @@ from quorate.model.cib.fencing_needs import fencing_needs
 from quorate.model.cib.overlap import overlap_sections
 from quorate.model.cib.resolved import resolved
 from quorate.model.cib.start_requirements import has_relaxed_start_requirement, requires_nothing
+from quorate.model.cib.uncommitted_overlaps import read_suspended_ids, write_suspended_ids
 from quorate.model.sentences import say
 
 from ..cluster import ClusterKnowledge
@@ -47,6 +48,9 @@ def _find_exempt_ids(cluster: ClusterKnowledge, cib: Cib) -> frozenset[str]:
 
     A node without quorum takes over no service with `requires=nothing`, so those matter only where nodes self-fence.
     """
+    if read_suspended_ids(cib.root):  # Another node may have seen the commit.
+        cib = cib.copy()
+        write_suspended_ids(cib)
     harmless_ids = fencing_needs(cib).exempt_ids
     if not cluster.configuration.can_self_fence:
         return harmless_ids

@@ -16,5 +16,6 @@ SENTENCES: Mapping[str, str] = {
     ),
     "fence-device": "overlap=harmless 不适用于 {resource}：它是隔离设备。\n请删除该属性",
     "has-rule": "{resource} 的 overlap 不能依赖规则。\n请把它移到不带规则的元属性中",
+    "uncommitted": "overlap=harmless 暂不适用于 {resource}：其他节点可能没有这项更改。\n请恢复离线的节点，并修复每个已降级节点的磁盘",
     "in-defaults": "overlap=harmless 在 rsc_defaults 中无效，因为它也会作用于以后添加的服务。\n请在每个不保存数据的资源或组上分别设置",
 }

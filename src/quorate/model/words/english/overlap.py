@@ -23,6 +23,10 @@ SENTENCES: Mapping[str, str] = {
     ),
     "fence-device": "overlap=harmless does not apply to {resource}, because it is a fence device. \nRemove the attribute",
     "has-rule": "overlap of {resource} must not depend on a rule. \nMove it into meta attributes that have no rule",
+    "uncommitted": (
+        "overlap=harmless does not apply to {resource} yet, because other nodes may lack that change. \nBring back the "
+        "absent nodes, and repair the disk of each degraded node"
+    ),
     "in-defaults": (
         "overlap=harmless has no effect in rsc_defaults, because it would also apply to services that are added "
         "later. \nSet it on each primitive or group that has no data"
