@@ -34,6 +34,8 @@ COMMITS = (
     "d96ebfdb",  # the last with format 1 of the quorum disk
     LAST_WITHOUT_NUMBERS,
 )
+# These fixtures have only restart facts of format 2. The second is from a node with a full disk.
+FACTS_COMMITS = ("a18a5f3f", "c0901f9a")
 RETIRED_FACTS = {"keepless_since", "quorum"}  # The promises to self-fence have replaced them.
 LOCKS = {"locks": [samples.LOCK], "plain_locks": [samples.PLAIN_LOCK], "last_token": samples.LAST_TOKEN}
 
@@ -96,7 +98,7 @@ def test_a_quorum_disk_is_read_whole(commit):
     assert blocks[0] == samples.write_disk()[0]
 
 
-@pytest.mark.parametrize("commit", COMMITS)
+@pytest.mark.parametrize("commit", [*COMMITS, *FACTS_COMMITS])
 def test_restart_facts_are_read_whole(commit):
     data = written_by(commit)["facts"]
     facts = {name: value for name, value in msgspec.msgpack.decode(data).items() if name not in RETIRED_FACTS}
@@ -107,14 +109,22 @@ def test_restart_facts_are_read_whole(commit):
         assert manager.state.presence(name).value == presence
 
 
+def test_a_configuration_that_an_earlier_build_could_not_store_is_adopted():
+    manager = start_manager(written_by("c0901f9a")["facts"])
+    assert manager.state.cib.find_configured("web") is not None and manager.replication.own_disk_problem
+
+
 @pytest.mark.parametrize(
     "commit", [pytest.param(commit, marks=[] if commit == "cea87e147" else pytest.mark.soak) for commit in COMMITS]
 )
 def test_an_earlier_release_reads_what_this_one_writes(commit, tmp_path, etcd_url):
     manager = start_manager(written_by(LAST_WITHOUT_NUMBERS)["facts"])
+    manager.handle(ev.SaveFinished(key=0, error="read-only file system"), SECOND)
+    manager.replication.unstored_expiries = (((1, 0), "n2", 7),)
     effects = manager.handle(ev.TimerFired(name="node-facts"), SECOND)
     facts = next(effect.data for effect in effects if isinstance(effect, fx.SaveRestartFacts))
-    assert samples.read_facts(facts).format == 2 and samples.read_facts(facts).race is not None
+    assert samples.read_facts(facts).format == 3 and samples.read_facts(facts).race is not None
+    assert samples.read_facts(facts).unsaved is not None
     written = {"facts": facts, "disks": [samples.write_disk(), samples.write_disk(spare_disks=1)]}
     for kind, place in samples.lock_stores(tmp_path, etcd_url).items():
         assert samples.read_locks(place, written_by(commit)[kind]).doubt is Doubt.BOOTED
