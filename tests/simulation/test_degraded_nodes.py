@@ -9,6 +9,7 @@ import pytest
 
 from quorate.analysis.shell import run_crm
 from quorate.core import events as ev
+from quorate.core.manager.disk_probes import DiskProber
 from quorate.core.manager.promise_records import PromiseRecords
 from quorate.core.replication.replica import Replica
 from quorate.core.replication.saving import DiskSaver
@@ -163,6 +164,31 @@ def test_the_status_says_which_node_could_not_promote_a_database_that_writes_att
         outage.nodes["n2"].machine.disk.is_full = line.startswith("clone")
         outage.crm(f"-F configure {line}")
     assert [text for text in outage.status().banners if "TAKE OVER" in text][0].startswith("n2 CANNOT TAKE OVER db")
+
+
+def test_the_status_warns_of_a_stall_before_a_database_has_to_write() -> None:
+    def scenario() -> None:
+        primitive = "-F configure primitive db ocf:heartbeat:pgsql meta target-role=Stopped"
+        outage = Outage(2, primitive, "-F configure clone dbs db meta promotable=true")
+        outage.wait(20)
+        DiskStall(node="n1").begin(outage.cluster)
+        outage.wait(16)
+        assert {"manager.no-takeover-write", "manager.no-takeover-now"} <= banners(outage).keys(), "no warning"
+        outage.cut("n2")
+        outage.power_off("n2")
+        assert outage.fenced == ["n2"] and "manager.no-takeover-now" in banners(outage)
+        assert "nothing was changed" in outage.crm("node attribute n1 set db-data-status LATEST")[1]
+
+    assert_catches(mock.patch.object(DiskProber, "handle", lambda *_: ()), scenario, "no warning")
+
+
+def test_the_healthy_node_of_a_pair_stores_attributes_once_its_degraded_peer_is_fenced() -> None:
+    outage, command = Outage(2), "node attribute n1 set db-data-status"
+    DiskFull(node="n2").begin(outage.cluster)
+    assert outage.crm(f"{command} SYNC")[0]
+    outage.cut("n2")
+    outage.power_off("n2")
+    assert outage.crm(f"{command} LATEST")[0] == 0
 
 
 def test_no_failover_relies_on_an_assumed_promise_that_its_node_has_forgotten() -> None:

@@ -13,6 +13,7 @@ from quorate.core.effects import ManagerOutput
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.promises.choice import no_promise_reason
 from quorate.core.replication.replica import Replica
+from quorate.model.cib.document import Cib, element_xpath
 from quorate.model.cib.resolved import resolved
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.disk_problems import format_cause
@@ -20,7 +21,8 @@ from quorate.model.words import in_words
 
 from .cluster import ClusterKnowledge
 
-_AGENTS_THAT_WRITE = frozenset({"pgsql", "mysql", "mariadb"})  # Their promotion stores a permanent attribute.
+_AGENTS_THAT_WRITE = frozenset({"db2", "mariadb", "mysql", "pgsql", "redis"})
+_cloned_primitives = element_xpath("resources/*[self::clone or self::master or self::bundle]/descendant::primitive")
 
 
 class DegradedNodeReporter(ManagerPart):
@@ -77,11 +79,13 @@ def format_degraded_banners(cluster: ClusterKnowledge) -> Iterator[Sentence]:
             yield say("manager.no-takeover-arbiter", node=name)
         if _lacks_promise(cluster, name):
             yield say("manager.no-takeover-promise", node=name)
-    if resources := _find_writing_resources(cluster):
+    if resources := find_writing_resources(cluster.state.cib):
         for name in replica.synced_names:
             if degraded.keys() - {name} and not replica.has_majority_without({name, *degraded}):
                 peers = tuple(peer for peer in replica.synced_names if peer != name)
                 yield say("manager.no-takeover-write", nodes=peers, node=name, resources=resources)
+        if find_needed_disks(replica):
+            yield say("manager.no-takeover-now", nodes=tuple(degraded), resources=resources)
 
 
 def _lacks_lineage(cluster: ClusterKnowledge, node: str) -> bool:
@@ -103,11 +107,15 @@ def _lacks_promise(cluster: ClusterKnowledge, node: str) -> bool:
     )
 
 
-def _find_writing_resources(cluster: ClusterKnowledge) -> tuple[str, ...]:
+def find_writing_resources(cib: Cib) -> tuple[str, ...]:
+    """Return the cloned primitives whose agent is known to store a permanent attribute in a failover."""
+    return cib.derived(_read_writing_resources, "resources")
+
+
+def _read_writing_resources(cib: Cib) -> tuple[str, ...]:
+    primitives = (resolved(cib).find(element.get("id", "")) for element in _cloned_primitives(cib.configuration))
     return tuple(
         primitive.id
-        for primitive in resolved(cluster.state.cib).primitives()
-        if primitive.agent_class == "ocf"
-        and primitive.agent_type in _AGENTS_THAT_WRITE
-        and next(primitive.xml.iterancestors("clone", "master"), None) is not None
+        for primitive in primitives
+        if primitive is not None and primitive.agent_class == "ocf" and primitive.agent_type in _AGENTS_THAT_WRITE
     )

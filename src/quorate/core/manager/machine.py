@@ -57,6 +57,7 @@ from .cluster import ClusterKnowledge, InvariantError, OutputCollector, initial_
 from .configuration import ManagerConfiguration
 from .degraded_nodes import DegradedNodeReporter
 from .departure import NodeDeparture
+from .disk_probes import DiskProber
 from .effective_token import EffectiveTokenTimeout
 from .engine_restarts import HEARTBEAT_REFUSED_CODE
 from .feeder_terms import FeederLink, is_promise_covered_start
@@ -140,6 +141,7 @@ class Manager:
         self.waiting_for = WaitReporter(cluster, arbitration, engine_restarts, self.fencer, signs)
         self.last_survivor = LastSurvivor(cluster, self.fencer, signs)
         self.degraded_nodes = DegradedNodeReporter(cluster)
+        self.disk_prober = DiskProber(cluster)
         self.fork_adoption = ForkAdoption(cluster)
         self.safety = SplitBrainGuard(cluster)  # maintains the option `two-nodes-without-defence`
         self.members = NodeElementUpkeep(cluster)  # adds missing members to the CIB's `nodes` section

@@ -26,6 +26,7 @@ from .arbitration_inputs import ArbitrationInputs
 from .clients import ClientRequestHandler
 from .degraded_nodes import DegradedNodeReporter
 from .departure import NodeDeparture
+from .disk_probes import DiskProber
 from .feeder_terms import FeederLink
 from .fork_adoption import ForkAdoption
 from .last_survivor import LastSurvivor
@@ -77,6 +78,7 @@ PARTS: Mapping[str, type[ManagerPart]] = {  # the keys are attribute names of `M
     "split_risk": SplitRiskReporter,
     "last_survivor": LastSurvivor,
     "degraded_nodes": DegradedNodeReporter,
+    "disk_prober": DiskProber,
     "log_input": LogInput,  # last, because on a membership change the other parts still need the old membership
 }
 

@@ -61,10 +61,12 @@ SENTENCES: Mapping[str, str] = {
     "degraded": "{node} 已降级：无法保存集群状态（{cause}）。它仍然参与投票、执行隔离并运行服务。{effect}。\n"
     "请修复它的磁盘，之后该节点会自行同步（docs/troubleshoot/README.md）",
     "disk-stalled": "状态磁盘没有响应",
-    "changes-refused": "配置更改会被拒绝",
+    "changes-refused": "配置更改会被拒绝，包括资源代理设置的永久属性",
     "changes-elsewhere": "配置更改由其他节点保存",
     "no-takeover-arbiter": "{node} 可能无法接管：仲裁者可能要求该节点尚未保存的配置。\n请修复它的磁盘",
     "no-takeover-mark": "如果 {node} 失联，{nodes:listed} 无法接管：{node} 的磁盘仍将它标记为最后存活的节点。\n请修复该磁盘",
+    "no-takeover-now": "服务发生故障后，集群无法接管 {resources:listed}：它的资源代理无法保存永久属性，提升或监控可能失败。\n"
+    "请修复 {nodes:listed} 的磁盘。如果只有备用节点降级，也可以在该节点上停止 quorate",
     "no-takeover-promise": "没有隔离设备时，其他节点无法接管 {node}：它的自我隔离承诺尚未保存。\n请修复 {node} 的磁盘",
     "no-takeover-write": "如果 {node} 失联，{nodes:listed} 无法接管 {resources:listed}：提升时要保存永久属性，而可用的磁盘不足。\n"
     "请修复每个已降级节点的磁盘",

@@ -94,7 +94,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "disk-stalled": "the state disk does not answer",
     # These two are inserted into "degraded" as {effect}.
-    "changes-refused": "Configuration changes are refused",
+    "changes-refused": "Configuration changes are refused, including the permanent attributes of agents",
     "changes-elsewhere": "The other nodes store configuration changes",
     "no-takeover-arbiter": (
         "{node} MAY BE UNABLE TO TAKE OVER: the arbiter may ask for a configuration that this node has not stored. \n"
@@ -103,6 +103,11 @@ SENTENCES: Mapping[str, str] = {
     "no-takeover-mark": (
         "{nodes:listed} CANNOT TAKE OVER if {node} is lost: the disk of {node} still marks it as the last survivor. \n"
         "Repair that disk"
+    ),
+    "no-takeover-now": (
+        "The cluster CANNOT TAKE OVER {resources:listed} after a failure of the service: its agent cannot store permanent "
+        "attributes, so a promotion or a monitor can fail. \nRepair the disk of {nodes:listed}. If only a standby is degraded, "
+        "you can stop quorate there instead"
     ),
     "no-takeover-promise": (
         "The other nodes CANNOT TAKE OVER from {node} without a fence device: its promise to self-fence is not "
