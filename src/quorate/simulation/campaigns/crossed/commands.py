@@ -69,7 +69,7 @@ def set_quorum_policy(cluster: CrossedCluster) -> bool:
 
 
 def enable_fencing(cluster: CrossedCluster) -> bool:
-    cluster.resets.is_fencing_enabled = True
+    cluster.resets.enable_fencing()
     return cluster.crm(_set_property("stonith-enabled=true"))
 
 

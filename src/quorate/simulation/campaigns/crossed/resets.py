@@ -49,6 +49,7 @@ class _BootFacts(msgspec.Struct):
 
     was_viable: bool = False
     is_fencing_ordered: bool = False
+    has_fatal_failure: bool = False  # An action has failed for which the node is fenced once fencing is enabled.
     stall: _Outage = msgspec.field(default_factory=_Outage)
     # The nodes from which a fault has hidden its planned stop, or None while it has not stopped.
     unaware_nodes: frozenset[str] | None = None
@@ -59,7 +60,7 @@ class ResetCauseChecker(Observer):
 
     def __init__(self, cluster: SimulatedCluster, token_ns: int, *, is_fencing_enabled: bool) -> None:
         self._cluster, self._token_ns = cluster, token_ns
-        self.is_fencing_enabled = is_fencing_enabled
+        self._is_fencing_enabled = is_fencing_enabled
         self.viable_groups: list[frozenset[str]] = []
         self._possible_groups: list[frozenset[str]] = []  # also those that are viable when stalled nodes resume
         self._boots = {name: _BootFacts() for name in cluster.all_nodes}
@@ -85,6 +86,13 @@ class ResetCauseChecker(Observer):
         self.count_fault()
         self._spared_groups = []
 
+    def enable_fencing(self) -> None:
+        """Record that the administrator enables fencing. As in Pacemaker, it applies to earlier failures too."""
+        self._is_fencing_enabled = True
+        for node, boot in self._boots.items():
+            if boot.has_fatal_failure and not boot.is_fencing_ordered:
+                self.order_fencing(node)
+
     def on_fault(self, nodes: Collection[str]) -> None:
         self._last_fault_at, self._world_state = self._cluster.world.now, None
         self._update()
@@ -92,8 +100,10 @@ class ResetCauseChecker(Observer):
     def on_action_finished(self, node: str, effect: fx.RunAgent, rc: int) -> None:
         is_failed_stop = effect.operation == "stop" and rc != 0
         is_fatal_monitor = effect.meta.get("on_fail") == "fence" and rc != 0
-        if self.is_fencing_enabled and (is_failed_stop or is_fatal_monitor):
-            self.order_fencing(node)
+        if is_failed_stop or is_fatal_monitor:
+            self._boots[node].has_fatal_failure = True
+            if self._is_fencing_enabled:
+                self.order_fencing(node)
 
     def on_power_lost(self, node: str) -> None:
         self._boots[node] = _BootFacts()
