@@ -518,6 +518,8 @@ class ArbiterGrant(msgspec.Struct, frozen=True, kw_only=True, tag="arbiter"):
     lineage: int = 0  # The lineage that the arbiter has recorded with this grant.
     # Absent nodes that were known to be stopped, but may have had the grant since then. They count as lost again.
     no_longer_known_stopped: tuple[str, ...] = msgspec.field(default=(), name="unsettles")
+    # Another partition may have had the grant since this one had quorum, and may have used the remote nodes.
+    may_follow_rival: bool = False
 
     @property
     def is_withdrawal(self) -> bool:

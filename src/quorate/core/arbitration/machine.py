@@ -1007,6 +1007,7 @@ class Arbitration:
             state.grant_expiry_by_request[pending.request.key] = until
             if state.is_voter:
                 state.counting_members, state.counted_until = self._peers, until
+        may_follow_rival = answer.verdict is Verdict.GRANTED and self._may_follow_rival(state, answer.token, now)
         entry = entries.ArbiterGrant(
             arbiter=state.arbiter.name,
             key=pending.request.key,
@@ -1016,9 +1017,8 @@ class Arbitration:
             holder=answer.holder or (self.node if answer.verdict is Verdict.GRANTED or not state.is_voter else ""),
             detail=answer.detail[:200],
             lineage=pending.request.lineage if answer.verdict is Verdict.GRANTED else 0,
-            no_longer_known_stopped=self._possible_interim_holders(state, answer.token, now)
-            if answer.verdict is Verdict.GRANTED
-            else (),
+            no_longer_known_stopped=self._possible_interim_holders(state) if may_follow_rival else (),
+            may_follow_rival=may_follow_rival,
         )
         # Older versions of quorate (up to version 7 of the replicated log's rules) treat an arbiter whose votes change
         # as two arbiters. So the entry is logged under both names.
@@ -1026,20 +1026,23 @@ class Arbitration:
             self._effects.append(fx.SubmitEntry(entry=msgspec.structs.replace(entry, arbiter=alias)))
         self._effects.append(fx.SubmitEntry(entry=entry))
 
-    def _possible_interim_holders(self, state: ArbiterState, token: int, now: int) -> tuple[str, ...]:
-        """Return the absent nodes that may have come back and held this grant while this partition did not.
+    def _may_follow_rival(self, state: ArbiterState, token: int, now: int) -> bool:
+        """Return whether another partition may have held this grant while this partition did not.
 
         `token` is the grant's fencing token, which grows with each new holder. If it is at most one higher than this
         node's previous token, no other node has held the grant.
+        """
+        is_only_voter = sum(other_state.is_voter for other_state in self._states.values()) == 1
+        return self.may_have_had_rival_quorum(now) and not (
+            is_only_voter and state.counted_token and 0 <= token - state.counted_token <= 1
+        )
+
+    def _possible_interim_holders(self, state: ArbiterState) -> tuple[str, ...]:
+        """Return the absent nodes that may have come back and formed a rival partition.
 
         Nodes that left with services running are included only if a previous token is known. After a restart of the
         whole cluster none is known, and such nodes would otherwise be fenced every time.
         """
-        is_only_voter = sum(other_state.is_voter for other_state in self._states.values()) == 1
-        if not self.may_have_had_rival_quorum(now) or (
-            is_only_voter and state.counted_token and 0 <= token - state.counted_token <= 1
-        ):
-            return ()
         return (*self.facts.known_stopped, *(self.facts.left_with_services if state.counted_token else ()))
 
     def postponed_until(self, lost_node: LostNode) -> int:

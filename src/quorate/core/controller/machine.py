@@ -48,6 +48,7 @@ from quorate.model.cib.copies import (
 )
 from quorate.model.cib.migrations import unreported_arrivals
 from quorate.model.cib.private import is_private_on
+from quorate.model.cib.remotes import remote_nodes
 from quorate.model.cib.start_requirements import has_harmless_services, has_relaxed_start_requirement
 from quorate.model.cib.status_marks import RESOLVES_NEVER_SEEN_META
 from quorate.model.graph import Action, Graph
@@ -341,6 +342,8 @@ class Controller(ManagerPart):
                     f"{' '.join(entry.no_longer_known_stopped)} may have had the grant of {entry.arbiter}",
                     ABORT_AT_ONCE,
                 )
+            case entries.ArbiterGrant(may_follow_rival=True) if remote_nodes(state.cib):
+                self._request_schedule("another partition may have used the remote nodes", ABORT_AT_ONCE)
             case (
                 entries.PromiseStated()
                 | entries.PromisesStored()

@@ -63,7 +63,14 @@ from quorate.model.words import in_words
 from . import sought, unseen
 from .guard import apply_guarded, may_delete_status, protected_nodes, restore_histories, save_histories
 from .notices import drop_notices_of_node, on_action_finished, on_action_requested, on_node_lost, update_live_instances
-from .remotes import is_connect_result, is_disconnect_result, record_connect, record_disconnect, unreachable_remotes
+from .remotes import (
+    forget_stops_on_remotes,
+    is_connect_result,
+    is_disconnect_result,
+    record_connect,
+    record_disconnect,
+    unreachable_remotes,
+)
 from .state import FenceState, ReplicatedState, entry_for_rules, fence_result_for_rules
 
 RC_OK, RC_NO_SUCH_OBJECT, RC_BAD_CONFIGURATION, RC_NO_QUORUM, RC_UNSAFE, RC_INTERNAL_ERROR = (
@@ -159,6 +166,8 @@ def _dispatch(state: ReplicatedState, entry: entries.Entry, rules: ApplyContext)
             # vote in the meantime, so they no longer count as stopped.
             for name in entry.no_longer_known_stopped if rules.version >= entries.PROMISES else ():
                 mark_lost_again(state, name)
+            if entry.may_follow_rival and rules.version >= entries.PATIENCE:
+                _increment_if_changed(state, forget_stops_on_remotes(state))
             return EntryOutcome()  # the grant is not stored: each node times its expiry by its own clock
         case (
             entries.PromiseStated()

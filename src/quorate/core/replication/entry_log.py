@@ -101,7 +101,7 @@ class EntryLog(Replica):
                 self._begin_lineage(index=0)
             # a vote from an external tie-breaker (`ArbiterGrant`) can mark absent nodes as lost
             if isinstance(entry, _PRESENCE_ENTRIES) or (
-                isinstance(entry, entries.ArbiterGrant) and entry.no_longer_known_stopped
+                isinstance(entry, entries.ArbiterGrant) and (entry.no_longer_known_stopped or entry.may_follow_rival)
             ):
                 self.change_counter += 1
             if outcome.internal_error:

@@ -42,7 +42,7 @@ from .apply import drop_pending_actions, increment_num_updates, mark_lost_again,
 from .membership import sync_nodes_with_settings
 from .notices import find_unreported_operations, on_node_lost
 from .refuted import own_fencing_report, presumed_device, refute_fencing
-from .remotes import forget_closed_connections, reprobe_node, reprobe_remotes_of
+from .remotes import forget_closed_connections, forget_stops_on_remotes, reprobe_node, reprobe_remotes_of
 from .sought import seek_unrecorded_services
 from .state import ReplicatedState, entry_for_rules, fence_result_for_rules
 from .unseen import is_still_followed, set_followed_since_boot
@@ -273,6 +273,8 @@ def establish_view_state(
     # an external tie-breaker in the meantime.
     if plan.rules_version >= entries.PROMISES and plan.needs_snapshot and hellos[plan.source].may_be_overtaken:
         _mark_absent_lost_again(state, hellos, agreed.awaited_nodes if agreed is not None else ())
+        if plan.rules_version >= entries.PATIENCE:
+            forget_stops_on_remotes(state)
     for name in sorted(state.nodes):
         if name not in hellos:
             _mark_absent(state, name, view, plan.rules_version)

@@ -14,13 +14,31 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from quorate.core.quorum.conditions import Presence, is_present, stop_evidence
-from quorate.model.cib import status
+from quorate.model.cib import Cib, status
 from quorate.model.cib.clearing import clear_history
-from quorate.model.cib.holdings import connection_host, may_be_running, numeric_attribute
-from quorate.model.cib.remotes import is_connection, mark_connected, mark_disconnected, remote_names, remote_nodes_in
+from quorate.model.cib.holdings import (
+    connection_host,
+    forget_history,
+    may_be_running,
+    numeric_attribute,
+    possibly_active_resources,
+)
+from quorate.model.cib.remotes import (
+    clear_fenced_mark,
+    is_connected,
+    is_connection,
+    mark_connected,
+    mark_disconnected,
+    remote_names,
+    remote_nodes,
+    remote_nodes_in,
+)
+from quorate.model.cib.resolved import resolved
+from quorate.model.cib.shutdown_locks import keeping_locks
 from quorate.model.entries import ActionResult, HistoryCleared
+from quorate.model.fencing.configuration import started_resources
 
-from .notices import on_node_lost
+from .notices import base_resource_id, on_node_lost
 from .state import ReplicatedState
 from .unseen import set_followed_since_boot
 
@@ -68,6 +86,45 @@ def reprobe_remotes_of(state: ReplicatedState, host: str) -> None:
         if connection is not None and may_be_running(connection):
             reprobe_node(state, name)
             set_followed_since_boot(state.cib, name, False)
+
+
+def forget_stops_on_remotes(state: ReplicatedState) -> bool:
+    """Forget that remote nodes are off, and that resources are stopped or unpromoted there.
+
+    This is called when another partition may have had quorum. What it has started on remote nodes outlives its members.
+    Return whether anything has changed.
+    """
+    cib, has_changed = state.cib, False
+    for name in remote_nodes(cib):
+        node_state = status.find_node_state(cib, name)
+        if node_state is None:
+            continue
+        set_followed_since_boot(cib, name, False)
+        if stop_evidence(state.record(name).presence) is not None:
+            state.record(name).presence, has_changed = Presence.UNSEEN, True
+            clear_fenced_mark(cib, name)
+        if not is_connected(cib, name) and not possibly_active_resources(cib, name):  # Try to connect again.
+            has_changed |= status.set_attribute(cib, name, "shutdown", None)
+            has_changed |= clear_history(
+                cib, HistoryCleared(request_id="", node=None, resource=name, failures_only=True)
+            )
+        unpromoted_instances = _unpromoted_instances(cib, name)
+        with keeping_locks(cib, name, is_enabled=True):
+            for history in node_state.findall("lrm/lrm_resources/lrm_resource[lrm_rsc_op]"):
+                if not may_be_running(history) or history.get("id") in unpromoted_instances:
+                    forget_history(history)
+                    has_changed = True
+    return has_changed
+
+
+def _unpromoted_instances(cib: Cib, node: str) -> set[str]:
+    return {
+        name
+        for name, is_promoted in started_resources(cib, node)
+        if not is_promoted
+        and (resource := resolved(cib).find(base_resource_id(name))) is not None
+        and any(ancestor.is_promotable for ancestor in resource.lineage)
+    }
 
 
 def forget_closed_connections(state: ReplicatedState, host: str, active_resources: Collection[str]) -> None:

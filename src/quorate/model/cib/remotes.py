@@ -98,6 +98,11 @@ def mark_disconnected(cib: Cib, name: str, *, is_fenced: bool = False) -> None:
     _set_remote_state(cib, name, in_ccm="false", fenced="1" if is_fenced else None)
 
 
+def clear_fenced_mark(cib: Cib, name: str) -> None:
+    """Record that a fenced remote node is no longer known to be off."""
+    _set_remote_state(cib, name, in_ccm="false", fenced="0")
+
+
 def _set_remote_state(cib: Cib, name: str, *, in_ccm: str, fenced: str | None) -> None:
     state = ensure_node_state(cib, name)
     state.set("remote_node", "true")

@@ -6,6 +6,7 @@ import msgspec
 import pytest
 
 from quorate.core.quorum.conditions import Presence
+from quorate.core.remotes.offline import offline_remotes
 from quorate.core.replication.apply import ApplyContext, apply_entry, mark_stopped
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
@@ -229,3 +230,39 @@ def test_what_its_host_did_in_another_partition_is_probed(
         assert history is not None and is_awaiting_probe(history) is (rules >= entries.TRUE_HISTORIES), member.name
         assert lapsed or connection_host(member.replica.state.cib, "far") == "n1"
     assert len({member.replica.state.digest() for member in bus.members.values()}) == 1
+
+
+RIVAL_GRANT = entries.ArbiterGrant(arbiter="lock", key=1, verdict="granted", may_follow_rival=True)
+
+
+@pytest.mark.parametrize(
+    ("is_promotable", "operation", "rules", "stays_known"),
+    [
+        (False, "start", entries.PATIENCE, True),
+        (False, "stop", entries.PATIENCE, False),
+        (False, "stop", entries.WATCHDOGS, True),
+        (True, "start", entries.PATIENCE, False),
+        (True, "promote", entries.PATIENCE, True),
+    ],
+)
+def test_after_a_rival_partition_only_the_highest_role_stays_known(
+    is_promotable: bool, operation: str, rules: int, stays_known: bool
+) -> None:
+    log = Log()
+    if is_promotable:
+        log.state.cib = Cib.parse(CIB.replace(PRIMITIVES[1], b'<master id="ms">%s</master>' % PRIMITIVES[1]))
+    log.result("far", "start", "n1", output="boot-1")
+    log.result("web", operation, "far")
+    apply_entry(log.state, RIVAL_GRANT, msgspec.structs.replace(RULES, version=rules))
+    assert log.known()[1] == stays_known
+
+
+def test_after_a_rival_partition_an_offline_node_is_tried_again() -> None:
+    log = Log()
+    log.result("far", "start", "n1", rc=1)
+    log.result("far", "stop", "n1")
+    apply_entry(log.state, AttributeUpdate(request_id="", node="far", name="shutdown", value="1"), RULES)
+    (offline_node,) = offline_remotes(log.state.cib)
+    assert offline_node.has_start_failed and offline_node.has_requested_shutdown
+    apply_entry(log.state, RIVAL_GRANT, RULES)
+    assert not list(offline_remotes(log.state.cib))
