@@ -7,6 +7,7 @@ import pytest
 from quorate.analysis.shell import run_crm
 from quorate.model.ids import SECOND
 from quorate.simulation.campaigns.crossed.campaign import main, run_seed
+from quorate.simulation.campaigns.crossed.commands import enable_fencing
 from quorate.simulation.campaigns.crossed.coverage import PairCoverage
 from quorate.simulation.campaigns.crossed.faults import FAULTS
 from quorate.simulation.campaigns.crossed.mutants import BUGS
@@ -87,6 +88,21 @@ def test_only_a_node_that_could_not_hear_of_a_planned_stop_may_fence_the_stopped
     assert cluster.nodes["n2"].has_departed
     with contextlib.nullcontext() if is_stop_hidden else pytest.raises(Violation, match="needless-reset"):
         cluster.resets.on_fence_power_off("n1", "n2", cluster.world.now)
+
+
+def test_a_failed_stop_excuses_a_reset_only_once_fencing_is_enabled():
+    cluster = form_cluster("primitive", "stonith-disabled")
+    (owner,) = cluster.owners("one")
+    (peer,) = cluster.nodes.keys() - {owner}
+    cluster.agents.failing_actions.add((owner, "one", "stop"))
+    assert cluster.crm("resource stop one")
+    cluster.wait(SECOND)
+    with pytest.raises(Violation, match="needless-reset"):
+        cluster.resets.on_self_fenced(owner, "a test")
+    assert enable_fencing(cluster)
+    with pytest.raises(Violation, match="needless-reset"):
+        cluster.resets.on_self_fenced(peer, "a test")
+    assert cluster.wait_until(lambda: not cluster.owners("one"), 5 * SECOND)
 
 
 def test_a_short_cut_of_a_remote_node_loses_no_request():
