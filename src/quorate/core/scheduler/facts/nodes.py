@@ -98,6 +98,15 @@ def is_quorate_cib(ws: WorkingSet) -> bool:
     return bool(is_quorate)
 
 
+def is_fenced_remote(ws: WorkingSet, node: Node) -> bool:
+    """Return whether this is a remote node that was fenced, and has not been connected since.
+
+    It runs nothing and may never return, so nothing is placed or probed there until its connection has started.
+    Pacemaker counts on that start, and lets services wait for each attempt (decision 0190).
+    """
+    return node.is_remote and node.remote_was_fenced and is_quorate_cib(ws)
+
+
 def is_guest_being_probed(ws: WorkingSet, node: Node) -> bool:
     """Return whether a guest only appears to be offline, because its container or connection is being probed again and
     nothing has failed.

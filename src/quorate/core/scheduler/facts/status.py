@@ -23,7 +23,7 @@ from . import history
 from .activity import require_stop_of, set_next_role
 from .failcounts import parse_score_integer
 from .fencing import fence_node
-from .nodes import is_guest_being_probed, is_quorate_cib, read_node_attributes
+from .nodes import is_fenced_remote, is_guest_being_probed, is_quorate_cib, read_node_attributes
 from .options import ms_to_seconds
 
 if TYPE_CHECKING:
@@ -320,7 +320,7 @@ def determine_remote_online(ws: WorkingSet, node: Node) -> None:
     if container is not None and len(rsc.running_on) == 1:
         host = rsc.running_on[0]
     if rsc.role is Role.STARTED:
-        node.online = True
+        node.online = not (rsc.start_pending and is_fenced_remote(ws, node))
     if rsc.role is Role.STARTED and rsc.next_role is Role.STOPPED:
         node.shutdown = True
     if container is not None and container.failed:

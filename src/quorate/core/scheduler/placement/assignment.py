@@ -13,6 +13,7 @@ from quorate.model.values import INFINITY, format_score
 
 from ..constraints.colocations import this_with_colocations, with_this_colocations
 from ..facts.activity import is_awaited_remote, set_next_role
+from ..facts.nodes import is_fenced_remote
 from ..facts.overlaps import needs_no_fence_device
 from ..working_set import Colocation, Node, QuorumPolicy, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.parts import VARIANT_METHODS, current_node
@@ -319,7 +320,7 @@ def _on_connection_assigned(ws: WorkingSet, rsc: Resource) -> None:
     if remote_node is None:
         return
     if rsc.assigned_node is not None and rsc.next_role is not Role.STOPPED:
-        remote_node.online = True
+        remote_node.online = remote_node.online or not is_fenced_remote(ws, remote_node)
         if remote_node.lacks_status_entry:  # the node was never seen
             remote_node.unclean = False
     else:
