@@ -126,6 +126,8 @@ class Controller(ManagerPart):
         self._aborted_at = 0
         self._abort_deadline = 0  # the end of that wait, in ns
         self._completed_keys: set[str] = set()  # operations that finished as expected during the scheduler run
+        # (target, resource) of the migrations whose target had no history when the last scheduler run began
+        self._unreported_arrivals: set[tuple[str, str]] = set()
         self._transition_delay_start = 0  # time of the first event since the last run, in ns; 0 if none waits
 
     @property
@@ -307,6 +309,9 @@ class Controller(ManagerPart):
                 self._timeouts.watch(entry, now, self.options(state).cluster_delay_ms)
             case entries.ActionResult():
                 self._on_action_result(entry, now)
+                if (entry.node, entry.resource) in self._unreported_arrivals:
+                    # The graph takes the guest for running. If the probe has not found it, it may run nowhere.
+                    self._request_schedule("the target of a migration was probed", ABORT_AFTER_WAIT)
                 self._report_multiple_active(entry, state)
                 self._record_harmless_failover(entry, state)
                 if requests.is_orphaned_probe(entry, state):
@@ -667,6 +672,7 @@ class Controller(ManagerPart):
         self._run_key += 1
         self._is_scheduler_running, self._is_run_outdated = True, False
         self._completed_keys.clear()
+        self._unreported_arrivals = unreported_arrivals(state.cib)
         self._effects.report("debug", "scheduling", reason=self._schedule_reason, run=str(self._run_key))
         self._schedule_reason = ""
         spared = self._absent_node_waits.update_spared(situation, now, state)
@@ -779,9 +785,6 @@ class Controller(ManagerPart):
         )
         if not is_graph_current:
             self._schedule_reason = self._schedule_reason or "something has ended that the graph does not know of"
-        if (probes := self.transition.planned_probes()) and probes & unreported_arrivals(state.cib):
-            # The graph takes the guest for running. If the probe does not find it, it runs nowhere.
-            self._schedule_reason = self._schedule_reason or "the target of a migration was probed"
         self._set_recheck(graph, now, state)
         if graph.synapses:
             self._effects.report(

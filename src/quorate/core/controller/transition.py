@@ -165,11 +165,6 @@ class Transition:
         }
         return tuple(sorted(targets))
 
-    def planned_probes(self) -> set[tuple[str, str]]:
-        """Return (node, resource) for every probe in the graph."""
-        actions = (action for synapse in self.graph.synapses for action in synapse.actions)
-        return {(action.node or "", action.resource or "") for action in actions if _is_probe(action)}
-
     def inherited_actions(self) -> Iterator[Action]:
         """Yield the graph's actions that were already in flight when it was computed."""
         for synapse in self.graph.synapses:
