@@ -1,15 +1,18 @@
 """A guest may still arrive from a source that is lost, so its target is checked before it starts anywhere else."""
 
+from contextlib import nullcontext
+from unittest import mock
+
 import pytest
 
+from quorate.core.replication import apply, establish
 from quorate.model.ids import SECOND
+from quorate.simulation.faults.nodes import PowerCut
 from tests.simulation.crossed_cluster import form_cluster
+from tests.simulation.regressions import assert_catches
 
 
-@pytest.mark.parametrize("fencing", ["watchdog", "stonith-disabled"])
-@pytest.mark.parametrize("is_leaving", [False, True])
-@pytest.mark.parametrize(("source", "target"), [("n1", "n3"), ("n3", "n1")])
-def test_the_guest_does_not_start_on_a_third_node_too(fencing, is_leaving, source, target):
+def begin_migration(fencing="watchdog", source="n3", target="n1", is_leaving=False):
     cluster = form_cluster("guest", fencing, "three")
     assert cluster.crm(f"configure location home vm 10000: {source}")
     assert cluster.crm(f"configure location next vm 5000: {target}")
@@ -22,10 +25,50 @@ def test_the_guest_does_not_start_on_a_third_node_too(fencing, is_leaving, sourc
     else:
         assert cluster.crm("configure delete home")
     cluster.wait(SECOND // 2)
+    cluster.pick_login_node = lambda: "n2"
+    return cluster
+
+
+def cut_off_source(cluster, target="n1"):
     cluster.network.partition([cluster.nodes[name].id for name in ("n2", target)])
     cluster.on_network_changed()
     cluster.wait(2 * SECOND)
-    cluster.pick_login_node = lambda: "n2"
     assert cluster.crm(f"node standby {target}")
+
+
+@pytest.mark.parametrize("fencing", ["watchdog", "stonith-disabled"])
+@pytest.mark.parametrize("is_leaving", [False, True])
+@pytest.mark.parametrize(("source", "target"), [("n1", "n3"), ("n3", "n1")])
+def test_the_guest_does_not_start_on_a_third_node_too(fencing, is_leaving, source, target):
+    cluster = begin_migration(fencing, source, target, is_leaving)
+    cut_off_source(cluster, target)
     cluster.wait(20 * SECOND)
     assert cluster.owners("vm") == ["n2"]
+
+
+@pytest.mark.parametrize("module", [apply, establish], ids=["source is fenced", "source reboots"])
+def test_a_probe_during_the_migration_proves_nothing(module):
+    def scenario():
+        cluster = begin_migration()
+        assert cluster.crm("resource refresh vm n1")
+        cluster.wait(SECOND // 2)
+        cut_off_source(cluster)
+        if module is establish:
+            cluster.wait(2 * SECOND)
+            PowerCut(node="n3", duration_ns=SECOND // 2).inject(cluster)
+            cluster.network.heal()
+            cluster.on_network_changed()
+        cluster.wait(15 * SECOND)
+        assert cluster.owners("vm") in (["n2"], ["n3"])
+
+    mutant = mock.patch.object(module, "marking_abandoned_migrations", lambda *_: nullcontext())
+    assert_catches(mutant, scenario, "two-owners")
+
+
+def test_the_scheduler_rests_while_the_probe_of_the_target_waits_for_the_fencing():
+    cluster = begin_migration()
+    cut_off_source(cluster)
+    assert cluster.crm("resource refresh")
+    cluster.wait(15 * SECOND)
+    assert cluster.owners("vm") == ["n2"]
+    assert sum("transition-begun" in line for line in cluster.world.trace) < 20

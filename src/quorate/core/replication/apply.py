@@ -17,7 +17,8 @@ Two terms recur. A node's *presence* is its status, such as online or lost. A *v
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from typing import assert_never
 
 import msgspec
@@ -34,6 +35,7 @@ from quorate.model.cib.holdings import (
     mark_as_holder,
     mark_first_probe,
     mark_never_started,
+    may_be_running,
     possibly_active_resources,
 )
 from quorate.model.cib.migrations import (
@@ -451,12 +453,33 @@ def _apply_action_result(state: ReplicatedState, entry: entries.ActionResult, ru
     if changed and not is_repeated_failure and not marks and not is_in_burst:
         status.increment_fail_count(state.cib, entry)
     if is_connect_result(entry):
-        with keeping_locks(state.cib, entry.resource, is_enabled=has_locks):
+        with (
+            keeping_locks(state.cib, entry.resource, is_enabled=has_locks),
+            marking_abandoned_migrations(state, rules.version),
+        ):
             record_connect(state, entry, tracks_unseen=rules.version >= entries.UNSEEN_FAILURES)
+        if rules.version >= entries.PATIENCE:  # The remote node may have been the source of a migration.
+            probe_unconfirmed_arrivals(state.cib)
     elif is_disconnect_result(entry):
         record_disconnect(state, entry, keeps_shutdown_request=rules.version >= entries.AWAITED_REMOTES)
     _increment_if_changed(state, changed)
     return EntryOutcome()
+
+
+@contextmanager
+def marking_abandoned_migrations(state: ReplicatedState, rules_version: int) -> Iterator[None]:
+    """Mark the targets of the migrations whose requests a block drops, as their results would have done.
+
+    A probe or a stop during the migration has removed the first mark, although the resource could still arrive.
+    """
+    migrations = [request for request in state.pending_actions.values() if request.migrates_to]
+    yield
+    for request in migrations if rules_version >= entries.PATIENCE else ():
+        if request.key not in state.pending_actions:
+            _drop_probes(state, request.migrates_to, request.resource)
+            history = status.find_history(state.cib, request.migrates_to, request.resource)
+            if history is not None and not may_be_running(history):
+                mark_migration_target(state.cib, request.resource, request.operation, request.meta)
 
 
 def _drop_probes(state: ReplicatedState, node: str, resource: str) -> None:
@@ -574,8 +597,9 @@ def mark_stopped(state: ReplicatedState, name: str, presence: Presence, rules_ve
     hosted_remotes = {
         action.node for action in state.pending_actions.values() if action.executor == name != action.node
     }
-    for request in [action for action in state.pending_actions.values() if name in (action.executor, action.node)]:
-        state.pending_actions.pop(request.key)
+    with marking_abandoned_migrations(state, rules_version):
+        for request in [action for action in state.pending_actions.values() if name in (action.executor, action.node)]:
+            state.pending_actions.pop(request.key)
     for node in sorted(hosted_remotes):
         status.drop_pending_records(
             state.cib, node, [key for key, request in state.pending_actions.items() if request.node == node]

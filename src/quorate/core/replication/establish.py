@@ -38,7 +38,14 @@ from quorate.model.settings.agreed import agreed_settings, is_configured_node
 from quorate.model.values import parse_digits
 from quorate.model.words import in_words
 
-from .apply import drop_pending_actions, increment_num_updates, mark_lost_again, mark_stopped, write_node_state
+from .apply import (
+    drop_pending_actions,
+    increment_num_updates,
+    mark_lost_again,
+    mark_stopped,
+    marking_abandoned_migrations,
+    write_node_state,
+)
 from .membership import sync_nodes_with_settings
 from .notices import find_unreported_operations, on_node_lost
 from .refuted import own_fencing_report, presumed_device, refute_fencing
@@ -265,9 +272,10 @@ def establish_view_state(
         if plan.rules_version >= entries.ORDERS_END
         else ()
     )
-    for name in sorted(hellos):
-        with keeping_locks(state.cib, None, is_enabled=plan.rules_version >= entries.SHUTDOWN_LOCKS):
-            _admit_member(state, plan, hellos[name], running_keys)
+    with marking_abandoned_migrations(state, plan.rules_version):
+        for name in sorted(hellos):
+            with keeping_locks(state.cib, None, is_enabled=plan.rules_version >= entries.SHUTDOWN_LOCKS):
+                _admit_member(state, plan, hellos[name], running_keys)
     previous_presences = state.presences
     # With `may_be_overtaken`, the source has lacked quorum for a long time. Another partition may have won the vote of
     # an external tie-breaker in the meantime.
