@@ -72,3 +72,11 @@ def test_the_scheduler_rests_while_the_probe_of_the_target_waits_for_the_fencing
     cluster.wait(15 * SECOND)
     assert cluster.owners("vm") == ["n2"]
     assert sum("transition-begun" in line for line in cluster.world.trace) < 20
+
+
+def test_no_guest_arrives_on_a_target_that_has_rebooted_during_the_transfer():
+    cluster = begin_migration()
+    PowerCut(node="n1", duration_ns=SECOND // 2).inject(cluster)
+    cluster.wait(10 * SECOND)
+    assert any("ended vm migrate_from: 1" in line for line in cluster.world.trace)
+    assert cluster.owners("vm")

@@ -56,7 +56,8 @@ class AgentCluster(Protocol):
     def draw_with_probability(self, probability: float) -> bool: ...
     def random_between(self, low: int, high: int) -> int: ...
     def notify(self, call_observer: Callable[[Observer], None]) -> None: ...
-    def migrate_service(self, source: str, target: str, resource: str) -> None: ...
+    def boot_count_of(self, node: str) -> int: ...
+    def migrate_service(self, source: str, target: str, resource: str, target_boot: int) -> None: ...
     def crash_service(self, node: str, resource: str) -> None: ...
 
 
@@ -98,6 +99,8 @@ class SimulatedAgentRunner:
         action = RunningAction(
             key=effect.key, resource=effect.resource, operation=effect.operation, began_at=now, manager_run=manager_run
         )
+        if effect.operation == "migrate_to":
+            action.target_boot = self._cluster.boot_count_of(effect.meta.get("migrate_target", ""))
         self._machine.running_actions[effect.key] = action
         return action
 
@@ -117,7 +120,7 @@ class SimulatedAgentRunner:
         else:
             del self._machine.running_actions[action.key]
             if outcome.rc in (OCF_OK, OCF_PROMOTED):
-                self._apply_success(effect)
+                self._apply_success(effect, action)
         rc = 1 if timed_out else outcome.rc
         if rc == 0 and effect.operation in MIGRATION_OPERATIONS and effect.resource not in self._machine.services:
             rc = 0 if effect.operation == "migrate_to" else 1
@@ -135,7 +138,7 @@ class SimulatedAgentRunner:
             key=action.key, rc=rc, timed_out=timed_out, started_at=self._node.wall_time, execution_ms=execution_ms
         )
 
-    def _apply_success(self, effect: fx.RunAgent) -> None:
+    def _apply_success(self, effect: fx.RunAgent, action: RunningAction) -> None:
         """Apply the effect of a successful action to the machine."""
         services, resource = self._machine.services, effect.resource
         service = services.get(resource)
@@ -147,7 +150,9 @@ class SimulatedAgentRunner:
                         self._node.set_promotion_score(effect, None)
                 return
             case "migrate_to":
-                self._cluster.migrate_service(self._node_name, effect.meta.get("migrate_target", ""), resource)
+                self._cluster.migrate_service(
+                    self._node_name, effect.meta.get("migrate_target", ""), resource, action.target_boot
+                )
                 return
         if service is None:
             return

@@ -286,14 +286,20 @@ class SimulatedCluster:
     def _on_granted(self, arbiter: Arbiter, holder: str) -> None:
         self.notify(lambda observer: observer.on_arbiter_granted(arbiter, holder))
 
-    def migrate_service(self, source: str, target: str, resource: str) -> None:
-        """Live-migrate a guest: it runs on the source and then on the target, never on both."""
+    def boot_count_of(self, node: str) -> int:
+        return self.all_nodes[node].machine.boot_count if node in self.all_nodes else 0
+
+    def migrate_service(self, source: str, target: str, resource: str, target_boot: int) -> None:
+        """Live-migrate a guest: it runs on the source and then on the target, never on both.
+
+        The guest is lost if the target has lost its power during the transfer, and with it the memory that was sent.
+        """
         node = self.all_nodes.get(target)
         service = self.all_nodes[source].machine.services.pop(resource, None)
         if service is None:
             return
         self.notify(lambda observer: observer.on_service_stopped(source, resource))
-        if node is not None and node.machine.is_on:
+        if node is not None and node.machine.is_on and node.machine.boot_count == target_boot:
             service.started_at = self.world.now
             node.machine.services[resource] = service
             self.notify(lambda observer: observer.on_service_started(target, resource))
