@@ -49,7 +49,13 @@ from .apply import (
 from .membership import sync_nodes_with_settings
 from .notices import find_unreported_operations, on_node_lost
 from .refuted import own_fencing_report, presumed_device, refute_fencing
-from .remotes import forget_closed_connections, forget_stops_on_remotes, reprobe_node, reprobe_remotes_of
+from .remotes import (
+    forget_closed_connections,
+    forget_stops_on_remotes,
+    open_connections,
+    reprobe_node,
+    reprobe_remotes_of,
+)
 from .sought import seek_unrecorded_services
 from .state import ReplicatedState, entry_for_rules, fence_result_for_rules
 from .unseen import is_still_followed, set_followed_since_boot
@@ -398,6 +404,13 @@ def _admit_member(
             seek_unrecorded_services(state.cib, hello.node, hello.active)
             if has_restarted and not hello.synced:
                 forget_closed_connections(state, hello.node, hello.active)
+            elif (
+                plan.rules_version >= entries.PATIENCE
+                and hello.node in plan.members_with_own_history
+                and hello.status is not None
+            ):  # The new manager has been at work in another partition.
+                reprobe_remotes_of(state, hello.node)
+                forget_closed_connections(state, hello.node, open_connections(hello.status))
     elif hello.node in plan.members_with_own_history and hello.status is not None:
         status.replace_node_state(state.cib, hello.status)
         unreported_operations = find_unreported_operations(state.pending_actions.values(), hello.node, hello.running)

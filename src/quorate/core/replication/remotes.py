@@ -16,6 +16,7 @@ from collections.abc import Collection
 from quorate.core.quorum.conditions import Presence, is_present, stop_evidence
 from quorate.model.cib import Cib, status
 from quorate.model.cib.clearing import clear_history
+from quorate.model.cib.document import parse_fragment
 from quorate.model.cib.holdings import (
     connection_host,
     forget_history,
@@ -27,6 +28,7 @@ from quorate.model.cib.remotes import (
     clear_fenced_mark,
     is_connected,
     is_connection,
+    is_connection_element,
     mark_connected,
     mark_disconnected,
     remote_names,
@@ -127,10 +129,18 @@ def _unpromoted_instances(cib: Cib, node: str) -> set[str]:
     }
 
 
-def forget_closed_connections(state: ReplicatedState, host: str, active_resources: Collection[str]) -> None:
-    """Forget the connections that a new manager has not inherited, as after a reboot of `host`.
+def open_connections(node_state: bytes) -> list[str]:
+    """Return the connections that may be open according to a member's own `node_state`."""
+    histories = parse_fragment(node_state).iterfind("lrm/lrm_resources/lrm_resource")
+    return [
+        history.get("id", "") for history in histories if is_connection_element(history) and may_be_running(history)
+    ]
 
-    Its predecessor has closed them in another partition. Their monitors would fail, and get the remote nodes fenced.
+
+def forget_closed_connections(state: ReplicatedState, host: str, active_resources: Collection[str]) -> None:
+    """Forget the connections that a new manager does not have, as after a reboot of `host`.
+
+    They were closed in another partition. Their monitors would fail, and get the remote nodes fenced.
     """
     for name in sorted(remote_names(state.cib)):
         if name not in active_resources and _has_working_connection(state, host, name):
