@@ -38,11 +38,24 @@ from quorate.model.settings.agreed import agreed_settings, is_configured_node
 from quorate.model.values import parse_digits
 from quorate.model.words import in_words
 
-from .apply import drop_pending_actions, increment_num_updates, mark_lost_again, mark_stopped, write_node_state
+from .apply import (
+    drop_pending_actions,
+    increment_num_updates,
+    mark_lost_again,
+    mark_stopped,
+    marking_abandoned_migrations,
+    write_node_state,
+)
 from .membership import sync_nodes_with_settings
 from .notices import find_unreported_operations, on_node_lost
 from .refuted import own_fencing_report, presumed_device, refute_fencing
-from .remotes import forget_closed_connections, reprobe_node, reprobe_remotes_of
+from .remotes import (
+    forget_closed_connections,
+    forget_stops_on_remotes,
+    open_connections,
+    reprobe_node,
+    reprobe_remotes_of,
+)
 from .sought import seek_unrecorded_services
 from .state import ReplicatedState, entry_for_rules, fence_result_for_rules
 from .unseen import is_still_followed, set_followed_since_boot
@@ -265,14 +278,17 @@ def establish_view_state(
         if plan.rules_version >= entries.ORDERS_END
         else ()
     )
-    for name in sorted(hellos):
-        with keeping_locks(state.cib, None, is_enabled=plan.rules_version >= entries.SHUTDOWN_LOCKS):
-            _admit_member(state, plan, hellos[name], running_keys)
+    with marking_abandoned_migrations(state, plan.rules_version):
+        for name in sorted(hellos):
+            with keeping_locks(state.cib, None, is_enabled=plan.rules_version >= entries.SHUTDOWN_LOCKS):
+                _admit_member(state, plan, hellos[name], running_keys)
     previous_presences = state.presences
     # With `may_be_overtaken`, the source has lacked quorum for a long time. Another partition may have won the vote of
     # an external tie-breaker in the meantime.
     if plan.rules_version >= entries.PROMISES and plan.needs_snapshot and hellos[plan.source].may_be_overtaken:
         _mark_absent_lost_again(state, hellos, agreed.awaited_nodes if agreed is not None else ())
+        if plan.rules_version >= entries.PATIENCE:
+            forget_stops_on_remotes(state)
     for name in sorted(state.nodes):
         if name not in hellos:
             _mark_absent(state, name, view, plan.rules_version)
@@ -388,6 +404,13 @@ def _admit_member(
             seek_unrecorded_services(state.cib, hello.node, hello.active)
             if has_restarted and not hello.synced:
                 forget_closed_connections(state, hello.node, hello.active)
+            elif (
+                plan.rules_version >= entries.PATIENCE
+                and hello.node in plan.members_with_own_history
+                and hello.status is not None
+            ):  # The new manager has been at work in another partition.
+                reprobe_remotes_of(state, hello.node)
+                forget_closed_connections(state, hello.node, open_connections(hello.status))
     elif hello.node in plan.members_with_own_history and hello.status is not None:
         status.replace_node_state(state.cib, hello.status)
         unreported_operations = find_unreported_operations(state.pending_actions.values(), hello.node, hello.running)
