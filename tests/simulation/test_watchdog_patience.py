@@ -49,6 +49,20 @@ def test_the_failover_takes_the_documented_time(size, time, seconds):
     assert seconds - 1.5 < await_failover(cluster) < seconds + 1
 
 
+def test_an_ordered_reset_takes_no_longer_than_a_cut():
+    cluster = make_cluster()
+    cluster.set_result("n1", "stop", rc=1)
+    with mock.patch.object(cluster.nodes["n1"], "boot"):
+        cluster.crm("resource move db n2")
+        assert 10 < await_failover(cluster) < 11
+
+
+def test_the_wait_counts_from_the_last_heartbeat_with_fencing_disabled_too():
+    cluster = make_cluster(options={"stonith-enabled": "false"})
+    cluster.cut("n1")
+    assert 9.5 < await_failover(cluster) < 11
+
+
 def test_a_script_that_asks_for_ten_seconds_works_and_the_status_names_the_token():
     cluster = make_cluster()
     cluster.crm("configure property failover-time=10s")

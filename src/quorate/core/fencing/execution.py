@@ -322,7 +322,9 @@ class FenceExecution:
             elif (
                 not job.agent_key
                 and not job.is_result_submitted
-                and (self._stop_reason(job, now, state) or self._must_restart_wait(job))
+                and (
+                    self._stop_reason(job, now, state) or self._must_restart_wait(job) or self._ends_earlier(job, state)
+                )
             ):
                 self._continue_job(job, now, state)
         self._start_queued(now, state)
@@ -353,6 +355,14 @@ class FenceExecution:
             and bool(job.steps[job.step_index].device.self_fence_wait_ms)
             and not job.virtual_wait_until
         )
+
+    def _ends_earlier(self, job: FenceJob, state: ReplicatedState) -> bool:
+        """Return whether the wait of a virtual device has become shorter, as when all members have stated a silence."""
+        if not job.virtual_wait_until or job.step_index >= len(job.steps):
+            return False
+        device = job.steps[job.step_index].device
+        ends_at = self._self_fence_waits(job.request.target, state).ends_at(device)
+        return bool(device.self_fence_wait_ms) and 0 < ends_at < job.virtual_wait_until
 
     def on_timer(self, name: str, now: int, state: ReplicatedState) -> list[fx.Effect]:
         job = self.jobs.get(name.removeprefix(JOB_TIMER))
