@@ -457,7 +457,9 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "fencing-requested": ("{target} is to be fenced ({action}) by {executor}: {cause}",),
     "fencing-begun": ("Fencing {target} ({action}) with {devices}: {cause}",),
     "fencing-queued": ("Device {device} is busy (pcmk_action_limit={limit}): the fencing of {target} waits its turn",),
-    "fencing-waits": ("{target} counts as fenced in {wait_ms} ms ({device}): by then it has self-fenced or stopped",),
+    "fencing-waits": (
+        "{target} counts as fenced within {wait_ms} ms ({device}): by then it has self-fenced or stopped",
+    ),
     "fencing-postponed": (
         "{target} is not fenced yet ({cause}): the failover is waiting for a timeout or an operator",
     ),
