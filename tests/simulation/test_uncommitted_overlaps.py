@@ -7,6 +7,8 @@ import pytest
 from quorate.core.manager.feeder_terms import FeederLink
 from quorate.core.replication import overlap_permits, saving
 from quorate.core.replication.replica import Replica
+from quorate.core.scheduler.facts import resource_options
+from quorate.model.cib import start_requirements
 from quorate.model.cib.uncommitted_overlaps import MARK_TAG
 from quorate.simulation.faults.nodes import DiskFull
 
@@ -14,15 +16,16 @@ from .outages import WATCHDOG, Outage
 from .regressions import assert_catches
 
 HARMLESS = "resource meta web set overlap harmless"
+REQUIRES_NOTHING = "resource meta web set requires nothing"
 
 
-def change_on_one_disk():
+def change_on_one_disk(change=HARMLESS):
     """Return three nodes with watchdogs. Only n1, which runs the service, has stored the change."""
     options = "configure property stonith-enabled=false failover-time=auto"
     outage = Outage(3, "configure location home web inf: n1", options, tables=WATCHDOG)
     for name in ("n2", "n3"):
         DiskFull(node=name).begin(outage.cluster)
-    assert "the outcome is unknown" in outage.crm(HARMLESS)[1]
+    assert "the outcome is unknown" in outage.crm(change)[1]
     return outage
 
 
@@ -51,6 +54,40 @@ def test_a_node_that_boots_alone_does_not_start_the_service():
         reboot_behind_cut(change_on_one_disk(), "n1", "n2", "n3")
 
     assert_catches(mock.patch.object(saving, "write_suspended_ids", lambda *_: None), scenario, "two owners")
+
+
+@pytest.mark.parametrize("change", [REQUIRES_NOTHING, "configure rsc_defaults requires=nothing"])
+def test_a_forgotten_requirement_lets_no_lone_node_start_the_service(change):
+    def scenario():
+        reboot_behind_cut(change_on_one_disk(change), "n1", "n2", "n3")
+
+    assert_catches(mock.patch.object(overlap_permits, "_read_relaxed_requirements", lambda _: {}), scenario, "two owners")
+
+
+def test_a_lone_node_with_a_suspended_requirement_is_not_reset_again_and_again():
+    def scenario():
+        outage = change_on_one_disk(REQUIRES_NOTHING)
+        machine = outage.nodes["n1"].machine
+        boot_count = machine.boot_count
+        outage.cut("n1")
+        outage.reboot("n1")
+        assert machine.is_on and machine.boot_count == boot_count + 1 and "n1" not in outage.owners, "has started it"
+
+    assert_catches(mock.patch.object(resource_options, "_is_suspended", lambda *_: False), scenario, "has started it")
+
+
+def test_a_suspended_requirement_counts_once_it_is_committed():
+    def scenario():
+        outage = change_on_one_disk(REQUIRES_NOTHING)
+        outage.nodes["n3"].kill_manager()
+        outage.wait(5)
+        assert not start_requirements.requires_nothing(outage.nodes["n1"].manager.state.cib, "web"), "is spared"
+        for name in ("n2", "n3"):
+            DiskFull(node=name).end(outage.cluster)
+        outage.wait(10)
+        assert all(start_requirements.requires_nothing(node.manager.state.cib, "web") for node in outage.nodes.values())
+
+    assert_catches(mock.patch.object(start_requirements, "read_suspended_ids", lambda _: ()), scenario, "is spared")
 
 
 def test_the_feeder_guards_the_service_until_the_commit():

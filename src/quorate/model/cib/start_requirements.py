@@ -15,17 +15,19 @@ Source: Pacemaker Explained, the resource meta attribute `requires`.
 from __future__ import annotations
 
 from .document import Cib
-from .meta import find_possible_meta
 from .overlap import cached_overlap_declarations
+from .resolved import resolved
+from .uncommitted_overlaps import read_suspended_ids
 
 START_REQUIRES_META = "start_requires"  # A meta attribute of a start, promote or migrate_from action.
 REQUIRES_QUORUM, REQUIRES_NOTHING = "quorum", "nothing"  # The values of that attribute.
+RELAXED_REQUIREMENTS = frozenset({REQUIRES_QUORUM, REQUIRES_NOTHING})
 
 
 def has_relaxed_start_requirement(cib: Cib) -> bool:
     """Return whether the configuration lets any resource start before lost nodes are known to be stopped."""
     pairs = cib.configuration.iterfind(".//meta_attributes/nvpair[@name='requires']")
-    is_relaxed = any(pair.get("value", "").lower() in (REQUIRES_QUORUM, REQUIRES_NOTHING) for pair in pairs)
+    is_relaxed = any(pair.get("value", "").lower() in RELAXED_REQUIREMENTS for pair in pairs)
     return is_relaxed or has_harmless_services(cib)
 
 
@@ -35,4 +37,12 @@ def has_harmless_services(cib: Cib) -> bool:
 
 def requires_nothing(cib: Cib, resource: str) -> bool:
     """Return whether `requires=nothing` applies to the resource, or does so at some time."""
-    return REQUIRES_NOTHING in map(str.lower, find_possible_meta(cib, resource, "requires"))
+    return REQUIRES_NOTHING in find_relaxed_requirements(cib, resource)
+
+
+def find_relaxed_requirements(cib: Cib, resource: str) -> frozenset[str]:
+    """Return the relaxed values of `requires` that apply to the resource at some time. Suspended ones do not apply."""
+    if (definition := resolved(cib).find(resource)) is None:
+        return frozenset()
+    values = RELAXED_REQUIREMENTS.intersection(map(str.lower, definition.possible_meta("requires")))
+    return frozenset() if values and definition.id in read_suspended_ids(cib.root) else values

@@ -1,4 +1,4 @@
-"""The mark in the status section that suspends `overlap=harmless` for some primitives.
+"""The mark in the status section that suspends `overlap=harmless` and a relaxed `requires` for some resources.
 
 It names those that got the attribute by a change which the other nodes may lack (`core/replication/overlap_permits`).
 """

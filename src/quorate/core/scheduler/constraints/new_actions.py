@@ -75,7 +75,7 @@ def relaxed_start_requirement(ws: WorkingSet, rsc: Resource, task: str) -> str:
     values waive part or all of that. They never apply to the connection to a remote node, because the node that held
     the connection before may still be starting services through it.
     """
-    if task not in ("start", "promote", "migrate_from"):
+    if task not in ("start", "promote", "migrate_from") or rsc.is_requires_suspended:
         return ""
     configured_requirement = rsc.requires.name.lower() if rsc.is_harmless else rsc.meta.get("requires", "").lower()
     return (

@@ -7,6 +7,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from quorate.model.cib.overlap import overlap_declarations
+from quorate.model.cib.uncommitted_overlaps import read_suspended_ids
 from quorate.model.cib.resolved import guest_node_name
 from quorate.model.options import check_resource_option
 from quorate.model.sentences import say
@@ -43,6 +44,7 @@ def unpack_configuration(ws: WorkingSet) -> None:
         for pair in section.iterfind(".//meta_attributes/nvpair[@value='unfencing']")
     )
     ws.overlaps = overlap_declarations(ws.cib)
+    ws.suspended_ids = read_suspended_ids(ws.cib)
     for refusal in ws.overlaps.refusals:
         ws.warn("overlap-refused", refusal.message, refusal.object_id, level="error")
     if resources is not None:

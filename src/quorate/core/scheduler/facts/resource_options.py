@@ -117,6 +117,9 @@ def _decode_requires(ws: WorkingSet, rsc: Resource) -> None:
         rsc.is_unfencing_device = True
     text = rsc.meta.get("requires")
     requires = _REQUIRES.get(text.lower()) if text is not None else None
+    if requires is not None and requires < Requires.FENCING and _is_suspended(ws, rsc):
+        rsc.is_requires_suspended = True
+        text = requires = None
     if requires is None:
         requires = _default_requires(ws, rsc)
         if text is not None:
@@ -134,6 +137,12 @@ def _decode_requires(ws: WorkingSet, rsc: Resource) -> None:
     elif requires is Requires.FENCING and not ws.fencing_enabled:
         ws.warn("meta-value", say("warnings.requires-fencing", resource=rsc.id), rsc.id)
     rsc.requires = requires
+
+
+def _is_suspended(ws: WorkingSet, rsc: Resource) -> bool:
+    """Return whether other nodes may lack the resource's `requires`. The parts of a bundle share its mark."""
+    top = rsc.top
+    return rsc.definition.id in ws.suspended_ids or (top.kind is ResourceVariant.BUNDLE and top.id in ws.suspended_ids)
 
 
 def _default_requires(ws: WorkingSet, rsc: Resource) -> Requires:

@@ -260,6 +260,7 @@ class Resource(msgspec.Struct, eq=False):
     failure_timeout_ms: int = 0
     multiple_active: MultipleActive = MultipleActive.STOP_START
     requires: Requires = Requires.NOTHING
+    is_requires_suspended: bool = False  # Its relaxed `requires` has no effect, because other nodes may lack it.
     target_role: Role = Role.UNKNOWN
     remote_reconnect_ms: int = 0
 
@@ -465,6 +466,7 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
     priority_fencing_delay_ms: int = 0
     have_fencing_device: bool = False
     overlaps: OverlapDeclarations = OverlapDeclarations()
+    suspended_ids: frozenset[str] = frozenset()  # See `model/cib/uncommitted_overlaps`.
     enable_unfencing: bool = False
     have_remote_nodes: bool = False
     symmetric: bool = True
