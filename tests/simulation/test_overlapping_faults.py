@@ -2,6 +2,8 @@
 
 from unittest import mock
 
+import pytest
+
 from quorate.core.manager.silences import SilenceTracker
 from quorate.core.messaging.rounds import ViewChangeProtocol
 from quorate.model.ids import SECOND
@@ -78,3 +80,27 @@ def test_the_wait_covers_an_idle_node_that_was_given_work_while_nobody_heard_it(
         assert cluster.owners("web") in (["n1"], ["n2"])
 
     assert_catches(mock.patch.object(SilenceTracker, "_track_actions", lambda *_: None), scenario, "two owners")
+
+
+@pytest.mark.parametrize(("size", "uninformed_names"), [(3, ["n2"]), (5, ["n3", "n4"])])
+def test_a_coordinator_that_dies_while_it_announces_a_view_resets_nobody(size, uninformed_names):
+    cluster = WatchdogCluster(size, token_ms=TOKEN_MS)
+    cluster.add_service("app", "n2")
+    coordinator, on_install = cluster.nodes["n1"], ViewChangeProtocol.on_install
+    uninformed_ids = [cluster.nodes[name].id for name in uninformed_names]
+    newcomer = cluster.nodes[f"n{size}"]
+    newcomer.ask_to_stop()
+    cluster.wait(5)
+    newcomer.power_off()
+
+    def lose_announcement(protocol, peer, packet, now):
+        if peer == coordinator.id and protocol._own_id in uninformed_ids:
+            cluster.cluster.world.after(1, coordinator.power_off)
+        else:
+            on_install(protocol, peer, packet, now)
+
+    with mock.patch.object(ViewChangeProtocol, "on_install", lose_announcement):
+        newcomer.boot()
+        cluster.wait(20)
+    assert not coordinator.machine.is_on
+    assert (cluster.reset, cluster.stopped, cluster.owners("app")) == ([], [], ["n2"])

@@ -61,7 +61,9 @@ def test_a_forgotten_requirement_lets_no_lone_node_start_the_service(change):
     def scenario():
         reboot_behind_cut(change_on_one_disk(change), "n1", "n2", "n3")
 
-    assert_catches(mock.patch.object(overlap_permits, "_read_relaxed_requirements", lambda _: {}), scenario, "two owners")
+    assert_catches(
+        mock.patch.object(overlap_permits, "_read_relaxed_requirements", lambda _: {}), scenario, "two owners"
+    )
 
 
 def test_a_lone_node_with_a_suspended_requirement_is_not_reset_again_and_again():

@@ -15,7 +15,11 @@ from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.overlap import cached_overlap_declarations, overlap_sections
 from quorate.model.cib.resolved import resolved
-from quorate.model.cib.start_requirements import REQUIRES_NOTHING, find_relaxed_requirements, has_relaxed_start_requirement
+from quorate.model.cib.start_requirements import (
+    REQUIRES_NOTHING,
+    find_relaxed_requirements,
+    has_relaxed_start_requirement,
+)
 from quorate.model.cib.uncommitted_overlaps import MARK_TAG
 
 from .apply import ORIGIN

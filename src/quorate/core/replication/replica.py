@@ -234,7 +234,7 @@ class Replica:
 
     @property
     def pending_permits(self) -> Collection[str]:
-        """The primitives that an uncommitted change of this view allows to overlap (`overlap_permits`)."""
+        """The resources that an uncommitted change of this view allows to overlap (`overlap_permits`)."""
         return self._disk_saver.pending_permits
 
     def stop_waiting_for_all(self) -> None:

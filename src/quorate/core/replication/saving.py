@@ -62,7 +62,7 @@ class DiskSaver:
         self.may_have_survivor_mark = False  # The disk has the mark, or may still get it.
         self._promise_table: fx.SaveSelfFencePromises | None = None  # The latest write of that table.
         self._holders: dict[str, str] = {}  # Node -> boot id, as last written to disk.
-        self.pending_permits: dict[str, int] = {}  # By primitive: the index of the change that lets it overlap.
+        self.pending_permits: dict[str, int] = {}  # By resource: the index of the change that lets it overlap.
         self._saved_suspended_ids: frozenset[str] = frozenset()
         self._saved_digest = ""  # The digest of the configuration on disk, or "" if it is unknown.
         self._saved_position = state.position
@@ -80,7 +80,7 @@ class DiskSaver:
         return self._holders
 
     def find_uncommitted_ids(self) -> frozenset[str]:
-        """Return the primitives whose permission to overlap is pending or suspended."""
+        """Return the resources whose permission to overlap is pending or suspended."""
         return read_suspended_ids(self._state.cib.root).union(self.pending_permits)
 
     def is_holder(self, node: str, boot_id: str) -> bool:
