@@ -141,8 +141,8 @@ def _decode_requires(ws: WorkingSet, rsc: Resource) -> None:
 
 def _is_suspended(ws: WorkingSet, rsc: Resource) -> bool:
     """Return whether other nodes may lack the resource's `requires`. The parts of a bundle share its mark."""
-    top = rsc.top
-    return rsc.definition.id in ws.suspended_ids or (top.kind is ResourceVariant.BUNDLE and top.id in ws.suspended_ids)
+    bundle_ids = [owner.id for owner in rsc.definition.lineage if owner.xml.tag == "bundle"]
+    return not ws.suspended_ids.isdisjoint([rsc.definition.id, *bundle_ids])
 
 
 def _default_requires(ws: WorkingSet, rsc: Resource) -> Requires:
