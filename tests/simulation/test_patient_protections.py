@@ -147,3 +147,12 @@ def test_only_a_harmless_address_leaves_a_nic_without_carrier_at_the_pace(attrib
     assert patient.harm == []
     patient.wait(1)
     assert patient.cluster.owners("web") == ["n2"]
+
+
+def test_a_pair_gives_up_on_a_shortage_only_with_a_fence_device_and_both_nodes():
+    assert not PatientCluster(**PROTECTIONS["harmless"]).nodes["n1"].manager.can_fail_over()
+    cluster = PatientCluster()
+    assert cluster.nodes["n1"].manager.can_fail_over()
+    cluster.nodes["n2"].power_off()
+    cluster.wait(10)
+    assert not cluster.nodes["n1"].manager.can_fail_over()

@@ -46,6 +46,8 @@ from quorate.model.cib import bundles
 from quorate.model.cib.recovery import RecoveryKind, predict_recovery
 from quorate.model.cib.remotes import is_connection
 from quorate.model.engine import group
+from quorate.model.fencing.advice import ways_to_fence
+from quorate.model.fencing.configuration import read_devices
 from quorate.model.messages import remote
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.zones import LocalTime
@@ -63,6 +65,7 @@ from .engine_restarts import HEARTBEAT_REFUSED_CODE
 from .feeder_terms import FeederLink, is_promise_covered_start
 from .fork_adoption import ForkAdoption
 from .last_survivor import LastSurvivor
+from .leave_consent import has_quorum_without
 from .link_facts import EngineLinkReports
 from .log_input import LogInput, NodeLoadRecorder
 from .losses import NodeLossHistory
@@ -239,6 +242,16 @@ class Manager:
     def is_leaving(self) -> bool:
         """Whether this manager was asked to stop."""
         return self.departure.is_stop_requested
+
+    def can_fail_over(self) -> bool:
+        """Return whether the other members could fence this node, and keep quorum if the arbiters vote for them."""
+        cluster, cib = self._cluster, self.state.cib
+        has_watchdog = cluster.promises.binding_promise.has_watchdog
+        return (
+            cluster.options.stonith_enabled
+            and has_quorum_without(cluster, (cluster.node,), cluster.electorate.arbiter_votes)
+            and (has_watchdog or bool(ways_to_fence(cib, cluster.node, read_devices(cib))))
+        )
 
     def handle(self, event: ev.Outer, now: int) -> list[fx.Effect]:
         """Handle one event of the driver, and return the effects that the driver must execute, in order. `now` is

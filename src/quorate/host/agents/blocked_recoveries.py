@@ -1,7 +1,8 @@
 """Ends the wait for a free process or descriptor when a dead service is waiting for its recovery.
 
 Waiting out a shortage costs nothing while the services run. Once one has died, its outage would last for the timeouts
-of its monitor and of its stop, although another node could take over.
+of its monitor and of its stop, although another node could take over. If none can, a failed stop would only block the
+services beyond the end of the shortage.
 """
 
 from __future__ import annotations
@@ -19,7 +20,8 @@ PATIENCE_NS = 5 * SECOND
 class BlockedRecoveries:
     """The dead services whose monitor cannot begin. `has_died` tells whether all main processes of one have exited."""
 
-    def __init__(self, has_died: Callable[[str], bool]) -> None:
+    def __init__(self, has_died: Callable[[str], bool], can_fail_over: Callable[[], bool]) -> None:
+        self._can_fail_over = can_fail_over
         self._has_died = has_died
         self._give_up_at: dict[str, int] = {}
 
@@ -32,8 +34,14 @@ class BlockedRecoveries:
             return False
         now = clock.now()
         if action.operation == "monitor" and self._has_died(action.resource):
-            return now >= self._give_up_at.setdefault(action.resource, now + PATIENCE_NS)
-        return action.operation == "stop" and any(now >= at for at in self._give_up_at.values())
+            return now >= self._give_up_at.setdefault(action.resource, now + PATIENCE_NS) and self._can_fail_over()
+        return (
+            action.operation == "stop"
+            and action.meta.get("on_fail", "fence").lower() == "fence"
+            and any(now >= at for at in self._give_up_at.values())
+            and self._can_fail_over()
+        )
 
-    def on_action_started(self, service: str) -> None:
-        self._give_up_at.pop(service, None)
+    def on_action_started(self) -> None:
+        """Forget the shortage, which is over. A dead service may never get another action, as when it is unmanaged."""
+        self._give_up_at.clear()

@@ -123,7 +123,7 @@ class AgentRunner:
         self.services = ServiceTracker(
             loop, settings.run_directory, self._on_service_event, service_event_guard or OptionalPartGuard("events")
         )
-        self._blocked_recoveries = BlockedRecoveries(self.services.has_died)
+        self._blocked_recoveries = BlockedRecoveries(self.services.has_died, settings.can_fail_over)
         self._shutdown_detector = SystemShutdownDetector(loop)
         self._loop = loop
         self._deliver_to_core = deliver
@@ -519,7 +519,7 @@ class AgentRunner:
         def track(process: RunningProcess, *, is_supervised: bool) -> None:
             self._running_processes[key] = process
             if service:
-                self._blocked_recoveries.on_action_started(service)
+                self._blocked_recoveries.on_action_started()
                 target = partial(self._sample_target, process.pid, service, is_supervised=is_supervised)
                 self._samplers.on_action_started(key, process_options["timeout_s"], target)
 

@@ -60,6 +60,7 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
     secrets: Path | None = None  # The directory of the values that appear as lrm:// in the CIB.
     peers: Callable[[], Collection[str]] = tuple  # Returns the other members, which send their secrets to this node.
     dc: Callable[[], str | None] = lambda: None  # Returns the name of the DC.
+    can_fail_over: Callable[[], bool] = lambda: False  # Returns whether the others could fence this node and go on.
     bundle_key_provider: KeyProvider | None = None  # Returns the key for the connection to a bundle's container.
     # Agents are searched for in a thread, as an event loop needs it. The search may then raise TryAgain.
     searches_in_thread: bool = False

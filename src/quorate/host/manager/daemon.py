@@ -706,6 +706,7 @@ def _agent_runner_factory(
         variables=variables,
         secrets=paths.secrets_dir,
         peers=list_peers,
+        can_fail_over=lambda: manager is not None and manager.can_fail_over(),
         dc=lambda: manager.situation.dc if manager is not None else None,
         bundle_key_provider=lambda container, node: remote_key.render(remote_key_of(local_settings, node)),
     )

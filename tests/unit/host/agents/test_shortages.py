@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 import msgspec
 import pytest
 
+from quorate.base.shortages import TryAgain
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host import clock
@@ -74,13 +75,31 @@ def test_a_fence_agent_does_not_begin_after_its_turn(rig: AgentRig, end_shortage
     assert isinstance(exited, ev.AgentExited) and exited.is_refused and not exited.output
 
 
-@pytest.mark.parametrize("has_died", [False, True])
-def test_only_a_dead_service_ends_the_wait_of_its_monitor_and_of_the_stops(rig, end_shortage, monkeypatch, has_died):
+@pytest.mark.parametrize(("has_died", "can_fail_over"), [(False, True), (True, False), (True, True)])
+def test_only_a_dead_service_that_can_fail_over_ends_the_wait(rig, end_shortage, monkeypatch, has_died, can_fail_over):
+    rig.settings = msgspec.structs.replace(rig.settings, can_fail_over=lambda: can_fail_over)
     monkeypatch.setattr(blocked_recoveries, "PATIENCE_NS", 0)
     monkeypatch.setattr(ServiceTracker, "has_died", lambda _, service: has_died and service == agent().resource)
     other_actions = [
-        msgspec.structs.replace(agent(operation), key=operation, resource=f"other-{operation}")
-        for operation in ("stop", "monitor")
+        agent("stop", key="stop", resource="second"),
+        agent("stop", key="blocking stop", resource="third", meta={"on_fail": "block"}),
+        agent("monitor", key="monitor", resource="fourth"),
     ]
-    exits = rig.run(agent(), *other_actions, after=lambda _: end_shortage(), answers=3)
-    assert {event.key: event.timed_out for event in exits} == {"k": has_died, "stop": has_died, "monitor": False}
+    exits = rig.run(agent(), *other_actions, after=lambda _: end_shortage(), answers=4)
+    assert {event.key for event in exits if event.timed_out} == ({"k", "stop"} if has_died and can_fail_over else set())
+
+
+def test_a_service_that_was_left_dead_fails_no_stop_in_a_later_shortage(rig, monkeypatch):
+    monkeypatch.setattr(blocked_recoveries, "PATIENCE_NS", 0)
+    monkeypatch.setattr(ServiceTracker, "has_died", lambda *_: True)
+    rig.settings = msgspec.structs.replace(rig.settings, can_fail_over=lambda: True)
+    rig.ocf("echo ran")
+    shortage = TryAgain("no process")
+    shortage.__cause__ = OSError(errno.EAGAIN, "no process")
+
+    def suffer_two_shortages(runner: AgentRunner) -> None:
+        assert runner._blocked_recoveries.record_obstacle(agent(resource="unmanaged"), shortage)
+        runner.perform(agent())
+        assert not runner._blocked_recoveries.record_obstacle(agent("stop"), shortage)
+
+    rig.run(after=suffer_two_shortages, answers=1)
