@@ -40,13 +40,22 @@ def test_a_cut_of_almost_six_seconds_costs_nothing(size):
     assert (cluster.reset, cluster.stopped, cluster.owners("db")) == ([], [], ["n1"])
 
 
-@pytest.mark.parametrize(("size", "time", "seconds"), [(3, "auto", 11), (3, "20s", 20), (2, "auto", 20)])
+@pytest.mark.parametrize(("size", "time", "seconds"), [(3, "auto", 11), (3, "20s", 20), (2, "auto", 22)])
 def test_the_failover_takes_the_documented_time(size, time, seconds):
     cluster = make_cluster(size, options={"failover-time": time})
     cluster.cut("n1")
     if size == 2:
         cluster.nodes["n1"].power_off()
     assert seconds - 1.5 < await_failover(cluster) < seconds + 1
+
+
+def test_the_survivor_of_a_pair_outlasts_a_pause_just_before_it_asks_the_arbiter():
+    cluster = make_cluster(2)
+    cluster.nodes["n2"].power_off()
+    cluster.wait(6.3)
+    cluster.nodes["n1"].pause(5 * SECOND)
+    cluster.wait(25)
+    assert (cluster.reset, cluster.owners("db")) == ([], ["n1"])
 
 
 def test_an_ordered_reset_takes_no_longer_than_a_cut():

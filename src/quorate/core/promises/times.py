@@ -98,8 +98,10 @@ def derive_times(timing: PromiseTiming, *, stop_ms: int = 0, watchdog_wait_ms: i
     """Return a node's times. Its services need `stop_ms` to stop, and `watchdog_wait_ms` is stonith-watchdog-timeout."""
     token_ms, is_corosync = timing.token_ms, timing.engine == "corosync"
     usual_fresh_ms = _PING_FRESH_MS if is_corosync else RENEWAL_FRESH_MS_MIN
-    echo_age_ms = min(token_ms, timing.pace_limit_ms) // 2
-    fresh_ms = usual_fresh_ms if is_corosync else max(usual_fresh_ms, echo_age_ms + _HEARTBEAT_SLACK_MS)
+    voters = [arbiter for arbiter in timing.arbiters if arbiter.nature is Nature.VOTE]
+    # A survivor that needs an arbiter has no renewal for a token, and must still outlast a pause before the vote.
+    lateness_ms = (token_ms if voters else min(token_ms, timing.pace_limit_ms)) // 2
+    fresh_ms = usual_fresh_ms if is_corosync else max(usual_fresh_ms, lateness_ms + _HEARTBEAT_SLACK_MS)
 
     # The default timeout is only an upper limit. The watchdog must outlast any pause that the token allows.
     is_chosen = timing.watchdog_ms not in (0, _DEFAULT_WATCHDOG_MS) or 0 < timing.watchdog_ms < watchdog_wait_ms
@@ -109,7 +111,6 @@ def derive_times(timing: PromiseTiming, *, stop_ms: int = 0, watchdog_wait_ms: i
     # When other nodes fail, renewals pause until there is a new view, and a grant if that view needs one.
     # Corosync waits for a consensus after the token, by default for 1.2 tokens.
     view_ms = fresh_ms + (token_ms * 11 // 5 if is_corosync else token_ms)
-    voters = [arbiter for arbiter in timing.arbiters if arbiter.nature is Nature.VOTE]
     grant_ms = max((GRANT_MS + arbiter.timeout_ms for arbiter in voters), default=0)
     grant_ms += (
         UNPLUGGED_MS if any(arbiter.kind == "disk" and not arbiter.always_holds_grant for arbiter in voters) else 0

@@ -24,7 +24,7 @@ HELD = Arbiter(name="office", kind="lock", always_holds_grant=True)
         ({"token_ms": 3_000}, 7_000, 9, ""),
         ({"token_ms": 6_500}, 9_000, 11, "token"),
         ({"token_ms": 6_500, "pace_limit_ms": 12_000}, 11_750, 13, "token"),
-        ({"token_ms": 6_500, "arbiters": (Arbiter(name="office", kind="lock"),)}, 11_000, 20, "token"),
+        ({"token_ms": 6_500, "arbiters": (Arbiter(name="office", kind="lock"),)}, 13_750, 22, "token"),
         ({"watchdog_ms": 30_000}, 32_000, 35, "watchdog"),
         ({"arbiters": (HELD,)}, 19_160, 22, "lease"),
         ({"arbiters": (Arbiter(name="san", kind="disk", lease_ms=62_000),)}, 61_000, 65, "lease"),
