@@ -53,7 +53,7 @@ def test_the_survivor_of_a_pair_outlasts_a_pause_just_before_it_asks_the_arbiter
     cluster = make_cluster(2)
     cluster.nodes["n2"].power_off()
     cluster.wait(6.3)
-    cluster.nodes["n1"].pause(5 * SECOND)
+    cluster.nodes["n1"].pause(5 * SECOND, with_watchdog=False)
     cluster.wait(25)
     assert (cluster.reset, cluster.owners("db")) == ([], ["n1"])
 
