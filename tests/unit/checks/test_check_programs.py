@@ -58,6 +58,7 @@ NO_CHECKS = {
     ),
     "administers the machine with the system's programs": (
         "package_managers.py",
+        "supervisor/unsupervised.py",
         "host/volume_export/system.py",
         "tools/confinement/policy.py",
         "tools/confinement/problems.py",
