@@ -58,6 +58,10 @@ class Manager(FakeManager):
             )
         return answer
 
+    def has_exited(self) -> bool:
+        has_exited, self.gone = "node1" in self.gone, set()
+        return has_exited
+
     def stopped(self) -> list[str | None]:
         return [request.node for request in self.asked if isinstance(request, protocol.ShutdownRequest)]
 
@@ -68,6 +72,7 @@ def manager(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Manager
     (tmp_path / "quorate.toml").write_text(f'run_dir = "{tmp_path}"\n{text}')
     monkeypatch.setenv("QUORATE_CONFIG", str(tmp_path / "quorate.toml"))
     with Manager(str(tmp_path)) as fake:
+        monkeypatch.setattr("quorate.tools.shell.levels.cluster.has_stack_exited", lambda _: fake.has_exited())
         pair = b'<nvpair id="o-s" name="stonith-enabled" value="false"/>'
         xml = b'<crm_config><cluster_property_set id="o">' + pair + b"</cluster_property_set></crm_config>"
         change = protocol.CibChange(
@@ -92,7 +97,7 @@ def test_a_script_that_stops_one_node_is_asked_nothing(manager: Manager) -> None
     notice = "INFO: node1 is asked to hand over its resources and leave\n"
     assert run(manager, "crm", "cluster", "stop", "node1") == (0, notice, f"{MOVE_NOTE}\n")
     assert manager.stopped() == ["node1"]
-    assert isinstance(manager.asked[-1], protocol.StatusQuery)  # the command waits
+    assert not manager.gone, "the command has waited for the exit"
 
 
 def test_all_nodes_cost_the_services(manager: Manager, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -200,29 +200,33 @@ def _stop(session: Session, args: list[str]) -> int:
 
 def _wait_until_stopped(session: Session, local_node: str, leaving_nodes: set[str]) -> int:
     """Wait until the nodes have left, so that the next command finds them stopped."""
-    if remaining_nodes := wait_for_nodes_to_leave(leaving_nodes, lambda: _member_names(session, local_node)):
+    if remaining_nodes := wait_for_nodes_to_leave(
+        leaving_nodes, lambda: _member_names(session, local_node, leaving_nodes)
+    ):
         return session.error(
             f"{' '.join(remaining_nodes)}: did not leave within {LEAVE_TIMEOUT_S:g} s; `crm_mon -1` shows what is blocking the shutdown"
         )
     return 0
 
 
-def _member_names(session: Session, local_node: str) -> set[str]:
+def _member_names(session: Session, local_node: str, leaving_nodes: set[str]) -> set[str]:
     """Return the cluster members as this node sees them.
 
-    While this node shuts down, its manager no longer answers, and only this node is returned. Once all its cluster
-    processes have exited, the result is empty.
+    If this node leaves, only it is returned, until all its cluster processes have exited. Its manager is not asked,
+    because a query that meets its exit would wait for a successor.
     """
     try:
         settings = read_settings(_config_path(session))
     except SettingsError:  # this user may not have permission to read the file
         settings = None
+    if settings is not None and local_node in leaving_nodes:
+        return set() if has_stack_exited(settings) else {local_node}
     if settings is None or is_manager_running(settings):
         try:
             return {node.name for node in session.backend.status(cib=False).nodes if node.in_view}
         except CommandFailed:
             session.reopen()
-    return {local_node} if settings is not None and not has_stack_exited(settings) else set()
+    return leaving_nodes if settings is not None and not has_stack_exited(settings) else set()
 
 
 def _confirm_stop(session: Session, status: protocol.StatusReply, leaving_nodes: list[str], force: bool) -> bool:
