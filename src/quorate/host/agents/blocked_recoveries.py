@@ -12,9 +12,11 @@ from collections.abc import Callable
 from quorate.base.shortages import TryAgain, is_shortage
 from quorate.core import effects as fx
 from quorate.host import clock
-from quorate.model.ids import SECOND
+from quorate.model.bounded import put_bounded
+from quorate.model.ids import MILLISECOND, SECOND
 
 PATIENCE_NS = 5 * SECOND
+SERVICES_MAX = 4096
 
 
 class BlockedRecoveries:
@@ -24,6 +26,7 @@ class BlockedRecoveries:
         self._can_fail_over = can_fail_over
         self._has_died = has_died
         self._give_up_at: dict[str, int] = {}
+        self._monitored_at: dict[str, int] = {}
 
     def record_obstacle(self, action: fx.RunAgent, cause: TryAgain) -> bool:
         """Record that an action could not begin, and return whether it must fail now.
@@ -34,7 +37,12 @@ class BlockedRecoveries:
             return False
         now = clock.now()
         if action.operation == "monitor" and self._has_died(action.resource):
-            return now >= self._give_up_at.setdefault(action.resource, now + PATIENCE_NS) and self._can_fail_over()
+            # An event must not cost a node that polling would have spared.
+            due_at = self._monitored_at.get(action.resource, now) + action.interval_ms * MILLISECOND
+            return (
+                now >= self._give_up_at.setdefault(action.resource, max(due_at, now + PATIENCE_NS))
+                and self._can_fail_over()
+            )
         return (
             action.operation == "stop"
             and action.meta.get("on_fail", "fence").lower() == "fence"
@@ -42,6 +50,10 @@ class BlockedRecoveries:
             and self._can_fail_over()
         )
 
-    def on_action_started(self) -> None:
+    def on_action_started(self, action: fx.RunAgent) -> None:
         """Forget the shortage, which is over. A dead service may never get another action, as when it is unmanaged."""
         self._give_up_at.clear()
+        if action.interval_ms:
+            put_bounded(self._monitored_at, action.resource, clock.now(), SERVICES_MAX)
+        elif action.operation == "stop":
+            self._monitored_at.pop(action.resource, None)

@@ -518,8 +518,8 @@ class AgentRunner:
 
         def track(process: RunningProcess, *, is_supervised: bool) -> None:
             self._running_processes[key] = process
-            if service:
-                self._blocked_recoveries.on_action_started()
+            if action is not None:
+                self._blocked_recoveries.on_action_started(action)
                 target = partial(self._sample_target, process.pid, service, is_supervised=is_supervised)
                 self._samplers.on_action_started(key, process_options["timeout_s"], target)
 

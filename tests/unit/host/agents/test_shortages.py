@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import os
 from collections.abc import Callable, Iterator
+from types import SimpleNamespace
 
 import msgspec
 import pytest
@@ -103,3 +104,13 @@ def test_a_service_that_was_left_dead_fails_no_stop_in_a_later_shortage(rig, mon
         assert not runner._blocked_recoveries.record_obstacle(agent("stop"), shortage)
 
     rig.run(after=suffer_two_shortages, answers=1)
+
+
+def test_a_dead_service_ends_the_wait_no_earlier_than_polling_would_have_failed(monkeypatch):
+    recoveries = blocked_recoveries.BlockedRecoveries(lambda _: True, lambda: True)
+    monitor, shortage = agent(interval_ms=60_000), TryAgain("no process")
+    shortage.__cause__ = OSError(errno.EAGAIN, "no process")
+    times_ms = iter([0, 1_000, 59_000, 60_000])
+    monkeypatch.setattr(blocked_recoveries, "clock", SimpleNamespace(now=lambda: next(times_ms) * MILLISECOND))
+    recoveries.on_action_started(monitor)
+    assert [recoveries.record_obstacle(monitor, shortage) for _ in range(3)] == [False, False, True]
