@@ -54,7 +54,7 @@ def stop_survivors_with_unit(run_dir: Path, unit: str) -> None:
     survivors = _find_unsupervised(run_dir)
     if survivors is None or (manager := _find_manager(survivors)) is None:
         return
-    while (job := _read_job(unit)) == ["stop", "waiting"]:  # The units that are ordered after this one stop first.
+    while (job := _query_job(unit)) == ["stop", "waiting"]:  # The units that are ordered after this one stop first.
         time.sleep(_RETRY_SECONDS)
     if job != ["stop", "running"]:
         return
@@ -64,7 +64,7 @@ def stop_survivors_with_unit(run_dir: Path, unit: str) -> None:
         time.sleep(_EXIT_POLL_SECONDS)
 
 
-def _read_job(unit: str) -> list[str]:
+def _query_job(unit: str) -> list[str]:
     """Return the type and the state of the unit's job in systemd, or an empty list."""
     argv = ["systemctl", "list-jobs", "--no-legend", "--full", "--", unit]
     output = subprocess.check_output(argv, text=True, errors="replace", timeout=_SYSTEMCTL_TIMEOUT_SECONDS)
