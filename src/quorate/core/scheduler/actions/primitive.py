@@ -8,6 +8,7 @@ from ..constraints.new_actions import demote_action, new_action, promote_action,
 from ..constraints.orders import order_tasks
 from ..facts.activity import departed_node_running, is_left_running, set_next_role
 from ..facts.fencing import fence_action
+from ..facts.nodes import is_quorate_cib
 from ..working_set import Action, MultipleActive, Node, Requires, Resource, Role, WorkingSet
 from ..working_set.actions import find_actions, op_key, order_actions
 from ..working_set.parts import current_node_and_counts
@@ -88,6 +89,7 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
     ):
         pass
     elif rsc.partial_migration_source is not None or rsc.partial_migration_target is not None:
+        _keep_connection_at_source(ws, rsc)
         rsc.partial_migration_source = rsc.partial_migration_target = None
         need_stop = True
         can_migrate = False
@@ -130,6 +132,12 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
     if can_migrate:
         assert current_node is not None
         _create_migration(ws, rsc, current_node)
+
+
+def _keep_connection_at_source(ws: WorkingSet, rsc: Resource) -> None:
+    """Route a remote node's actions through the source of an abandoned migration, whose target has not connected."""
+    if rsc.is_remote_connection and is_quorate_cib(ws):
+        rsc.running_on.sort(key=lambda node: node is not rsc.partial_migration_source)
 
 
 def _schedule_restart(
