@@ -26,6 +26,7 @@ READS_MAX = 64  # While so many reads hang, further ones do not begin.
 _FINAL_WAIT_SECONDS = 1.0
 _RESULT_LIFETIME_NS = 6_000_000_000  # A late result waits this long for the caller's next poll.
 _FETCHED_LIFETIME_NS = 1_000_000_000  # It then stays this long, so that an attempt with several slow reads succeeds.
+_ALL_SIGNALS = signal.valid_signals()
 
 Value = TypeVar("Value")
 
@@ -33,7 +34,8 @@ Value = TypeVar("Value")
 def _start_thread(target: Callable[[], None]) -> bool:
     """Start a thread without waiting until it runs. Return False if the system has none to spare.
 
-    It takes the caller's priority, because the caller cannot run while the thread holds the interpreter's lock.
+    It takes the caller's priority, because the caller cannot run while the thread holds the interpreter's lock. It
+    begins with all signals blocked: one that the main thread blocks later would otherwise go to it, and be fatal.
     """
     policy = os.sched_getscheduler(0)
     parameters, nice = os.sched_getparam(0), os.getpriority(os.PRIO_PROCESS, 0)
@@ -45,10 +47,14 @@ def _start_thread(target: Callable[[], None]) -> bool:
                 os.setpriority(os.PRIO_PROCESS, 0, nice)
         target()
 
+    own_mask = signal.pthread_sigmask(signal.SIG_BLOCK, ())
     try:
+        signal.pthread_sigmask(signal.SIG_BLOCK, _ALL_SIGNALS)
         _thread.start_new_thread(run, ())
     except (RuntimeError, MemoryError):
         return False
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, own_mask)
     return True
 
 
@@ -154,7 +160,6 @@ class _Reader:
         self.wake_up = _make_held_lock()
 
     def serve(self) -> None:
-        signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())  # Signals are for the main thread.
         while True:
             read = self.read
             read.run()

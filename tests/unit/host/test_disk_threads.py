@@ -6,6 +6,7 @@ import _thread
 import asyncio
 import errno
 import os
+import signal
 import threading
 from collections.abc import Iterator
 from pathlib import Path
@@ -130,3 +131,10 @@ def test_addresses_are_read_and_a_carrier_is_unknown_without_a_descriptor(monkey
         monkeypatch.setattr("socket.socket", refuse)
         assert rtnetlink.list_interfaces() and rtnetlink.list_addresses()
         assert fault_of("127.0.0.1") == ""
+
+
+def test_a_writer_takes_no_signal_that_is_meant_for_the_main_thread():
+    own_mask, masks = signal.pthread_sigmask(signal.SIG_BLOCK, ()), []
+    disk_threads.WriteQueue().put(lambda: masks.append(signal.pthread_sigmask(signal.SIG_BLOCK, ())))
+    assert {signal.SIGUSR1, signal.SIGTERM} <= until(lambda: masks)[0]
+    assert signal.pthread_sigmask(signal.SIG_BLOCK, ()) == own_mask
