@@ -150,7 +150,7 @@ def test_the_survivor_of_a_holder_keeps_its_services():
     assert_catches(mutant, lambda: lose_the_holder(2, LOCK + "hold = true\n"), "a survivor stopped")
 
 
-@pytest.mark.parametrize(("token_ms", "settings"), [(3_000, "timeout_ms = 5000\n"), (10_000, "")])
+@pytest.mark.parametrize(("token_ms", "settings"), [(5_000, "timeout_ms = 6000\n"), (10_000, "")])
 def test_a_short_failover_time_does_not_shorten_the_watchdog(token_ms, settings):
     def scenario():
         site = WatchdogCluster(token_ms=token_ms, settings=settings, options={"failover-time": "7s"})
