@@ -27,7 +27,7 @@ from .emulators import LOG_FILE
 from .observer import Observer
 from .scenario import Scenario
 from .stacks import KEEPALIVED_CONF, START, STATUS, Stack
-from .workloads import CALLS_FILE, RECORD_CALL, script_file, services_of
+from .workloads import CALLS_FILE, RECORD_CALL, Services, script_file, services_of
 
 BOOT_S = 10  # After a reset, a node is silent for this long, as in its firmware.
 ADD_BRIDGE = "/etc/add-bridge"
@@ -53,8 +53,10 @@ fi"""
 class Cluster:
     """The machines of one run. Closing `cleanup` removes them."""
 
-    def __init__(self, scenario: Scenario, stack: Stack, cleanup: contextlib.ExitStack) -> None:
-        self.scenario, self.stack, self.services = scenario, stack, services_of(scenario)
+    def __init__(
+        self, scenario: Scenario, stack: Stack, cleanup: contextlib.ExitStack, services: Services | None = None
+    ) -> None:
+        self.scenario, self.stack, self.services = scenario, stack, services or services_of(scenario)
         self._cleanup = cleanup
         self._directory = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="parity-", dir=LABS_DIRECTORY)))
         self._directory.chmod(0o755)

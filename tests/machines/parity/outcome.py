@@ -1,4 +1,4 @@
-"""What one run of a scenario looked like from outside. Nothing that a stack reports about itself is part of it."""
+"""What one run of a scenario looked like from outside."""
 
 from __future__ import annotations
 
@@ -18,6 +18,8 @@ class Harm(enum.Enum):
     STAYS_DOWN = "stays-down"  # The service did not return without a person.
     NOTIFY = "notify"  # A notify script was called, or its last call is untrue.
     STEP_FAILED = "step-failed"  # A command failed, or an awaited condition never held.
+    WRONG_STORY = "wrong-story"  # A tool of quorate contradicts what happened, or another node.
+    WRONG_DOWNTIME = "wrong-downtime"  # The downtime in an incident is not the client's.
     DOWNTIME = "downtime"
 
 

@@ -22,13 +22,16 @@ from quorate.lab.kernel import boottime_ns
 from quorate.lab.lab import PATH
 from quorate.lab.plan import CLIENT_NAME
 from quorate.lab.stacks import StackError
+from tests.machines import ROOT
 from tests.machines.nemesis.judge import SECOND, parse_writes
 
 from .cluster import Cluster
 from .evidence import Evidence, format_timeline, outages, outcome_of, parse_agent_calls
+from .interviewer import Interviewer
 from .observer import ADDRESS, MACHINE
 from .scenario import Await, Command, Repair, Scenario, ScenarioError, Step, Trouble, Wait, format_step
 from .stacks import STATUS, Quorate, make_stack
+from .story import check_story
 from .troubles import TROUBLES, Troubles
 
 REQUEST_FILE, OUTCOME_FILE = "request.json", "outcome.json"
@@ -49,7 +52,8 @@ class RunRequest(msgspec.Struct, frozen=True):
 class Player:
     """Executes the steps of a scenario on a started cluster, and keeps sampling it meanwhile."""
 
-    def __init__(self, cluster: Cluster, troubles: Troubles) -> None:
+    def __init__(self, cluster: Cluster, troubles: Troubles, interviewer: Interviewer | None) -> None:
+        self._interviewer = interviewer
         self._cluster, self._lab, self._troubles = cluster, cluster.lab, troubles
         self._steps: list[tuple[int, str]] = []
         self._has_struck = False
@@ -127,6 +131,8 @@ class Player:
         deadline, next_check = boottime_ns() + seconds * SECOND, 0.0
         while (now := boottime_ns()) < deadline:
             self._troubles.poll()
+            if self._interviewer and self._has_struck:
+                self._interviewer.poll(self._troubles.find_responsive_nodes())
             if now >= next_check:
                 if is_done():
                     return True
@@ -200,6 +206,7 @@ class Player:
             ended=ended,
             is_harmless=cluster.scenario.setup.peer == "keepalived",
             answer_times=self._answer_times(),
+            last_server=next((request.answer for request in self._lab.client_requests()[::-1] if request.answer), ""),
             writes=writes,
             troubled_nodes=cluster.scenario.troubled_nodes(*TROUBLES),
             periods=cluster.observer.periods,
@@ -220,10 +227,15 @@ def play_run(directory: Path) -> None:
         cleanup.callback(cluster.keep_logs, directory)
         troubles = cleanup.enter_context(contextlib.closing(Troubles(cluster)))
         cluster.start()
-        evidence = Player(cluster, troubles).play()
+        # The peers and earlier releases cannot list their incidents.
+        interviewer = Interviewer(cluster.lab) if (request.stack, request.checkout) == ("quorate", ROOT) else None
+        evidence = Player(cluster, troubles, interviewer).play()
+        story = interviewer.finish(troubles.find_responsive_nodes()) if interviewer else None
+    outcome = outcome_of(evidence, check_story(story, evidence) if story else ())
+    (directory / "story.json").write_bytes(msgspec.json.encode(story))
     (directory / "timeline.txt").write_text(format_timeline(evidence))
     partial_file = directory / f"{OUTCOME_FILE}.new"
-    partial_file.write_bytes(msgspec.json.encode(outcome_of(evidence)))
+    partial_file.write_bytes(msgspec.json.encode(outcome))
     partial_file.rename(directory / OUTCOME_FILE)
 
 
@@ -232,13 +244,18 @@ def _on_termination(*_: object) -> None:
     sys.exit("the run was interrupted")
 
 
-def main() -> None:
+def isolate_process() -> None:
+    """Give this process its own mounts, and make it clean up when it is terminated or its parent dies."""
     signal.signal(signal.SIGTERM, _on_termination)
     kernel.die_with_parent(signal.SIGTERM)
     kernel.unshare(kernel.CLONE_NEWNS)
     kernel.mount("none", "/", flags=kernel.MS_REC | kernel.MS_PRIVATE)
     os.environ["PATH"] = PATH
     os.umask(0o022)
+
+
+def main() -> None:
+    isolate_process()
     try:
         play_run(Path(sys.argv[1]))
     except (ScenarioError, LaboratoryError, StackError) as error:

@@ -31,6 +31,7 @@ from .workloads import format_inside_command
 
 CRASH_AFTER_NS = 4 * SECOND
 LOSS_PERCENT = 10
+_STALLING = ("no-processes", "no-descriptors", "paged-out", "frozen-manager")
 Poll = Callable[[], None] | None
 
 
@@ -92,6 +93,12 @@ class Troubles:
 
     def afflicts_running_node(self) -> bool:
         return any(self._cluster.observer.current(node, MACHINE) for _, node in self._lasting)
+
+    def find_responsive_nodes(self) -> list[str]:
+        """Return the running nodes on which a command can be expected to answer."""
+        stalled_nodes = {node for name, node in self._lasting if TROUBLES[name].halts_node or name in _STALLING}
+        nodes, observer = self._cluster.scenario.setup.nodes, self._cluster.observer
+        return [node for node in nodes if node not in stalled_nodes and observer.current(node, MACHINE)]
 
     def close(self) -> None:
         """Undo what would outlast the lab."""

@@ -52,6 +52,8 @@ def _excess_harms(outcomes: Sequence[Outcome], others: Sequence[Outcome], compar
     """
     differences = []
     for harm, subject in dict.fromkeys(entry for outcome in outcomes for entry in outcome.harms):
+        if harm is Harm.WRONG_DOWNTIME and not compares_times:
+            continue
         counts, other_counts = ([run.harms.count((harm, subject)) for run in runs] for runs in (outcomes, others))
         if harm is Harm.TWO_OWNERS or max(counts) > max(other_counts) or min(counts) > statistics.median(other_counts):
             tallies = ("/".join(map(str, numbers)) for numbers in (counts, other_counts))

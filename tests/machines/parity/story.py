@@ -1,0 +1,158 @@
+"""Checks what quorate's tools said against what the harness did and saw. These are pure functions.
+
+All times are BOOTTIME in nanoseconds, except those in an `Incident`, which are seconds since the epoch.
+"""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Iterable, Iterator, Sequence
+
+import msgspec
+
+from tests.machines.nemesis.judge import SECOND
+
+from .evidence import Evidence, Finding, outages
+from .observer import MACHINE
+from .outcome import Harm
+
+TOLERANCE_NS, TOLERANCE_SHARE = SECOND, 0.2
+SIDE_SERVICES = ("first", "second")  # The client does not need these.
+# With these troubles, a service can run well and still not reach the client.
+_CLIENT_TROUBLES = ("client-cut", "dead-network", "nic-loss")
+Span = tuple[int, int]
+
+
+class Interruption(msgspec.Struct, frozen=True):
+    resource: str
+    up_at: float | None
+    downtime_min_s: float
+    downtime_max_s: float
+
+
+class Incident(msgspec.Struct, frozen=True):
+    """An element of the output of `quorate explain --incident list --json`."""
+
+    id: str
+    started_at: float
+    ended_at: float | None
+    cause: str
+    nodes: tuple[str, ...]
+    services: tuple[Interruption, ...]
+
+
+class Account(msgspec.Struct, frozen=True):
+    """The incidents that a member listed at the end of a run."""
+
+    node: str
+    members: frozenset[str]
+    at: int
+    incidents: tuple[Incident, ...]
+
+
+class HealthReport(msgspec.Struct, frozen=True):
+    """The answer of a tool on a node whose status showed the service as down, both before and after it."""
+
+    command: str
+    node: str
+    span: Span
+    is_healthy: bool
+
+
+class Story(msgspec.Struct, frozen=True, kw_only=True):
+    boot_epoch_ns: int  # The wall-clock time at which BOOTTIME was 0.
+    accounts: Sequence[Account] = ()
+    health_reports: Sequence[HealthReport] = ()
+
+    def to_boottime(self, epoch_s: float) -> int:
+        return int(epoch_s * SECOND) - self.boot_epoch_ns
+
+
+def check_story(story: Story, evidence: Evidence) -> Iterator[Finding]:
+    waits = outages(evidence.answer_times, evidence.began, evidence.ended)
+    for report in story.health_reports:
+        if report.is_healthy and any(began <= report.span[0] and report.span[1] <= ended for began, ended in waits):
+            yield Harm.WRONG_STORY, f"`{report.command}` reports health on {report.node}"
+    for first, second in find_disagreements(story.accounts):
+        yield Harm.WRONG_STORY, f"{first} and {second} list different incidents"
+    if story.accounts:
+        # A node that is still cut off cannot know that the service has returned elsewhere.
+        account = max(story.accounts, key=lambda account: (account.node == evidence.last_server, len(account.members)))
+        yield from _check_causes(story, account, evidence)
+        yield from _check_downtimes(story, account, evidence, waits)
+
+
+def find_disagreements(accounts: Sequence[Account]) -> list[tuple[str, str]]:
+    """Return the pairs of nodes that are in one partition, but list different incidents."""
+
+    def summarize(account: Account) -> list[object]:
+        # The downtime of an open incident grows between two questions.
+        return [
+            incident if incident.ended_at is not None else msgspec.structs.replace(incident, services=())
+            for incident in account.incidents
+        ]
+
+    return [
+        (first.node, second.node)
+        for first, second in itertools.combinations(accounts, 2)
+        if first.members == second.members and summarize(first) != summarize(second)
+    ]
+
+
+def _check_causes(story: Story, account: Account, evidence: Evidence) -> Iterator[Finding]:
+    """Check that an incident names each node that lost its power, or on which the service was killed."""
+    boots = [period for period in evidence.periods if period.subject == MACHINE]
+    for period in evidence.periods:
+        at = period.last_seen
+        has_witness = any(
+            boot.node in account.members and boot.first_seen < at and not boot.has_ended for boot in boots
+        )
+        is_managed = period.subject == MACHINE or not evidence.is_harmless
+        if period.has_ended and period.is_excused and at >= evidence.began and has_witness and is_managed:
+            if not any(
+                period.node in incident.nodes
+                and (incident.ended_at is None or story.to_boottime(incident.ended_at) > at)
+                for incident in account.incidents
+            ):
+                yield Harm.WRONG_STORY, f"no incident names the end of the {period.subject} on {period.node}"
+
+
+def _check_downtimes(story: Story, account: Account, evidence: Evidence, waits: Sequence[Span]) -> Iterator[Finding]:
+    """Compare the client's waits with the reported range, in each stretch of time in which either has an outage."""
+    certain_spans, possible_spans = [], []
+    for service in (service for incident in account.incidents for service in incident.services):
+        if service.resource not in SIDE_SERVICES:
+            end = account.at if service.up_at is None else story.to_boottime(service.up_at)
+            certain_spans.append((end - int(service.downtime_min_s * SECOND), end))
+            possible_spans.append((end - int(service.downtime_max_s * SECOND), end))
+    is_client_troubled = any(text.startswith(_CLIENT_TROUBLES) for _, text in evidence.steps)
+    for began, ended in _merge([*waits, *possible_spans]):
+        stretch = max(began, evidence.began), min(ended, evidence.ended)
+        measured, least, most = (_length_within(spans, stretch) for spans in (waits, certain_spans, possible_spans))
+        is_overstated = measured < least - max(TOLERANCE_NS, least * TOLERANCE_SHARE)
+        is_understated = measured > most + max(TOLERANCE_NS, most * TOLERANCE_SHARE)
+        is_knowable = not is_client_troubled and (most > 0 or _has_anything_ended(evidence, stretch))
+        if is_overstated or (is_understated and is_knowable):
+            yield (
+                Harm.WRONG_DOWNTIME,
+                f"the client waited {measured / SECOND:.1f} s, not {least / SECOND:.1f} to {most / SECOND:.1f} s",
+            )
+
+
+def _has_anything_ended(evidence: Evidence, span: Span) -> bool:
+    """Return whether a machine, a service or an address went away. A pause that the cluster sits out is no incident."""
+    return any(period.has_ended and span[0] - SECOND <= period.last_seen <= span[1] for period in evidence.periods)
+
+
+def _merge(spans: Iterable[Span]) -> list[Span]:
+    merged: list[Span] = []
+    for began, ended in sorted(spans):
+        if merged and began <= merged[-1][1]:
+            merged[-1] = merged[-1][0], max(ended, merged[-1][1])
+        else:
+            merged.append((began, ended))
+    return merged
+
+
+def _length_within(spans: Iterable[Span], limits: Span) -> int:
+    return sum(max(0, min(ended, limits[1]) - max(began, limits[0])) for began, ended in _merge(spans))
