@@ -53,6 +53,7 @@ nav:
       - setup/apply.md
       - setup/corosync.md
   - Operate:
+      - operate/resources.md
       - operate/maintenance.md
       - operate/changes.md
       - operate/patching.md
@@ -68,6 +69,7 @@ nav:
       - operate/confinement.md
   - Troubleshoot:
       - troubleshoot/README.md
+      - troubleshoot/README.zh-CN.md
       - troubleshoot/incidents.md
       - troubleshoot/doctor.md
       - troubleshoot/detector.md

@@ -120,8 +120,9 @@ EXTENDED = {
     "cluster/test_metrics_live.py": "dashboards_follow",
     "cluster/test_operations.py": (
         r"\[(?:Patch the nodes|Run a drill|Split a cluster in two|Merge two clusters)\]"
-        r"|\[(?:Recover when|Rename|Change an address|Change timeouts|Move a quorum|Check the standby|A wrong clock)"
+        r"|\[(?:Recover when|Rename|Change an address|Change timeouts|Move a quorum|Check the passive|A wrong clock)"
         r"|\[(?:Remove a node|Add, change or remove an a)"
+        r"|\[(?:Stop, start and|Move or ban|Change or delete|Debug an agent|Change a BMC|Follow the gateway)"
     ),
     "cluster/test_own_build.py": "restart_from_the_old_build",
     "cluster/test_pages_documented.py": r"\[operate/prove\]|\[troubleshoot/doctor\]|\[troubleshoot/incidents\]",

@@ -37,6 +37,7 @@ PAGES = {
     "operate/patching.md": "sh",
     "operate/drill.md": "sh",
     "troubleshoot/README.md": "",
+    "operate/resources.md": "sh",
 }
 SECRET = "correct-horse"
 NODES = ("n1", "n2", "n3")
@@ -434,6 +435,30 @@ def wrong_clock(site: Site) -> None:
     site.sh("n3", f"touch {OWN}/behind")
 
 
+def with_bmc(site: Site) -> None:
+    site.sh("n1", "crm -F -w configure primitive fence-n1 stonith:fence_laboratory pcmk_host_list=n1 password=old")
+
+
+def bmc_has_new_password(site: Site) -> None:
+    assert "NEW_PASSWORD" in site.sh("n2", "crm configure save fence-n1 -")
+    site.sh("n1", "crm -w resource stop fence-n1; crm configure delete fence-n1")
+
+
+def is_traced(site: Site) -> None:
+    node = site.database_node()
+    site.stack.wait_until("a trace", lambda: site.sh(node, "ls /var/lib/heartbeat/trace_ra/*/postgres.monitor.*"))
+
+
+def only_n2_reaches_gateway(site: Site) -> None:
+    site.sh("n2", "ip address add 10.0.0.254/32 dev lo")
+    site.sh("n1", "ip route add unreachable 10.0.0.254; crm -w configure location home database 100: n1")
+
+
+def database_has_followed_gateway(site: Site) -> None:
+    database_back_on_n2(site)
+    site.sh("n1", "crm -w resource stop gateways; crm configure delete connected gateway")
+
+
 BEFORE: dict[str, Callable[[Site], None]] = {  # keyed by section, or by a command in it
     "Take a node out for maintenance": database_on_n2,
     "Take a node out for maintenance: crm status": database_on_n1,
@@ -457,6 +482,10 @@ BEFORE: dict[str, Callable[[Site], None]] = {  # keyed by section, or by a comma
     "Run a drill": served_by_n2,
     "The scheduler fails": regretted_change,
     "A wrong clock": wrong_clock,
+    "Move or ban": lambda site: site.sh("n1", "crm -w configure location home database 1000: n1"),
+    "Debug an agent: crm --wait resource untrace postgres monitor": is_traced,
+    "Change a BMC's password": with_bmc,
+    "Follow the gateway": only_n2_reaches_gateway,
 }
 AFTER: dict[str, Callable[[Site], None]] = {
     "Add a node": lambda site: site.online(*NODES),
@@ -474,9 +503,15 @@ AFTER: dict[str, Callable[[Site], None]] = {
     "Change timeouts, votes and quorum options": former_times,
     "Move a quorum disk": disk_gone,
     "Recover when most nodes are lost": put_back,
+    "Stop, start and restart": all_managed,
+    "Move or ban": lambda site: site.sh("n1", "crm configure delete home"),
+    "Debug an agent": all_managed,
+    "Change a BMC's password": bmc_has_new_password,
+    "Follow the gateway": database_has_followed_gateway,
 }
 # These commands are repeated until their output contains the text.
 UNTIL = {
+    "attrd_updater --query --all --name pingd": 'host="n2" value="1000"',
     "quorate key status": "next: `quorate keygen --finish`",
     "quorate doctor": "The clock of n3",
 }

@@ -88,10 +88,10 @@ def test_a_few_of_all_pairs(script: FaultScript) -> None:
 )
 def test_the_surviving_node_is_as_the_page_says(recipe: str, situation: str, expected: str) -> None:
     assert format_cell(recipe, situation) == expected
-    page = (Path(__file__).parents[2] / "docs" / "setup/protection.md").read_text()
+    page = (Path(__file__).parents[2] / "docs" / "dev/simulation.md").read_text()
     head, row = (
         next(line for line in page.splitlines() if line.startswith(start))
-        for start in ("| Protection |", f"| `{recipe}`:")
+        for start in ("| Protection | the active", f"| `{recipe}`:")
     )
     cells = dict(zip(head.split(" | "), row.split(" | "), strict=True))
     assert next(cell for name, cell in cells.items() if name.strip(" |") == situation).strip(" |") == expected

@@ -14,7 +14,7 @@ from quorate.simulation.campaigns.random_faults.plan import TABLE_RECIPES as SIM
 from quorate.simulation.campaigns.random_faults.plan import DefenceRecipe as Defence
 from tests.machines import ROOT
 
-MANUAL = Path(ROOT, "docs", "setup/protection.md")
+MANUAL = Path(ROOT, "docs", "dev/simulation.md")
 # The manual's times for a fence device come from the simulator, where agents take almost no time. Here a fence agent,
 # the fence device and the service's start are real processes.
 AGENTS_S = 3.0
@@ -72,7 +72,7 @@ def documented_outcomes() -> dict[str, dict[str, str]]:
     rows = [
         line.strip("| ").split(" | ")
         for line in MANUAL.read_text().splitlines()
-        if re.match(r"\| (Protection |`[a-z-]+`: )", line)
+        if re.match(r"\| (Protection \| the active |`[a-z-]+`: )", line)
     ]
     return {row[0].split("`")[1]: dict(zip(rows[0], row, strict=True)) for row in rows if row[0].startswith("`")}
 

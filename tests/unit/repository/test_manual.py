@@ -9,6 +9,7 @@ import pytest
 from markdown.extensions.toc import slugify_unicode
 
 from tests import REPO_ROOT
+from tests.machines.nemesis.recipes import documented_outcomes
 
 DOCS = REPO_ROOT / "docs"
 USER_PARTS = ("start", "recipes", "setup", "operate", "troubleshoot", "concepts", "reference")
@@ -98,7 +99,17 @@ def test_the_readme_the_tutorial_and_the_glossary_are_translated():
 
 @pytest.mark.parametrize("page", CHINESE_PAGES, ids=name_page)
 def test_a_chinese_page_has_the_commands_of_the_english_one(page):
-    assert find_commands(page) == find_commands(page.with_name(page.name.replace(".zh-CN", "")))
+    chinese, english = find_commands(page), find_commands(page.with_name(page.name.replace(".zh-CN", "")))
+    if page.parent.name == "troubleshoot":  # It has only the common cases.
+        english = [line for line in dict.fromkeys(english) if line in chinese]
+    assert chinese == english
+
+
+def test_the_outcomes_of_the_protections_are_those_of_the_generated_table():
+    section = (DOCS / "setup/protection.md").read_text().partition("## Which node runs")[2].partition("\n## ")[0]
+    rows = re.findall(r"(?m)^\| .*? \| (.*) \|$", section.replace("keeps running", "no failover"))[1:]
+    recipes = ("fencing", "lock", "lock-watchdog", "lock-lapse", "disk-lapse")
+    assert [row.split(" | ") for row in rows] == [list(documented_outcomes()[name].values())[1:6] for name in recipes]
 
 
 def test_both_glossaries_have_the_same_terms():

@@ -5,7 +5,7 @@ Each cell shows the longest outage of ten runs (`--seeds`).
 
 The cluster is a new one (`failover-time=auto`) with a token timeout of one second. Agents and fence devices take well
 below a second, except in the last situation. An arbiter is a third party that grants its vote to one partition.
-`quorate simulate --who-serves` prints the table, and docs/setup/protection.md contains that output.
+`quorate simulate --who-serves` prints the table, and docs/dev/simulation.md contains that output.
 """
 
 from __future__ import annotations
