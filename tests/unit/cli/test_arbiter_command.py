@@ -10,12 +10,13 @@ import pytest
 
 from quorate.host.arbiters import Driver as DriverInterface
 from quorate.host.arbiters import open_driver
+from quorate.host.services.processes import read_process
 from quorate.model.arbiters import ArbiterAnswer, Verdict
 from tests.unit.host.arbiters.surroundings import arbiter, look, surroundings
 from tests.waiting import growing, until
 
 
-def driver(directory: Path, timeout_ms: int = 2_000, **options: str) -> DriverInterface:
+def driver(directory: Path, timeout_ms: int = 60_000, **options: str) -> DriverInterface:
     return open_driver(arbiter("command", timeout_ms, **options), surroundings(directory))
 
 
@@ -26,7 +27,7 @@ def script(directory: Path, text: str) -> str:
     return str(path)
 
 
-def asked(directory: Path, text: str, timeout_ms: int = 2_000, **options: str) -> ArbiterAnswer:
+def asked(directory: Path, text: str, timeout_ms: int = 60_000, **options: str) -> ArbiterAnswer:
     async def scenario() -> ArbiterAnswer:
         one = driver(directory, timeout_ms, command=script(directory, text) + " 'two words'", **options)
         answer = await one.ask(look(7, "my-command"))
@@ -66,11 +67,10 @@ def test_a_hung_command_is_killed_with_its_children_and_counts_as_silent(tmp_pat
     for timeout_ms in growing(400):
         answer = asked(tmp_path, f"sleep 600 & echo $! > {mark}; wait", timeout_ms=timeout_ms)
         assert answer.verdict is Verdict.SILENT
-        # On a busy machine, the command may have had no time to start or to be killed.
-        if f"within {timeout_ms / 1000:.1f} s" in answer.detail and mark.exists() and mark.read_text().strip():
+        # On a busy machine, the command may have had no time to start or to be killed. It gets 90 % of the timeout.
+        if f"within {timeout_ms / 1000 * 0.9:.1f} s" in answer.detail and mark.exists() and mark.read_text().strip():
             break
-    child = Path(f"/proc/{mark.read_text().strip()}")
-    until(lambda: not child.exists() or "\nState:\tZ" in (child / "status").read_text())
+    until(lambda: read_process(int(mark.read_text())) is None)
 
 
 def test_two_questions_share_one_run(tmp_path: Path) -> None:

@@ -35,6 +35,12 @@ runpy.run_module("quorate.console.proving.worker", run_name="__main__")
 """
 
 
+def held_worker(gate: Path) -> str:
+    """Return the program of a worker that answers only once the file `gate` exists."""
+    wait = f"import os, time\nwhile not os.path.exists({str(gate)!r}): time.sleep(0.01)\n"
+    return f"{READ}{FOUND}{wait}sys.stdout.buffer.write(found)"
+
+
 def proved(
     monkeypatch: pytest.MonkeyPatch, directory: Path, program: str, work: Callable[[LiveCluster], Awaitable[None]]
 ) -> None:
@@ -61,6 +67,7 @@ def test_one_proof_runs_at_a_time_for_the_current_or_a_staged_configuration(
         assert (await asked(app(found), "GET", "/api/v1/proofs")).json == []
         assert (await post(found, "/proofs")).status == 202
         assert (await post(found, "/proofs")).json["code"] == "busy"
+        (tmp_path / "go").touch()
         proof = await ended(found)
         assert proof.faults == (Fault(id="c1", text="0", kind="node", verdict="survives"),) and not proof.is_stale
         document = (await found.configuration(ROOT)).replace(b'id="db" class', b'id="db" description="x" class')
@@ -78,7 +85,7 @@ def test_one_proof_runs_at_a_time_for_the_current_or_a_staged_configuration(
         # This user may not see the change.
         assert [entry.change for entry in await found.proofs(Principal(user="root", scope="operate"))] == [""]
 
-    proved(monkeypatch, tmp_path, f"{READ}{FOUND}sys.stdout.buffer.write(found)", work)
+    proved(monkeypatch, tmp_path, held_worker(tmp_path / "go"), work)
 
 
 def test_each_user_may_have_one_proof_pending(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
@@ -88,10 +95,11 @@ def test_each_user_may_have_one_proof_pending(monkeypatch: pytest.MonkeyPatch, t
         assert (await post(found, "/proofs", who=Principal(user="hacluster", scope="configure"))).status == 202
         assert (await post(found, f"/changes/{change.id}/proof", who=ROOT)).status == 202
         assert (await post(found, "/proofs", who=ROOT)).json["code"] == "busy"
+        (tmp_path / "go").touch()
         await ended(found)
         assert [proof.state for proof in await found.proofs(ROOT)] == ["done"] * 2
 
-    proved(monkeypatch, tmp_path, f"{READ}{FOUND}sys.stdout.buffer.write(found)", work)
+    proved(monkeypatch, tmp_path, held_worker(tmp_path / "go"), work)
 
 
 @pytest.mark.parametrize(

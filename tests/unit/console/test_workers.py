@@ -23,7 +23,7 @@ from quorate.console.live import workers as module
 from quorate.console.live.workers import Workers
 from quorate.tools.failure import CommandFailed
 from tests.messages import pattern_of
-from tests.waiting import PATIENCE_SECONDS
+from tests.waiting import PATIENCE_SECONDS, growing
 
 from .reads_helpers import ROOT
 from .standing import cluster, live
@@ -104,10 +104,14 @@ def test_an_endless_job_blocks_only_its_own_user(tmp_path: Path) -> None:
 
 def test_work_is_given_up_when_its_time_is_over(tmp_path: Path) -> None:
     async def work(workers: Workers) -> None:
-        workers.upload_queue.timeout_s = 1
-        with pytest.raises(RequestRefused, match=pattern_of("reasons.too-heavy", seconds="1")) as caught:
-            await workers.run_job(workers.upload_queue, "anna", endless, str(tmp_path / "a"))
-        assert caught.value.status == 503
+        (tmp_path / "a").touch()
+        for timeout_ms in growing(1000):
+            workers.upload_queue.timeout_s = seconds = timeout_ms // 1000
+            with pytest.raises(RequestRefused, match=pattern_of("reasons.too-heavy", seconds=str(seconds))) as caught:
+                await workers.run_job(workers.upload_queue, "anna", endless, str(tmp_path / "a"))
+            assert caught.value.status == 503
+            if (tmp_path / "a").read_text():
+                break
         await until(lambda: not is_there(int((tmp_path / "a").read_text())))
 
     run(work)

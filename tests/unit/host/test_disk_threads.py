@@ -57,7 +57,7 @@ def test_a_frozen_log_keeps_its_first_lines_and_counts_the_rest(
         assert frozen.wait(PATIENCE_SECONDS)
     thaw.set()
     until(lambda: "number=2" in (tmp_path / "log").read_text())
-    assert "7 lines were left out" in (tmp_path / "log").read_text()
+    until(lambda: "7 lines were left out" in (tmp_path / "log").read_text())
 
 
 def test_a_line_waits_for_a_thread(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

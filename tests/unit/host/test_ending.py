@@ -11,12 +11,14 @@ import pytest
 from quorate.host import clock, realtime, self_fencing
 from quorate.host.log import Log
 from tests import REPO_ROOT
+from tests.waiting import PATIENCE_SECONDS
 
 
 @pytest.fixture
 def ended(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
     """Stub the fallback, which would reboot this machine, and return a list of its `off` arguments."""
     calls: list[bool] = []
+    monkeypatch.setattr(self_fencing, "LOG_WAIT_SECONDS", PATIENCE_SECONDS)
     monkeypatch.setattr(clock, "in_own_pid_namespace", lambda: True)
     monkeypatch.setattr(realtime, "end_pid_namespace", lambda off: calls.append(off) or "not permitted")
     return calls

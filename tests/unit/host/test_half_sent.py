@@ -130,13 +130,13 @@ def test_the_scheduler_worker_moves_on_to_the_next_client(tmp_path: Path, monkey
             listener, lambda cib, wall: (Graph(synapses=()), ()), worker.InputArchive(tmp_path / "pengine"), log
         )
 
-    threading.Thread(target=serve, daemon=True).start()
     with socket.socket(socket.AF_UNIX) as half, socket.socket(socket.AF_UNIX) as whole:
         for connection in (half, whole):
             connection.settimeout(PATIENCE_SECONDS / 4)
             connection.connect(str(tmp_path / "s.sock"))
         half.sendall(struct.pack(">I", 1000))
         whole.sendall(frames.frame(msgspec.msgpack.encode(worker.SchedulerJob(key=7, wall_seconds=1, cib=b"<cib/>"))))
+        threading.Thread(target=serve, daemon=True).start()
         reader, answers = frames.FrameReader(1 << 20), list[bytes]()
         while len(answers) < 2:  # the first message identifies the worker
             data = whole.recv(65_536)

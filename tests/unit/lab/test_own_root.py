@@ -11,6 +11,7 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.cli.lab import lab
+from quorate.host.services.processes import read_process
 from quorate.lab import own_root
 from tests.waiting import until
 
@@ -96,8 +97,7 @@ def test_a_child_that_a_refused_unshare_leaves_holds_nobody_up(user: Path) -> No
     sleep = shutil.which("sleep", path=os.defpath)
     (user / "unshare").write_text(f"#!/bin/sh\n{sleep} 1000 &\necho $! >{user}/child\necho no >&2\nexit 1\n")
     assert "does not (no)" in str(own_root.enter_user_namespace([]))
-    child = Path("/proc") / (user / "child").read_text().strip()
-    until(lambda: not child.exists() or ") Z " in (child / "stat").read_text())
+    until(lambda: read_process(int((user / "child").read_text())) is None)
 
 
 def test_help_is_for_everybody(user: Path) -> None:

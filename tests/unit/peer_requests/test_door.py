@@ -166,6 +166,8 @@ def test_a_hung_directory_service_does_not_block_the_peer_rpc_service(
 PROGRAM = """
 import asyncio, time
 from quorate.console import process
+from tests.waiting import make_punctual
+make_punctual(0)
 process.HANG_TIMEOUT_SECONDS = 1
 async def hang():
     asyncio.create_task(process.keep_alive())

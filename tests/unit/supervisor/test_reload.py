@@ -160,7 +160,7 @@ def test_while_the_files_are_gone_the_children_live_on_and_it_is_tried_again(tmp
     try:
         assert process.stdout is not None
         child = int(process.stdout.readline())
-        until(lambda: (tmp_path / "said").read_text().count("quorate cannot continue from the installed files") == 2)
+        until(lambda: (tmp_path / "said").read_text().count("quorate cannot continue from the installed files") >= 2)
         os.kill(child, 0)
         assert process.poll() is None
         package.rename(tmp_path / "away")

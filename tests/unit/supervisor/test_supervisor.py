@@ -51,6 +51,10 @@ def note(text):
     with open(directory / "notes", "a") as file:
         file.write(f"{text} {os.getpid()}\\n")
 
+def have_all_started():
+    notes = (directory / "notes").read_text() if (directory / "notes").exists() else ""
+    return all(f"{name} started" in notes for name in ("engine", "manager", "tools", "watchdog"))
+
 def child(name):
     def program():
         signal.signal(signal.SIGTERM, lambda *_: (note(name + " told"), os._exit(0)))
@@ -64,14 +68,14 @@ def manager():
     StampWriter(where.liveness_file, clock.now()).write_timestamp(clock.now(), view)
     note("manager started")
     if manager_does.startswith("exits"):
-        while "watchdog started" not in (directory / "notes").read_text():
+        while not have_all_started():
             time.sleep(0.005)
         return int(manager_does.split()[1])
     if manager_does == "leaves":
         signal.sigwait({signal.SIGTERM})
         return 0
     if manager_does == "cannot start after it had no thread":
-        while "watchdog started" not in (directory / "notes").read_text():
+        while not have_all_started():
             time.sleep(0.005)
         if (directory / "notes").read_text().count("manager started") > 1:
             return 78
@@ -108,8 +112,7 @@ children = [
 ]
 def renewed():
     # by another name, once it has started
-    notes = directory / "notes"
-    if manager_does != "is renamed" or not notes.exists() or "manager started" not in notes.read_text():
+    if manager_does != "is renamed" or not have_all_started():
         return None
     return [supervisor.ChildProcess("manager", child("renamed manager"), node_name="other")]
 
@@ -129,7 +132,7 @@ time.sleep(600)
 """
     def is_due(self, now):
         notes = (directory / "notes").read_text() if (directory / "notes").exists() else ""
-        self.next_engine = "next" if self.engine == "former" and "manager started" in notes else ""
+        self.next_engine = "next" if self.engine == "former" and have_all_started() else ""
         return bool(self.next_engine) and "spare started" in notes
     def next_poll_at(self, now):
         return now + 20_000_000
@@ -197,7 +200,7 @@ def alive(process: int) -> bool:
     try:
         with open(f"/proc/{process}/stat") as file:
             return file.read().rpartition(")")[2].split()[0] != "Z"
-    except FileNotFoundError:
+    except (FileNotFoundError, ProcessLookupError):
         return False
 
 
@@ -264,7 +267,7 @@ def test_another_engine_is_ready_before_the_former_one_ends_and_the_manager_live
 def test_a_manager_that_hangs_is_killed_and_started_again(house: House) -> None:
     house.start("hangs")
     house.until(lambda: house.count("manager started") >= 2)
-    assert "showed no sign of life" in (house.directory / "log").read_text()
+    house.until(lambda: "showed no sign of life" in (house.directory / "log").read_text())
 
 
 @pytest.mark.parametrize(("code", "expected"), [(0, 0), (3, 0), (75, 75), (78, 78)])
@@ -299,7 +302,7 @@ def test_a_node_gives_up_in_favour_of_another_member(house: House) -> None:
 def test_a_refused_fork_is_retried_and_logged_once(house: House) -> None:
     house.start("is not forked at first")
     house.all_started()
-    assert (house.directory / "log").read_text().count("The manager cannot be started now") == 1
+    assert until(lambda: (house.directory / "log").read_text().count("The manager cannot be started now")) == 1
 
 
 def kill_supervisor(house: House, manager_does: str) -> None:

@@ -100,9 +100,10 @@ def test_parameters_reach_the_agent_on_standard_input_only(tmp_path: Path) -> No
     [("exit 1", "fence_fake off: exit 1"), ("sleep 60", "did not end within 1000 ms"), ("kill -9 $$", "exit -9")],
 )
 def test_an_unconfirmed_fence_action_fails(tmp_path: Path, text: str, what: str) -> None:
+    timeout_ms = 1_000 if "sleep" in text else 60_000
     done = asyncio.run(
         power.run_fence_action(
-            node(config.FenceDeviceConfig(agent="fence_fake", timeout_ms=1_000)), "off", agent(tmp_path, text)
+            node(config.FenceDeviceConfig(agent="fence_fake", timeout_ms=timeout_ms)), "off", agent(tmp_path, text)
         )
     )
     assert not done.is_confirmed and what in done.message

@@ -53,7 +53,7 @@ def test_at_a_timeout_the_last_line_says_what_it_waited_for(rig: AgentRig) -> No
     rig.ocf(f'{LOG}log INFO begun; log INFO "waiting for the disk"; sleep 60')
     for timeout_ms in growing(300):
         exited = rig.exited(agent("start", timeout_ms=timeout_ms))
-        if exited.errors:
+        if exited.errors not in ("", "begun\n"):
             break
     assert exited.timed_out and exited.errors == "waiting for the disk\n"
 

@@ -13,9 +13,9 @@ from .conftest import AgentRig
 
 # The first call holds the session until another has been turned away, and then runs the command in the braces.
 ONE_SESSION = """exec 9>session
-flock -n 9 || {{ touch rejected; echo busy >&2; exit 1; }}
+flock -n 9 || {{ echo $$ >rejected; echo busy >&2; exit 1; }}
 mkdir first 2>/dev/null || exit 0
-until test -e rejected; do sleep 0.01 9>&-; done
+until test -s rejected && read pid <rejected && ! test -e /proc/$pid; do sleep 0.01 9>&-; done
 {}"""
 
 

@@ -28,7 +28,7 @@ async def main():
     for operation in ("start", "monitor"):
         runner.perform(fx.RunAgent(key=operation, resource="r", agent_class="ocf", provider="t", agent="x",
             operation=operation, interval_ms=0, timeout_ms=60000, parameters={}, meta={}))
-    while not (root / "ready").exists():
+    while not (root / "ready").exists() or runner.running_count > 1:
         await asyncio.sleep(0.01)
     os.kill(os.getpid(), signal.SIGKILL)
 asyncio.run(main())

@@ -60,7 +60,12 @@ def play(rig: AgentRig, scene: Callable[[Ask], Awaitable[None]], text: str | Non
 
     async def main() -> None:
         got: asyncio.Queue[ev.AgentExited] = asyncio.Queue()
-        runner = AgentRunner(asyncio.get_running_loop(), got.put_nowait, rig.settings)  # type: ignore[arg-type]
+
+        def hear(event: object) -> None:
+            if isinstance(event, ev.AgentExited):  # The runner also reports what other tests unmount.
+                got.put_nowait(event)
+
+        runner = AgentRunner(asyncio.get_running_loop(), hear, rig.settings)
         runner.prepare()
 
         async def ask(
@@ -116,7 +121,7 @@ def test_a_resident_action_may_exit_fail_or_die(rig: AgentRig) -> None:
 def test_the_return_value_of_main_is_treated_like_sys_exit(rig: AgentRig, given: str, code: int, reason: str) -> None:
     async def scene(ask: Ask) -> None:
         for _ in range(2):
-            answer = await ask("monitor", timeout_ms=5000, word="w")
+            answer = await ask("monitor", word="w")
             assert (answer.rc, answer.exit_code, answer.reason) == (code, code, reason)
 
     body = BODY.replace("return 7", f"return {given} if 'OCF_RESKEY_word' in os.environ else 7")

@@ -167,7 +167,7 @@ def test_running_out_of_descriptors_fails_the_action(rig: AgentRig, monkeypatch:
         raise OSError(errno.EMFILE, os.strerror(errno.EMFILE))
 
     monkeypatch.setattr(process_module, "_pipe", refuse)
-    exited = rig.exited(agent())
+    exited = rig.exited(agent(timeout_ms=300))
     assert exited.rc == 1 and exited.reason.endswith("x: Too many open files")
 
 

@@ -23,9 +23,11 @@ pytestmark = needs_groups
 
 FUNCTIONS = """\
 run() { name=$1; shift; setsid "$@" </dev/null >/dev/null 2>&1 & echo $! >$name.pid; echo $! >$name
-        while grep -qz -e ^setsid$ -e "$0" /proc/$!/cmdline; do sleep 0.01; done; }
+        while grep -qx -e setsid -e "${0##*/}" /proc/$!/comm; do sleep 0.01; done; }
 has() { until test -s $1; do sleep 0.01; done; }
-end() { test -s $1.pid && kill $(cat $1.pid); rm -f $1.pid; }
+sleeps() { has $1; until grep -qx sleep /proc/$(cat $1)/comm; do sleep 0.01; done; }
+ends() { while grep -qs '^State:.[^Z]' /proc/$(cat $1)/status; do sleep 0.01; done; }
+end() { test -s $1.pid && kill $(cat $1.pid) && ends $1.pid; rm -f $1.pid; }
 """
 SHARED = "start) test -s helper || run helper sleep 600; run main sleep 600;; stop) end main;; monitor) test -s main.pid || exit 7;;"
 
@@ -60,7 +62,7 @@ def crash(rig: AgentRig, name: str) -> None:
     ("child", "has_crashed"), [("sleep 600", False), ("setsid sleep 600", False), ("sleep 600", True)]
 )
 def test_the_child_of_a_wrapper_is_killed(rig: AgentRig, child: str, has_crashed: bool) -> None:
-    start(rig, f"start) run main sh -c '{child} & echo $! >child; wait'; has child;; stop) end main;;")
+    start(rig, f"start) run main sh -c '{child} & echo $! >child; wait'; sleeps child;; stop) end main;;")
     if has_crashed:
         crash(rig, "main")
     stopped = rig.exited(agent("stop"))

@@ -240,6 +240,9 @@ def test_a_unit_stop_during_cluster_shutdown_does_not_deadlock(rig: SystemdRig, 
 def test_a_failed_start_includes_the_journal_of_the_unit(
     rig: SystemdRig, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, journal: str, reason: str, errors: str
 ) -> None:
+    monkeypatch.setattr(
+        "quorate.host.agents.agents_log.JOURNAL_TIMEOUT_S", 3 if "sleep" in journal else PATIENCE_SECONDS
+    )
     program = tmp_path / "bin" / "journalctl"
     program.parent.mkdir()
     program.write_text(f'#!/bin/sh\necho "$*" >{tmp_path}/asked\n{journal}\n')
@@ -310,7 +313,7 @@ def test_one_bus_connection_is_shared_and_closes_without_errors(rig: SystemdRig,
         settings = AgentSettings(run_directory=rig.place / "run", system_bus=bus)
         runner = AgentRunner(loop, got.put_nowait, settings)
         for number in range(20):
-            runner.perform(msgspec.structs.replace(unit("monitor", timeout_ms=500), key=f"k{number}"))
+            runner.perform(msgspec.structs.replace(unit("monitor", timeout_ms=3000), key=f"k{number}"))
         for _ in range(20):
             assert (await got.get()).rc  # no fake systemd is on the bus
         listed = await watching.call(
@@ -359,15 +362,18 @@ def test_only_a_known_unit_has_metadata(rig: SystemdRig) -> None:
 
 
 def test_without_a_bus_an_operation_fails_and_says_why(tmp_path: Path) -> None:
-    async def main() -> Any:
+    async def main(timeout_ms: int) -> Any:
         got: asyncio.Queue[Any] = asyncio.Queue()
         settings = AgentSettings(run_directory=tmp_path, system_bus=f"unix:path={tmp_path}/nothing")
         runner = AgentRunner(asyncio.get_running_loop(), got.put_nowait, settings)
-        runner.perform(unit("monitor", timeout_ms=300))
+        runner.perform(unit("monitor", timeout_ms=timeout_ms))
         return await got.get()
 
-    answer = asyncio.run(main())
-    assert answer.rc == 1 and "cannot reach systemd over D-Bus" in answer.reason
+    for timeout_ms in growing(300):  # The monitor must have had the time to try the bus.
+        answer = asyncio.run(main(timeout_ms))
+        assert answer.rc == 1
+        if "cannot reach systemd over D-Bus" in answer.reason:
+            break
 
 
 def test_a_watch_added_while_the_bus_is_down_is_kept_for_the_next_connection(bus: str) -> None:

@@ -67,7 +67,8 @@ def test_the_exit_of_a_supervised_child_is_marked_as_supervised(rig: AgentRig) -
 def test_the_event_says_whether_the_process_crashed(rig: AgentRig, number: int, has_crashed: bool) -> None:
     """The parent never reaps its child, so that every kernel reveals the exit status."""
     rig.ocf(
-        "case $1 in start) setsid sh -c 'sleep 600 & echo $! >below; exec sleep 600' & until test -s below; do :; done;; esac"
+        "case $1 in start) setsid sh -c 'sleep 600 & echo $! >below; exec sleep 600' & "
+        "until grep -qx sleep /proc/$!/comm; do :; done;; esac"
     )
 
     async def act(node: Node) -> None:

@@ -14,7 +14,7 @@ from tests.waiting import come
 
 from .conftest import AgentRig, agent
 
-ALONE = "case $1 in start) setsid sleep 600 & echo $! >above;; esac"
+ALONE = "case $1 in start) setsid sleep 600 & echo $! >above; until grep -qx sleep /proc/$!/comm; do sleep 0.01; done;; esac"
 
 
 class Node:

@@ -140,6 +140,11 @@ class House:
         self.services[node], self.threads[node] = service, thread
         return service
 
+    def start_both(self) -> None:
+        """Start n1 and n2, and wait until both have opened the disk."""
+        services = [self.start(node) for node in ("n1", "n2")]
+        self.until(lambda: all(service.machine is not None for service in services))
+
     def stop(self, node: str) -> None:
         service = self.services.pop(node)
         service.is_stop_requested = True
@@ -199,16 +204,15 @@ def house(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[House]:
 
 
 def test_one_of_two_nodes_holds_the_lock_until_its_lease_expires(house: House) -> None:
-    house.start("n1")
-    house.start("n2")
+    house.start_both()
     first = house.granted("n1")
     house.until(lambda: "n1 writes to quorum disk qd: it is alive" in house.log("n2"))
     assert house.asked("n1", Operation.RENEW).verdict is Verdict.GRANTED
     refused = house.asked("n2", Operation.ACQUIRE)
     assert (refused.verdict, refused.holder) == (Verdict.HELD, "n1")
     assert "n1 lives on the disk although its heartbeats are gone; its manager is silent" in refused.detail
-    assert house.asked("n1", Operation.RENEW).verdict is Verdict.GRANTED
     renewed_at = clock.now()
+    assert house.asked("n1", Operation.RENEW).verdict is Verdict.GRANTED
     second = house.granted("n2")
     assert clock.now() - renewed_at > LEASE_MS * 1_000_000
     assert second.token > first.token
@@ -219,9 +223,7 @@ def test_one_of_two_nodes_holds_the_lock_until_its_lease_expires(house: House) -
 
 
 def test_two_takers_in_the_same_moment_are_not_both_granted(house: House) -> None:
-    house.start("n1")
-    house.start("n2")
-    house.until(lambda: all(service.machine is not None for service in house.services.values()))
+    house.start_both()
 
     async def both() -> list[ArbiterAnswer]:
         return list(await asyncio.gather(*(house.ask(node, Operation.ACQUIRE) for node in ("n1", "n2"))))
@@ -273,8 +275,7 @@ def test_a_device_that_was_removed_and_came_back_is_opened_again(house: House, t
 
 
 def test_an_older_configuration_is_refused(house: House) -> None:
-    house.start("n1")
-    house.start("n2")
+    house.start_both()
     house.granted("n1")
     assert house.asked("n1", Operation.RENEW, epoch=7, lineage=2).verdict is Verdict.GRANTED
     assert house.asked("n1", Operation.RELEASE, epoch=7, lineage=2).verdict is Verdict.FREE
@@ -285,8 +286,7 @@ def test_an_older_configuration_is_refused(house: House) -> None:
 
 
 def test_a_restarted_holder_has_released_the_lock(house: House) -> None:
-    house.start("n1")
-    house.start("n2")
+    house.start_both()
     house.granted("n1", lease_ms=90_000)
     granted = clock.now()
     house.stop("n1")
@@ -468,8 +468,7 @@ def evict(house: House, *more: str) -> Result:
 
 
 def test_a_poison_pill_fences_the_node_and_the_sender_gets_confirmation(house: House) -> None:
-    house.start("n1")
-    house.start("n2")
+    house.start_both()
     house.until(lambda: house.asked("n2", Operation.LOOK).verdict is Verdict.FREE)
     done = evict(house, "--cause", "a test")
     assert done.return_value == 0, done.output
@@ -697,8 +696,7 @@ def test_the_disk_follows_a_cluster_key_rotation_by_itself(house: House) -> None
     disk = open_disk(house.place / "disk", "c", house.keys)
     disk.write_letter(0, form.Letter(boot=b"f" * 16, number=5, how="off", by=2, wall_ms=1, cause="long ago"))
     disk.file.close()
-    house.start("n1")
-    house.start("n2")
+    house.start_both()
     house.granted("n2")
     house.stop("n2")
     house.granted("n1")
@@ -709,8 +707,7 @@ def test_the_disk_follows_a_cluster_key_rotation_by_itself(house: House) -> None
     house.until(lambda: not house.opens_with(OLD))
     assert house.asked("n1", Operation.RENEW).verdict is Verdict.GRANTED
     house.stop("n1")
-    house.start("n1")
-    house.start("n2")
+    house.start_both()
     house.granted("n1")
     assert house.asked("n2", Operation.ACQUIRE).verdict is Verdict.HELD
     assert "disk-fails" not in house.log("n1") + house.log("n2")

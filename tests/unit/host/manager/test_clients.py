@@ -25,7 +25,7 @@ from quorate.host.sockets import listen
 from quorate.model.cib import Cib
 from quorate.model.engine import group
 from quorate.model.graph import Graph
-from tests.waiting import PATIENCE_SECONDS
+from tests.waiting import PATIENCE_SECONDS, come, growing
 
 GRAPH = Graph(synapses=())
 
@@ -236,11 +236,17 @@ def dead_end(path: Path, how: str) -> subprocess.Popen[bytes]:
 def test_a_run_that_takes_too_long_is_killed_with_its_process(tmp_path: Path) -> None:
     async def main() -> None:
         path = tmp_path / "scheduler.sock"
-        process = dead_end(path, "hang")
-        rig = Scheduling(path, limit=0.3)
-        rig.run(1)
-        await until(lambda: bool(rig.posted))
-        assert "took more than 0.3 s" in rig.posted[0].error
+        for timeout_ms in growing(300):  # The worker must have had the time to send its PID.
+            process = dead_end(path, "hang")
+            rig = Scheduling(path, limit=timeout_ms / 1000)
+            rig.run(1)
+            await come(rig.posted.copy)
+            if "no scheduler process" not in rig.posted[0].error:
+                break
+            process.kill()
+            process.wait()
+            path.unlink()
+        assert f"took more than {timeout_ms / 1000:g} s" in rig.posted[0].error
         kept = Path(rig.posted[0].input_name)
         await until(kept.exists)
         assert bz2.decompress(kept.read_bytes()) == Cib.empty().serialize()

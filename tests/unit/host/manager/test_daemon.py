@@ -258,7 +258,7 @@ def test_self_fencing_runs_the_configured_command(tmp_path: Path, monkeypatch: p
         house.daemon.start(NOTHING_STORED)
         assert await house.code() == daemon.EXIT_SELF_FENCE
         assert (tmp_path / "fenced").read_text() == "reboot\n"
-        assert "This node self-fences (reboot): no quorum" in house.log.read_text()
+        await house.until(lambda: "This node self-fences (reboot): no quorum" in house.log.read_text())
 
     inside(test, tmp_path, monkeypatch)
 

@@ -169,7 +169,7 @@ def test_a_duplicate_local_address_is_reported_once_while_it_lasts(monkeypatch: 
         rig.watch.start()
         for _ in range(3):
             await rig.turn()
-            await come(lambda: rig.told)  # the interface is looked up in a thread
+            await come(lambda: rig._waiting)  # the interface is looked up in a thread
         assert [code for code, _ in rig.told] == ["cause-own-address-twice"]
         former, found = found, frozenset()
         await rig.turn()

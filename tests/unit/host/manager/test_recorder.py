@@ -65,6 +65,11 @@ def until(ready: object) -> None:
         time.sleep(0.01)
 
 
+@pytest.fixture(autouse=True)
+def patient_close(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(recorder, "_CLOSE_TIMEOUT_S", PATIENCE_SECONDS)
+
+
 @pytest.fixture
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(recorder, "_WRITE_INTERVAL_S", 0.01)

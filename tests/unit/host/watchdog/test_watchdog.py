@@ -199,8 +199,13 @@ def test_the_next_process_takes_the_armed_watchdog_over_and_it_is_never_closed(t
     try:
         process.until_armed(device)
         process.popen.send_signal(HANDOVER_SIGNAL)  # its successor may not be listening yet, so it keeps feeding
-        until(lambda: is_ready(following.pid), pause=0.001)
-        process.manager.write_timestamp(clock.now())
+        until(
+            lambda: (
+                process.manager.write_timestamp(clock.now())
+                or is_ready(following.pid)
+                or process.popen.poll() is not None
+            )
+        )
         process.popen.send_signal(HANDOVER_SIGNAL)
         until(lambda: process.manager.write_timestamp(clock.now()) or process.popen.poll() is not None)
         fed = device.fed
