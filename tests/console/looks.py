@@ -15,6 +15,7 @@ AXE = """() => axe.run(document, {rules: {'target-size': {enabled: true}}})
 
 def check_look(page: Page, picture: Path) -> None:
     """Check the page, and keep a picture of it for whoever investigates a failure."""
+    page.wait_for_load_state()  # A click returns before the next page has its styles.
     page.screenshot(path=picture, full_page=True)
     assert page.evaluate("document.documentElement.scrollWidth <= innerWidth"), page.url
     page.evaluate((files("axe_playwright_python") / "axe.min.js").read_text())

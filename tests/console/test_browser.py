@@ -142,7 +142,7 @@ def test_all_works_without_javascript(browser: Browser, cluster: StandIn, addres
         page.get_by_role("link", name="Fail over now").click()
         assert page.get_by_role("heading", level=1).inner_text() == "Fail over now?"
         page.get_by_role("button", name="Fail over now").click()
-        assert page.get_by_text("It is done").is_visible()
+        page.get_by_text("It is done").wait_for()
         assert cluster.done == [(Answer(question="17", word="now"), samples.LOST.etag)]
 
 

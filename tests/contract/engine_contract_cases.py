@@ -22,6 +22,18 @@ TOKEN = TOKEN_MS / 1000
 NODES = 3
 
 
+def choose_real_token_ms(test: object) -> int:
+    """Return the token timeout for real processes. It is long if a view change on a busy machine would fail the test."""
+    needs_steady_view = test in (
+        test_everyone_gets_the_same_messages_in_the_same_order,
+        test_messages_of_all_sizes,
+        test_only_managers_that_joined_get_messages,
+        test_an_orderly_stop_is_seen_at_once,
+        test_room_is_told_and_kept,
+    )
+    return 5000 if needs_steady_view else TOKEN_MS
+
+
 def views(driver: EngineDriver, node: int) -> list[group.View]:
     return [event.view for event in driver.events(node) if isinstance(event, group.ViewChanged)]
 
@@ -151,6 +163,7 @@ def test_leaving_takes_its_place_in_the_order_and_answers_what_is_open(trio: Eng
     trio.request(3, group.LeaveRequest())
     assert trio.wait(are_in(trio, (1, 2, 3), (1, 2)), PATIENCE_SECONDS)
     assert payloads(trio, 1) == payloads(trio, 2)
+    assert comes(trio, lambda: bool(lost(trio, 3) or delivered(trio, 3)), 0)
     fates = len(lost(trio, 3)) + len(delivered(trio, 3))
     assert fates == 1
     submit(trio, 3, 2, b"after")
@@ -243,6 +256,7 @@ def test_a_paused_node_returns_and_accuses_nobody(trio: EngineDriver) -> None:
 
 def test_room_is_told_and_kept(trio: EngineDriver) -> None:
     """Messages that fit into the most recently reported flow-control window are never refused."""
+    assert comes(trio, lambda: any(isinstance(event, group.FlowControl) for event in trio.events(1)), 0)
     rooms = [event.room_bytes for event in trio.events(1) if isinstance(event, group.FlowControl)]
     assert rooms and rooms[0] >= group.MESSAGE_BYTES_MAX
     size, count = 100_000, min(rooms[-1], 8_000_000) // 100_000

@@ -13,6 +13,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from quorate.tools.migration.keepalived import addresses, daemon
+from tests.waiting import make_punctual
 
 CLIENT = """
 import select, socket, sys, time
@@ -66,6 +67,7 @@ def main(directory: Path, address: str) -> None:
         ["unshare", "--net", sys.executable, "-c", CLIENT, ip], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
     )
     assert client.stdin is not None and client.stdout is not None
+    make_punctual(client.pid)  # A client that waits for the CPU would measure that as a gap.
     client.stdout.readline()
     subprocess.run(f"ip link add net0 type veth peer name net1 netns {client.pid}".split(), check=True)
     configure(0)

@@ -13,6 +13,7 @@ from quorate.host import clock
 from quorate.host.arbiters import tls
 from quorate.host.arbiters.http import HttpClient, HttpError
 from quorate.model.ids import SECOND
+from tests.waiting import PATIENCE_SECONDS
 
 from .lock_history import Call, Restart
 from .lock_service import LockServiceProcess
@@ -39,7 +40,7 @@ class Recorder:
         called = clock.now()
         outcome, reply_token, holder = "none", 0, ""
         try:
-            async with asyncio.timeout(2):
+            async with asyncio.timeout(PATIENCE_SECONDS):  # An abandoned request could still take effect.
                 answer = await self.http.ask("POST", f"/v1/locks/{lock}", self.headers, json.dumps(body).encode())
             if answer.status in (200, 409):
                 reply = json.loads(answer.body)
@@ -127,7 +128,7 @@ def record(
         restarts = await trouble(service, rounds, seconds, seed)
         await asyncio.sleep(seconds)
         end = clock.now() + PATIENCE_NS
-        while not OUTCOMES <= outcomes_of(recorders) and clock.now() < end:
+        while not _shows_enough(recorders) and clock.now() < end:
             await asyncio.sleep(seconds)
         over.set()
         await asyncio.gather(*tasks)
@@ -137,6 +138,17 @@ def record(
         service.program = program
         service.start()
         return asyncio.run(all_of_it(service))
+
+
+def _shows_enough(recorders: list[Recorder]) -> bool:
+    """Return whether the history has all outcomes, and each lock was granted three times and to several clients."""
+    holders_by_lock = [
+        [call.client for recorder in recorders for call in recorder.calls[lock] if call.outcome == "granted"]
+        for lock in recorders[0].leases
+    ]
+    return OUTCOMES <= outcomes_of(recorders) and all(
+        len(holders) >= 3 and len(set(holders)) > 1 for holders in holders_by_lock
+    )
 
 
 def outcomes_of(recorders: list[Recorder]) -> set[str]:

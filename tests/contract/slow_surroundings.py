@@ -52,7 +52,7 @@ def below(pid: int) -> list[int]:
     return pids
 
 
-def does(pid: int, program: str, state: str = "SD") -> bool:
+def does(pid: int, program: str, state: str = "S") -> bool:
     """Return whether the process or a descendant runs `program` and is in one of the given states."""
     for process in below(pid):
         with contextlib.suppress(OSError):

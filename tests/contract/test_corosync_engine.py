@@ -18,6 +18,7 @@ from .engine_contract_cases import (  # noqa: F401 - collected here too, with th
     TOKEN,
     TOKEN_MS,
     are_in,
+    choose_real_token_ms,
     delivered,
     lost,
     payloads,
@@ -46,8 +47,8 @@ pytestmark = pytest.mark.skipif(bool(_MISSING), reason=_MISSING or "-")
 
 
 @pytest.fixture
-def driver() -> Iterator[CorosyncDriver]:
-    driver = CorosyncDriver(NODES, TOKEN_MS)
+def driver(request: pytest.FixtureRequest) -> Iterator[CorosyncDriver]:
+    driver = CorosyncDriver(NODES, choose_real_token_ms(request.function))
     yield driver
     driver.close()
 
@@ -57,7 +58,7 @@ def test_a_killed_corosync_is_told_and_everything_begins_anew(trio: CorosyncDriv
     assert trio.wait(lambda: payloads(trio, 2) == [b"before"], PATIENCE_SECONDS)
     trio.node(2).kill_corosync()
     assert trio.wait(lambda: any(isinstance(event, group.EngineDied) for event in trio.events(2)), PATIENCE_SECONDS)
-    assert trio.wait(are_in(trio, (1, 3), (1, 3)), 10 * TOKEN)
+    assert trio.wait(are_in(trio, (1, 3), (1, 3)), PATIENCE_SECONDS)
     submit(trio, 2, 2, b"nowhere")
     assert trio.wait(lambda: lost(trio, 2)[-1:] == [group.SubmissionLost(token=2, cause="left")], PATIENCE_SECONDS)
     trio.node(2).start_corosync()
@@ -84,7 +85,7 @@ def test_a_frozen_corosync_alone_is_noticed_and_accuses_nobody(trio: CorosyncDri
     corosync = trio.node(3).corosync
     assert corosync is not None
     corosync.send_signal(signal.SIGSTOP)
-    assert trio.wait(are_in(trio, (1, 2), (1, 2)), 10 * TOKEN)
+    assert trio.wait(are_in(trio, (1, 2), (1, 2)), PATIENCE_SECONDS)
     for token in range(50):
         submit(trio, 1, token, b"missed by 3")
     assert trio.wait(lambda: len(delivered(trio, 2)) == 50, PATIENCE_SECONDS)

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import Callable, Iterator
 
 import pytest
 
 from tests.cluster.steadiness_helpers import MINUTES, busy_cores  # noqa: F401 - a fixture
-from tests.waiting import until
+from tests.waiting import make_punctual, until
 
 from . import real_corosync
 from .real_corosync import CorosyncChanges, run
@@ -56,6 +57,9 @@ def count(driver: CorosyncChanges, words: str) -> list[int]:
 @pytest.mark.parametrize("token_ms", [200, 500])
 def test_no_link_dies_without_a_fault(start: Start, token_ms: int) -> None:
     driver = start(token_ms, 1)
+    for number in (1, 2):  # The ring has formed, so Corosync can have the priority that it has when it is installed.
+        for thread in os.listdir(f"/proc/{driver.node(number).corosync.pid}/task"):
+            make_punctual(int(thread))
     time.sleep(_QUIET_SECONDS)
     assert count(driver, " is down") == [0, 0]
 
@@ -84,4 +88,5 @@ def test_one_of_two_links_fails_without_the_loss_of_a_member(start: Start, fault
     else:
         run("ip", "-n", first, "addr", "del", "10.10.0.1/24", "dev", "eth0")
     time.sleep(_FAILED_SECONDS)
-    assert min(count(driver, " link: 0 is down")) >= 1 and count(driver, " left: ") == [0, 0]
+    until(lambda: min(count(driver, " link: 0 is down")) >= 1)
+    assert count(driver, " left: ") == [0, 0]

@@ -13,6 +13,7 @@ from .driver import DRIVERS, EngineDriver
 from .engine_contract_cases import (  # noqa: F401 - collected here
     NODES,
     TOKEN_MS,
+    choose_real_token_ms,
     test_a_dead_manager_is_no_dead_node,
     test_a_killed_node_is_lost_after_about_the_token,
     test_a_message_too_long_is_the_submitters_error,
@@ -32,6 +33,7 @@ from .engine_contract_cases import (  # noqa: F401 - collected here
 
 @pytest.fixture(params=sorted(DRIVERS))
 def driver(request: pytest.FixtureRequest) -> Iterator[EngineDriver]:
-    driver = DRIVERS[request.param](NODES, TOKEN_MS)
+    token_ms = TOKEN_MS if "simulated" in request.param else choose_real_token_ms(request.function)
+    driver = DRIVERS[request.param](NODES, token_ms)
     yield driver
     driver.close()

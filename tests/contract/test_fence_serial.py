@@ -85,7 +85,9 @@ class Rig:
                 os.write(other if source == one else one, os.read(source, 1024))
 
     def agent(self, **given: str) -> subprocess.CompletedProcess[str]:
-        lines = "".join(f"{name}={value}\n" for name, value in ({"device": self.device} | given).items())
+        lines = "".join(
+            f"{name}={value}\n" for name, value in ({"device": self.device, "answer_timeout": "60"} | given).items()
+        )
         return subprocess.run(
             [str(AGENT)], input=lines, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False
         )

@@ -19,7 +19,7 @@ ELECTION_SECONDS = 1.5  # The gap that an ordinary start of the test's keepalive
 def test_the_address_is_served_while_keepalived_ends_and_starts(tmp_path: Path, address: str) -> None:
     namespaces = ["unshare", "--net", "--pid", "--kill-child", "--mount-proc"]
     isolated = ["sh", "-c", 'mount -t tmpfs run /run && "$@"; exit $?', "sh"]  # It hides systemd, and reaps orphans.
-    program = [sys.executable, str(Path(__file__).with_name("keepalived_handover.py")), str(tmp_path), address]
+    program = [sys.executable, "-m", "tests.contract.keepalived_handover", str(tmp_path), address]
     result = subprocess.run(
         [*namespaces, *isolated, *program], capture_output=True, text=True, timeout=120, check=False
     )

@@ -61,7 +61,7 @@ def views(cluster: RealCluster) -> list[int]:
 
 @pytest.fixture
 def trio(tmp_path: Path) -> Iterator[RealCluster]:
-    with RealCluster(tmp_path, 3) as cluster:
+    with RealCluster(tmp_path, 3, token_ms=3000) as cluster:
         cluster.start()
         yield cluster
 

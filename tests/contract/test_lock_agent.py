@@ -234,14 +234,14 @@ def test_a_dead_lock_service_fails_the_resource_in_time_and_notifies_the_cluster
         first, second = Agent(tmp_path, "n1", service), Agent(tmp_path, "n2", service)
         first("start")
         service.kill()
-        code, reason = until_it_fails(first)
+        until(first.called.exists)
+        code, reason = first("monitor")
         assert code == GENERIC
         assert reason.startswith(f"ocf-exit-reason:the lock could not be renewed: {service.url}: ")
         written = (first.directory / "quorate-lock-serve-once").stat().st_mtime_ns  # when the keeper gave up
         lost_after_ms = (written - (time.time_ns() - clock.now()) - first.asked_at()) // 1_000_000
         # early enough for the stops, and not at the first refused connection
         assert GIVE_UP_MS / 2 < lost_after_ms < TIMES["lease_ms"] - TIMES["stop_ms"]
-        until(first.called.exists)
         assert until(first.called.read_text).startswith(
             "--fail --resource serve-once --node n1: the lock could not be renewed: "
         )

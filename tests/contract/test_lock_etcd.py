@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import http.server
+import json
 import shutil
 import socket
 import threading
-import time
 import urllib.error
 import urllib.request
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -19,7 +20,7 @@ from quorate.arbiter_servers.lock_service.etcd_store import EtcdStore
 from quorate.arbiter_servers.lock_service.store import Doubt, StoreContents, StoreError, WriteBatch
 from quorate.core.locks import Lock
 from tests.ports import free_port
-from tests.waiting import PATIENCE_SECONDS
+from tests.waiting import PATIENCE_SECONDS, until
 
 from .etcd_process import EtcdProcess
 from .lock_history import double_belief, first_impossible
@@ -128,7 +129,7 @@ def test_an_endpoint_that_hangs_or_hides_its_result_is_skipped(tmp_path: Path, e
         threading.Thread(target=mute.serve_forever, daemon=True).start()
         hanging_url, failing_url = (f"http://127.0.0.1:{port}" for port in (deaf.getsockname()[1], mute.server_port))
         for endpoints, is_new in (((hanging_url, failing_url, etcd), True), ((failing_url, etcd), False)):
-            config = EtcdConfig(endpoints=endpoints, prefix="/mute", timeout_ms=1_000)
+            config = EtcdConfig(endpoints=endpoints, prefix="/mute", timeout_ms=3_000)
             store = EtcdStore(config, run_directory=tmp_path)
             assert store.load().is_unsettled is is_new
             store.close()
@@ -168,13 +169,18 @@ def test_the_first_of_two_services_exits_with_a_code_that_prevents_a_restart(tmp
     ):
         for service in (first, second):
             service.start()
-            time.sleep(0.1)  # wait out the settling time
+            until(partial(is_settled, service), pause=0.1)
         for service, status in ((first, 503), (second, 200)):
             assert acquire(service) == status
         assert first.process is not None
         assert first.process.wait(PATIENCE_SECONDS) == 108
         assert "another service has started on /twice/" in first.log.read_text()
         assert acquire(second) == 200
+
+
+def is_settled(service: LockServiceProcess) -> bool:
+    with urllib.request.urlopen(f"{service.url}/healthz") as answer:
+        return json.load(answer)["settling_ms"] == 0
 
 
 def acquire(service: LockServiceProcess) -> int:

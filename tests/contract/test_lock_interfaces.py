@@ -30,7 +30,7 @@ from tests.waiting import PATIENCE_SECONDS, until
 
 from .lock_service import SOURCE, LockServiceProcess, write_certificate
 
-PLAIN = "lease_ms = 700\n" + "".join(f"[[plain.clients]]\nname = '{n}'\naddress = '127.0.0.1'\n" for n in "ab")
+PLAIN = "lease_ms = 4000\n" + "".join(f"[[plain.clients]]\nname = '{n}'\naddress = '127.0.0.1'\n" for n in "ab")
 
 
 @pytest.fixture(scope="module")
@@ -278,9 +278,13 @@ def test_plain_locks_are_separate_from_cluster_locks(running: LockServiceProcess
     say(running, "a", "unlock")
 
 
-def driver(tmp_path: Path, url: str, token_file: Path, server_ca: Path | None, **options: str) -> Driver:
+def driver(
+    tmp_path: Path, url: str, token_file: Path, server_ca: Path | None, timeout_ms: int = 60_000, **options: str
+) -> Driver:
     all_options = {"url": url, "token_file": str(token_file), "server_ca": str(server_ca or ""), **options}
-    arbiter = Arbiter(name="outside", kind="lock", timeout_ms=700, options={k: v for k, v in all_options.items() if v})
+    arbiter = Arbiter(
+        name="outside", kind="lock", timeout_ms=timeout_ms, options={k: v for k, v in all_options.items() if v}
+    )
     surroundings = Surroundings(
         cluster="demo",
         node="n1",
@@ -302,7 +306,7 @@ def question(operation: Operation, **fields: Any) -> Question:
         "holder": "n1",
         "epoch": 1,
         "lineage": 1,
-        "lease_ms": 4_000,
+        "lease_ms": 60_000,
     }
     return Question(operation=operation, **{**base, **fields})
 
@@ -377,7 +381,7 @@ def test_a_timeout_or_refused_connection_counts_as_silence(tmp_path: Path, runni
     with socket.create_server(("127.0.0.1", 0)) as deaf:
         url = f"http://127.0.0.1:{deaf.getsockname()[1]}"
         (answer,) = asked(
-            driver(tmp_path, url, running.token_file("n1"), None, insecure="true"), question(Operation.LOOK)
+            driver(tmp_path, url, running.token_file("n1"), None, 700, insecure="true"), question(Operation.LOOK)
         )
         assert (answer.verdict, answer.detail) == (Verdict.SILENT, f"{url}: no answer in 700 ms")
     url = f"http://127.0.0.1:{free_port()}"

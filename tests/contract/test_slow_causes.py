@@ -18,10 +18,11 @@ import pytest
 
 from quorate.core.slowness import diagnose_wait
 from quorate.host.agents.sampling import SampleTarget, decode_sample, sampler_argv
+from quorate.host.services.processes import read_process
 from quorate.host.slowness import look, tasks
 from quorate.model.agents.waits import WaitSample
 from quorate.model.words import in_words
-from tests.waiting import until
+from tests.waiting import make_punctual, until
 
 from .slow_surroundings import below, disk, does, frozen, group, network, operation, run, server, silent_file_system
 
@@ -43,6 +44,7 @@ def nobody_looks_on() -> Iterator[None]:
 def look_at(pid: int, service: tuple[int, ...] = ()) -> WaitSample:
     """Sample the process once. The sampler is reaped later, because it may hang on a hung file system."""
     program = subprocess.Popen(sampler_argv(SampleTarget(pid, service_pids=service), 1.0), stdout=subprocess.PIPE)
+    make_punctual(program.pid)  # Its searches have time limits.
     assert program.stdout is not None
     with program.stdout:
         sample = decode_sample(program.stdout.readline())
@@ -106,6 +108,11 @@ def _stacks(pid: int) -> str:
     return text
 
 
+def _pause(pid: int) -> None:
+    os.kill(pid, signal.SIGSTOP)
+    until(lambda: "\nState:\tT" in Path(f"/proc/{pid}/status").read_text())
+
+
 def test_a_fifo_without_a_writer(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "fifo")
     with operation(f"cat {tmp_path}/fifo") as process:
@@ -123,7 +130,7 @@ def test_a_server_that_is_stopped(tmp_path: Path) -> None:
     """The diagnosis must follow the connection to the server instead of blaming the client."""
     program = f"import socket; s = socket.socket(1); s.bind('{tmp_path}/s'); s.listen(); c, _ = s.accept(); c.recv(9999); c.recv(9)"
     with operation(f'exec {PYTHON} -IS -c "{program}"') as server_process:
-        until((tmp_path / "s").exists)
+        until(lambda: "accept" in _stacks(server_process.pid))
         with operation(f"curl -s --unix-socket {tmp_path}/s http://x/") as process:
             until(
                 lambda: (
@@ -131,7 +138,8 @@ def test_a_server_that_is_stopped(tmp_path: Path) -> None:
                     or "unix_stream_read" in _stacks(server_process.pid)
                 )
             )
-            os.kill(server_process.pid, signal.SIGSTOP)
+            until(lambda: "sys_poll" in _stacks(process.pid))
+            _pause(server_process.pid)
             says(process.pid, "stopped", "curl (PID", f"PID {server_process.pid}", "SIGSTOP")
 
 
@@ -185,7 +193,7 @@ def test_the_idle_main_thread_of_a_server_is_not_blamed(tmp_path: Path, main: st
         with operation(f"curl -s --unix-socket {tmp_path}/s http://x/") as process:
             until(lambda: (tmp_path / "s.asked").exists() and "sys_poll" in _stacks(process.pid))
             assert says(process.pid, "no-answer", "curl (PID").endswith(f"(PID {server_process.pid})")
-            os.kill(server_process.pid, signal.SIGSTOP)
+            _pause(server_process.pid)
             says(process.pid, "stopped", f"PID {server_process.pid}")
 
 
@@ -195,7 +203,7 @@ def test_a_pipe_from_a_process_that_is_stopped() -> None:
         writer = next(
             process_id for process_id in below(process.pid) if Path(f"/proc/{process_id}/comm").read_text() == "sleep\n"
         )
-        os.kill(writer, signal.SIGSTOP)
+        _pause(writer)
         says(process.pid, "stopped", f"sleep (PID {writer})")
 
 
@@ -211,7 +219,7 @@ def test_a_service_that_keeps_the_output_of_its_agent() -> None:
     """`$(...)` returns only when every writer has closed the pipe."""
     program = "import socket; s = socket.create_server(('127.0.0.1', 0)); s.accept()"
     with operation(f'x=$({PYTHON} -IS -c "{program}" 2>&- & sleep 0.1)') as process:
-        until(lambda: "pipe_read" in _stacks(process.pid))
+        until(lambda: "pipe_read" in _stacks(process.pid) and not any(map(read_process, below(process.pid)[1:])))
         search = ["pgrep", "-g", str(process.pid), "python"]
         daemon = int(until(lambda: subprocess.run(search, capture_output=True, check=False).stdout))
         until(lambda: "inet_csk_accept" in _stacks(daemon))
@@ -264,6 +272,7 @@ def test_a_frozen_control_group_is_named_as_the_cause() -> None:
         until(lambda: does(process.pid, "sleep"))
         (cgroup / "freezer.state").write_text("FROZEN")
         try:
+            until(lambda: (cgroup / "freezer.state").read_text() == "FROZEN\n")
             says(process.pid, "frozen", "control group")
         finally:
             (cgroup / "freezer.state").write_text("THAWED")
@@ -309,7 +318,7 @@ def test_a_fuse_file_system_whose_daemon_is_silent(tmp_path: Path) -> None:
     with silent_file_system(tmp_path / "hung"):
         (tmp_path / "data").symlink_to(tmp_path / "hung")
         with operation(f"cat {tmp_path}/data/x") as process:
-            until(lambda: does(process.pid, "cat"))
+            until(lambda: "fuse_" in _stacks(process.pid))
             says(process.pid, "file-system", str(tmp_path / "hung"), "fuse.silent")
 
 
@@ -321,7 +330,7 @@ def namespace() -> Iterator[str]:
 
 def test_a_peer_that_does_not_answer(namespace: str) -> None:
     with operation("curl -s http://10.98.0.9/", "ip", "netns", "exec", namespace) as process:
-        until(lambda: does(process.pid, "curl"))
+        until(lambda: "sys_poll" in _stacks(process.pid))
         says(process.pid, "no-connection", "10.98.0.9:80")
 
 
@@ -332,18 +341,19 @@ def test_a_name_server_that_is_silent(namespace: str, tmp_path: Path) -> None:
     with operation(
         f"{binds}; getent ahostsv4 db.example.com", "ip", "netns", "exec", namespace, "unshare", "-m"
     ) as process:
-        until(lambda: does(process.pid, "getent"))
+        until(lambda: does(process.pid, "getent") and "sys_poll" in _stacks(process.pid))
         says(process.pid, "name-server", "10.98.0.9:53")
 
 
-def test_a_peer_that_is_cut_off(namespace: str) -> None:
+def test_a_peer_that_is_cut_off(namespace: str, tmp_path: Path) -> None:
     program = "import socket, time; s = socket.create_server(('10.98.0.2', 5432)); c = s.accept(); time.sleep(99)"
     with operation(f'exec {PYTHON} -IS -c "{program}"', "ip", "netns", "exec", f"{namespace}-far") as peer:
         until(lambda: "inet_csk_accept" in _stacks(peer.pid))
-        script = "exec 5<>/dev/tcp/10.98.0.2/5432; read -t 1 x <&5; echo hello >&5; cat <&5"
+        script = f"exec 5<>/dev/tcp/10.98.0.2/5432; until test -e {tmp_path}/cut; do sleep 0.02; done; echo hello >&5; cat <&5"
         with operation(script, "ip", "netns", "exec", namespace) as process:
             until(lambda: "nanosleep" in _stacks(peer.pid))
             run("ip", "-n", f"{namespace}-far", "link", "set", "far", "down")
+            (tmp_path / "cut").touch()
             try:
                 until(lambda: does(process.pid, "cat"))
                 until(lambda: _repeats(namespace))

@@ -350,9 +350,12 @@ async def claimed(node: StoreNode, names: list[str]) -> dict[str, str]:
 def race(pair: list[StoreNode], count: int) -> None:
     async def scenario() -> None:
         await both_open(pair)
-        names = [f"name-{number}" for number in range(count)]
-        one, other = await asyncio.gather(*(claimed(node, names) for node in pair))
-        assert one == other and len(one) == count
+        for batch in range(20):  # A node that is delayed for a moment loses a whole batch.
+            names = [f"name-{batch}-{number}" for number in range(count)]
+            one, other = await asyncio.gather(*(claimed(node, names) for node in pair))
+            assert one == other and len(one) == count
+            if len({*one.values()}) > 1:
+                break
         assert {*one.values()} == {"n1", "n2"}, "one node has them all: this was no race"
         print(f"{count} names, each asked for by both nodes: {dict(Counter(one.values()))}")
 

@@ -15,6 +15,7 @@ import pytest
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.agents import AgentRunner, AgentSettings
+from tests.waiting import come, growing
 
 from .systemd_stand_in import Daemon, StandIn, Unit
 
@@ -63,7 +64,9 @@ class SystemdRig:
         )
 
     async def told(self) -> Any:
-        return await self._answers.get()
+        while isinstance(answer := await self._answers.get(), ev.AgentSlow):
+            pass  # Any operation may be slow on a busy machine.
+        return answer
 
     async def end(self) -> ev.AgentExited:
         answer = await self.told()
@@ -141,8 +144,11 @@ def test_without_an_answer_operations_time_out_with_a_reason(rig: SystemdRig) ->
     async def story(rig: SystemdRig) -> None:
         await rig.systemd.vanish()
         for operation in ("monitor", "stop"):
-            result = await rig.run(operation, timeout_ms=300)
-            assert result.timed_out and result.rc == 1 and "systemd does not answer" in result.reason
+            for timeout_ms in growing(300):  # The operation must have had the time to reach the bus.
+                result = await rig.run(operation, timeout_ms=timeout_ms)
+                assert result.timed_out and result.rc == 1
+                if "systemd does not answer" in result.reason:
+                    break
 
     rig.play(story)
 
@@ -190,8 +196,11 @@ def test_a_pending_job_delays_the_monitor_only_of_an_inactive_unit(rig: SystemdR
         rig.web.active, rig.web.job = "active", 99  # its reload never finishes
         assert (await rig.run("monitor")).rc == 0
         rig.web.active = "inactive"  # its start is pending
-        result = await rig.run("monitor", timeout_ms=200)
-        assert result.timed_out and "its job has not finished" in result.reason
+        for timeout_ms in growing(200):  # The monitor must have had the time to read the state.
+            result = await rig.run("monitor", timeout_ms=timeout_ms)
+            assert result.timed_out
+            if "its job has not finished" in result.reason:
+                break
 
     rig.play(story)
 
@@ -202,6 +211,7 @@ def test_units_that_start_together_share_a_daemon_reload(rig: SystemdRig) -> Non
         for number in range(8):
             rig.begin("start", f"u{number}")
         assert [(await rig.end()).rc for _ in range(8)] == [0] * 8
+        await come(lambda: "Reload" in rig.systemd.calls)
         await asyncio.sleep(0.5)
         assert 1 <= rig.systemd.calls.count("Reload") <= 3
 

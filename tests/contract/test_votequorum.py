@@ -18,9 +18,10 @@ from quorate.model.arbiters import Arbiter
 from quorate.model.engine import group
 from quorate.model.settings import Quorum, Settings
 from quorate.model.settings.corosync_change import plan_reloads
+from tests.waiting import PATIENCE_SECONDS
 
 from . import real_corosync
-from .engine_contract_cases import TOKEN, TOKEN_MS, views
+from .engine_contract_cases import TOKEN_MS, views
 from .real_corosync import ARBITER, PATH, CorosyncDriver, run
 
 _MISSING = real_corosync.missing()
@@ -84,22 +85,22 @@ def test_last_man_standing_lifts_the_veto_of_half(make: Make, last_man_standing:
     options = "    last_man_standing: 1\n    last_man_standing_window: 500\n" if last_man_standing else ""
     driver = make(4, options)
     driver.kill(4)
-    assert driver.wait(says(driver, range(1, 4), range(1, 4), False), 20 * TOKEN), told(driver)
+    assert driver.wait(says(driver, range(1, 4), range(1, 4), False), PATIENCE_SECONDS), told(driver)
     if last_man_standing:  # the window is over when votequorum no longer expects the lost node's vote
         assert driver.wait(
             lambda: all(driver.node(node).quorum_says("Expected", "votes:", "3") for node in range(1, 4)), 30
         )
     driver.kill(3)
-    assert driver.wait(says(driver, range(1, 3), range(1, 3), not last_man_standing), 20 * TOKEN), told(driver)
+    assert driver.wait(says(driver, range(1, 3), range(1, 3), not last_man_standing), PATIENCE_SECONDS), told(driver)
 
 
 def test_auto_tie_breaker_vetoes_one_half_only(make: Make) -> None:
     driver = make(4, "    auto_tie_breaker: 1\n")
     driver.partition((1, 2), (3, 4))
-    assert driver.wait(says(driver, range(1, 3), range(1, 3), False), 20 * TOKEN), told(driver)
-    assert driver.wait(says(driver, range(3, 5), range(3, 5), True), 20 * TOKEN), told(driver)
+    assert driver.wait(says(driver, range(1, 3), range(1, 3), False), PATIENCE_SECONDS), told(driver)
+    assert driver.wait(says(driver, range(3, 5), range(3, 5), True), PATIENCE_SECONDS), told(driver)
     driver.heal()
-    assert driver.wait(says(driver, range(1, 5), range(1, 5), False), 40 * TOKEN), told(driver)
+    assert driver.wait(says(driver, range(1, 5), range(1, 5), False), PATIENCE_SECONDS), told(driver)
 
 
 @pytest.mark.parametrize("has_arbiter", [True, False])
@@ -117,7 +118,7 @@ def test_an_arbiter_that_is_added_lifts_the_veto_of_half(make: Make, has_arbiter
         run("ip", "netns", "exec", driver.node(1).namespace, "corosync-cfgtool", "-R")
         present = following
     driver.kill(2)
-    assert driver.wait(says(driver, range(1, 2), range(1, 2), not has_arbiter), 20 * TOKEN), told(driver)
+    assert driver.wait(says(driver, range(1, 2), range(1, 2), not has_arbiter), PATIENCE_SECONDS), told(driver)
 
 
 @pytest.mark.skipif(

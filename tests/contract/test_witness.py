@@ -66,7 +66,7 @@ class Service:
                 f'[[clusters.nodes.power]]\nagent = "fence_fake"\n[clusters.nodes.power.parameters]\nnode = "{name}"\n'
             )
         options = "".join(
-            f"{key} = {value}\n" for key, value in {"settle_ms": 400, "silent_ms": 1000, **cluster}.items()
+            f"{key} = {value}\n" for key, value in {"settle_ms": 400, "silent_ms": 60_000, **cluster}.items()
         )
         self.file = directory / "witness.toml"
         self.file.write_text(
@@ -115,7 +115,7 @@ class Service:
             for driver in both:
                 await driver.close()
 
-    def driver(self, node: str, **more: str) -> Driver:
+    def driver(self, node: str, timeout_ms: int = 60_000, **more: str) -> Driver:
         options = {
             "url": self.url,
             "token_file": str(self.tokens[node]),
@@ -123,7 +123,7 @@ class Service:
             "report_ms": "60000",
             **more,
         }
-        arbiter = Arbiter(name="third", kind="witness", timeout_ms=2_000, lease_ms=self.lease_ms, options=options)
+        arbiter = Arbiter(name="third", kind="witness", timeout_ms=timeout_ms, lease_ms=self.lease_ms, options=options)
         return Driver(
             arbiter,
             msgspec.structs.replace(surroundings(self.directory / "no-manager"), node=node, boot_id=f"boot-{node}"),
@@ -138,8 +138,8 @@ class Service:
 
 
 @pytest.fixture
-def service(tmp_path: Path) -> Iterator[Service]:
-    instance = Service(tmp_path)
+def service(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Service]:
+    instance = Service(tmp_path, **getattr(request, "param", {}))
     yield instance
     instance.kill()
     assert "Traceback" not in instance.log()
@@ -172,6 +172,11 @@ async def contest(one: Driver, two: Driver) -> tuple[ArbiterAnswer, ArbiterAnswe
     return await asyncio.gather(one.ask(question("n1", Operation.ACQUIRE)), two.ask(question("n2", Operation.ACQUIRE)))
 
 
+# A contest ends as soon as both nodes have asked, so this costs no time.
+waits_for_both = pytest.mark.parametrize("service", [{"settle_ms": 10_000}], indirect=True, ids=["both ask"])
+
+
+@waits_for_both
 def test_exactly_one_partition_wins_and_the_loser_is_powered_off(service: Service) -> None:
     service.start()
 
@@ -258,6 +263,7 @@ def test_nothing_is_granted_after_a_restart_until_what_may_be_out_has_run_out(tm
         asyncio.run(asyncio.wait_for(after(), PATIENCE_SECONDS))
 
 
+@waits_for_both
 def test_a_failed_fencing_is_retried_while_the_grant_lasts(service: Service) -> None:
     (service.directory / "broken").touch()
     service.start()
@@ -267,12 +273,14 @@ def test_a_failed_fencing_is_retried_while_the_grant_lasts(service: Service) -> 
             await one._send_state(NodeFacts(members=("n1", "n2"), active_resources=1))
             await two._send_state(NodeFacts(members=("n1", "n2")))
             won, _ = await contest(one, two)
-            await come(lambda: service.switched() == ["reboot n2"], service.switched)
+            await come(lambda: "cut-failed" in service.log(), service.log)
+            assert service.switched() == ["reboot n2"]
             failed = service.fence("n1", "off", "n2")
             assert failed.returncode == 1 and "fence_fake off: exit 1" in failed.stderr
             (service.directory / "broken").unlink()
             await one.ask(question("n1", Operation.RENEW, token=won.token))
-            await come(lambda: service.switched() == ["reboot n2", "off n2", "reboot n2"], service.switched)
+            await come((service.directory / "off-n2").exists, service.switched)
+            assert service.switched() == ["reboot n2", "off n2", "reboot n2"]
             assert service.fence("n1", "status", "n2").returncode == 2
 
     asyncio.run(scenario())
@@ -400,7 +408,7 @@ def test_a_stopped_witness_is_silent_in_time_and_grants_nothing_late(service: Se
     service.process.send_signal(signal.SIGSTOP)
 
     async def asked() -> ArbiterAnswer:
-        one = service.driver("n1")
+        one = service.driver("n1", timeout_ms=2_000)
         answer = await one.ask(question("n1", Operation.ACQUIRE))
         await one.close()
         return answer
