@@ -8,6 +8,7 @@ from __future__ import annotations
 import argparse
 import os
 import random
+import re
 import shutil
 import subprocess
 import sys
@@ -20,6 +21,8 @@ from tests.machines.nemesis.__main__ import positive
 
 from .faults import FAULTS
 from .player import COMMANDS, LOG_FILE, SCREEN_FILE
+
+_SESSION_LINE = re.compile(r"(?m)^.* pam_unix\(.*\n")  # Each call of a database agent logs several.
 
 
 def play(stack: str, fault: str, root: Path) -> bool:
@@ -41,7 +44,7 @@ def write_sheets(stack: str, faults: list[str], root: Path) -> None:
     cases = list(enumerate(random.sample(faults, len(faults)), 1))
     for name in (SCREEN_FILE, LOG_FILE):
         texts = (f"=== Case {number}\n{(root / stack / fault / name).read_text()}\n" for number, fault in cases)
-        (root / f"{stack}-{name}").write_text("".join(texts))
+        (root / f"{stack}-{name}").write_text(_SESSION_LINE.sub("", "".join(texts)))
     answers = (f"{number}. {FAULTS[fault].cause} ({fault})\n" for number, fault in cases)
     (root / f"{stack}-answers.txt").write_text("".join(answers))
 
