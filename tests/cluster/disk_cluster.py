@@ -31,6 +31,8 @@ from quorate.lab.stacks.quorate import BIN
 from quorate.model.files import authkey
 from tests.machines import ROOT
 
+from .settling import wait_until_recovered
+
 NODES = ("n1", "n2")
 WEB = ("address", "server")
 DEVICE, WATCHDOG = "/var/lib/quorum-disk", "/var/lib/watchdog"
@@ -206,7 +208,7 @@ class DiskCluster:
 
         self.stack.wait_until("both online", whole, timeout=90, interval_s=0.5)
         self.stack.wait_until("both write to the disk", self._both_write, timeout=30)
-        self.stack.wait_until_running(self.lab, "n1", WEB)
+        wait_until_recovered(self.stack, self.lab, NODES, WEB)
         serving = self.lab.await_answer(boottime_ns(), 30).answer
         assert serving in NODES
         return serving, next(node for node in NODES if node != serving)

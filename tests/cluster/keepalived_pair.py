@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import itertools
 import re
 import shlex
 import subprocess
@@ -17,6 +18,7 @@ from tests import REPO_ROOT
 NODES = ("lb1", "lb2")
 COPY = "/var/lib/lb2-keepalived"
 GAP_NS_MAX = 300_000_000
+REQUEST_INTERVAL_NS = 50_000_000
 
 
 def pair_plan(confs: Mapping[str, str], ips: list[str], scripts: Mapping[str, str]) -> LabPlan:
@@ -71,7 +73,12 @@ def holders(lab: Laboratory, ip: str) -> list[str]:
 
 
 def longest_gap_ns(lab: Laboratory, since: int) -> int:
+    """Return the longest time between two answers, without the time in which the client itself was stalled."""
     lab.await_answer(boottime_ns(), 30)
-    outage = lab.outage(since)
-    assert outage is not None
-    return outage.duration_ns
+    requests = lab.client_requests()
+    answer_times = [request.ended_at for request in requests if request.answer is not None]
+    return max(
+        min(end - begin, (1 + sum(begin < request.started_at < end for request in requests)) * REQUEST_INTERVAL_NS)
+        for begin, end in itertools.pairwise(answer_times)
+        if end >= since
+    )

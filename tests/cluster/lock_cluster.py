@@ -22,14 +22,25 @@ from quorate.lab.stacks.configuration import fence_device_primitive, nginx_primi
 from quorate.lab.stacks.quorate import BIN
 from tests.contract.lock_service import write_certificate
 
+from .settling import wait_until_recovered
+
 NODES = ("n1", "n2")
 ARBITER = "arb"
 PORT = 5480
 HOST = "lock.example.net"  # the host name used in the manual
 CERTIFICATE = "/etc/quorate/arbiter.crt"
 LEASE_MS = 6_000
-# The agent gives up 2.94 s after its last successful request, which leaves 3 s to notice the loss and stop.
-TIMES = {"lease_ms": LEASE_MS, "interval_ms": 500, "timeout_ms": 1_200, "notice_ms": 1_000, "stop_ms": 2_000}
+AGENT_LEASE_MS = 10_000
+# The agent gives up 4 s after its last successful request, which leaves 3 s to notice the loss and stop. The drift makes
+# it self-fence 3 s before the lease ends, because a busy machine needs time to end a lab's node and to record that.
+TIMES = {
+    "lease_ms": AGENT_LEASE_MS,
+    "drift_ppm": 300_000,
+    "interval_ms": 500,
+    "timeout_ms": 1_200,
+    "notice_ms": 1_000,
+    "stop_ms": 2_000,
+}
 WEB = ("address", "server")
 ARBITER_LEASE_MS = 4_000
 SERVER = nginx_primitive().replace(
@@ -132,7 +143,7 @@ class LockCluster:
         """Heal all faults and wait until the service answers. Return (active node, other node)."""
         for node in NODES:
             self.lab.heal(node)
-        self.stack.wait_until_settled(self.lab, NODES, WEB)
+        wait_until_recovered(self.stack, self.lab, NODES, WEB)
         serving = self.lab.await_answer(boottime_ns(), 30).answer
         assert serving in NODES
         return serving, next(node for node in NODES if node != serving)

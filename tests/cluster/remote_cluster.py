@@ -14,6 +14,8 @@ from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 from quorate.lab.stacks.quorate import BIN
 from quorate.model.files import authkey, remote_key
 
+from .settling import wait_until_idle
+
 MEMBERS = ("n1", "n2")
 FAR = "far"
 KEY = "/etc/quorate/remotekey"
@@ -55,9 +57,9 @@ class RemoteCluster:
         self.began = boottime_ns()
 
     def begin(self) -> None:
-        """Power on all machines and wait until the cluster nodes are online."""
+        """Power on all machines and wait until the cluster nodes are online and idle."""
         self.lab.power_on()
-        self.stack.wait_until_online(self.lab, MEMBERS)
+        wait_until_idle(self.stack, self.lab, MEMBERS)
         self.began = boottime_ns()
 
     def configure(self, text: str) -> None:

@@ -48,7 +48,7 @@ def two_nodes() -> Iterator[Nodes]:
         for node in ("n1", "n2"):
             assert nodes.on(node, "sh", "-c", TABLE)[0] == 0
         until(
-            lambda: nodes.on("n1", "quorate", "store", "status")[0] == 0,
+            lambda: all(nodes.on(node, "quorate", "store", "status")[0] == 0 for node in ("n1", "n2")),
             lambda: [nodes.on(node, "quorate", "store", "status") for node in ("n1", "n2")],
         )
         yield nodes

@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import os
 import signal
+import subprocess
 import time
+import uuid
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -19,6 +20,8 @@ from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.configuration import Configuration, cluster_properties, fence_device_primitive, primitive
 from quorate.lab.stacks.stack import ClusterStack
 from tests.machines.peer_stack import PeerStack
+
+from .settling import wait_until_idle
 
 pytestmark = pytest.mark.namespaces
 
@@ -85,11 +88,29 @@ class Told:
             f"<configuration>{alerts(path, ATTRIBUTES)}</configuration>",
         ]
         self.lab.run("n1", command)
-        time.sleep(1)
+        wait_until_idle(self.stack, self.lab)
+
+    def drain(self) -> None:
+        """Wait until the cluster is idle and its alerts are delivered. A node delivers them in order."""
+        wait_until_idle(self.stack, self.lab)
+        marker = str(uuid.uuid4())
+        for node in NODES:
+            self.stack.wait_until(f"{node} has reported its links as up", lambda node=node: self.are_links_up(node))
+            self.lab.run(node, ["quorate", "alert", marker])
+        for node in NODES:
+            self.until(node, "test", desc=marker)
+
+    def are_links_up(self, node: str) -> bool:
+        states = {
+            (call["CRM_alert_node"], call["QUORATE_alert_link"]): call["CRM_alert_task"]
+            for call in self.of(node, "link")
+            if call["CRM_alert_task"] in ("up", "down")
+        }
+        return "down" not in states.values()
 
     def calls(self, node: str) -> list[dict[str, str]]:
         calls = []
-        for line in self.lab.read(node, f"{OUT}/calls").splitlines():
+        for line in self.lab.read(node, f"{OUT}/calls").split("\n")[:-1]:
             calls.append(dict(part.split("=", 1) for part in line.split("\x1f") if "=" in part))
         return calls
 
@@ -168,19 +189,20 @@ def test_a_reload_sends_no_alert(told: Told) -> None:
         pytest.skip("only the project's own stack can be reloaded")
     lab = told.lab
     told.stack.wait_until("d is at home", lambda: told.stack.running_resources(lab, "n1").get("d") == {"n3"})
-    lab.run("n3", ["crm_resource", "--wait", "--timeout", "60"], timeout=70)
+    told.drain()
     before = {node: len(told.calls(node)) for node in NODES}
-    with ThreadPoolExecutor() as pool:
-        reload = pool.submit(lab.run, "n3", ["quorate", "reload"], timeout=900)
+    with lab.popen("n3", ["timeout", "900", "quorate", "reload"], stdin=subprocess.DEVNULL) as reload:
         samples = []
-        while not reload.done():
+        while reload.poll() is None:
             shown = told.stack.status(lab, "n1").find(".//resource[@id='d']")
             assert shown is not None
             samples.append((shown.get("active"), [node.get("name") for node in shown.findall("node")]))
-        reload.result()
+    assert reload.returncode == 0
     assert samples and all(sample == ("true", ["n3"]) for sample in samples), samples
     time.sleep(6)  # an offline node would have caused an alert by now
-    assert {node: told.calls(node)[number:] for node, number in before.items()} == {node: [] for node in NODES}
+    told.drain()
+    for node, number in before.items():
+        assert [call for call in told.calls(node)[number:] if call["CRM_alert_kind"] != "test"] == [], node
 
 
 def has_no_gap(told: Told, node: str) -> bool:
@@ -196,15 +218,18 @@ def test_a_manager_killed_in_the_middle_loses_no_alert(told: Told) -> None:
     victim, others = "n3", ["n1", "n2"]
     told.stack.wait_until("d is at home", lambda: told.stack.running_resources(lab, "n1").get("d") == {victim})
     members = len(told.of(others[0], "node"))
+
+    def count_failures() -> int:
+        """Count each alert once. The next manager repeats the one whose agent was running."""
+        return len({call["CRM_alert_node_sequence"] for call in told.of(victim, "resource", desc="not running")})
+
     for _ in range(3):
-        before = len(told.of(victim, "resource", desc="not running"))
+        before = count_failures()
         lab.run(victim, ["rm", "/run/d.state"])
-        told.stack.wait_until(
-            "it has failed", lambda before=before: len(told.of(victim, "resource", desc="not running")) > before
-        )
+        told.stack.wait_until("it has failed", lambda before=before: count_failures() > before)
         lab.signal(victim, signal.SIGKILL, *told.stack.manager_patterns)  # the next manager sends the pending alerts
-        told.stack.wait_until_online(lab)
-        lab.run(victim, ["crm_resource", "--wait", "--timeout", "60"], timeout=70)
+        told.stack.wait_until("d is started again", lambda: lab.run(victim, ["test", "-e", "/run/d.state"]))
+        wait_until_idle(told.stack, lab)
         told.stack.wait_until("d runs", lambda: told.stack.running_resources(lab, others[0]).get("d") == {victim})
 
     # A fencing in an earlier test, or a stall of this machine, has caused alerts about other links too.

@@ -56,6 +56,7 @@ def promoted(cluster: BundleCluster, replicas: int) -> tuple[str, str]:
     instances: list[tuple[str, str]] = []
 
     def serves() -> bool:
+        cluster.run("crm_resource", "--wait", "--timeout", "10s")
         placement = cluster.replicas("box")
         instances[:] = [
             (machine, container) for machine, (container, role) in placement.items() if role in ("Promoted", "Master")
@@ -102,7 +103,9 @@ def test_a_service_that_dies_is_started_again_in_the_same_container(cluster: Bun
 
 def test_a_container_that_dies_comes_back_with_its_service(cluster: BundleCluster) -> None:
     with judged(cluster) as (machine, container):
+        before = begun(cluster, machine, container)
         cluster.lab.run(machine, ["podman", "kill", container])
+        cluster.until("there is a new one", lambda: begun(cluster, machine, container) != before)
         cluster.until("a new one runs the service", lambda: cluster.inside(machine, container, f"cat {STATE}"))
         promoted(cluster, 2)
         assert all(map(cluster.lab.is_on, MEMBERS))

@@ -15,6 +15,7 @@ from quorate.lab.stacks.configuration import (
     nginx_primitive,
     primitive,
 )
+from tests.waiting import until
 
 pytestmark = pytest.mark.namespaces
 
@@ -75,6 +76,7 @@ def lab() -> Iterator[Laboratory]:
         resources = (fence_device_primitive([NODE]), dummy, nginx_primitive(), *primitives)
         stack.configure(lab, NODE, Configuration(properties=cluster_properties([NODE]), resources=resources))
         stack.wait_until_running(lab, NODE, ["dummy", "server", *KINDS])
+        settled(lab)
         yield lab
 
 
@@ -91,7 +93,8 @@ def test_stock_agents_keep_running_with_the_new_value(lab: Laboratory) -> None:
     for resource, name in (("dummy", "fake"), ("server", "status10url")):
         lab.run(NODE, ["crm", "resource", "param", resource, "set", name, "b"])
         settled(lab, "dummy", "server")
-    assert lab.pids(NODE, "nginx: master") == [pid]  # it was reloaded, not restarted
+    # A new worker has the master's name for a moment.
+    until(lambda: lab.pids(NODE, "nginx: master") == [pid], "nginx was reloaded, not restarted")
 
 
 def test_each_kind_of_agent_takes_over_the_value_in_its_own_way(lab: Laboratory) -> None:

@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import re
 import signal
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
 from pathlib import Path
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from quorate.lab import Laboratory
+from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.quorate import BIN
 from tests.waiting import PATIENCE_SECONDS
@@ -74,6 +74,18 @@ class Live:
         self.stack.wait_until(f"the console of {node} is open", asked, timeout=60, interval_s=0.5)
         return attempts[-1]
 
+    def await_page(self, node: str, address: str) -> str:
+        """Return a page as soon as the console has it. Its copy of the status follows the manager's."""
+
+        def fetch() -> str:
+            status, page = self.web(node, address)
+            if status in (404, 503):
+                raise LaboratoryError(page)
+            assert status == 200, page
+            return page
+
+        return self.stack.wait_until(f"the console has {address}", fetch, interval_s=0.5)
+
     def until_let_in(self, node: str, address: str, *options: str, is_in: bool = True) -> None:
         """Wait until the console accepts the request, or answers 401 if `is_in` is false."""
         self.stack.wait_until(
@@ -117,8 +129,8 @@ def test_a_link_opens_the_console_once_and_closing_ends_the_session_everywhere(l
     code = parse_qs(urlsplit(url).query)["code"][0]
     assert live.web("n1", f"{base(url)}/enter", "--data-urlencode", f"code={code}")[0] == 303
     assert live.web("n1", f"{base(url)}/enter", "--data-urlencode", f"code={code}")[0] == 410
-    status, page = live.web("n1", f"{base(url)}/")
-    assert status == 200 and "laboratory" in page and live.web("n1", f"{base(url)}/api/v1/status")[0] == 200
+    assert "laboratory" in live.await_page("n1", f"{base(url)}/")
+    assert live.web("n1", f"{base(url)}/api/v1/status")[0] == 200
 
     live.ok("n2", QUORATE, "console", "close", "root")
     live.until_let_in("n1", f"{base(url)}/", is_in=False)
@@ -173,24 +185,26 @@ def test_a_browser_on_the_host_reaches_the_console_through_a_relay(live: Live) -
 
 
 def test_the_console_is_unprivileged_and_its_crash_affects_nothing_else(live: Live) -> None:
-    processes = live.lab.pids("n1", "quorate-console")
-    assert len(processes) == 2, "the console, and the parent of those that work for it"
+    processes = live.stack.wait_until(
+        "only the console and the parent of its workers are left",
+        lambda: pids if len(pids := live.lab.pids("n1", "quorate-console")) == 2 else [],
+    )
     for process in processes:
         status = Path(f"/proc/{process}/status").read_text()
         assert re.search(r"^Uid:\t(\d+)\t\1\t\1\t\1$", status, re.MULTILINE) and "Uid:\t0" not in status
         assert re.search(r"^CapEff:\t0+$", status, re.MULTILINE) and "NoNewPrivs:\t1" in status
-        files = {os.readlink(f"/proc/{process}/fd/{name}") for name in os.listdir(f"/proc/{process}/fd")}
+        files = set()
+        for descriptor in Path(f"/proc/{process}/fd").iterdir():
+            with contextlib.suppress(FileNotFoundError):  # A connection has just been closed.
+                files.add(os.readlink(descriptor))
         assert not [name for name in files if name.startswith("/run/")], "nothing of the supervisor's is open"
     managers = live.lab.pids("n1", "quorated")
     url, _ = live.opened("n1")
     code = parse_qs(urlsplit(url).query)["code"][0]
     assert live.web("n1", f"{base(url)}/enter", "--data-urlencode", f"code={code}")[0] == 303
 
-    live.lab.signal("n1", signal.SIGKILL, "quorate-console")
-    time.sleep(0.1)
-    live.stack.wait_until(
-        "the console is back", lambda: bool(live.lab.pids("n1", "quorate-console")), timeout=30, interval_s=0.1
-    )
+    killed = live.lab.signal("n1", signal.SIGKILL, "quorate-console")
+    live.stack.wait_until("the console is back", lambda: set(live.lab.pids("n1", "quorate-console")) - set(killed))
     live.opened("n1")
     live.until_let_in("n1", f"{base(url)}/")  # with the same session
     assert live.lab.pids("n1", "quorated") == managers
@@ -208,9 +222,9 @@ def test_the_link_of_an_alert_opens_its_incident(live: Live) -> None:
     )
     link = live.ok("n1", "cat", "/tmp/links").splitlines()[0]
     live.ok("n1", "rm", "-f", COOKIES)
-    status, page = live.web("n1", link)
+    page = live.await_page("n1", link)  # The alert about a link comes before the node counts as lost.
     redirect = re.search(r"url=(/incidents/n2[^\"]*)", page)
-    assert status == 200 and redirect, page
+    assert redirect, page
     base = "https://10.77.0.1:7480"
     status, page = live.web("n1", base + redirect[1])
     assert status == 200 and "n2" in page

@@ -5,12 +5,13 @@ dry run.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 import pytest
 
 from quorate.lab.stacks.quorate import BIN
+from tests.waiting import until
 
 from .web_cluster import NODES, Cluster, explained
 
@@ -63,6 +64,13 @@ def cluster() -> Iterator[Cluster]:
         yield cluster
 
 
+def await_status(api: Api, is_expected: Callable[[Any], bool]) -> Any:
+    """Return the console's status once it is the expected one. It follows the manager's with a delay."""
+    return until(
+        lambda: is_expected(status := api("GET", "/status")) and status, lambda: api("GET", "/status"), pause=STEP_S
+    )
+
+
 def places(status: dict[str, Any], resource: str) -> set[str]:
     return {place["node"] for entry in status["resources"] for place in entry["places"] if entry["id"] == resource}
 
@@ -72,8 +80,7 @@ def test_a_lost_node_gives_an_incident_with_fencing_and_recovery(cluster: Cluste
     other = next(node for node in NODES if node != victim)
     api = Api(cluster, other)
     with explained(cluster):
-        before = api("GET", "/status")
-        assert before["verdict"]["level"] == "ok", before["verdict"]
+        before = await_status(api, lambda status: status["verdict"]["level"] == "ok")
         group = next(
             entry["id"]
             for entry in before["resources"]
@@ -113,8 +120,8 @@ def test_standby_is_previewed_and_then_executed(cluster: Cluster) -> None:
         assert any(action["text"].startswith("Move address") for action in effects["actions"]) and effects["stopped_s"]
         result = api("POST", f"/nodes/{serving}/standby?wait=120s", if_match=f'"{effects["etag"]}"')
         assert result["is_idle"], result
-        status = api("GET", "/status")
-        assert not any(place["node"] == serving for entry in status["resources"] for place in entry["places"]), status[
-            "resources"
-        ]
+        assert not any(serving in nodes for nodes in cluster.stack.running_resources(cluster.lab, serving).values())
+        await_status(
+            api, lambda status: not any(serving in places(status, entry["id"]) for entry in status["resources"])
+        )
         api("POST", f"/nodes/{serving}/standby?wait=120s", {"on": False})

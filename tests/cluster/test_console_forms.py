@@ -19,6 +19,8 @@ from tests.console import chromium
 from tests.console.looks import check_look
 from tests.waiting import PATIENCE_SECONDS
 
+from .settling import wait_until_idle
+
 if TYPE_CHECKING:
     from playwright.sync_api import Page
 
@@ -82,6 +84,7 @@ def test_an_empty_cluster_gets_a_web_service_that_survives_a_power_cut(lab: Labo
         page.set_viewport_size({"width": 390, "height": 800})
         server = {"id": "server", "group": "web"} | {f"p.{name}": value for name, value in WEB_SERVER.items()}
         create(page, "New resource", "anything", server, tmp_path)
+        wait_until_idle(STACK, lab)
         lab.client_start(VIRTUAL_IP)
         owner = lab.await_answer(boottime_ns(), PATIENCE_SECONDS).answer
         (survivor,) = set(NODES) - {owner}
@@ -103,10 +106,14 @@ def test_an_empty_cluster_gets_a_web_service_that_survives_a_power_cut(lab: Labo
         assert f"ip={VIRTUAL_IP}" in page.inner_text("main")
         check_look(page, tmp_path / "history.png")
 
-        STACK.wait_until_online(lab)
+        wait_until_idle(STACK, lab)
         page.set_viewport_size({"width": 1100, "height": 800})
-        page.goto(f"{base}/resources/address")
-        assert VIRTUAL_IP in page.inner_text("dl >> nth=0") and "Last change" in page.inner_text("main")
+        STACK.wait_until(  # The page does not wait for a slow history.
+            "the page has the last change",
+            lambda: page.goto(f"{base}/resources/address") and "Last change" in page.inner_text("main"),
+            interval_s=1,
+        )
+        assert VIRTUAL_IP in page.inner_text("dl >> nth=0")
         check_look(page, tmp_path / "resource.png")
         page.get_by_role("link", name="Move it away").click()
         assert "unavailable for about" in page.inner_text(".lead"), page.inner_text("main")

@@ -75,17 +75,19 @@ def shown(stack: QuorateStack | PeerStack) -> list[Answers]:
         answers = [ask(lab, NOT_RUNNING)]
         for node in NODES:
             lab.run(node, ["touch", "/run/begin"])
-        until(lab, lambda each: "Nodes:            3" in _first(each) and "3" not in _brief(each).replace("33", ""))
+        until(lab, lambda shown: _has_members(shown, 3) and _brief(shown) == "n33 n33")
         answers.append(ask(lab, WHOLE))
         for node in NODES[1:]:
             lab.power_off(node)
-        until(lab, lambda each: "Nodes:            1" in _first(each) and "3" not in _brief(each))
+        until(lab, lambda shown: _has_members(shown, 1) and _brief(shown) == "n11 n11")
         answers.append(ask(lab, ALONE))
     return answers
 
 
-def _first(answers: Answers) -> str:
-    return answers["corosync-quorumtool", "-s"][1]
+def _has_members(answers: Answers, count: int) -> bool:
+    """Return whether the membership has this size, and the votes and the quorum have followed it."""
+    values = re.findall(r"^(?:Nodes|Quorate|Total votes): +(\w+)", answers["corosync-quorumtool", "-s"][1], re.M)
+    return values == [str(count), "Yes" if count > 1 else "No", str(count)]
 
 
 def _brief(answers: Answers) -> str:

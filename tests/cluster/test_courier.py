@@ -7,12 +7,16 @@ import bz2
 import io
 import tarfile
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
 from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.quorate import BIN
+from tests.waiting import until
+
+from .settling import wait_until_exited, wait_until_idle
 
 pytestmark = pytest.mark.namespaces
 
@@ -79,6 +83,7 @@ def test_a_node_gets_the_secrets_that_were_set_while_it_was_offline(live: Live) 
     live.ok("cibsecret", "set", "d", "password", "first")
     live.ok("crm", "cluster", "stop", "n3")
     live.stack.wait_until("n3 has left", lambda: live.stack.online_nodes(live.lab, "n1") == {"n1", "n2"}, timeout=60)
+    wait_until_exited(live.stack, live.lab, "n3")
     live.lab.power_off("n3")
     code, _, stderr = live.run("cibsecret", "set", "d", "password", "second")
     assert code == 0 and "n3 is not up" in stderr
@@ -98,6 +103,7 @@ def test_a_node_gets_the_secrets_that_were_set_while_it_was_offline(live: Live) 
 def test_a_service_starts_on_a_node_that_was_offline_when_its_secret_was_set(live: Live) -> None:
     live.ok("crm", "cluster", "stop", "n3")
     live.stack.wait_until("n3 has left", lambda: live.stack.online_nodes(live.lab, "n1") == {"n1", "n2"}, timeout=60)
+    wait_until_exited(live.stack, live.lab, "n3")
     live.lab.power_off("n3")
     live.ok("crm", "configure", stdin="primitive eager ocf:heartbeat:Dummy\nlocation home eager inf: n3\n")
     live.ok("cibsecret", "set", "eager", "fake", "fourth")
@@ -112,7 +118,7 @@ def test_a_report_covers_all_nodes_and_has_no_secrets(live: Live) -> None:
     live.until_everybody_carries()
     live.ok("cibsecret", "set", "d", "password", "-", stdin="hush hush\n")
     live.ok("crm_resource", "-r", "d", "-p", "passwd", "-v", "clear-text")
-    live.ok("crm_resource", "--wait")  # otherwise one node's CIB could predate a probe and another's follow it
+    wait_until_idle(live.stack, live.lab)  # otherwise one node's CIB could predate a probe and another's follow it
     path = live.ok("crm_report", "-f", "1h", "-Q", "--dest", "/tmp/outage").strip()
     encoded = live.ok("base64", path)
     with tarfile.open(fileobj=io.BytesIO(base64.b64decode(encoded))) as archive:
@@ -138,8 +144,10 @@ def test_a_monitoring_user_gets_ok_only_from_a_node_that_answers(live: Live) -> 
     ask = ("runuser", "-u", "monitor", "--", f"{BIN}/crmadmin", "-S", peer)
     live.stack.wait_until("the user gets ok", lambda: live.run(*ask)[1].endswith(": ok\n"))
     assert live.ok("stat", "-c", "%a %G", "/run/quorate/ping.sock").split() == ["660", "haclient"]
+    status_file = Path(f"/proc/{live.lab.pids(peer, 'quorate-courier')[0]}/status")
     live.lab.pause(peer)
     try:
+        until(lambda: "State:\tT" in status_file.read_text(), "the pause has begun")
         code, out, _ = live.run(*ask, "-t", "300ms")
     finally:
         live.lab.resume(peer)

@@ -15,6 +15,8 @@ from quorate.lab.stacks.configuration import web_group_configuration
 from tests.messages import has_message
 from tests.waiting import PATIENCE_SECONDS
 
+from .settling import wait_until_exited, wait_until_recovered
+
 pytestmark = pytest.mark.namespaces
 
 NODES = ("n1", "n2")
@@ -70,7 +72,8 @@ def live() -> Iterator[Live]:
 
 def test_a_sound_cluster_is_told_so_and_what_is_taken_away_is_found(live: Live) -> None:
     lab = live.lab
-    assert "not-safe-yet: Not safe yet: No fence device is configured" in live.stack.logs(lab, "n1")
+    warning = "not-safe-yet: Not safe yet: No fence device is configured"
+    live.stack.wait_until("the log warns", lambda: warning in live.stack.logs(lab, "n1"))
     live.until(2, "no-fencing")
     health = lab.run("n1", ["crm", "cluster", "health"], check=False, timeout=PATIENCE_SECONDS)
     assert health.returncode == 1 and "BAD  safety" in health.stdout and "No fence device" in health.stdout
@@ -83,9 +86,7 @@ def test_a_sound_cluster_is_told_so_and_what_is_taken_away_is_found(live: Live) 
     live.until(1, "fencing-untested", "address-stays", "token-short")
     for target, other in (("n1", "n2"), ("n2", "n1")):  # as the doctor advises
         lab.run(other, ["stonith_admin", "--reboot", target], timeout=90)
-        lab.power_on()
-        live.stack.wait_until_online(lab)
-    live.stack.wait_until_running(lab, "n1", ["power", "address", "server"])
+        wait_until_recovered(live.stack, lab, NODES, ["power", "address", "server"])
     live.until(0, "address-stays", "token-short")  # This is only advice.
     health = lab.run("n1", ["crm", "cluster", "health"], check=False, timeout=PATIENCE_SECONDS)
     assert "ok   safety" in health.stdout, health.stdout
@@ -127,6 +128,6 @@ def test_a_stopped_node_checks_its_stored_configuration(live: Live) -> None:
     lab = live.lab
     live.whole()
     lab.run("n2", ["quorate", "stop"], check=False, timeout=90)
-    live.stack.wait_until("n2 has left", lambda: not lab.pids("n2", "quorated"), timeout=60, interval_s=0.5)
+    wait_until_exited(live.stack, lab, "n2")
     code, codes = live.doctor("n2")
     assert code == 2 and "fencing-disabled" in codes and '"running": false' in live.said, live.said

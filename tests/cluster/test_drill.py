@@ -13,6 +13,8 @@ from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, web_server_files
 from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configuration
 from tests.waiting import until
 
+from .settling import wait_until_recovered
+
 pytestmark = pytest.mark.namespaces
 
 NODES = ("n1", "n2")
@@ -42,7 +44,7 @@ class Site:
 
     def settle(self) -> tuple[str, str]:
         """Wait until the cluster has settled, and return the active node and the other one."""
-        self.stack.wait_until_settled(self.lab, NODES, ["power", *WEB_RESOURCES])
+        wait_until_recovered(self.stack, self.lab, NODES, ["power", *WEB_RESOURCES])
         home = self.place()
         return home, next(name for name in NODES if name != home)
 
@@ -99,5 +101,5 @@ def test_an_interrupted_drill_moves_the_service_back(site: Site, number: signal.
     site.lab.signal("n1", number, "drill", "web")
     process.wait()
     until(lambda: site.place() == home)
-    assert site.place() == home, "it stays there"
+    assert site.settle()[0] == home, "it stays there"
     site.lab.run("n1", ["crm", "resource", "clear", "web"])

@@ -59,7 +59,7 @@ def test_the_engine_changes_back_and_forth_while_a_client_is_served(cluster: Clu
             since = boottime_ns()
             result = change(cluster, engine)
             assert result.returncode == 0 and "Active on n1 and n2 and n3." in result.stdout, result
-            assert runs(cluster, engine)
+            cluster.stack.wait_until("the former engine has exited", lambda engine=engine: runs(cluster, engine))
             cluster.stack.engine_patterns = GROUP_LAYER[engine]
             assert cluster.settle() == serving
             assert movements(cluster, serving, since) == []
@@ -81,7 +81,7 @@ def test_the_old_engine_is_restored_if_corosync_fails_to_start(cluster: Cluster)
             and "the nodes did not form a cluster on corosync within 8 s; heartbeat is back" in result.stderr
         ), result
         assert cluster.settle() == serving and cluster.orders_since(since) == []
-        assert runs(cluster, "heartbeat")
+        cluster.stack.wait_until("Corosync has exited", lambda: runs(cluster, "heartbeat"))
         cluster.lab.run("n2", ["sh", "-c", f"cat >{CONF}"], input=text)
 
 

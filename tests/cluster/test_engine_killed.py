@@ -6,6 +6,7 @@ repeatedly is fenced all the same.
 
 from __future__ import annotations
 
+import contextlib
 import os
 import signal
 import time
@@ -54,7 +55,8 @@ def test_a_node_whose_engine_crashes_repeatedly_is_fenced(cluster: Cluster) -> N
         fault_at = boottime_ns()
         while not cluster.orders_since(fault_at) and boottime_ns() < fault_at + 90 * 10**9:
             for pid in cluster.lab.pids(victim, *cluster.stack.engine_patterns):
-                os.kill(pid, signal.SIGKILL)
+                with contextlib.suppress(ProcessLookupError):  # The node has just been fenced.
+                    os.kill(pid, signal.SIGKILL)
             time.sleep(0.2)
         assert {plug for _, plug in cluster.orders_since(fault_at)} == {victim}
         cluster.lab.await_answer(boottime_ns(), 60, others)

@@ -6,6 +6,7 @@ soak`).
 
 from __future__ import annotations
 
+import contextlib
 import os
 import signal
 import time
@@ -17,6 +18,7 @@ from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP
 from quorate.lab.stacks.configuration import WEB_RESOURCES
 
+from .settling import wait_until_idle
 from .web_cluster import ENGINES, NODES, Cluster, explained, faults_of_takeover, movements
 
 pytestmark = pytest.mark.namespaces
@@ -50,6 +52,12 @@ def cluster(engine: str) -> Iterator[Cluster]:
     assert holders == []
 
 
+def resume(pids: list[int]) -> None:
+    for pid in pids:
+        with contextlib.suppress(ProcessLookupError):  # It was a fork, and exited before it was stopped.
+            os.kill(pid, signal.SIGCONT)
+
+
 @rounds
 def test_the_active_node_is_killed(cluster: Cluster, number: int) -> None:
     with explained(cluster):
@@ -70,7 +78,7 @@ def test_the_manager_is_killed_and_services_are_adopted(cluster: Cluster, number
             "a new manager", lambda: set(cluster.lab.pids(serving, *cluster.stack.manager_patterns)) - set(killed)
         )
         time.sleep(2)
-        cluster.stack.wait_until_online(cluster.lab)
+        wait_until_idle(cluster.stack, cluster.lab)
         cluster.stack.wait_until_running(cluster.lab, serving, ["power", *WEB_RESOURCES])
         assert movements(cluster, serving, fault_at) == []
         assert cluster.lab.pids(serving, "nginx: master") == server
@@ -116,8 +124,7 @@ def test_the_manager_is_stopped_for_a_while_within_its_grace(cluster: Cluster, n
         fault_at = boottime_ns()
         stopped = cluster.lab.signal(serving, signal.SIGSTOP, *cluster.stack.manager_patterns)
         time.sleep(5)
-        for pid in stopped:
-            os.kill(pid, signal.SIGCONT)
+        resume(stopped)
         time.sleep(1.5)
         cluster.stack.wait_until_online(cluster.lab)
         assert movements(cluster, serving, fault_at) == []
@@ -148,8 +155,7 @@ def test_an_engine_that_wakes_accuses_no_one(cluster: Cluster, number: int) -> N
             for h in cluster.lab.address_holdings(VIRTUAL_IP)[node]
             if h.end is None
         ] == []
-        for pid in stopped:
-            os.kill(pid, signal.SIGCONT)
+        resume(stopped)
         time.sleep(2)
         orders = cluster.orders_since(fault_at)
         assert {plug for _, plug in orders} <= {sleeper}

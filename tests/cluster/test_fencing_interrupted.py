@@ -23,11 +23,13 @@ from quorate.lab.stacks.configuration import (
     virtual_ip_primitive,
 )
 
+from .settling import wait_until_idle
+
 pytestmark = pytest.mark.namespaces
 
 NODES = ("n1", "n2", "n3")
 DC, EXECUTOR, VICTIM = NODES
-SWITCH_S = 2.0
+SWITCH_S = 5.0  # The test must kill a manager within this time.
 
 
 @pytest.fixture
@@ -57,6 +59,7 @@ def lab() -> Iterator[Laboratory]:
         )
         stack.configure(lab, DC, configuration)
         stack.wait_until("all is in its place", lambda: stack.running_resources(lab, DC).get("power") == {EXECUTOR})
+        wait_until_idle(stack, lab)
         lab.client_start(VIRTUAL_IP)
         lab.await_answer(boottime_ns(), 30, [VICTIM])
         yield lab

@@ -14,6 +14,7 @@ import pytest
 
 from quorate.lab.stacks.quorate import BIN
 from quorate.model.alerts import answers
+from tests.waiting import punctual
 
 from .people import PeopleCluster
 
@@ -179,7 +180,8 @@ def test_unprivileged_users_do_not_lock_root_out_of_the_console(live: Live) -> N
     first, second = live.link(), live.link()
     assert live.enter(first) == "303"
     stream = ["curl", "-sN", "-m", "15", "-b", COOKIES, "-o", "/dev/null", f"{CONSOLE}/api/v1/events"]
-    with live.stranger(MANY_QUESTIONS, MANY_CONNECTIONS):
+    # A curl that waits for the CPU between connecting and sending is as silent as a stranger, and is evicted like one.
+    with live.stranger(MANY_QUESTIONS, MANY_CONNECTIONS), punctual():
         followed = live.lab.popen("n1", stream)
         live.stack.wait_until(
             "strangers are sent away",

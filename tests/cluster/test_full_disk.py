@@ -17,6 +17,7 @@ from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, web_server_files
 from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configuration
 from quorate.lab.stacks.quorate import BIN
 
+from .settling import wait_until_idle
 from .web_cluster import OUTAGE_NS_MAX, interruptions
 
 pytestmark = pytest.mark.namespaces
@@ -41,13 +42,14 @@ def lab() -> Iterator[Laboratory]:
         stack.configure(lab, "n1", web_group_configuration(NODES))
         lab.client_start(VIRTUAL_IP)
         stack.wait_until_running(lab, "n1", ["power", *WEB_RESOURCES])
+        wait_until_idle(stack, lab)
         yield lab
         assert lab.overlapping_holdings(VIRTUAL_IP) == []
 
 
 def fill(lab: Laboratory, node: str) -> None:
-    lab.run(node, ["sh", "-c", f"cat /dev/zero > {STATE}/filled"], check=False)
-    assert lab.run(node, ["sh", "-c", f"echo x > {STATE}/more"], check=False).returncode != 0
+    """Write until the disk is full. A second write could succeed, because the manager then releases its reserve."""
+    assert "No space left" in lab.run(node, ["sh", "-c", f"cat /dev/zero > {STATE}/filled"], check=False).stderr
 
 
 def test_full_disks_cost_nobody_the_service(lab: Laboratory) -> None:
@@ -62,6 +64,7 @@ def test_full_disks_cost_nobody_the_service(lab: Laboratory) -> None:
         stack.wait_until(f"{node} says what to do", lambda node=node: "free some space" in stack.logs(lab, node))  # type: ignore[misc]
     assert interruptions(lab, serving, fault_at) == [], stack.logs(lab, serving)[-3000:]
     assert [event for event in lab.events() if event["event"] == "switch-order"] == []
+    wait_until_idle(stack, lab)
     for node in NODES:
         assert 'name="batch-limit" value="29"' in lab.run(node, ["cibadmin", "--query"]).stdout
 

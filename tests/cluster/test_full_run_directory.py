@@ -70,7 +70,7 @@ def test_a_full_run_directory_fails_no_action() -> None:
                 shell("crm status", "n2"), "manager.run-directory-full", directory="/run/quorate", node="n1"
             ),
         )
-        assert "run-directory-full" in stack.logs(lab, "n1")
+        stack.wait_until("the log warns", lambda: "run-directory-full" in stack.logs(lab, "n1"))
         assert has_message(
             " ".join(lab.run("n1", ["quorate", "doctor"], check=False).stdout.split()),
             "doctor.run-directory-full",

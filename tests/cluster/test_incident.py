@@ -10,6 +10,8 @@ from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.configuration import Configuration, cluster_properties, fence_device_primitive, primitive
 
+from .settling import wait_until_idle, wait_until_recorded
+
 pytestmark = pytest.mark.namespaces
 
 NODES = ("n1", "n2", "n3")
@@ -39,6 +41,7 @@ def lab() -> Iterator[Laboratory]:
             Configuration(properties=cluster_properties(NODES), resources=(fence_device_primitive(NODES), service)),
         )
         stack.wait_until_running(lab, "n1", ["service"])
+        wait_until_idle(stack, lab)
         yield lab
 
 
@@ -49,7 +52,10 @@ def test_a_failed_stop_is_reported_with_the_output_of_the_agent(lab: Laboratory)
     lab.run(active, ["touch", "/run/stuck"])
     lab.run(other, ["crm", "resource", "move", "service", other, "force"], check=False)
     stack.wait_until("the service runs elsewhere", lambda: stack_runs(lab, other, active), timeout=120)
-    lab.run(other, ["sleep", "2"])  # received events are written within a second
+    survivors = [node for node in NODES if node != active]
+    wait_until_idle(stack, lab, survivors)
+    for node in survivors:
+        wait_until_recorded(lab, node)
     account = lab.run(other, ["quorate", "explain", "--incident"]).stdout
     steps = [
         "typed: crm",

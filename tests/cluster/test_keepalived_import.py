@@ -16,6 +16,7 @@ from tests.waiting import make_punctual
 from .keepalived_pair import (
     GAP_NS_MAX,
     NODES,
+    REQUEST_INTERVAL_NS,
     documented_commands,
     holders,
     longest_gap_ns,
@@ -54,7 +55,7 @@ def lab() -> Iterator[Laboratory]:
     confs = {"lb1": CONF.replace("PRIORITY", "100"), "lb2": CONF.replace("PRIORITY", "90")}
     with Laboratory(pair_plan(confs, [VIRTUAL_IP], {"/etc/keepalived/record": RECORD})) as lab:
         lab.power_on()
-        lab.client_start(VIRTUAL_IP)
+        lab.client_start(VIRTUAL_IP, every_ms=REQUEST_INTERVAL_NS / 1e6)
         wait_for_holder(lab, "lb1")
         wait_for_transitions(lab, "INSTANCE web MASTER 100", "INSTANCE web BACKUP 90")
         for pid in lab.pids("lb1", "nginx: worker"):

@@ -57,8 +57,8 @@ def is_watched(lab: Laboratory) -> bool:
     """Return whether the manager has a pidfd for the server's main process, which it opens a few seconds after the
     start.
     """
-    script = "for pid in $(pgrep -f quorated); do cat /proc/$pid/fdinfo/* 2>/dev/null; done | grep -c ^Pid:"
-    return int(lab.run(NODE, ["sh", "-c", script], check=False).stdout or 0) > 0
+    script = "for pid in $(pgrep -f quorated); do cat /proc/$pid/fdinfo/* 2>/dev/null; done"
+    return f"Pid:\t{server(lab)}" in lab.run(NODE, ["sh", "-c", script], check=False).stdout.splitlines()
 
 
 def server(lab: Laboratory) -> str:

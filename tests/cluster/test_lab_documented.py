@@ -5,6 +5,7 @@ A comment such as `web runs on n2` is checked as an assertion.
 
 from __future__ import annotations
 
+import os
 import re
 import subprocess
 import sys
@@ -34,7 +35,7 @@ class Reader:
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
-        self.name = directory.name[:20]
+        self.name = f"{directory.name[:20]}-{os.getpid()}"
 
     def types(self, line: str) -> str:
         line = re.sub(r"\bquorate lab (\w+)", rf"quorate lab \1 --name={self.name}", line)

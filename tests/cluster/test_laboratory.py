@@ -74,9 +74,10 @@ def test_an_installation_below_tmp_is_seen_by_the_nodes(tmp_path: Path) -> None:
 
 def test_orphans_are_reaped(lab: Laboratory) -> None:
     """An orphan that nobody waits for would stay in the process table as a zombie."""
-    orphan = lab.run("n1", ["sh", "-c", "sleep 0.5 >/dev/null 2>&1 & echo $!"]).stdout.strip()
+    orphan = lab.run("n1", ["sh", "-c", "sleep 1000 >/dev/null 2>&1 & echo $!"]).stdout.strip()
     listed = ["ps", "-o", "stat=", "-p", orphan]
     assert lab.run("n1", listed).stdout.strip()
+    lab.run("n1", ["kill", orphan])
     assert until(lambda: lab.run("n1", listed, check=False).returncode == 1, "the orphan is gone")
 
 
@@ -94,7 +95,7 @@ def test_power_off_is_total_and_power_on_is_a_new_boot(lab: Laboratory) -> None:
     assert lab.state("n1")["boot_id"] != before
     assert lab.run("n1", ["cat", "/var/lib/kept"]).stdout == "kept\n"
     assert lab.run("n1", ["ls", "/run/lost"], check=False).returncode != 0
-    assert reaches(lab, "n2", "10.77.0.1")
+    until(lambda: reaches(lab, "n2", "10.77.0.1"))
 
 
 def reaches(lab: Laboratory, source: str, target: str) -> bool:
@@ -104,6 +105,7 @@ def reaches(lab: Laboratory, source: str, target: str) -> bool:
 
 def test_a_node_that_self_fences_releases_its_address_and_boots_again(lab: Laboratory) -> None:
     lab.run("n3", ["ip", "addr", "add", f"{FLOATING}/24", "dev", "eth0"])
+    until(lambda: held_by(lab, "n3"))
     killed = boottime_ns()
     os.kill(lab.state("n3")["pid"], signal.SIGKILL)
     until(lambda: [event for event in lab.events() if event["event"] == "ended"])
@@ -130,19 +132,25 @@ def test_links_are_cut_and_healed_one_by_one(lab: Laboratory) -> None:
 def test_a_one_way_cut_lets_the_other_way_through(lab: Laboratory) -> None:
     listen = (
         "import socket; s = socket.socket(type=socket.SOCK_DGRAM); s.bind(('', 7777)); print('listens', flush=True)\n"
-        "s.settimeout(3); print(s.recv(9))"
+        "s.settimeout(float(input())); print(s.recv(9))"
     )
     send = "import socket; socket.socket(type=socket.SOCK_DGRAM).sendto(b'heard', ('{}', 7777))"
 
-    def heard(source: str, target: str) -> bool:
-        receiver = lab.popen(target, [sys.executable, "-c", listen], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+    def heard(source: str, target: str, seconds: float = PATIENCE_SECONDS) -> bool:
+        receiver = lab.popen(
+            target,
+            [sys.executable, "-c", listen],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.DEVNULL,
+        )
         assert receiver.stdout.readline() == b"listens\n"
         lab.run(source, [sys.executable, "-c", send.format(lab.plan.address(target))], check=False)
-        return b"heard" in receiver.communicate()[0]
+        return b"heard" in receiver.communicate(f"{seconds}\n".encode())[0]
 
     assert reaches(lab, "n1", lab.plan.address("n2"))  # this fills the ARP caches
     lab.cut_one_way("n1", "net0")
-    assert not heard("n1", "n2")
+    assert not heard("n1", "n2", seconds=3)
     assert heard("n2", "n1")
     lab.restore_one_way("n1", "net0")
     assert heard("n1", "n2")
@@ -168,6 +176,7 @@ def test_the_serial_cable(lab: Laboratory) -> None:
 
 def test_processes_are_found_and_signalled_by_name(lab: Laboratory) -> None:
     lab.run("n1", ["sh", "-c", "sleep 4711 >/dev/null 2>&1 &"])
+    until(lambda: lab.run("n1", ["pgrep", "-xf", "sleep 4711"], check=False).stdout, "the shell's child runs sleep")
     try:
         assert lab.pids("n2", "sleep 4711") == []
         (pid,) = lab.signal("n1", signal.SIGSTOP, "sleep 4711")

@@ -9,7 +9,7 @@ import pytest
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP
 
-from .lock_cluster import NODES, WEB, LockCluster, explained, with_agent
+from .lock_cluster import AGENT_LEASE_MS, NODES, WEB, LockCluster, explained, with_agent
 from .web_cluster import interruptions
 
 pytestmark = pytest.mark.namespaces
@@ -19,7 +19,7 @@ START_SECONDS = 30  # the timeout of the lock's start in `with_agent`
 
 
 def test_the_holder_serves_on_when_the_cut_heals_during_the_standbys_start() -> None:
-    cluster = LockCluster(with_agent(PLACE))
+    cluster = LockCluster(with_agent(PLACE), longest_ms=AGENT_LEASE_MS)
     lab, stack = cluster.lab, cluster.stack
     try:
         with explained(cluster):

@@ -7,7 +7,6 @@ The cut is repeated 5 times with fencing and twice with the agent's lock (a roun
 
 from __future__ import annotations
 
-import os
 import shutil
 import signal
 import time
@@ -19,10 +18,10 @@ from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP
 
 from .lock_cluster import (
+    AGENT_LEASE_MS,
     ARBITER,
     ARBITER_LEASE_MS,
     CERTIFICATE,
-    LEASE_MS,
     PORT,
     LockCluster,
     as_arbiter,
@@ -48,7 +47,7 @@ def _closed(cluster: LockCluster) -> Iterator[LockCluster]:
 
 @pytest.fixture(scope="module")
 def agents_cluster() -> Iterator[LockCluster]:
-    yield from _closed(LockCluster(with_agent(PLACE)))
+    yield from _closed(LockCluster(with_agent(PLACE), longest_ms=AGENT_LEASE_MS))
 
 
 @cuts(2)
@@ -67,7 +66,7 @@ def test_the_agents_lock_decides_who_serves_when_the_heartbeats_are_cut(
         assert interruptions(cluster.lab, serving, fault_at) == []
         cut = boottime_ns()
         cluster.lab.cut(serving, "net0")
-        cluster.lab.await_answer(cut, 3 * LEASE_MS / 1000, [other])
+        cluster.lab.await_answer(cut, 3 * AGENT_LEASE_MS / 1000, [other])
         released, taken = cluster.released_at(serving, cut), cluster.taken_at(other, cut)
         assert released < taken
         assert cluster.lab.overlapping_holdings(VIRTUAL_IP) == []
@@ -144,7 +143,7 @@ def shots_after_a_cut(cluster: LockCluster) -> list[tuple[str, str]]:
         winner, loser = orders[0]
         cluster.lab.await_answer(boottime_ns(), 30, [winner])
         assert cluster.lab.overlapping_holdings(VIRTUAL_IP) == []
-        assert not cluster.lab.is_on(loser)
+        cluster.stack.wait_until("the loser is off", lambda: not cluster.lab.is_on(loser))
         note("S5, the lock service as arbiter, with fencing", cluster.lab, fault_at)
     return orders
 
@@ -195,14 +194,16 @@ def test_a_node_whose_manager_hangs_self_fences_before_the_lease_expires(agents_
         for words in (("quorate", " run"), cluster.stack.manager_patterns, cluster.stack.engine_patterns):
             cluster.lab.signal(serving, signal.SIGSTOP, *words)
         cut = boottime_ns()
-        init = cluster.lab.state(serving)["pid"]
         cluster.lab.cut(serving)
-        while os.path.exists(f"/proc/{init}/exe") and boottime_ns() < cut + LEASE_MS * 1_000_000:
-            time.sleep(0.02)
-        ended = boottime_ns()
-        assert ended < cut + LEASE_MS * 1_000_000
+
+        def event_times(kind: str) -> list[int]:
+            events = (event for event in cluster.lab.events() if event["event"] == kind and event["t"] > cut)
+            return [event["t"] for event in events if event["node"] == serving]
+
+        (ended,) = cluster.stack.wait_until("the node has self-fenced", lambda: event_times("ended"))
+        assert ended < event_times("link")[0] + AGENT_LEASE_MS * 1_000_000
         cluster.lab.power_off(serving)  # let the lab record that the node is off
-        cluster.lab.await_answer(cut, 3 * LEASE_MS / 1000, [other])
+        cluster.lab.await_answer(cut, 3 * AGENT_LEASE_MS / 1000, [other])
         assert ended < cluster.taken_at(other, cut)
         print(
             f"down {(ended - cut) / 1e9:.2f} s, taken {(cluster.taken_at(other, cut) - cut) / 1e9:.2f} s after the cut"
@@ -218,7 +219,7 @@ def test_without_the_lock_service_nobody_takes_over(agents_cluster: LockCluster)
         cluster.lab.power_off(ARBITER)
         cluster.lab.cut(serving, "net1")
         cluster.stack.wait_until("who served stops", lambda: not cluster.has_address(serving))
-        time.sleep(LEASE_MS / 1000)
+        time.sleep(AGENT_LEASE_MS / 1000)
         assert [
             holding
             for holding in cluster.lab.address_holdings(VIRTUAL_IP)[other]

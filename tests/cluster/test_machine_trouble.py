@@ -19,7 +19,9 @@ from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, web_server_files
 from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configuration
-from tests.waiting import PATIENCE_SECONDS, until
+from tests.waiting import PATIENCE_SECONDS, make_punctual, until
+
+from .settling import wait_until_idle
 
 pytestmark = pytest.mark.namespaces
 
@@ -43,6 +45,7 @@ def lab() -> Iterator[Laboratory]:
         stack.configure(lab, "n1", web_group_configuration(NODES))
         lab.client_start(VIRTUAL_IP, every_ms=100)
         stack.wait_until_running(lab, "n1", ["power", *WEB_RESOURCES])
+        wait_until_idle(stack, lab)
         yield lab
         assert lab.overlapping_holdings(VIRTUAL_IP) == []
 
@@ -64,6 +67,7 @@ def trace_files(pid: int, output: Path) -> Iterator[None]:
     calls = "trace=%file,read,write,pread64,pwrite64,fsync,fdatasync"
     with subprocess.Popen(["strace", "-qy", "-s0", "-e", calls, "-o", str(output), "-p", str(pid)]) as tracer:
         try:
+            make_punctual(tracer.pid)  # The engine sends no heartbeat while it waits for its tracer.
             until(lambda: f"TracerPid:\t{tracer.pid}\n" in Path(f"/proc/{pid}/status").read_text())
             yield
         finally:

@@ -12,6 +12,8 @@ import pytest
 from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
 
+from .settling import wait_until_idle
+
 pytestmark = pytest.mark.namespaces
 
 NODES = ("n1", "n2")
@@ -30,7 +32,9 @@ def test_two_nodes_find_each_other_by_multicast_and_by_broadcast() -> None:
     plan = dataclasses.replace(plan, files={**plan.files, "/etc/quorate/quorate.toml": (text, mode)})
     with Laboratory(plan) as lab:
         lab.power_on()
-        stack.wait_until_online(lab)
+        wait_until_idle(stack, lab)
+        for network in ("net0", "net1"):
+            _both_say(stack, lab, dict.fromkeys(NODES, 0), f"link-up: {{peer}} is heard on link {network}")
         statuses = [lab.run(node, ["crm_mon", "-1"]).stdout for node in NODES]
         assert all("Online: [ n1 n2 ]" in status for status in statuses), statuses
         assert len({re.findall(r"Current DC: (\w+)", status)[0] for status in statuses}) == 1, statuses

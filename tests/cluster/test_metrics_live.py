@@ -103,9 +103,7 @@ def test_the_dashboards_follow_a_node_that_loses_its_power(watched: Watched) -> 
 
 def test_a_hung_manager_is_reported_by_its_own_node(watched: Watched) -> None:
     watched.until("sum(quorate_up)", {"": 3})
-    (manager,) = watched.lab.pids("n2", "quorated")
-    watched.lab.signal("n2", signal.SIGSTOP, "quorated")
-    assert manager
+    assert watched.lab.signal("n2", signal.SIGSTOP, "quorated")
     watched.until("sum(quorate_up)", {"": 2})
     watched.stack.wait_until_settled(watched.lab, NODES, ["power", *WEB_RESOURCES])
     watched.until("sum(quorate_up)", {"": 3})

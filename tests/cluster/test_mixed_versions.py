@@ -15,6 +15,7 @@ from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 
 from .daily_cluster import ADDRESS, BASE, NODES, Daily, told
 from .mixed_versions_helpers import NEW_START, OLD_START, START, TOP
+from .settling import wait_until_idle
 
 pytestmark = pytest.mark.namespaces
 OLD = "b1b848a"
@@ -83,7 +84,7 @@ def test_services_move_between_versions_while_the_old_node_is_dc(cluster: Mixed)
         if (dc := cluster.dc()) != "n1":  # n1 has the lowest ID of the remaining nodes
             cluster.stop(dc)
             cluster.start(dc)
-            cluster.stack.wait_until_online(cluster.lab)
+            wait_until_idle(cluster.stack, cluster.lab)
         assert cluster.dc() == "n1"
         for node in ("n3", "n1", "n2"):
             cluster.move_to(node)

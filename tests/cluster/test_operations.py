@@ -26,6 +26,8 @@ from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, StackError
 from quorate.lab.stacks.quorate import BIN
 from tests.contract.lock_service import write_certificate
 
+from .settling import wait_for_peer_rpc, wait_until_exited, wait_until_idle
+
 pytestmark = pytest.mark.namespaces
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
@@ -169,6 +171,8 @@ class Site:
 
     def online(self, *nodes: str) -> None:
         self.stack.wait_until(f"{nodes} online", lambda: self.stack.online_nodes(self.lab, nodes[0]) == set(nodes))
+        wait_until_idle(self.stack, self.lab, nodes)
+        wait_for_peer_rpc(self.stack, self.lab, nodes)
 
     def sh(self, node: str, line: str) -> str:
         return self.lab.run(node, ["sh", "-e", "-c", line], timeout=300).stdout
@@ -317,19 +321,26 @@ def secret_restored(site: Site) -> None:
 
 
 def n2_wiped(site: Site) -> None:
-    site.sh("n2", "quorate stop --force; rm -r /etc/quorate /var/lib/quorate")
+    site.sh("n2", "quorate stop --force")
+    wait_until_exited(site.stack, site.lab, "n2")
+    site.sh("n2", "rm -r /etc/quorate /var/lib/quorate")
+
+
+def all_exited(site: Site) -> None:
+    for node in NODES[:2]:
+        wait_until_exited(site.stack, site.lab, node)
 
 
 def all_wiped(site: Site) -> None:
     site.type_on("n1", "crm cluster stop --all")
+    all_exited(site)
     for node in NODES[:2]:
-        site.stack.wait_until(f"{node} has stopped", lambda node=node: not site.lab.pids(node, "quorate", "run"))
         site.sh(node, "rm -r /etc/quorate /var/lib/quorate")
 
 
 def replaced(site: Site) -> None:
     site.renew("n2")
-    site.stack.wait_until("n2 is known to be off", lambda: "n2" in site.sh("n1", "stonith_admin --history n2"))
+    site.stack.wait_until("n2 is known to be off", lambda: "OFFLINE: [ n2 ]" in site.sh("n1", "crm_mon -1"))
 
 
 def renamed_back(site: Site) -> None:
@@ -440,6 +451,7 @@ BEFORE: dict[str, Callable[[Site], None]] = {  # keyed by section, or by a comma
     "Reboot a node": database_on_n2,
     "Reboot a node: crm --wait node online n2": database_on_n1,
     "Keep services on a node that reboots": database_on_n2,
+    "Stop and start the whole cluster: systemctl start quorate": all_exited,
     "Remove a node": Site.add_n3,
     "Remove a node: quorate leave --forget": again_n3,
     "Replace a machine": replaced,

@@ -16,6 +16,8 @@ from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.configuration import Configuration, fence_device_primitive, primitive
 from tests.messages import has_message
 
+from .settling import wait_until_idle
+
 pytestmark = pytest.mark.namespaces
 
 NODES = ("n1", "n2", "n3")
@@ -79,7 +81,7 @@ class Ordered:
         self.lab.power_on()
         for node in NODES:
             self.lab.run(node, ["sh", "-c", INSTALL])
-        self.stack.wait_until_online(self.lab)
+        wait_until_idle(self.stack, self.lab)
         current = self.stack.status(self.lab, "n1").find("./summary/current_dc")
         assert current is not None
         return current.get("name", "")

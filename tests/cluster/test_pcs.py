@@ -19,6 +19,8 @@ from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.quorate import BIN
 from quorate.tools.invocation import PACEMAKER_DAEMONS
 
+from .settling import wait_until_idle
+
 pytestmark = pytest.mark.namespaces
 
 NODES = ("n1", "n2", "n3")
@@ -175,6 +177,7 @@ def test_properties_resources_and_constraints(pcs: Pcs, power: None) -> None:
     pcs("constraint", "colocation", "add", "d", "with", "many-clone")
     shown = pcs("constraint", "config")
     assert "#uname eq n1" in shown and "many-clone" in shown
+    wait_until_idle(pcs.stack, pcs.lab)
     home = pcs.stack.wait_until("d runs where the rule lets it", lambda: pcs.runs_on("d") & {"n2", "n3"})
     (other,) = {"n2", "n3"} - home
     pcs("resource", "move", "d", other)

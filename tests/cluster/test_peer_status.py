@@ -7,6 +7,8 @@ import pytest
 from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
 
+from .settling import wait_until_idle
+
 pytestmark = pytest.mark.namespaces
 
 TOKEN_MS = 10_000  # long enough that the peer is still a member when it is asked
@@ -18,7 +20,7 @@ def test_a_dead_peer_that_is_still_a_member_is_not_ok() -> None:
         pytest.skip(problem)
     with Laboratory(stack.plan(("n1", "n2"), token_ms=TOKEN_MS, two_node=True)) as lab:
         lab.power_on()
-        stack.wait_until_online(lab)
+        wait_until_idle(stack, lab)
 
         def ask(node: str, peer: str) -> tuple[int, str]:
             result = lab.run(node, ["crmadmin", "-t", "1000ms", "-S", peer], check=False)
@@ -27,7 +29,7 @@ def test_a_dead_peer_that_is_still_a_member_is_not_ok() -> None:
         stack.wait_until("n2 answers", lambda: ask("n1", "n2")[1].endswith(": ok\n"))
         stack.wait_until("n1 answers", lambda: ask("n2", "n1")[1].endswith(": ok\n"))
         # The handler also reads a CIB through a pipe, with the old option for XML.
-        status = lab.run("n1", ["sh", "-c", "cibadmin -Q -t 1 | CIB_file=/proc/self/fd/0 crm_mon --as-xml"]).stdout
+        status = lab.run("n1", ["sh", "-c", "cibadmin -Q -t 60 | CIB_file=/proc/self/fd/0 crm_mon --as-xml"]).stdout
         assert 'with_quorum="true"' in status
 
         lab.power_off("n2")

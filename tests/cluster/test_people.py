@@ -136,7 +136,9 @@ def test_s10_s12_the_answer_to_the_alert_takes_over_once(manual: Duty) -> None:
         cluster.lab.power_off(serving)
         cluster.until("both were asked", lambda: len(dict(cluster.asked(mark, serving))) == 2)
         questions = cluster.asked(mark, serving)
-        assert questions[0][0] == "anna"  # possibly twice, if a busy machine delays Bob's alert
+        # The agents of two recipients run side by side, so the order of arrival says nothing.
+        order = [(int(body["event"]["node_sequence"]), who) for who, body in cluster.told(mark) if "answers" in body]
+        assert min(order)[1] == "anna"
         links = dict(reversed(questions))
         assert not cluster.has_address(other)
         assert cluster.press(links["bob"]["now"]) == 200

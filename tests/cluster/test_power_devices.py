@@ -25,6 +25,7 @@ from tests.machines.bmc import COMMANDS, LAN
 from tests.messages import has_message
 
 from .rounds import cuts, note
+from .settling import wait_until_idle, wait_until_recovered
 
 pytestmark = pytest.mark.namespaces
 
@@ -151,6 +152,7 @@ class Pair:
         self.stack.wait_until_running(
             self.lab, "n1", ["address", "server", *re.findall(r'<primitive id="([^"]+)"', "".join(devices))]
         )
+        wait_until_idle(self.stack, self.lab, NODES)
         self.lab.await_answer(boottime_ns(), 30, ["n2"])
 
     def orders(self, since: int) -> list[tuple[str, str, str]]:
@@ -244,8 +246,7 @@ def test_s2_cut_and_healed_again_and_again(standing: Pair, number: int) -> None:
         for node in NODES:
             pair.lab.heal(node)
             pair.lab.restore_cable(CABLES[NODES.index(node)].name)
-        pair.stack.wait_until_online(pair.lab, NODES)
-        pair.stack.wait_until_running(pair.lab, "n1", ["address", "server", "switch"])
+        wait_until_recovered(pair.stack, pair.lab, NODES, ["address", "server", "switch"])
         serving = str(pair.lab.await_answer(boottime_ns(), 30).answer)
         other = next(node for node in NODES if node != serving)
         fault_at = boottime_ns()
@@ -263,7 +264,7 @@ def test_s3_both_shoot_at_once_and_the_one_that_serves_is_left(pair: Pair) -> No
     fencing takes.
     """
     with explained(pair):
-        pair.configure(serial(pair.lab.plan), priority_fencing_delay="3s")
+        pair.configure(serial(pair.lab.plan), priority_fencing_delay="30s")
         serving = "n2"
         fault_at = boottime_ns()
         for network in ("net0", "net1"):

@@ -20,6 +20,7 @@ from tests.machines.nemesis import machines
 from tests.machines.nemesis.machines import LOCK_PORTS, SERVICE, SETTINGS
 from tests.machines.nemesis.recipes import RECIPES
 
+from .settling import wait_until_idle
 from .third_party import THIRD
 
 pytestmark = pytest.mark.namespaces
@@ -44,7 +45,7 @@ class Pair:
     def settle(self):
         """Wait until the cluster is whole, and return the active node and the standby node."""
         self.stack.wait_until_settled(self.lab, NODES, (SERVICE,), PATIENCE_S)
-        self.lab.run("n1", ["crm_resource", "--wait"], timeout=PATIENCE_S)
+        wait_until_idle(self.stack, self.lab, NODES)
         active = self.lab.await_answer(boottime_ns(), PATIENCE_S).answer
         return active, next(node for node in NODES if node != active)
 

@@ -176,9 +176,12 @@ def test_an_arbiter_is_added_to_the_running_cluster(page: str, third: str, kind:
         site.stack.wait_until_running(site.lab, "n1", ["vip"])
         for block in blocks:
             site.follow(block)
-        for node in PAIR:
+
+        def has_arbiter(node: str) -> bool:
             settings = site.lab.read(node, "/etc/quorate/quorate.toml")
-            assert f'kind = "{kind}"' in settings and not re.search(r"^two_node = true", settings, re.MULTILINE)
+            return f'kind = "{kind}"' in settings and not re.search(r"^two_node = true", settings, re.MULTILINE)
+
+        site.stack.wait_until("both nodes have written their file", lambda: all(map(has_arbiter, PAIR)))
         assert "Failed" not in site.shell("n1", "crm_resource --wait; crm status")
         holdings = site.lab.address_holdings(VIRTUAL_IP).values()
         assert [holding.end for node_holdings in holdings for holding in node_holdings] == [None]

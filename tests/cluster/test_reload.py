@@ -14,6 +14,7 @@ from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.configuration import dummy_configuration
+from tests.waiting import until
 
 from .reloads import IS_SOAK, QUIET_S, ROUNDS, noticed, told, verdict
 from .web_cluster import ENGINES, NODES, Cluster, explained, movements
@@ -48,6 +49,14 @@ def test_simultaneous_reloads_take_turns(cluster: Cluster) -> None:
         assert movements(cluster, serving, since) == []
 
 
+def await_replacement(cluster: Cluster, node: str, before: set[int]) -> None:
+    """Wait until only the supervisor has kept its PID. The old helpers first finish what they are doing."""
+    until(
+        lambda: len(after := processes(cluster, node)) >= 6 and len(before & after) == 1,
+        lambda: (before, processes(cluster, node)),
+    )
+
+
 def test_nothing_moves_and_every_process_is_new(cluster: Cluster) -> None:
     with explained(cluster):
         serving, quiet, observations = cluster.settle(), None, []
@@ -58,15 +67,12 @@ def test_nothing_moves_and_every_process_is_new(cluster: Cluster) -> None:
         order = [serving, *(node for node in NODES if node != serving)]
         for number in range(ROUNDS):
             node, since = order[number % len(order)], boottime_ns()
+            daemons = {*cluster.lab.pids(node, "quorated"), *cluster.lab.pids(node, "quorate.host.engine")}
             before = processes(cluster, node)
             result = cluster.lab.run(node, ["quorate", "reload"], check=False, timeout=900)
             assert result.returncode == 0, result
-            after = processes(cluster, node)
-            # Only the supervisor keeps its PID.
-            assert len(after) >= 6 and len(before & after) == 1, (
-                before,
-                after,
-            )
+            assert daemons.isdisjoint(processes(cluster, node))
+            await_replacement(cluster, node, before)
             assert cluster.settle() == serving
             assert movements(cluster, serving, since) == []
             observations.append(noticed(cluster.lab, since))

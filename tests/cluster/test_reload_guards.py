@@ -7,8 +7,10 @@ from __future__ import annotations
 import pytest
 
 from quorate.lab.kernel import boottime_ns
+from tests.waiting import until
 
 from .disk_cluster import DiskCluster, configuration, explained
+from .settling import wait_until_idle
 from .web_cluster import interruptions
 
 pytestmark = pytest.mark.namespaces
@@ -26,8 +28,9 @@ def test_watchdogs_stay_armed_and_nobody_is_evicted() -> None:
                 assert result.returncode == 0, result
                 after = set(cluster.lab.pids(node, "quorate.host"))  # the engine, disk and watchdog processes
                 assert len(before) == len(after) == 3 and not before & after, (before, after)
-                log = cluster.log_since(node, mark)
-                assert " reloaded: " in log and " watchdog-armed: " not in log, "it was never let go"
+                until(lambda node=node, mark=mark: " reloaded: " in cluster.log_since(node, mark))
+                wait_until_idle(cluster.stack, cluster.lab)
+                assert " watchdog-armed: " not in cluster.log_since(node, mark), "it was never let go"
             assert cluster.settle() == (serving, other)
             assert interruptions(cluster.lab, serving, since) == []
             assert cluster.strikes(since) == set()

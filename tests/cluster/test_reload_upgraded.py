@@ -14,6 +14,7 @@ import pytest
 from tests.contract.late_imports_helpers import OLD
 
 from .daily_cluster import told
+from .settling import wait_until_idle
 from .store_upgraded_helpers import NODES, TOP, Pair
 
 pytestmark = pytest.mark.namespaces
@@ -44,14 +45,13 @@ def test_nodes_of_the_last_release_work_on_the_new_files_and_are_reloaded(tmp_pa
         (tmp_path / "new").rename(tmp_path / "src")
         for name in ("quorate-courier", "quorate-scheduler", "quorated"):
             kill(pair, name)
-        pair.stack.wait_until_online(pair.lab)
+        wait_until_idle(pair.stack, pair.lab)
         pair.crm("-w", "configure", "primitive", "late", "ocf:heartbeat:Dummy")
         pair.until("the new service", lambda: pair.on("late"))
         for node in NODES:
             result = pair.lab.run(node, ["quorate", "reload"], check=False, timeout=900)
             assert result.returncode == 0, result
-            pair.stack.wait_until_online(pair.lab)
-            pair.idle()
+            wait_until_idle(pair.stack, pair.lab)
         assert pair.on("address") == pair.holders() == serving
         assert pair.fenced() == []
         for node in NODES:

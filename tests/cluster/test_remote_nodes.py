@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import signal
 from collections.abc import Callable, Iterator
+from xml.etree import ElementTree
 
 import pytest
 
@@ -14,6 +15,7 @@ from quorate.lab.stacks import VIRTUAL_IP, StackError
 from quorate.lab.stacks.quorate import BIN
 
 from .remote_cluster import FAR, MEMBERS, RemoteCluster
+from .settling import wait_until_idle
 
 pytestmark = pytest.mark.namespaces
 
@@ -65,6 +67,7 @@ def test_a_remote_node_runs_a_service_and_its_commands_reach_the_cluster(cluster
         run = cluster.lab.run
         assert run(FAR, ["crm_node", "-n"]).stdout == f"{FAR}\n"
         run(FAR, ["attrd_updater", "-n", "colour", "-U", "red"])
+        wait_until_idle(cluster.stack, cluster.lab, MEMBERS)
         assert f'host="{FAR}" value="red"' in run("n1", ["attrd_updater", "-n", "colour", "-Q", "-N", FAR]).stdout
         assert "RemoteOnline" in run(FAR, ["crm_mon", "-1"]).stdout
         refused = run(FAR, ["stonith_admin", "--reboot", "n1"], check=False)
@@ -114,6 +117,7 @@ def test_the_address_stays_when_its_connection_moves_or_loses_its_host(cluster: 
         cluster.until("the other one serves it", lambda: serves(cluster, other))
         cluster.crm("resource", "clear", FAR)
         cluster.lab.signal(other, signal.SIGKILL, "quorated")
+        wait_until_idle(cluster.stack, cluster.lab, MEMBERS)
         cluster.until(
             "both are there", lambda: cluster.stack.online_nodes(cluster.lab, host) >= set(MEMBERS) and serves(cluster)
         )
@@ -156,6 +160,13 @@ def test_one_that_is_rebooted_by_its_administrator_serves_again_by_itself(cluste
     judged(cluster, case)
 
 
+def starts_of(cluster: RemoteCluster, resource: str) -> set[str]:
+    """Return the transition keys of the recorded operations that started the resource or found it running."""
+    status = ElementTree.fromstring(cluster.lab.run("n1", ["cibadmin", "--query", "--scope", "status"]).stdout)
+    operations = status.iterfind(f".//lrm_resource[@id='{resource}']/*[@interval='0'][@rc-code='0']")
+    return {operation.attrib["transition-key"] for operation in operations if operation.get("operation") != "stop"}
+
+
 def test_a_guest_comes_back_with_its_services(cluster: RemoteCluster) -> None:
     def case() -> None:
         for node in MEMBERS:
@@ -164,8 +175,10 @@ def test_a_guest_comes_back_with_its_services(cluster: RemoteCluster) -> None:
         cluster.configure(GUEST.format(command=command))
         cluster.until("the guest serves", lambda: cluster.on("inner") == {"inside"})
         (host,) = cluster.on("vm")
+        starts = starts_of(cluster, "inner")
         cluster.lab.signal(host, signal.SIGKILL, "quorate", "remote", "guestkey")
-        cluster.until("it is noticed", lambda: cluster.on("inner") != {"inside"})
+        cluster.until("the service has been started again", lambda: starts_of(cluster, "inner") - starts)
+        wait_until_idle(cluster.stack, cluster.lab, MEMBERS)
         cluster.until("the guest serves again", lambda: cluster.on("inner") == {"inside"})
         (host,) = cluster.on("vm")
         cluster.lab.power_off(host)

@@ -9,6 +9,8 @@ from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, web_server_files
 from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configuration
 
+from .settling import wait_until_exited
+
 pytestmark = pytest.mark.namespaces
 
 NODES = ("n1", "n2")
@@ -29,6 +31,7 @@ def test_a_renamed_node_is_fenced_when_it_dies() -> None:
 
         lab.run("n1", ["quorate", "stop", "--node", "n2", "--force"], timeout=120)
         stack.wait_until("n2 has left", lambda: "n2" not in stack.online_nodes(lab, "n1"))
+        wait_until_exited(stack, lab, "n2")
         lab.run("n1", ["quorate", "node", "rename", "n2", "db2", "--yes"])
         lab.power_off("n2")
         lab.power_on("n2")
@@ -36,6 +39,7 @@ def test_a_renamed_node_is_fenced_when_it_dies() -> None:
         # The constraint uses the new name, but the machine still answers with the old one.
         lab.await_answer(boottime_ns(), 60, ["n2"])
 
+        lab.run("n1", ["crm_resource", "--wait"])
         fault_at = boottime_ns()
         lab.power_off("n2")
         lab.await_answer(fault_at, 60, ["n1"])

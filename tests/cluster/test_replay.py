@@ -6,6 +6,7 @@ import base64
 import io
 import tarfile
 from collections.abc import Iterator
+from datetime import datetime
 from pathlib import Path
 
 import pytest
@@ -15,6 +16,7 @@ from quorate.analysis.replay.sources import find_recordings
 from quorate.cli import replay
 from quorate.lab.kernel import boottime_ns
 
+from .settling import wait_for_peer_rpc, wait_until_recorded, wait_until_recovered
 from .web_cluster import NODES, Cluster
 
 pytestmark = pytest.mark.namespaces
@@ -48,11 +50,11 @@ def test_a_takeover_is_played_again(cluster: Cluster, tmp_path: Path) -> None:
     fault_at = boottime_ns()
     cluster.lab.power_off(serving)
     cluster.lab.await_answer(fault_at, 60, others)
-    cluster.stack.wait_until_settled(cluster.lab, others, ["power"])
+    wait_until_recovered(cluster.stack, cluster.lab, others, ["power"])
     for node in others:
         modes = cluster.lab.run(node, ["sh", "-c", f"stat -c %a {STATE}/recording {STATE}/recording/*"]).stdout.split()
         assert set(modes) == {"700", "600"}
-    cluster.lab.run(others[0], ["sleep", "2"])  # received events are written within a second
+        wait_until_recorded(cluster.lab, node)
     fetch(cluster, others, tmp_path)
     recordings = find_recordings(tmp_path)
     assert not recordings.problems and sorted(recordings.segments_by_node) == others
@@ -63,13 +65,21 @@ def test_a_takeover_is_played_again(cluster: Cluster, tmp_path: Path) -> None:
             assert events > 50 and not player.problem
             assert player.differing_event_count == 0
     text = "\n".join(replay.format_replay(tmp_path, None, others[0], None))
-    assert f"{serving}  absent" in text and f"{serving} is fenced" in text
+    assert f"{serving}  absent" in text
+    # The replay shows only the log of the last seconds before its moment.
+    line = next(
+        line for line in cluster.stack.logs(cluster.lab, others[0]).splitlines() if f"{serving} is fenced" in line
+    )
+    fenced_at = f"{datetime.fromisoformat(line.split()[0]).astimezone():%F %T}"
+    assert f"{serving} is fenced" in "\n".join(replay.format_replay(tmp_path, fenced_at, others[0], None))
 
 
 def test_a_report_has_the_recordings_of_all_nodes_without_secrets(cluster: Cluster, tmp_path: Path) -> None:
     cluster.settle()
     cluster.lab.run("n1", ["crm_attribute", "-N", "n2", "-n", "db_password", "-v", SECRET])
-    cluster.lab.run("n1", ["sleep", "2"])
+    for node in NODES:
+        wait_until_recorded(cluster.lab, node)
+    wait_for_peer_rpc(cluster.stack, cluster.lab, NODES)
     cluster.lab.run("n1", ["sh", "-c", "cd /run && crm_report -f 1h played"])
     path = tmp_path / "played.tar.bz2"
     path.write_bytes(base64.b64decode(cluster.lab.run("n1", ["base64", "-w0", "/run/played.tar.bz2"]).stdout))

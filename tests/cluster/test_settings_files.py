@@ -16,6 +16,7 @@ from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, web_server_files
 from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configuration
 
+from .settling import wait_until_exited
 from .web_cluster import interruptions
 
 pytestmark = pytest.mark.namespaces
@@ -140,6 +141,7 @@ def test_a_machine_with_an_empty_disk_replaces_a_node(cluster: Edited) -> None:
     since = boottime_ns()
     cluster.type("n1", "quorate stop --node n2")
     cluster.stack.wait_until("n2 has left", lambda: "n2" not in cluster.stack.online_nodes(cluster.lab, "n1"))
+    wait_until_exited(cluster.stack, cluster.lab, "n2")
     cluster.type("n2", "rm -r /etc/quorate /var/lib/quorate")
     cluster.boot("n2")
 

@@ -21,6 +21,8 @@ from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, StackError, web_server_
 from quorate.lab.timeline import ClientRequest
 from tests.machines import postgresql
 
+from .web_cluster import interruptions
+
 pytestmark = pytest.mark.namespaces
 
 NODES = ("n1", "n2", "n3")
@@ -204,8 +206,10 @@ def test_r5_a_clone_of_a_web_server_answers_on_each_node_in_turn(live: Live) -> 
             assert "leaves a constraint" in live.crm("-w", "resource", "move", "ClusterIP", node)
         moved = boottime_ns()
         live.lab.await_answer(moved, 15, [node])
-        live.crm("resource", "clear", "ClusterIP")
-        assert set(live.answers(boottime_ns(), 40)) == {node}
+        since = boottime_ns()
+        live.crm("-w", "resource", "clear", "ClusterIP")
+        live.until(f"{node} answers every request", lambda node=node: set(live.answers(boottime_ns(), 40)) == {node})
+        assert interruptions(live.lab, node, since) == []
 
 
 def test_r8_templates(live: Live) -> None:
@@ -337,6 +341,7 @@ def test_a_refresh_is_probed_at_once_and_every_node_can_wait_for_it(live: Live) 
     pids = {node: live.ok("sh", "-c", "ls -i /run/resource-agents/Dummy-d.state", node=node) for node in NODES}
     live.crm("resource", "start", "slow")
     live.until("slow is starting", lambda: "Starting" in live.ok("crm_mon", "-1r"))
+    live.until("its agent sleeps", lambda: any(live.lab.pids(node, "sleep 300") for node in NODES))
     live.crm("resource", "refresh", "many")
     live.until("all are known again", lambda: live.nodes_of("d") == list(NODES))
     assert "Starting" in live.ok("crm_mon", "-1r"), "what is under way is still known"

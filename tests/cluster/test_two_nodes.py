@@ -25,6 +25,7 @@ from quorate.lab.stacks.configuration import (
 )
 
 from .rounds import cuts, tell
+from .settling import wait_until_recovered
 
 pytestmark = pytest.mark.namespaces
 
@@ -73,7 +74,7 @@ class Pair:
         for node in (node for node in NODES if since and node not in rebooted):
             for network in self.lab.plan.networks:
                 self.lab.restore_one_way(node, network)
-        self.stack.wait_until_settled(self.lab, NODES, ["power", *WEB_RESOURCES])
+        wait_until_recovered(self.stack, self.lab, NODES, ["power", *WEB_RESOURCES])
         return str(self.lab.await_answer(boottime_ns(), 60).answer)
 
     def cut_all(self, number: int) -> str:

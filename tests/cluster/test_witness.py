@@ -42,6 +42,7 @@ def served_by(cluster: ThirdPartyCluster, node: str) -> tuple[str, str]:
     cluster.lab.run(node, ["crm_resource", "--move", "--resource", "web", "--node", node])
     cluster.lab.await_answer(boottime_ns(), 30, [node])
     cluster.lab.run(node, ["crm_resource", "--clear", "--resource", "web"])
+    assert cluster.settle() == (node, serving)
     return node, serving
 
 
@@ -66,7 +67,7 @@ def test_the_side_that_serves_is_granted_and_the_losers_power_is_cut(cluster: Th
         serving, other = served_by(cluster, "n2")
         time.sleep(REPORTED_SECONDS)
         fault_at = boottime_ns()
-        for node in (serving, other):  # both NICs lose their carrier, so that decides nothing
+        for node in (other, serving):  # both NICs lose their carrier, so that decides nothing
             cluster.lab.cut(node, "net1")
         cluster.until("the loser's power is cut", lambda: not cluster.lab.is_on(other))
         time.sleep(3)

@@ -20,6 +20,8 @@ from quorate.lab.stacks.quorate import BIN
 from tests.machines import ROOT
 from tests.waiting import until
 
+from .settling import wait_until_recovered
+
 NODES = ("n1", "n2")
 THIRD = "third"
 PLACE = "10.77.0.3"  # the third machine's address on net0
@@ -83,7 +85,7 @@ class ThirdPartyCluster:
         self.lab.set_fence_device_mode("ok")
         for node in NODES:
             self.lab.heal(node)
-        self.stack.wait_until_settled(self.lab, NODES, WEB)
+        wait_until_recovered(self.stack, self.lab, NODES, WEB)
         serving = self.lab.await_answer(boottime_ns(), 30).answer
         assert serving in NODES
         return serving, next(node for node in NODES if node != serving)

@@ -16,6 +16,8 @@ from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, QuorateCorosyncStack, QuorateStack, StackError, web_server_files
 from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configuration
 
+from .settling import wait_until_recovered
+
 NODES = ("n1", "n2", "n3")
 ENGINES = ("heartbeat", "corosync")
 OUTAGE_NS_MAX = 60 * 10**9  # generous because the machine may be busy; `make bench` checks the real target
@@ -64,7 +66,7 @@ class Cluster:
         for node in NODES:
             self.lab.heal(node)
             self.lab.set_fence_device_reachable(node, True)
-        self.stack.wait_until_settled(self.lab, NODES, ["power", *WEB_RESOURCES])
+        wait_until_recovered(self.stack, self.lab, NODES, ["power", *WEB_RESOURCES])
         answer = self.lab.await_answer(boottime_ns(), 30).answer
         assert answer is not None
         return answer

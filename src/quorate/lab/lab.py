@@ -24,6 +24,7 @@ import stat
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 from collections.abc import Iterable, Mapping, Sequence
 from types import TracebackType
@@ -146,6 +147,7 @@ class Laboratory:
         self._detached = detached
         self._control: socket.socket | None = None
         self._control_file: Any = None
+        self._control_lock = threading.Lock()
         self._keeper: subprocess.Popen[bytes] | None = None
         # Started by `popen`. They are killed with their nodes.
         self._processes: list[subprocess.Popen[Any]] = []
@@ -274,11 +276,12 @@ class Laboratory:
             self._control = None
 
     def send_command(self, op: str, **fields: Any) -> Any:
-        """Send a command to the keeper and return its result."""
+        """Send a command to the keeper and return its result. Any thread may call this."""
         try:
-            self._control_file.write(json.dumps({"op": op, **fields}).encode() + b"\n")
-            self._control_file.flush()
-            line = self._control_file.readline()
+            with self._control_lock:
+                self._control_file.write(json.dumps({"op": op, **fields}).encode() + b"\n")
+                self._control_file.flush()
+                line = self._control_file.readline()
         except OSError as error:
             raise LaboratoryError(f"the keeper is gone: {error}: {self.keeper_log()}") from error
         if not line:
