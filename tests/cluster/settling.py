@@ -36,10 +36,10 @@ def wait_until_exited(stack: ClusterStack, lab: Laboratory, node: str) -> None:
 
 def wait_for_peer_rpc(stack: ClusterStack, lab: Laboratory, nodes: Sequence[str]) -> None:
     """Wait until the first node can ask the others for reports and secrets. A node is online before it answers."""
-    for peer in nodes[1:]:
-        stack.wait_until(
-            f"{peer} answers", lambda peer=peer: lab.run(nodes[0], ["crmadmin", "-S", peer]).stdout.endswith(": ok\n")
-        )
+    stack.wait_until(
+        "the peers answer",
+        lambda: all(lab.run(nodes[0], ["crmadmin", "-S", peer]).stdout.endswith(": ok\n") for peer in nodes[1:]),
+    )
 
 
 def wait_until_recorded(lab: Laboratory, node: str) -> None:
