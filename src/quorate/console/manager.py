@@ -16,11 +16,11 @@ from pathlib import Path
 import msgspec
 
 from quorate.host import clock
+from quorate.model.masks import SecretMasker
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.messages.visits import HistoryChange, LogExcerpt
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
-from quorate.tools.masks import SecretMasker
 
 from .actions.changes import StagedChangeFile
 from .cluster import ALERT_LINK_ANSWERS, Principal, RequestRefused

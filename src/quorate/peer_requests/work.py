@@ -14,6 +14,7 @@ import msgspec
 from quorate.host.kept_settings import matches_agreed_settings, update_config_file
 from quorate.host.places import PlaceError
 from quorate.host.secrets import SecretError, SecretStore
+from quorate.model.masks import MaskError
 from quorate.model.messages import peer_requests
 from quorate.model.messages.peer_requests import (
     CheckSettingsRequest,
@@ -31,7 +32,6 @@ from quorate.model.words import error_message
 from quorate.tools import drills
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history.reader import read_fork_and_mark_seen
-from quorate.tools.masks import MaskError
 from quorate.tools.node_files import read_settings
 from quorate.tools.pacemaker_commands import execute
 

@@ -38,7 +38,7 @@ EXCEPTIONS: dict[str, dict[str, str]] = {
                 "model/agents/__init__.py",
                 "tools/backends/offline.py",
                 "tools/cib_text.py",
-                "tools/masks.py",
+                "model/masks.py",
                 "tools/report/recordings.py",
                 "tools/shell/language/parse.py",
             ),

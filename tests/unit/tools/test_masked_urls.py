@@ -8,6 +8,7 @@ import pytest
 
 from quorate.host.log import Log
 from quorate.model import entries
+from quorate.model.masks import SecretMasker, mask_command_line
 from quorate.model.settings import Settings, effect
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.words import in_words
@@ -15,7 +16,6 @@ from quorate.tools.apply.settings import settings_to_propose
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history import reader
 from quorate.tools.history.incidents import entries as incident_entries
-from quorate.tools.masks import SecretMasker, mask_command_line
 
 
 @pytest.mark.parametrize(

@@ -23,11 +23,11 @@ from quorate.core.replication.stored import apply_stored_change
 from quorate.model.cib import Cib, CibError, parse_fragment
 from quorate.model.cib.agent_state import find_state_changes
 from quorate.model.cib.masks import find_new_masks
+from quorate.model.masks import HIDDEN, SecretMasker
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
 from quorate.model.untrusted import decode_json
 from quorate.tools.failure import CommandFailed
-from quorate.tools.masks import HIDDEN, SecretMasker
 from quorate.tools.shell.obscured import refuse_masked_urls, restore_secrets
 
 from ..cluster import CommandRefused

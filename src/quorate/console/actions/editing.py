@@ -12,9 +12,9 @@ from collections.abc import Mapping, Sequence
 from lxml import etree
 
 from quorate.model.cib import Cib
+from quorate.model.masks import HIDDEN, masked_copy
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
-from quorate.tools.masks import HIDDEN, masked_copy
 from quorate.tools.shell import insertion, structure
 from quorate.tools.shell.agents import AgentRegistry
 from quorate.tools.shell.language.kinds import KIND_BY_KEYWORD, ConfigObject, Element, assign_ids, ids_in_use, members

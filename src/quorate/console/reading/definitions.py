@@ -13,9 +13,9 @@ from lxml import etree
 from quorate.core.replication.stored import is_internal_set
 from quorate.model.cib import Cib
 from quorate.model.cib.resolved import resolve_resource
+from quorate.model.masks import masked_copy
 from quorate.model.options import CLUSTER_OPTIONS_BY_NAME
 from quorate.model.values import score_or_zero
-from quorate.tools.masks import masked_copy
 from quorate.tools.shell.agents import agent_spec_of
 from quorate.tools.shell.language.kinds import RESOURCE_TAGS, ConfigObject, Element, members, object_of, objects
 from quorate.tools.shell.language.others import PROPERTY_SET_ID

@@ -29,6 +29,7 @@ from quorate.core.doctor import (
 from quorate.core.scheduler.working_set import Node as ScheduledNode
 from quorate.core.scheduler.working_set import WorkingSet
 from quorate.model.cib import Cib
+from quorate.model.masks import HIDDEN, SecretMasker
 from quorate.model.messages import protocol
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.promise_summary import summarize_promises
@@ -36,7 +37,6 @@ from quorate.model.sentences import LocalizedText, Sentence
 from quorate.model.state.usage import NodeUsage
 from quorate.model.store.won import WonKeysReport
 from quorate.model.words import in_words
-from quorate.tools.masks import HIDDEN, SecretMasker
 from quorate.tools.monitor.status import attributes_of, sorted_nodes
 
 from ..values import Arbiter, Fencing, Level, Link, Node, Status, Text

@@ -6,9 +6,10 @@ A message (`Sentence`) is a code with fields, which a table for each language tu
 
 from __future__ import annotations
 
-from quorate.model.sentences import Field, LocalizedText, Sentence, map_texts, say
+from quorate.model.masks import mask_message as mask_message
+from quorate.model.masks import mask_secrets as mask_secrets
+from quorate.model.sentences import Field, Sentence, map_texts, say
 from quorate.model.words import in_words
-from quorate.tools.masks import SecretMasker
 
 from ..values import Level, Text
 
@@ -51,13 +52,3 @@ def message_text(message: Sentence, level: Level) -> Text:
 def explanation_text(message: Sentence, command: str = "") -> Text:
     """Return the text for a message in `quorate.model.words.english.why`, which may quote an agent."""
     return _text("notice", map_texts(message, mask_secrets), command)
-
-
-def mask_message(message: LocalizedText) -> LocalizedText:
-    """Mask the secrets in a message that may quote an agent."""
-    return map_texts(message, mask_secrets) if isinstance(message, Sentence) else mask_secrets(message)
-
-
-def mask_secrets(text: str) -> str:
-    """Mask the secrets in a string. An agent's output may contain the parameters that were passed to it."""
-    return SecretMasker().mask_text(text) if text else ""

@@ -30,13 +30,13 @@ from quorate.model import entries
 from quorate.model.access.rules import Role
 from quorate.model.access.table import CONNECTIONS, CONSOLE_BACKEND
 from quorate.model.cib import Cib, CibError, acl, parse_fragment
+from quorate.model.masks import SecretMasker
 from quorate.model.messages import protocol, visits
 from quorate.model.messages.visits import AuthenticatedUser
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
 from quorate.model.values import is_true
 from quorate.model.words import in_words
-from quorate.tools.masks import SecretMasker
 
 from .judge import Authenticator, ConsoleRequestRefused
 from .node_queries import NodeQueries, require_permission

@@ -24,9 +24,9 @@ from quorate.core.scheduler import WorkingSet
 from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.working_set import Role
 from quorate.model.cib import Cib
+from quorate.model.masks import SecretMasker
 from quorate.model.words import in_words
 
-from ..masks import SecretMasker
 from ..simulate.summary import fencing_messages, resource_changes
 from .operator_state import cib_without_maintenance
 

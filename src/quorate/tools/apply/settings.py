@@ -23,6 +23,7 @@ from quorate.base.locations import config_path
 from quorate.model.cib import Cib
 from quorate.model.files.toml import values_of
 from quorate.model.masked_urls import has_masked_url, mask_urls
+from quorate.model.masks import SecretMasker
 from quorate.model.messages import enrolment
 from quorate.model.secrets import MASKED
 from quorate.model.settings import Settings, decode_file
@@ -34,7 +35,6 @@ from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..masks import SecretMasker
 from ..node_files import is_local_address, is_manager_running, read_settings, write_atomically
 from ..setup.check import examine_link
 from . import resources

@@ -13,10 +13,10 @@ from lxml import etree
 
 from quorate.core.replication.stored import is_internal_set
 from quorate.model.cib import Cib
+from quorate.model.masks import HIDDEN, SecretMasker, masked_copy
 from quorate.model.settings.agreed import AgreedSettingsError, agreed_settings, describe_differences
 from quorate.model.words import in_words
 
-from ..masks import HIDDEN, SecretMasker, masked_copy
 from ..shell.language.kinds import ConfigObject, objects, sort_for_listing
 from ..shell.language.render import render
 from ..shell.language.render_sets import RenderOptions

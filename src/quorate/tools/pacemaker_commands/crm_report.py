@@ -18,6 +18,7 @@ from collections.abc import Mapping, Sequence
 
 from quorate.base.locations import config_file
 from quorate.model.files import is_contained_path
+from quorate.model.masks import MaskError
 from quorate.model.messages import peer_requests
 from quorate.model.untrusted import decode_msgpack
 from quorate.tools.report import collection
@@ -26,7 +27,6 @@ from quorate.tools.times import parse_time
 
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..masks import MaskError
 from ..options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from ..peer_requests import ask_peers
 from . import execute

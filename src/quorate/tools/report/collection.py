@@ -27,12 +27,12 @@ from quorate._version import FULL_VERSION
 from quorate.model import python
 from quorate.model.files.saved_text import text_of
 from quorate.model.files.toml import values_of
+from quorate.model.masks import SecretMasker
 from quorate.model.messages import peer_requests
 from quorate.model.patterns import lazy_pattern
 from quorate.model.state.history import DIRECTORY as HISTORY
 from quorate.model.untrusted import decode_msgpack
 from quorate.model.values import parse_digits
-from quorate.tools.masks import SecretMasker
 
 from ..client import CONFIG_BYTES_MAX, RUN_DIR_DEFAULT
 from ..failure import CommandFailed

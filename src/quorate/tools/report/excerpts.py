@@ -13,12 +13,12 @@ from pathlib import Path
 
 import msgspec
 
+from quorate.model.masks import SecretMasker
 from quorate.model.messages.visits import HistoryChange, LogExcerpt
 
 from ..failure import CommandFailed
 from ..history.difference import format_difference
 from ..history.reader import AUTOMATIC_CHANGE_LABEL, ConfigurationHistory, decompress_cib
-from ..masks import SecretMasker
 
 CHANGES_MAX = 50
 DIFFERENCE_LINES_MAX = 200

@@ -14,13 +14,13 @@ from lxml import etree
 
 from quorate.model.cib.digests import parameters_digest, secure_digest
 from quorate.model.cib.grammar import GRAMMAR_BY_TAG
+from quorate.model.masks import MaskError, SecretMasker
 from quorate.model.messages import peer_requests
 from quorate.model.options import CLUSTER_OPTIONS_BY_NAME, FENCING_OPTIONS_BY_NAME, RESOURCE_OPTIONS_BY_NAME
 from quorate.model.secrets import names_a_secret
 from quorate.model.words.english.reports import SENTENCES
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import capturing_invocation
-from quorate.tools.masks import MaskError, SecretMasker
 from quorate.tools.pacemaker_commands import crm_report
 from quorate.tools.report import collection
 from tests.build import history, live_cib, primitive

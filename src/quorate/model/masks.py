@@ -7,7 +7,6 @@ Masked values are counted by name.
 
 from __future__ import annotations
 
-import os
 import re
 import shlex
 from collections import Counter
@@ -18,6 +17,7 @@ from lxml import etree
 from quorate.model.masked_urls import mask_urls
 from quorate.model.patterns import lazy_pattern
 from quorate.model.secrets import MARK, MASKED, VALUE_BYTES_MAX, names_a_secret
+from quorate.model.sentences import LocalizedText, Sentence, map_texts
 
 HIDDEN = MASKED  # the text that replaces a masked value
 NAME_PATTERN_CHARACTERS_MAX = 200
@@ -161,6 +161,16 @@ class SecretMasker:
         return HIDDEN
 
 
+def mask_message(message: LocalizedText) -> LocalizedText:
+    """Mask the secrets in a message that may quote an agent."""
+    return map_texts(message, mask_secrets) if isinstance(message, Sentence) else mask_secrets(message)
+
+
+def mask_secrets(text: str) -> str:
+    """Mask the secrets in a string. An agent's output may contain the parameters that were passed to it."""
+    return SecretMasker().mask_text(text) if text else ""
+
+
 def masked_copy(element: etree._Element) -> etree._Element:
     """Return a copy of an element with its secrets masked."""
     xml = SecretMasker().mask_xml(etree.tostring(element, with_tail=False))
@@ -201,7 +211,7 @@ def mask_command_line(name: str, args: Sequence[str]) -> str:
     Sometimes the name and the value are separate arguments, as in `crm_resource -p passwd -v VALUE`. It is then not
     known which argument is the value, so all arguments are dropped.
     """
-    masker, program = SecretMasker(), os.path.basename(name)
+    masker, program = SecretMasker(), name.rpartition("/")[2]
     # file names need not be UTF-8, but the history must be
     args = [arg.encode(errors="replace").decode() for arg in args]
     if program == "cibsecret" or any(_is_secret_name(part, masker) for arg in args for part in arg.split()):
