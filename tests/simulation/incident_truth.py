@@ -14,6 +14,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.model.ids import SECOND
+from quorate.model.incidents import IncidentCause
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
 from quorate.simulation.cluster import FenceDevice, SimulatedCluster
@@ -22,7 +23,6 @@ from quorate.simulation.node import WALL_EPOCH
 from quorate.simulation.observers import Observer
 from quorate.simulation.services import OCF_OK, OCF_PROMOTED, primitive_id
 from quorate.simulation.world import World
-from quorate.tools.history.incidents.grouping import IncidentCause
 
 from .taped import Tapes
 

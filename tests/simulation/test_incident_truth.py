@@ -13,8 +13,9 @@ import pytest
 from quorate.analysis.incidents.facts import FactReader
 from quorate.analysis.replay.sources import find_recordings
 from quorate.cli.explain import format_incident
+from quorate.core.incidents.grouping import group_into_incidents
 from quorate.model.ids import SECOND
-from quorate.tools.history.incidents.grouping import Incident, IncidentCause, group_into_incidents
+from quorate.model.incidents import Incident, IncidentCause
 
 from .incident_truth import MONITOR_S, Play, Told, played, wall
 

@@ -19,7 +19,7 @@ from .explain_resource import explain as explain_resource
 
 if TYPE_CHECKING:
     from quorate.analysis.replay.sources import FoundRecordings, RecordingSegment
-    from quorate.tools.history.incidents.grouping import Incident
+    from quorate.model.incidents import Incident
 
 LAST = "last"  # the value of --incident if no time is given
 
@@ -41,8 +41,9 @@ def find_incident(
     nothing was found, if the incident may have started earlier, or if no time is given and nothing went wrong in it.
     """
     from quorate.analysis.incidents.facts import FactReader
+    from quorate.core.incidents.grouping import QUIET_PERIOD_NS, group_into_incidents
     from quorate.model.ids import SECOND
-    from quorate.tools.history.incidents.grouping import QUIET_PERIOD_NS, group_into_incidents, select_incident
+    from quorate.model.incidents import select_incident
 
     margin_ns = 600 * SECOND
     end = len([segment for segment in segments if at_ns is None or segment.header.wall_ns <= at_ns + margin_ns])
@@ -82,7 +83,7 @@ def select_incident(
 ) -> FoundIncident:
     """Return the incident from the recording that covers it best. Raises CommandFailed."""
     from quorate.analysis.replay import sources, terminal
-    from quorate.tools.history.incidents.grouping import IncidentCause
+    from quorate.model.incidents import IncidentCause
 
     if node is not None and node not in recordings.segments_by_node:
         raise CommandFailed(

@@ -22,14 +22,14 @@ from quorate.analysis.replay.terminal import format_date_time, print_lines
 from quorate.analysis.whatif import changes
 from quorate.analysis.whatif.reenactment import FOREVER_NS, AssumedDurations, ReenactmentError, reenact
 from quorate.analysis.whatif.script import ExternalEventKind, IncidentScript, build_script
+from quorate.core.incidents.availability import find_interruptions
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.incidents import Fact, FactKind, Interruption
 from quorate.model.state import durations
 from quorate.model.state.durations import ActionStats, DurationsByAction
 from quorate.simulation.services import primitive_id
 from quorate.tools.doctor import stored
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.history.incidents.availability import Interruption, find_interruptions
-from quorate.tools.history.incidents.entries import Fact, FactKind
 from quorate.tools.staging import with_quorate_error_prefix
 
 from .explain import LAST, select_incident

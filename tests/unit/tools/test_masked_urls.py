@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from quorate.core.incidents import entries as incident_entries
 from quorate.host.log import Log
 from quorate.model import entries
 from quorate.model.masks import SecretMasker, mask_command_line
@@ -15,7 +16,6 @@ from quorate.model.words import in_words
 from quorate.tools.apply.settings import settings_to_propose
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history import reader
-from quorate.tools.history.incidents import entries as incident_entries
 
 
 @pytest.mark.parametrize(

@@ -17,9 +17,11 @@ from collections.abc import Iterable, Iterator
 import msgspec
 from msgspec.structs import replace
 
-from quorate.analysis.incidents.link_faults import MtuHistory
 from quorate.analysis.replay.sources import RecordingSegment, timed_events
 from quorate.core import events as ev
+from quorate.core.incidents.entries import STATE_CHANGING_OPERATIONS as STATE_CHANGING_OPERATIONS
+from quorate.core.incidents.entries import facts_of_entry, summarize_configuration
+from quorate.core.incidents.link_faults import MtuHistory
 from quorate.core.manager import Manager
 from quorate.core.recording import moments
 from quorate.core.recording.reading import CheckpointError
@@ -35,11 +37,10 @@ from quorate.model.cib.document import parse_fragment
 from quorate.model.cib.private import get_any_attribute
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.incidents import Fact as Fact
+from quorate.model.incidents import FactKind as FactKind
+from quorate.model.incidents import primitive_name
 from quorate.model.state import link_faults
-from quorate.tools.history.incidents.entries import STATE_CHANGING_OPERATIONS as STATE_CHANGING_OPERATIONS
-from quorate.tools.history.incidents.entries import Fact as Fact
-from quorate.tools.history.incidents.entries import FactKind as FactKind
-from quorate.tools.history.incidents.entries import facts_of_entry, primitive_name, summarize_configuration
 
 STATE_BYTES_MAX = 64 * 1024 * 1024  # a recording may come from an untrusted source
 LINK_FAILURE_WINDOW_NS = 5 * SECOND  # a link failure at most this long before a node is lost gives the time of the loss

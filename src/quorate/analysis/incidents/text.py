@@ -20,12 +20,11 @@ from msgspec.structs import replace
 
 from quorate.analysis.replay.terminal import format_date_time, format_time_of_day
 from quorate.core.fencing.watchdog_fencing import WATCHDOG_DEVICE
+from quorate.core.incidents.entries import is_operator_request
 from quorate.core.replication.refuted import STILL_RUNNING_REASON
 from quorate.model.entries import ServiceEvent
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.tools.history.incidents.availability import Interruption
-from quorate.tools.history.incidents.entries import Fact, FactKind, is_operator_request, primitive_name
-from quorate.tools.history.incidents.grouping import Incident, IncidentCause
+from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, Interruption, primitive_name
 
 AGENT_OUTPUT_LINES_MAX = 8
 COMMAND_LENGTH_MAX = 100

@@ -15,12 +15,14 @@ from collections.abc import Callable, Mapping
 import msgspec
 
 from quorate.core import effects as fx
+from quorate.core.incidents.entries import STATE_CHANGING_OPERATIONS, summarize_configuration
 from quorate.core.replication.stored import apply_stored_change
 from quorate.core.scheduler import unpack
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.resolved import ResolvedResource, Resolver
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.incidents import Fact, FactKind
 from quorate.model.messages import protocol
 from quorate.model.settings.agreed import SETTINGS_SET_ID
 from quorate.model.values import is_true
@@ -31,7 +33,6 @@ from quorate.simulation.idle import busy_reason
 from quorate.simulation.observers import Observer
 from quorate.simulation.services import OCF_ERROR, OCF_OK, OCF_PROMOTED, SimulatedAgents, SimulatedResult, primitive_id
 from quorate.simulation.world import World
-from quorate.tools.history.incidents.entries import STATE_CHANGING_OPERATIONS, Fact, FactKind, summarize_configuration
 
 from .script import ExternalEvent, ExternalEventKind, IncidentScript, RecordedResult
 

@@ -20,9 +20,8 @@ from quorate.core.scheduler.working_set import Role
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.ids import MILLISECOND
+from quorate.model.incidents import Fact, FactKind, Incident
 from quorate.simulation.services import primitive_id
-from quorate.tools.history.incidents.entries import Fact, FactKind
-from quorate.tools.history.incidents.grouping import Incident
 
 OCF_NOT_RUNNING = 7
 

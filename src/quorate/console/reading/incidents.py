@@ -1,7 +1,7 @@
 """Recent incidents for the web console, with their timelines and open questions.
 
-An *incident* is a failure and everything that followed from it. `tools/history/incidents` reconstructs it from the
-cluster's records, as a `grouping.Incident` with one `Fact` for each event. This module converts that into the
+An *incident* is a failure and everything that followed from it. `core/incidents` reconstructs it from the
+cluster's records, as a `model.Incident` with one `Fact` for each event. This module converts that into the
 `Incident` values that the console shows.
 
 It also assigns their ids. An id is built from names and the node's boot id, so it is the same on every node and an
@@ -20,16 +20,16 @@ from typing import Literal
 
 import msgspec
 
+from quorate.core.incidents import grouping
+from quorate.core.incidents.availability import RunPeriod, find_run_periods
+from quorate.model import incidents as model
 from quorate.model.cib.failures import failed_resource, is_fencing_requested
 from quorate.model.ids import SECOND
+from quorate.model.incidents import Fact, FactKind, is_problem, primitive_name
 from quorate.model.messages.protocol import FenceRecord, NodeLoss, PendingDecision, StatusReply
 from quorate.model.sentences import say
 from quorate.model.state.fencings import MANUAL_DEVICE
-from quorate.tools.history.incidents import grouping
-from quorate.tools.history.incidents.availability import RunPeriod, find_run_periods
-from quorate.tools.history.incidents.entries import Fact, FactKind, primitive_name
 from quorate.tools.history.incidents.from_status import facts_from_status
-from quorate.tools.history.incidents.grouping import is_problem
 
 from ..values import Bar, Choice, Incident, Level, Mark, Question, Resource, Text, TimeLine
 from .snapshot import ClusterSnapshot
@@ -46,7 +46,7 @@ class IncidentRecord(msgspec.Struct, frozen=True, kw_only=True):
     """An incident as the console shows it, with the reconstructed incident from which it was made."""
 
     incident: Incident
-    source_incident: grouping.Incident
+    source_incident: model.Incident
     # The periods in which services ran on each node, including those before the incident.
     run_periods: Sequence[RunPeriod]
 
@@ -98,7 +98,7 @@ def _is_uneventful_reload(loss: NodeLoss, reply: StatusReply) -> bool:
 
 
 def _build_incident(
-    source_incident: grouping.Incident, incident_id: str, text: Text, node: str, resources: Iterable[str]
+    source_incident: model.Incident, incident_id: str, text: Text, node: str, resources: Iterable[str]
 ) -> Incident:
     ended_at = None if source_incident.ended_at is None else source_incident.ended_at // SECOND
     return Incident(
@@ -111,7 +111,7 @@ def _build_incident(
     )
 
 
-def _node_incidents(snapshot: ClusterSnapshot, source_incident: grouping.Incident) -> Iterator[Incident]:
+def _node_incidents(snapshot: ClusterSnapshot, source_incident: model.Incident) -> Iterator[Incident]:
     """Yield an incident for each node that was lost or fenced."""
     fences_by_id = {fence.id: fence for fence in snapshot.reply.fences}
     node_boots = dict.fromkeys(
@@ -176,7 +176,7 @@ def _text_of_loss(node_name: str, loss: NodeLoss | None) -> Text:
     return cluster_text("error", "incident-lost", node=node_name)
 
 
-def _multiple_active_incidents(source_incident: grouping.Incident) -> Iterator[Incident]:
+def _multiple_active_incidents(source_incident: model.Incident) -> Iterator[Incident]:
     """Yield an incident for each service that was found running on several nodes."""
     for fact in {
         primitive_name(fact.resource): fact for fact in source_incident.facts if fact.kind is FactKind.MULTIPLE_ACTIVE
@@ -189,7 +189,7 @@ def _multiple_active_incidents(source_incident: grouping.Incident) -> Iterator[I
         yield msgspec.structs.replace(incident, nodes=fact.nodes)
 
 
-def _failure_incidents(source_incident: grouping.Incident) -> Iterator[Incident]:
+def _failure_incidents(source_incident: model.Incident) -> Iterator[Incident]:
     """Yield an incident for each resource failure, except on nodes that were lost or fenced in the same incident."""
     lost_nodes = {
         fact.node for fact in source_incident.facts if fact.kind in (FactKind.NODE_LOST, FactKind.FENCING_REQUESTED)
@@ -206,7 +206,7 @@ def _failure_incidents(source_incident: grouping.Incident) -> Iterator[Incident]
         yield _build_incident(source_incident, f"{name}-{node}-{at}", text, node, (name,))
 
 
-def _failures(source_incident: grouping.Incident) -> Iterator[Fact]:
+def _failures(source_incident: model.Incident) -> Iterator[Fact]:
     return (fact for fact in source_incident.facts if fact.kind is FactKind.ACTION_FAILED)
 
 

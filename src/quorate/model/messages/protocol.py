@@ -13,6 +13,7 @@ from typing import Any, Union
 import msgspec
 
 from quorate.model.decoding import decoded
+from quorate.model.incidents import Incident
 from quorate.model.promises import Promise
 from quorate.model.sentences import LocalizedText, Sentence
 from quorate.model.state.usage import NodeUsage
@@ -76,6 +77,7 @@ class StatusQuery(_Request, frozen=True, kw_only=True, tag="status"):
     """Request everything that a monitor shows, in one consistent `StatusReply`."""
 
     cib: bool = True
+    all_incidents: bool = False  # Return the whole incident record, with the steps, in place of the summaries.
 
 
 class FenceNodeRequest(_Request, frozen=True, kw_only=True, tag="fence"):
@@ -504,6 +506,8 @@ class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply")
     # too long, the node's watchdog resets it.
     renewal_gap_ms: int = 0
     fence_race: FenceRacePrediction | None = None  # None unless two online nodes could fence each other.
+    # Summaries of the open incidents and of the latest closed one, oldest first. None if the record is unavailable.
+    incidents: tuple[Incident, ...] | None = None
 
 
 class NetworkProblem(msgspec.Struct, frozen=True, kw_only=True):

@@ -14,6 +14,8 @@ from collections.abc import Iterable, Iterator
 import msgspec
 from lxml import etree
 
+from quorate.core.incidents.entries import STATE_CHANGING_OPERATIONS, facts_of_entry, summarize_configuration
+from quorate.core.incidents.grouping import LOSS_RESOLVED_KINDS
 from quorate.core.scheduler.working_set import WorkingSet
 from quorate.model import entries
 from quorate.model.cib.copies import multiple_active_findings
@@ -21,11 +23,9 @@ from quorate.model.cib.failures import failed_resource, is_fencing_requested
 from quorate.model.cib.status import PENDING
 from quorate.model.cib.status_marks import exit_reason
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.incidents import Fact, FactKind, Placement
 from quorate.model.messages.protocol import FenceRecord, NodeLoss, StatusReply
 from quorate.model.state.fencings import MANUAL_DEVICE
-
-from .entries import STATE_CHANGING_OPERATIONS, Fact, FactKind, Placement, facts_of_entry, summarize_configuration
-from .grouping import LOSS_RESOLVED_KINDS
 
 FAILOVER_WINDOW_NS = 120 * SECOND  # a start on another node this soon after a node's loss is part of the failover
 # operations that imply that the resource was running

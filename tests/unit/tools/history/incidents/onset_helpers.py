@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from quorate.analysis.incidents import text
-from quorate.tools.history.incidents.entries import Fact
-from quorate.tools.history.incidents.grouping import group_into_incidents
+from quorate.core.incidents.grouping import group_into_incidents
+from quorate.model.incidents import Fact
 
 
 def account(*facts: Fact) -> list[str]:

@@ -3,15 +3,9 @@
 from __future__ import annotations
 
 from quorate.analysis.incidents.text import format_incident
+from quorate.core.incidents.grouping import QUIET_PERIOD_NS, group_into_incidents
 from quorate.model.ids import SECOND
-from quorate.tools.history.incidents.entries import Fact, FactKind
-from quorate.tools.history.incidents.grouping import (
-    QUIET_PERIOD_NS,
-    Incident,
-    IncidentCause,
-    group_into_incidents,
-    select_incident,
-)
+from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, select_incident
 
 from .told import begun, dies, done, fact, runs, typed
 

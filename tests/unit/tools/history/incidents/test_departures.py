@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from quorate.core.incidents.entries import facts_of_entry
 from quorate.model.entries import ShutdownAsked, StopSignal
 from quorate.model.ids import SECOND
-from quorate.tools.history.incidents.entries import FactKind, facts_of_entry
+from quorate.model.incidents import FactKind
 
 from .onset_helpers import account
 from .told import begun, done, fact, runs

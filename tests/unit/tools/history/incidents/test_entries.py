@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from quorate.core.incidents.entries import facts_of_entry
 from quorate.model import entries
-from quorate.tools.history.incidents.entries import Fact, FactKind, facts_of_entry
+from quorate.model.incidents import Fact, FactKind
 
 
 def change(xml: bytes, command: str) -> list[Fact]:

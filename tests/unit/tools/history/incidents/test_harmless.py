@@ -6,11 +6,12 @@ import pytest
 from msgspec.structs import replace
 
 from quorate.analysis.incidents.text import format_incident
+from quorate.core.incidents.entries import facts_of_entry, summarize_configuration
+from quorate.core.incidents.grouping import group_into_incidents
 from quorate.core.scheduler import unpack
 from quorate.model import entries
 from quorate.model.addresses.reports import TROUBLE_ATTRIBUTE_PREFIX, AddressTrouble, attribute_value
-from quorate.tools.history.incidents.entries import FactKind, facts_of_entry, summarize_configuration
-from quorate.tools.history.incidents.grouping import IncidentCause, group_into_incidents, select_incident
+from quorate.model.incidents import FactKind, IncidentCause, select_incident
 from tests.unit.core.doctor.states import NOW, cluster, resource, up
 
 from .told import done, fact, runs

@@ -5,9 +5,10 @@ from __future__ import annotations
 import msgspec
 import pytest
 
+from quorate.core.incidents.entries import facts_of_entry
 from quorate.model import entries
 from quorate.model.ids import SECOND
-from quorate.tools.history.incidents.entries import Fact, facts_of_entry
+from quorate.model.incidents import Fact
 
 from .onset_helpers import account
 from .told import done, runs

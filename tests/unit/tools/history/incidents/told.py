@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from quorate.model.ids import SECOND
-from quorate.tools.history.incidents.entries import ConfigurationSummary, Fact, FactKind, Placement
+from quorate.model.incidents import ConfigurationSummary, Fact, FactKind, Placement
 
 
 def fact(at_s: float, kind: FactKind, **fields: Any) -> Fact:

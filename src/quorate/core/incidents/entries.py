@@ -8,7 +8,6 @@ CIB).
 
 from __future__ import annotations
 
-import enum
 from collections.abc import Iterator, Mapping
 
 import msgspec
@@ -19,43 +18,16 @@ from quorate.core.scheduler.working_set import ResourceVariant, Role, WorkingSet
 from quorate.model import entries
 from quorate.model.addresses.reports import TROUBLE_ATTRIBUTE_PREFIX, address_trouble
 from quorate.model.addresses.trouble_messages import format_trouble
+from quorate.model.agents.results import RC_TEXT, result_message
 from quorate.model.cib import CibError
 from quorate.model.cib.document import parse_fragment
 from quorate.model.cib.status import COMPLETE, TIMEOUT, effective_rc, is_failed_result
-from quorate.model.ids import MILLISECOND, SELF_FENCING_DEVICE
+from quorate.model.ids import MILLISECOND
+from quorate.model.incidents import ConfigurationSummary, Fact, FactKind, Placement, primitive_name
 from quorate.model.masked_urls import mask_urls
 from quorate.model.options import CLUSTER_OPTIONS_BY_NAME
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.words import in_words, message_or_fallback
-from quorate.tools.monitor.formatting import RC_TEXT, result_message
-
-
-def primitive_name(resource: str) -> str:
-    """Return the primitive's name without the instance number."""
-    return resource.partition(":")[0]
-
-
-class Placement(msgspec.Struct, frozen=True, order=True):
-    """An instance of a resource on a node. `resource` is its name in the status section."""
-
-    resource: str
-    node: str
-    is_promoted: bool = False
-
-
-class ConfigurationSummary(msgspec.Struct, frozen=True, kw_only=True):
-    """A summary of the configuration. Primitives are identified by name."""
-
-    # Primitives that should run.
-    enabled_primitives: frozenset[str] = msgspec.field(default=frozenset(), name="wanted")
-    # Primitives that may run on only one node.
-    single_instance: frozenset[str] = msgspec.field(default=frozenset(), name="lonely")
-    harmless: frozenset[str] = frozenset()  # Those of them of which a second copy does no harm.
-    promotable: frozenset[str] = frozenset()
-    # (primitive, operation) pairs with on-fail=ignore.
-    ignored_failures: frozenset[tuple[str, str]] = msgspec.field(default=frozenset(), name="ignored")
-    # What runs where; None if that is to be derived from the facts.
-    placements: frozenset[Placement] | None = msgspec.field(default=None, name="runs")
 
 
 def summarize_configuration(ws: WorkingSet, *, with_placements: bool = True) -> ConfigurationSummary:
@@ -117,88 +89,6 @@ _ATTRIBUTE_CHANGE_TAGS = frozenset(
         "nvpair",
     }
 )
-
-
-class FactKind(enum.Enum):
-    """The kinds of fact."""
-
-    ACTION_FAILED = "failed"
-    SERVICE_EVENT = "reported"  # the kernel or systemd reported an event; occurs only as the `onset` of a failure
-    ACTION_COMPLETED = "done"
-    ACTION_STARTED = "begun"
-    MONITOR_RESULT = "seen"  # a monitor found that a resource runs, or that it does not
-    MULTIPLE_ACTIVE = "twice"  # a resource that may run only once was found here and elsewhere
-    NODE_LOST = "lost"
-    NODE_REJOINED = "back"
-    LINK_SILENT = "unheard"  # a node went silent on one link
-    FENCING_REQUESTED = "fencing"
-    FENCED = "fenced"
-    FENCING_FAILED = "not-fenced"
-    CONFIRMED_OFF = "confirmed"  # an operator confirmed that a node is off
-    FAILOVER_DECISION = "word"  # an operator's decision about the failover from a lost node
-    WAIT_EXPIRED = "lapsed"  # the wait for a lost node, or for its manager, expired
-    SHUTDOWN_REQUESTED = "leaves"  # a node was asked to shut down
-    COMMAND = "command"  # a user changed the configuration
-    ATTRIBUTE = "attribute"  # an agent or a user changed a node attribute
-    CONFIGURATION = "configured"  # what should run from now on, and what runs
-    RECORDING_GAP = "unrecorded"  # the reporting node recorded nothing for a while
-
-
-class Fact(msgspec.Struct, frozen=True, kw_only=True):
-    """One event in the cluster."""
-
-    at: int  # Wall-clock time on the recording node, in ns.
-    kind: FactKind
-    node: str = ""
-    resource: str = ""
-    operation: str = ""
-    reason_text: str = msgspec.field(default="", name="why")  # From the cluster or the agent.
-    # The reason as a localized message, with its code.
-    reason_message: LocalizedText = msgspec.field(default="", name="told")
-    agent_output: str = msgspec.field(default="", name="said")  # The agent's output.
-    actor: str = msgspec.field(default="", name="by")  # The user, node or fence device that acted.
-    duration_ns: int = msgspec.field(default=0, name="took")  # The duration of an action, in ns.
-    key: str = ""  # The id that links an action or a fencing request to its result.
-    is_device: bool = False  # The resource is a fence device, so it provides no service.
-    rc: int = 0
-    is_timed_out: bool = msgspec.field(default=False, name="is_cut_off")  # The action timed out.
-    fencing_delay_ns: int = msgspec.field(default=0, name="delay")
-    # The log entry behind a COMMAND or ATTRIBUTE fact.
-    change: entries.Change | entries.AttributeUpdate | None = None
-    interval_ns: int = msgspec.field(default=0, name="interval")  # The interval of a recurring monitor.
-    # When the service or node was last known to be healthy; 0 if unknown.
-    last_healthy_at: int = msgspec.field(default=0, name="well_at")
-    # For a lost node: only its cluster daemons have exited. The machine is up, and its services still run.
-    is_alive: bool = False
-    # The returning node has rebooted, so nothing runs on it.
-    has_rebooted: bool = msgspec.field(default=False, name="is_booted")
-    nodes: tuple[str, ...] = ()  # The nodes on which a service that may run only once was found.
-    # Set in a fact of the kind `CONFIGURATION`.
-    configuration: ConfigurationSummary | None = msgspec.field(default=None, name="configured")
-    onset: Fact | None = None  # For a failed monitor: the earlier report by the kernel or systemd, if any.
-    event: entries.ServiceEvent | None = None  # Set in a fact of the kind `SERVICE_EVENT`.
-    signal: entries.StopSignal | None = None  # The signal that made a node leave.
-
-    @property
-    def reason(self) -> LocalizedText:
-        return self.reason_message or self.reason_text
-
-    @property
-    def failed_at(self) -> int:
-        """Return the time from which the service of a failed monitor is known to have been down."""
-        onset = self.onset
-        return onset.at if onset is not None and onset.event is not None and onset.event.is_confirmed else self.at
-
-    @property
-    def is_self_fencing_wait_over(self) -> bool:
-        """Return whether a lost node counts as stopped because it must have self-fenced by now.
-
-        This applies with or without fencing enabled.
-        """
-        # "lapse": the wait for the node to self-fence
-        return (self.kind is FactKind.WAIT_EXPIRED and self.reason_text == "lapse") or (
-            self.kind is FactKind.FENCED and self.actor == SELF_FENCING_DEVICE
-        )
 
 
 def facts_of_entry(at: int, message: entries.Message, node_names: Mapping[str, str] | None = None) -> Iterator[Fact]:

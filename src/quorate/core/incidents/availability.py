@@ -15,31 +15,13 @@ from collections.abc import Iterable
 
 import msgspec
 
-from .entries import (
-    RC_NOT_RUNNING,
-    RC_RUNNING,
-    RC_RUNNING_PROMOTED,
-    ConfigurationSummary,
-    Fact,
-    FactKind,
-    Placement,
-    primitive_name,
-)
+from quorate.model.incidents import ConfigurationSummary, Fact, FactKind, Interruption, Placement, primitive_name
+
+from .entries import RC_NOT_RUNNING, RC_RUNNING, RC_RUNNING_PROMOTED
 
 ServiceKey = tuple[str, bool]
 """A service, as (primitive name, is promoted). ("db", True) is the promoted role of db, and ("db", False) is any role.
 """
-
-
-class Interruption(msgspec.Struct, frozen=True, kw_only=True):
-    """A period in which no instance of `resource` ran, or no promoted instance if `is_promoted`."""
-
-    resource: str
-    is_promoted: bool = False
-    since: int  # When it was last known to work.
-    detected_at: int = msgspec.field(name="noticed")  # When it was first known to be down.
-    until: int | None = None  # None if it is still down.
-    node: str = ""  # Where it runs afterwards; "" if it was no longer meant to run.
 
 
 class RunPeriod(msgspec.Struct, eq=False):

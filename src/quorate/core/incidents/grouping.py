@@ -11,58 +11,35 @@ that takes. An unrelated fact that follows a quiet period starts a new incident.
 
 from __future__ import annotations
 
-import enum
 from collections.abc import Callable, Iterable, Sequence
 
 import msgspec
 
+from quorate.model.agents.results import RC_TEXT
 from quorate.model.cib.failures import is_fencing_requested
 from quorate.model.ids import SECOND
-from quorate.tools.monitor.formatting import RC_TEXT
-
-from .availability import AvailabilityTracker, Interruption, TrackedInterruption, sort_interruptions
-from .entries import (
-    RC_NOT_RUNNING,
-    RC_RUNNING,
-    RC_RUNNING_PROMOTED,
+from quorate.model.incidents import (
+    ARRIVING_OPERATIONS,
+    LEAVING_OPERATIONS,
+    PROBLEM_KINDS,
     Fact,
     FactKind,
-    is_operator_request,
+    Incident,
+    IncidentCause,
+    Interruption,
+    is_problem,
     primitive_name,
 )
 
+from .availability import AvailabilityTracker, TrackedInterruption, sort_interruptions
+from .entries import RC_NOT_RUNNING, RC_RUNNING, RC_RUNNING_PROMOTED, is_operator_request
+
 SAME_COMMAND_WINDOW_NS = 3 * SECOND  # changes this close together count as one command
-PROBLEM_KINDS = frozenset(
-    {
-        FactKind.ACTION_FAILED,
-        FactKind.NODE_LOST,
-        FactKind.FENCING_REQUESTED,
-        FactKind.WAIT_EXPIRED,
-        FactKind.MULTIPLE_ACTIVE,
-        FactKind.RECORDING_GAP,
-    }
-)
 # the facts that resolve the loss of a node
 LOSS_RESOLVED_KINDS = frozenset(
     {FactKind.FENCED, FactKind.CONFIRMED_OFF, FactKind.WAIT_EXPIRED, FactKind.NODE_REJOINED}
 )
 _NODE_LOSS_KINDS = frozenset({FactKind.NODE_LOST, FactKind.WAIT_EXPIRED, FactKind.FENCING_REQUESTED})
-_LEAVING_OPERATIONS = frozenset({"stop", "demote", "migrate_to"})
-
-
-class IncidentCause(enum.Enum):
-    """The kinds of first cause of an incident."""
-
-    SERVICE_FAILED = "service-failed"  # a service failed by itself, and its monitor noticed
-    MULTIPLE_ACTIVE = "found-twice"  # a service that may run only once was found on several nodes
-    NODE_LOST = "node-lost"
-    USER_REQUEST = "ordered"  # a user's request or a command
-    NODE_REJOINED = "node-back"
-    ATTRIBUTE_CHANGED = "attribute"  # a node attribute changed, regardless of who set it
-    FENCING = "fenced"  # the reason is in the fencing request
-    ACTION_FAILED = "action-failed"
-    RECORDING_GAP = "unrecorded"  # the reporting node recorded nothing for a while
-    UNKNOWN = "unknown"  # the cause left no trace, as with a date-based rule
 
 
 def _is_spontaneous(fact: Fact) -> bool:
@@ -125,12 +102,6 @@ _TRIGGERS = (  # (predicate, cause) for each kind of trigger, in order of preced
 )
 
 
-def is_problem(fact: Fact) -> bool:
-    """Return whether a fact is a problem. A node whose daemons restart at once, as with `quorate reload`, is not one."""
-    # `is_alive`: only the node's cluster daemons have exited.
-    return fact.kind in PROBLEM_KINDS and not (fact.kind is FactKind.NODE_LOST and fact.is_alive)
-
-
 def _loss_start_index(facts: Sequence[Fact], node: str) -> int | None:
     """Return the index of the fact with which the loss of `node` began, or None if it was not lost."""
     indexes = [
@@ -159,7 +130,7 @@ def _inherent_cause(fact: Fact) -> IncidentCause | None:
 
 
 def _is_leaving_action(fact: Fact) -> bool:
-    return fact.kind is FactKind.ACTION_STARTED and fact.operation in _LEAVING_OPERATIONS and not fact.is_device
+    return fact.kind is FactKind.ACTION_STARTED and fact.operation in LEAVING_OPERATIONS and not fact.is_device
 
 
 def _is_same_command(earlier: Fact, later: Fact) -> bool:
@@ -188,76 +159,9 @@ _EXTERNAL_KINDS = frozenset(
 _BACKGROUND_KINDS = frozenset(
     {FactKind.ATTRIBUTE, FactKind.CONFIGURATION, FactKind.MONITOR_RESULT, FactKind.LINK_SILENT}
 )
-_ARRIVING_OPERATIONS = frozenset({"start", "promote", "migrate_from"})
 # these began some time before they were reported
 _LATE_REPORTED_KINDS = frozenset({FactKind.NODE_LOST, FactKind.RECORDING_GAP})
 _FENCING_OPERATION = "fencing"
-
-
-class Incident(msgspec.Struct, frozen=True, kw_only=True):
-    """Something that went wrong or moved a resource, from its first cause to the recovery."""
-
-    cause: IncidentCause
-    facts: tuple[Fact, ...]  # In time order, beginning with the first cause.
-    # When the incident was noticed. If known, an earlier time is used: when the kernel or systemd reported that the
-    # service exited, or when the lost node was last heard.
-    started_at: int
-    # None while it is not over; `open_interruptions`, `unfenced_nodes` and `has_work_in_flight` then say why.
-    ended_at: int | None
-    interruptions: tuple[Interruption, ...] = ()
-    unfenced_nodes: tuple[str, ...] = ()  # Lost nodes that still need fencing.
-    has_work_in_flight: bool = False  # An action or a fencing is in flight.
-    is_truncated: bool = False  # The reporting node went down before the incident was over.
-
-    @property
-    def is_ongoing(self) -> bool:
-        return self.ended_at is None and not self.is_truncated
-
-    @property
-    def is_harmless(self) -> bool:
-        """Return whether it is a finished move in which nothing went wrong: a switchover, or a return to normal."""
-        if self.ended_at is None or any(
-            is_problem(fact) or fact.kind is FactKind.NODE_LOST or fact.signal is not None for fact in self.facts
-        ):
-            return False
-        if self.cause is IncidentCause.ATTRIBUTE_CHANGED:
-            # An attribute may report a fault or its repair. Services leave a node for the first, and return for the second.
-            node = self.cause_fact.node
-            operations = {
-                fact.operation
-                for fact in self.facts
-                if fact.kind is FactKind.ACTION_COMPLETED and fact.node == node and not fact.is_device
-            }
-            return bool(operations & _ARRIVING_OPERATIONS) and not operations & _LEAVING_OPERATIONS
-        return self.cause in (IncidentCause.USER_REQUEST, IncidentCause.NODE_REJOINED)
-
-    @property
-    def cause_fact(self) -> Fact:
-        """Return the fact that shows the cause."""
-        return next((fact for fact in self.facts if fact.kind is not FactKind.LINK_SILENT), self.facts[0])
-
-    @property
-    def timeline(self) -> list[Fact]:
-        """Return the facts, with the events that started the failures inserted among them."""
-        timeline = list(self.facts)
-        for onset in (fact.onset for fact in self.facts if fact.onset is not None):
-            is_later = (fact.at > onset.at or fact.onset is onset for fact in timeline)
-            timeline.insert(list(is_later).index(True), onset)
-        return timeline
-
-    @property
-    def last_activity_at(self) -> int:
-        return max(self.ended_at or 0, self.facts[-1].at)
-
-    @property
-    def open_interruptions(self) -> tuple[Interruption, ...]:
-        """Return the interruptions that have not ended."""
-        return tuple(interruption for interruption in self.interruptions if interruption.until is None)
-
-    def involves_resource(self, resource: str) -> bool:
-        return any(resource in (fact.resource, primitive_name(fact.resource)) for fact in self.facts) or any(
-            resource == interruption.resource for interruption in self.interruptions
-        )
 
 
 def group_into_incidents(facts: Iterable[Fact]) -> list[Incident]:
@@ -266,24 +170,6 @@ def group_into_incidents(facts: Iterable[Fact]) -> list[Incident]:
     for fact in facts:
         builder.add_fact(fact)
     return sorted(builder.finish_all(), key=lambda incident: incident.started_at)
-
-
-def select_incident(candidates: Sequence[Incident], at: int | None) -> Incident | None:
-    """Return the incident that is nearest to the time `at`. Without a time, return the last ongoing one, else the last
-    one in which something went wrong, else the last one.
-    """
-    if not candidates:
-        return None
-    if at is None:
-        return max(reversed(candidates), key=lambda incident: (incident.is_ongoing, not incident.is_harmless))
-    return min(
-        candidates,
-        key=lambda incident: (
-            0
-            if incident.started_at <= at <= incident.last_activity_at
-            else min(abs(incident.started_at - at), abs(incident.last_activity_at - at))
-        ),
-    )
 
 
 class _IncidentDraft:
@@ -484,7 +370,7 @@ def _has_moved(facts: Sequence[Fact]) -> bool:
     """Return whether a service has moved. A fence device serves nobody, so its move does not count."""
     completed_actions = [fact for fact in facts if fact.kind is FactKind.ACTION_COMPLETED and not fact.is_device]
     departures = {(fact.resource, fact.node) for fact in completed_actions if fact.operation in ("stop", "migrate_to")}
-    arrivals = [(fact.resource, fact.node) for fact in completed_actions if fact.operation in _ARRIVING_OPERATIONS]
+    arrivals = [(fact.resource, fact.node) for fact in completed_actions if fact.operation in ARRIVING_OPERATIONS]
     return any(
         name == resource and target_node != node for name, target_node in arrivals for resource, node in departures
     )

@@ -1,0 +1,302 @@
+"""The types of the incident record. `core/incidents` builds it.
+
+A *fact* is a single event, such as a failed action or a lost node. An *incident* is something that went wrong or moved
+a service, with the facts from its first cause to the recovery. All times are wall-clock nanoseconds.
+"""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Sequence
+
+import msgspec
+
+from quorate.model import entries
+from quorate.model.ids import SELF_FENCING_DEVICE
+from quorate.model.sentences import LocalizedText
+
+ARRIVING_OPERATIONS = frozenset({"start", "promote", "migrate_from"})
+LEAVING_OPERATIONS = frozenset({"stop", "demote", "migrate_to"})
+
+
+def primitive_name(resource: str) -> str:
+    """Return the primitive's name without the instance number."""
+    return resource.partition(":")[0]
+
+
+class Placement(msgspec.Struct, frozen=True, order=True):
+    """An instance of a resource on a node. `resource` is its name in the status section."""
+
+    resource: str
+    node: str
+    is_promoted: bool = False
+
+
+class ConfigurationSummary(msgspec.Struct, frozen=True, kw_only=True):
+    """A summary of the configuration. Primitives are identified by name."""
+
+    # Primitives that should run.
+    enabled_primitives: frozenset[str] = msgspec.field(default=frozenset(), name="wanted")
+    # Primitives that may run on only one node.
+    single_instance: frozenset[str] = msgspec.field(default=frozenset(), name="lonely")
+    harmless: frozenset[str] = frozenset()  # Those of them of which a second copy does no harm.
+    promotable: frozenset[str] = frozenset()
+    # (primitive, operation) pairs with on-fail=ignore.
+    ignored_failures: frozenset[tuple[str, str]] = msgspec.field(default=frozenset(), name="ignored")
+    # What runs where; None if that is to be derived from the facts.
+    placements: frozenset[Placement] | None = msgspec.field(default=None, name="runs")
+
+
+class FactKind(enum.Enum):
+    """The kinds of fact."""
+
+    ACTION_FAILED = "failed"
+    SERVICE_EVENT = "reported"  # the kernel or systemd reported an event; occurs only as the `onset` of a failure
+    ACTION_COMPLETED = "done"
+    ACTION_STARTED = "begun"
+    MONITOR_RESULT = "seen"  # a monitor found that a resource runs, or that it does not
+    MULTIPLE_ACTIVE = "twice"  # a resource that may run only once was found here and elsewhere
+    NODE_LOST = "lost"
+    NODE_REJOINED = "back"
+    LINK_SILENT = "unheard"  # a node went silent on one link
+    FENCING_REQUESTED = "fencing"
+    FENCED = "fenced"
+    FENCING_FAILED = "not-fenced"
+    CONFIRMED_OFF = "confirmed"  # an operator confirmed that a node is off
+    FAILOVER_DECISION = "word"  # an operator's decision about the failover from a lost node
+    WAIT_EXPIRED = "lapsed"  # the wait for a lost node, or for its manager, expired
+    SHUTDOWN_REQUESTED = "leaves"  # a node was asked to shut down
+    COMMAND = "command"  # a user changed the configuration
+    ATTRIBUTE = "attribute"  # an agent or a user changed a node attribute
+    CONFIGURATION = "configured"  # what should run from now on, and what runs
+    RECORDING_GAP = "unrecorded"  # the reporting node recorded nothing for a while
+    QUORUM_LOST = "quorum-lost"  # the partition of `nodes` may not keep its services
+    CLUSTER_RESTARTED = "restarted"  # all `nodes` have booted without a clean shutdown
+
+
+class Fact(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """One event in the cluster."""
+
+    at: int  # Wall-clock time on the recording node, in ns.
+    kind: FactKind
+    node: str = ""
+    resource: str = ""
+    operation: str = ""
+    reason_text: str = msgspec.field(default="", name="why")  # From the cluster or the agent.
+    # The reason as a localized message, with its code.
+    reason_message: LocalizedText = msgspec.field(default="", name="told")
+    agent_output: str = msgspec.field(default="", name="said")  # The agent's output.
+    actor: str = msgspec.field(default="", name="by")  # The user, node or fence device that acted.
+    duration_ns: int = msgspec.field(default=0, name="took")  # The duration of an action, in ns.
+    key: str = ""  # The id that links an action or a fencing request to its result.
+    is_device: bool = False  # The resource is a fence device, so it provides no service.
+    rc: int = 0
+    is_timed_out: bool = msgspec.field(default=False, name="is_cut_off")  # The action timed out.
+    fencing_delay_ns: int = msgspec.field(default=0, name="delay")
+    # The log entry behind a COMMAND or ATTRIBUTE fact.
+    change: entries.Change | entries.AttributeUpdate | None = None
+    interval_ns: int = msgspec.field(default=0, name="interval")  # The interval of a recurring monitor.
+    # When the service or node was last known to be healthy; 0 if unknown.
+    last_healthy_at: int = msgspec.field(default=0, name="well_at")
+    # For a lost node: only its cluster daemons have exited. The machine is up, and its services still run.
+    is_alive: bool = False
+    # The returning node has rebooted, so nothing runs on it.
+    has_rebooted: bool = msgspec.field(default=False, name="is_booted")
+    nodes: tuple[str, ...] = ()  # The nodes on which a service that may run only once was found.
+    # Set in a fact of the kind `CONFIGURATION`.
+    configuration: ConfigurationSummary | None = msgspec.field(default=None, name="configured")
+    onset: Fact | None = None  # For a failed monitor: the earlier report by the kernel or systemd, if any.
+    event: entries.ServiceEvent | None = None  # Set in a fact of the kind `SERVICE_EVENT`.
+    signal: entries.StopSignal | None = None  # The signal that made a node leave.
+    boot_id: str = ""  # The boot of the node that was lost or fenced.
+    changes: tuple[str, ...] = ()  # What a command changed, such as "vip: ip=10.0.0.9 (was 10.0.0.8)".
+
+    @property
+    def reason(self) -> LocalizedText:
+        return self.reason_message or self.reason_text
+
+    @property
+    def failed_at(self) -> int:
+        """Return the time from which the service of a failed monitor is known to have been down."""
+        onset = self.onset
+        return onset.at if onset is not None and onset.event is not None and onset.event.is_confirmed else self.at
+
+    @property
+    def is_self_fencing_wait_over(self) -> bool:
+        """Return whether a lost node counts as stopped because it must have self-fenced by now.
+
+        This applies with or without fencing enabled.
+        """
+        # "lapse": the wait for the node to self-fence
+        return (self.kind is FactKind.WAIT_EXPIRED and self.reason_text == "lapse") or (
+            self.kind is FactKind.FENCED and self.actor == SELF_FENCING_DEVICE
+        )
+
+
+PROBLEM_KINDS = frozenset(
+    {
+        FactKind.ACTION_FAILED,
+        FactKind.NODE_LOST,
+        FactKind.FENCING_REQUESTED,
+        FactKind.WAIT_EXPIRED,
+        FactKind.MULTIPLE_ACTIVE,
+        FactKind.RECORDING_GAP,
+        FactKind.CLUSTER_RESTARTED,
+    }
+)
+
+
+def is_problem(fact: Fact) -> bool:
+    """Return whether a fact is a problem. A node whose daemons restart at once, as with `quorate reload`, is not one."""
+    # `is_alive`: only the node's cluster daemons have exited.
+    return fact.kind in PROBLEM_KINDS and not (fact.kind is FactKind.NODE_LOST and fact.is_alive)
+
+
+def is_failure(fact: Fact) -> bool:
+    """Return whether a fact says that something broke, as opposed to what the cluster did about it."""
+    is_reaction = fact.kind in (FactKind.FENCING_REQUESTED, FactKind.WAIT_EXPIRED)
+    return fact.kind is FactKind.FENCING_FAILED or (is_problem(fact) and not is_reaction)
+
+
+class Interruption(msgspec.Struct, frozen=True, kw_only=True):
+    """A period in which no instance of `resource` ran, or no promoted instance if `is_promoted`."""
+
+    resource: str
+    is_promoted: bool = False
+    since: int  # When it was last known to work.
+    detected_at: int = msgspec.field(name="noticed")  # When it was first known to be down.
+    until: int | None = None  # None if it is still down.
+    node: str = ""  # Where it runs afterwards; "" if it was no longer meant to run.
+    service: str = ""  # The top-level resource that contains `resource`, if there is one.
+    # Earlier interruptions of a flapping service are joined into one. It ran for `uptime_ns` between them.
+    count: int = 1
+    uptime_ns: int = 0
+
+    def downtime_ns(self, now: int) -> tuple[int, int]:
+        """Return the shortest and the longest time for which the service can have been down."""
+        end = (now if self.until is None else self.until) - self.uptime_ns
+        return max(0, end - self.detected_at), max(0, end - self.since)
+
+
+class IncidentCause(enum.Enum):
+    """The kinds of first cause of an incident."""
+
+    SERVICE_FAILED = "service-failed"  # a service failed by itself, and its monitor noticed
+    MULTIPLE_ACTIVE = "found-twice"  # a service that may run only once was found on several nodes
+    NODE_LOST = "node-lost"
+    USER_REQUEST = "ordered"  # a user's request or a command
+    NODE_REJOINED = "node-back"
+    ATTRIBUTE_CHANGED = "attribute"  # a node attribute changed, regardless of who set it
+    FENCING = "fenced"  # the reason is in the fencing request
+    ACTION_FAILED = "action-failed"
+    RECORDING_GAP = "unrecorded"  # the reporting node recorded nothing for a while
+    QUORUM_LOST = "quorum-lost"
+    CLUSTER_RESTARTED = "restarted"  # all nodes went down at once, as in a power failure
+    UNKNOWN = "unknown"  # the cause left no trace, as with a date-based rule
+
+
+class Incident(msgspec.Struct, frozen=True, kw_only=True):
+    """Something that went wrong or moved a resource, from its first cause to the recovery."""
+
+    cause: IncidentCause
+    facts: tuple[Fact, ...]  # In time order, beginning with the first cause.
+    # When the incident was noticed. If known, an earlier time is used: when the kernel or systemd reported that the
+    # service exited, or when the lost node was last heard.
+    started_at: int
+    # None while it is not over; `open_interruptions`, `unfenced_nodes` and `has_work_in_flight` then say why.
+    ended_at: int | None
+    interruptions: tuple[Interruption, ...] = ()
+    unfenced_nodes: tuple[str, ...] = ()  # Lost nodes that still need fencing.
+    has_work_in_flight: bool = False  # An action or a fencing is in flight.
+    is_truncated: bool = False  # The reporting node went down before the incident was over.
+    id: str = ""  # Eight hexadecimal digits, the same on all nodes. An incident from a recording has none.
+    omitted_facts: int = 0  # How many facts were left out, for a summary or to bound the record.
+    omitted_interruptions: int = 0
+    is_planned: bool = False  # Services move on request or return to a node, and nothing has gone wrong so far.
+    change: Fact | None = None  # The command that led to the incident, if one did.
+
+    @property
+    def first_failure(self) -> Fact | None:
+        return next(filter(is_failure, self.facts), None)
+
+    @property
+    def latest_failure(self) -> Fact | None:
+        return next(filter(is_failure, reversed(self.facts)), None)
+
+    def downtime_ns(self, now: int) -> tuple[int, int]:
+        """Return the shortest and the longest possible downtime of the service that was down for longest."""
+        totals: dict[str, tuple[int, int]] = {}
+        for interruption in self.interruptions:
+            low, high = interruption.downtime_ns(now)
+            earlier_low, earlier_high = totals.get(interruption.resource, (0, 0))
+            totals[interruption.resource] = earlier_low + low, earlier_high + high
+        lows, highs = zip((0, 0), *totals.values(), strict=True)
+        return max(lows), max(highs)
+
+    @property
+    def is_ongoing(self) -> bool:
+        return self.ended_at is None and not self.is_truncated
+
+    @property
+    def is_harmless(self) -> bool:
+        """Return whether it is a finished move in which nothing went wrong: a switchover, or a return to normal."""
+        if self.ended_at is None or any(
+            is_problem(fact) or fact.kind is FactKind.NODE_LOST or fact.signal is not None for fact in self.facts
+        ):
+            return False
+        if self.cause is IncidentCause.ATTRIBUTE_CHANGED:
+            # An attribute may report a fault or its repair. Services leave a node for the first, and return for the second.
+            node = self.cause_fact.node
+            operations = {
+                fact.operation
+                for fact in self.facts
+                if fact.kind is FactKind.ACTION_COMPLETED and fact.node == node and not fact.is_device
+            }
+            return bool(operations & ARRIVING_OPERATIONS) and not operations & LEAVING_OPERATIONS
+        return self.cause in (IncidentCause.USER_REQUEST, IncidentCause.NODE_REJOINED)
+
+    @property
+    def cause_fact(self) -> Fact:
+        """Return the fact that shows the cause."""
+        return next((fact for fact in self.facts if fact.kind is not FactKind.LINK_SILENT), self.facts[0])
+
+    @property
+    def timeline(self) -> list[Fact]:
+        """Return the facts, with the events that started the failures inserted among them."""
+        timeline = list(self.facts)
+        for onset in (fact.onset for fact in self.facts if fact.onset is not None):
+            is_later = (fact.at > onset.at or fact.onset is onset for fact in timeline)
+            timeline.insert(list(is_later).index(True), onset)
+        return timeline
+
+    @property
+    def last_activity_at(self) -> int:
+        return max(self.ended_at or 0, self.facts[-1].at)
+
+    @property
+    def open_interruptions(self) -> tuple[Interruption, ...]:
+        """Return the interruptions that have not ended."""
+        return tuple(interruption for interruption in self.interruptions if interruption.until is None)
+
+    def involves_resource(self, resource: str) -> bool:
+        return any(resource in (fact.resource, primitive_name(fact.resource)) for fact in self.facts) or any(
+            resource == interruption.resource for interruption in self.interruptions
+        )
+
+
+def select_incident(candidates: Sequence[Incident], at: int | None) -> Incident | None:
+    """Return the incident that is nearest to the time `at`. Without a time, return the last ongoing one, else the last
+    one in which something went wrong, else the last one.
+    """
+    if not candidates:
+        return None
+    if at is None:
+        return max(reversed(candidates), key=lambda incident: (incident.is_ongoing, not incident.is_harmless))
+    return min(
+        candidates,
+        key=lambda incident: (
+            0
+            if incident.started_at <= at <= incident.last_activity_at
+            else min(abs(incident.started_at - at), abs(incident.last_activity_at - at))
+        ),
+    )
