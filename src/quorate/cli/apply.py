@@ -21,7 +21,7 @@ from quorate.core.prediction import Event, LiveState, Prediction
 from quorate.model.cib import Cib
 from quorate.model.cib.agent_state import remove_agent_state
 from quorate.model.escaping import escape_one_line
-from quorate.model.masked_urls import mask_urls
+from quorate.model.masks import mask_commands
 from quorate.model.settings import SettingsError
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.text import format_shared_part
@@ -30,7 +30,7 @@ from quorate.tools.apply.document import Document
 from quorate.tools.apply.outage import Outage
 from quorate.tools.apply.plan import ApplyLimits, ApplyRun
 from quorate.tools.apply.resources import is_set_by_cluster
-from quorate.tools.apply.settings import NodeSetup, plan_settings_file, write_settings_file
+from quorate.tools.apply.settings import NodeSetup, mask_settings, plan_settings_file, write_settings_file
 from quorate.tools.backends import open_backend
 from quorate.tools.changes.cluster import SettingsClient
 from quorate.tools.changes.proposal import ChangeOptions, ask_confirmation, run_reporting_errors
@@ -250,8 +250,8 @@ class _ApplyCommand:
                 plan.kept_operator_state,
                 plan.ended_operator_state,
             )
-            report.warnings = tuple(map(mask_urls, plan.warnings))
-            report.dangers = tuple(map(mask_urls, plan.change.dangers))
+            report.warnings = tuple(map(mask_commands, plan.warnings))
+            report.dangers = tuple(map(mask_commands, plan.change.dangers))
             report.summary = (
                 _format_outage(plan.outage)
                 if plan.has_changes
@@ -286,7 +286,7 @@ class _ApplyCommand:
 
     def fail(self, code: int, reasons: list[str]) -> None:
         report = self._report
-        report.exit_code, report.errors = int(code), tuple(map(mask_urls, reasons))
+        report.exit_code, report.errors = int(code), tuple(map(mask_commands, reasons))
         if self._completed_changes:
             report.summary = f"Changed before this error: {' and '.join(self._completed_changes)}."
         elif code in (Exit.INDETERMINATE, Exit.TIMEOUT) and report.differs:
@@ -351,7 +351,7 @@ def _format_document(cluster_settings: AgreedSettings | None, cib: Cib) -> str:
             detach(pair)
     rendering = RenderOptions(
         is_hidden=lambda name: is_hidden(name, DEFAULT_HIDDEN_PATTERNS),
-        masks_urls=True,
+        masks_inner_secrets=True,
         referenced_ids={reference.get("id-ref") or "" for reference in configuration.iterfind(".//*[@id-ref]")},
         nodes=[node.get("uname") or "" for node in configuration.iterfind("nodes/node")],
     )
@@ -368,5 +368,5 @@ def _format_document(cluster_settings: AgreedSettings | None, cib: Cib) -> str:
         f"{text}\n" for element, text in texts if xml_elements.isdisjoint(element.iterancestors())
     ).replace("\\\n\t", "\\\n    ")
     value = f"'''\n{crm_text}'''" if "'''" not in crm_text else tomlkit.string(crm_text).as_string()
-    settings = "" if cluster_settings is None else f"{mask_urls(format_shared_part(cluster_settings))}\n"
+    settings = "" if cluster_settings is None else f"{format_shared_part(mask_settings(cluster_settings))}\n"
     return f"{settings}[resources]\ncrm = {value}\n"

@@ -23,14 +23,14 @@ def format_json(document: Mapping[str, object]) -> str:
     """Return one JSON object in ASCII. Passwords and tokens in URLs are masked."""
     import json  # imported late, because text output does not need it
 
-    return json.dumps(_with_masked_urls(document), indent=2)
+    return json.dumps(_with_masks(document), indent=2)
 
 
-def _with_masked_urls(value: object) -> object:
-    from quorate.model.masked_urls import mask_urls
+def _with_masks(value: object) -> object:
+    from quorate.model.masks import mask_commands
 
     if isinstance(value, Mapping):
-        return {key: _with_masked_urls(item) for key, item in value.items()}
+        return {key: _with_masks(item) for key, item in value.items()}
     if isinstance(value, list | tuple):
-        return [_with_masked_urls(item) for item in value]
-    return mask_urls(value) if isinstance(value, str) else value
+        return [_with_masks(item) for item in value]
+    return mask_commands(value) if isinstance(value, str) else value

@@ -1,6 +1,7 @@
-"""Masks secrets in XML, settings, logs and command lines, so that reports never show them.
+"""The one masker of secrets, for all output: XML, settings, logs, messages and command lines.
 
-Secrets are passwords in URLs, and values whose names look like a secret's; `quorate.model.secrets` defines these names.
+Secrets are passwords in URLs and in the options of well-known programs, and values whose names look like a secret's;
+`quorate.model.secrets` defines these names.
 This module finds the value that belongs to a name. If the end of a value is uncertain, it masks more rather than less.
 Masked values are counted by name.
 """
@@ -14,6 +15,7 @@ from collections.abc import Sequence
 
 from lxml import etree
 
+from quorate.model.masked_options import find_option_passwords
 from quorate.model.masked_urls import mask_urls
 from quorate.model.patterns import lazy_pattern
 from quorate.model.secrets import MARK, MASKED, VALUE_BYTES_MAX, names_a_secret
@@ -29,6 +31,11 @@ OVERFLOW_NAME = "others"  # the name under which values are counted once `COUNTE
 _NAME_PREFIX = lazy_pattern(
     r"""(?<![\w.-])(?:((?:pass[ ](?=phrase))?[\w.-]++)\\?["']?[ \t]*(?:=>|[=:])[ \t]*|(--[\w.-]++)[ \t]+(?!-))""",
     re.IGNORECASE | re.ASCII,
+)
+# An option or an environment variable that surely has a secret as its value, also in the middle of a sentence.
+_SECRET_ARGUMENT = lazy_pattern(
+    r"""(?<![\w.-])(["']?)(?:--?((?:\w{1,32}-){0,3}(?:password|passwd|pass|requirepass|masterauth|secret|token|api-?key))"""
+    r"""(?:=|[ \t]++(?!-))|([A-Z_]{0,32}(?:PASSWORD|PASSWD|_PWD|SSHPASS|CLI_AUTH|_TOKEN|_SECRET))=)"""
 )
 # The opening quotes of a value, each with the pattern for the rest. A quote after a backslash does not end the value.
 _QUOTED_VALUE_PATTERNS = {
@@ -116,7 +123,7 @@ class SecretMasker:
 
     def mask_text(self, text: str) -> str:
         """Return a text with its secrets masked."""
-        text = mask_urls(_TAG.sub(self._mask_tag, text), self.is_secret, self._mask_value)
+        text = self.mask_commands(_TAG.sub(self._mask_tag, text))
         text = _CHANGED_VALUE.sub(
             lambda match: match[1] + self._mask_value(match[2], match[3]) if self.is_secret(match[2]) else match[0],
             text,
@@ -128,10 +135,29 @@ class SecretMasker:
             if (
                 name_match.start() >= position
                 and self.is_secret(name)
+                and not _is_file_in_message(name_match)
                 and not text.startswith(_MASKED_IN_URL, name_match.end())
             ):
                 end = _end_of_value(text, name_match.end())
                 pieces += [text[position : name_match.end()], self._mask_value(name, text[name_match.end() : end])]
+                position = end
+        return "".join((*pieces, text[position:]))
+
+    def mask_commands(self, text: str) -> str:
+        """Return a text with the secrets of its URLs and command lines masked."""
+        text = mask_urls(text, self.is_secret, self._mask_value)
+        starts = [(start, quote, "password") for start, quote in find_option_passwords(text)]
+        starts += [
+            # In `options="--password=X --verbose"`, the quotes enclose more than one argument.
+            (match.end(), match[1] if match[1] == "'" and match[0][-1] == "=" else "", match[2] or match[3])
+            for match in _SECRET_ARGUMENT.finditer(text)
+        ]
+        pieces: list[str] = []
+        position = 0
+        for start, quote, name in sorted(starts):
+            if start >= position and not text.startswith(_MASKED_IN_URL, start):
+                end = _end_of_argument(text, start, quote)
+                pieces += [text[position:start], self._mask_value(name, text[start:end])]
                 position = end
         return "".join((*pieces, text[position:]))
 
@@ -171,10 +197,35 @@ def mask_secrets(text: str) -> str:
     return SecretMasker().mask_text(text) if text else ""
 
 
+def mask_commands(text: str) -> str:
+    """Mask the URLs and command lines in a text that quorate has worded itself.
+
+    Unlike `mask_secrets`, this keeps what follows "token:" or "--key-file", and the placeholders in advice.
+    """
+    return SecretMasker().mask_commands(text)
+
+
+def mask_known_values(text: str, values: Sequence[str]) -> str:
+    """Mask these secrets wherever they stand in a text."""
+    for value in sorted(filter(None, values), key=len, reverse=True):
+        text = text.replace(value, HIDDEN)
+    return text
+
+
 def masked_copy(element: etree._Element) -> etree._Element:
     """Return a copy of an element with its secrets masked."""
     xml = SecretMasker().mask_xml(etree.tostring(element, with_tail=False))
     return etree.fromstring(xml, etree.XMLParser(remove_blank_text=True, resolve_entities=False, huge_tree=True))
+
+
+def _is_file_in_message(name: re.Match[str]) -> bool:
+    """Return whether a name is the end of a path, as in "/etc/quorate/authkey: No such file"."""
+    return name[0].endswith(": ") and name.string.endswith("/", 0, name.start())
+
+
+def _end_of_argument(text: str, start: int, open_quote: str) -> int:
+    end = text.find(open_quote, start, start + VALUE_BYTES_MAX) if open_quote else -1
+    return _end_of_value(text, start) if end < 0 or "\n" in text[start:end] else end
 
 
 def _end_of_value(text: str, start: int) -> int:

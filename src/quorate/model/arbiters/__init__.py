@@ -20,7 +20,7 @@ from typing import Any
 
 import msgspec
 
-from quorate.model.masked_urls import mask_urls
+from quorate.model.masks import mask_commands
 from quorate.model.sentences import Sentence, say
 
 ARBITERS_MAX = 8
@@ -280,7 +280,7 @@ _REMEDIES = {
 
 
 def _value_problem(option: KindOption, value: str) -> Sentence | None:
-    masked_value = f"{mask_urls(value)!r}"[:60]
+    masked_value = f"{mask_commands(value)!r}"[:60]
     if option.values and value not in option.values:
         return say("mistakes.not-one-of", value=masked_value, values=option.values)
     match option.value_format:

@@ -14,11 +14,14 @@ from __future__ import annotations
 import enum
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
+from typing import cast
 
 import msgspec
 from lxml import etree
 
+from quorate.model.masks import mask_secrets
 from quorate.model.patterns import lazy_pattern
+from quorate.model.secrets import MASKED, VALUE_BYTES_MAX, permission_xpath
 from quorate.model.sentences import LocalizedText, Sentence, say
 
 from . import paths
@@ -27,6 +30,7 @@ from .options import options_at
 
 CODE = "acl-denied"  # The diagnostic code of a change that the ACLs refuse.
 UNRESTRICTED_USERS = frozenset({"root", "hacluster"})
+_COMPOUND_VALUES_XPATH = "configuration//*[contains(@value, ' ') or contains(@value, '=') or contains(@value, ':') or @options or @run-command]"
 
 
 class Access(enum.IntEnum):
@@ -131,9 +135,32 @@ def readable_view(cib: Cib, user: str | None, groups: Collection[str] = (), now:
         yield cib
         return
     assert user is not None
-    with without_unreadable(cib.root, Permissions(cib, permissions_of(cib, user, groups))) as top:
+    rules = permissions_of(cib, user, groups)
+    permissions = Permissions(cib, rules)
+    with _with_inner_secrets_masked(cib, rules, permissions), without_unreadable(cib.root, permissions) as top:
         # Use a new `Cib`, so that nothing derived from the view is cached for the full document.
         yield None if top is None else Cib(top)
+
+
+@contextmanager
+def _with_inner_secrets_masked(cib: Cib, rules: Iterable[AclRule], permissions: Permissions) -> Iterator[None]:
+    """Mask the passwords inside commands and URLs during the block, if the rules include `deny secrets`.
+
+    A value that the user may write stays as it is, so that no mask can be written back.
+    """
+    originals: list[tuple[Element, str, str]] = []
+    try:
+        if any(rule.kind is Access.DENY and rule.xpath == permission_xpath() for rule in rules):
+            for element in cast(list[Element], cib.root.xpath(_COMPOUND_VALUES_XPATH)):
+                for name in ("value", "options", "run-command"):
+                    value = element.get(name)
+                    if value and permissions.access(element, name) is Access.READ:
+                        originals.append((element, name, value))
+                        element.set(name, mask_secrets(value) if len(value) <= VALUE_BYTES_MAX else MASKED)
+        yield
+    finally:
+        for element, name, value in originals:
+            element.set(name, value)
 
 
 def readable_copy(cib: Cib, user: str | None, groups: Collection[str] = (), now: int = 0) -> Cib | None:

@@ -8,6 +8,7 @@ they are given and do not use this module.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import cast
 
 import msgspec
 
@@ -16,12 +17,14 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.secrets import MASKED, names_a_secret
 from quorate.model.sentences import Sentence, say
 
-from .document import Element
+from .document import Element, attributes_of
 
 # an option with a masked value inside a longer value, as in "user=anna,password=******" or "--password ******"
 _MASKED_OPTION = lazy_pattern(
     r"""(?i)(?<![\w.-])((?:pass (?=phrase))?[\w.-]++)\\?+["']?+[ \t=:>]++\\?+["']?+\*{6}(?!\*)"""
 )
+# a masked argument of any program, as in "-p******", "-a ******" or "-u anna:******"
+_MASKED_ARGUMENT = lazy_pattern(r"""(?:(?<![\w-])-[\w-]++["' \t=]*+|[A-Z]=|[:%]|\s["']?\w++/)\*{6}(?!\*)""")
 
 
 class MaskedValue(msgspec.Struct, frozen=True, kw_only=True):
@@ -43,21 +46,32 @@ def find_new_masks(old_configuration: Element, new_configuration: Element) -> li
     )
 
 
+def find_masked_attributes(root: Element) -> Iterator[tuple[Element, str]]:
+    """Yield the element and the name of each XML attribute with a mask. A description may say anything."""
+    for element in cast(list[Element], root.xpath("descendant-or-self::*[@*[contains(., $mask)]]", mask=MASKED)):
+        for name, text in attributes_of(element):
+            if name != "description" and has_mask(text):
+                yield element, name
+
+
 def _masked_values(configuration: Element) -> Iterator[tuple[MaskedValue, str]]:
-    for element in configuration.iter("nvpair", "recipient"):
-        if _has_mask(text := element.get("value") or ""):
-            yield MaskedValue(owner=_owner_id(element), name=element.get("name") or str(element.tag)), text
+    for element, attribute in find_masked_attributes(configuration):
+        name = (element.get("name") or str(element.tag)) if attribute == "value" else attribute
+        yield MaskedValue(owner=owner_id(element), name=name), element.get(attribute, "")
 
 
-def _has_mask(text: str) -> bool:
+def has_mask(text: str) -> bool:
+    """Return whether a value is a mask, or has one in place of a secret."""
     return MASKED in text and (
         text == MASKED
         or has_masked_url(text)
+        or _MASKED_ARGUMENT.search(text) is not None
         or any(names_a_secret(name.lstrip("-")) for name in _MASKED_OPTION.findall(text))
     )
 
 
-def _owner_id(element: Element) -> str:
+def owner_id(element: Element) -> str:
+    """Return the id of the resource, alert or other object to which an element belongs."""
     owners = element.iterancestors("primitive", "template", "group", "clone", "master", "bundle", "alert", "node")
     owner = next(owners, element.getparent())
     return "" if owner is None else owner.get("uname") or owner.get("id") or ""

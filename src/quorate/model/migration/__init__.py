@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import msgspec
 
+from quorate.model.masks import mask_commands
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import LocalizedError, in_words
 
@@ -20,7 +21,7 @@ class BehaviourDifference(msgspec.Struct, frozen=True, kw_only=True):
     consequence: LocalizedText = msgspec.field(name="what")  # The consequence, and the remedy if there is one.
 
     def __str__(self) -> str:
-        return in_words(say("flaws.at", place=self.place, problem=self.consequence))
+        return mask_commands(in_words(say("flaws.at", place=self.place, problem=self.consequence)))
 
 
 class MigrationError(LocalizedError):

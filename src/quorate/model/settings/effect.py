@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterator, Mapping
 
 import msgspec
 
-from quorate.model.masked_urls import mask_urls
+from quorate.model.masks import mask_commands
 from quorate.model.sentences import LocalizedText, Sentence, say
 
 from . import Link, SerialLink
@@ -163,7 +163,7 @@ def _describe_arbiters(old_settings: AgreedSettings, new_settings: AgreedSetting
             old, new = ({**version.values_by_key(), **version.options} for version in (old_arbiters[name], arbiter))
             keys = [key for key in {**old, **new} if key != "options" and old.get(key) != new.get(key)]
             values = tuple(
-                mask_urls(f"{key} {_format_value(old.get(key))} -> {_format_value(new.get(key))}") for key in keys
+                mask_commands(f"{key} {_format_value(old.get(key))} -> {_format_value(new.get(key))}") for key in keys
             )
             yield say("changes.arbiter-values", arbiter=name, values=values)
     yield from (say("changes.arbiter-removed", arbiter=name) for name in old_arbiters if name not in new_arbiters)

@@ -21,9 +21,9 @@ import tomlkit
 
 from quorate.base.locations import config_path
 from quorate.model.cib import Cib
+from quorate.model.cib.masks import has_mask
 from quorate.model.files.toml import values_of
-from quorate.model.masked_urls import has_masked_url, mask_urls
-from quorate.model.masks import SecretMasker
+from quorate.model.masks import SecretMasker, mask_commands
 from quorate.model.messages import enrolment
 from quorate.model.secrets import MASKED
 from quorate.model.settings import Settings, decode_file
@@ -62,7 +62,7 @@ def settings_to_propose(
     proposed = msgspec.structs.replace(
         AgreedSettings.from_settings(desired), epoch=current.epoch, cluster_id=current.cluster_id
     )
-    proposed = _unmask_urls(proposed, current)
+    proposed = _unmask_settings(proposed, current)
     if not desired.watchdog.device:  # each machine may configure its own device
         proposed = msgspec.structs.replace(proposed, watchdog_ms=current.watchdog_ms)
     if sorted(proposed.links, key=lambda link: link.number) == sorted(current.links, key=lambda link: link.number):
@@ -79,21 +79,32 @@ def settings_to_propose(
     return proposed
 
 
-def _unmask_urls(desired: AgreedSettings, current: AgreedSettings) -> AgreedSettings:
-    """Restore the secrets in arbiter URLs that `--export` masked, using the current settings.
+def mask_settings(settings: AgreedSettings) -> AgreedSettings:
+    """Return the settings as `--export` shows them."""
+    arbiters = tuple(
+        msgspec.structs.replace(
+            arbiter, options={name: mask_commands(value) for name, value in arbiter.options.items()}
+        )
+        for arbiter in settings.arbiters
+    )
+    return msgspec.structs.replace(settings, arbiters=arbiters)
 
-    Raises CommandFailed if no secret is known for a masked URL.
+
+def _unmask_settings(desired: AgreedSettings, current: AgreedSettings) -> AgreedSettings:
+    """Restore the secrets in the URLs and commands of arbiters that `--export` masked, using the current settings.
+
+    Raises CommandFailed if no secret is known for a masked value.
     """
     stored_options = {arbiter.name: arbiter.options for arbiter in current.arbiters}
     arbiters = []
     for arbiter in desired.arbiters:
         options = dict(arbiter.options)
         for name, value in arbiter.options.items():
-            if has_masked_url(value):
+            if has_mask(value):
                 options[name] = stored_options.get(arbiter.name, {}).get(name, "")
-                if mask_urls(options[name]) != value:
-                    problem = f"{name} of the arbiter {arbiter.name} has {MASKED} in place of a secret that is not known for this URL"
-                    raise CommandFailed(Exit.CONFIG, f"{problem}; give the whole URL")
+                if mask_commands(options[name]) != value:
+                    problem = f"{name} of the arbiter {arbiter.name} has {MASKED} in place of a secret that is not known for this value"
+                    raise CommandFailed(Exit.CONFIG, f"{problem}; give the whole URL or command")
         arbiters.append(msgspec.structs.replace(arbiter, options=options))
     return msgspec.structs.replace(desired, arbiters=tuple(arbiters))
 
@@ -187,9 +198,10 @@ def plan_settings_file(call: Invocation, document: Document, node: str | None, *
             replaced_keys=_CLUSTER_WIDE_KEYS,
         )
         warnings = list(_check_machine(call, document, Settings.parse(text, str(path)), force))
-    if has_masked_url(text) and not has_masked_url(old_text):
+    if has_mask(text) and not has_mask(old_text):
         raise CommandFailed(
-            Exit.CONFIG, f"a URL in {document.source} has {MASKED} in place of a secret; give the whole URL"
+            Exit.CONFIG,
+            f"a value in {document.source} has {MASKED} in place of a secret; give the whole URL or command",
         )
     settings = Settings.parse(text, str(path))
     if (

@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 from quorate.core.scheduler import WorkingSet
 from quorate.core.scheduler.working_set import Resource, ResourceVariant
-from quorate.model.masked_urls import mask_urls
+from quorate.model.masks import mask_commands
 from quorate.model.time import parse_interval_ms
 
 from ..backends import open_backend
@@ -228,7 +228,7 @@ def _agent_failure_reason(call: Invocation) -> str:
     The reason comes in a variable rather than an option, so that the agent also works with Pacemaker's crm_resource.
     """
     if reason := call.environ.get("QUORATE_FAIL_REASON"):
-        return mask_urls(reason)
+        return mask_commands(reason)
     resource = call.environ.get("OCF_RESOURCE_INSTANCE")
     return f"failure reported by the agent of {resource}" if resource else ""
 

@@ -271,7 +271,7 @@ class StagedCib:
             nodes=self.node_names(),
             style=style_for(self._session.options.display),
             checks_round_trip=checks_round_trip,
-            masks_urls=bool(hidden_patterns),
+            masks_inner_secrets=bool(hidden_patterns),
         )
 
     def format_objects(
@@ -286,7 +286,7 @@ class StagedCib:
                 is_hidden=options.is_hidden,
                 referenced_ids=options.referenced_ids,
                 nodes=options.nodes,
-                masks_urls=options.masks_urls,
+                masks_inner_secrets=options.masks_inner_secrets,
             )
         texts = [(obj.element, render(obj, options)) for obj in selection]
         xml_elements = {

@@ -88,7 +88,9 @@ def _format_command(trial: Cib, name: str, registry: AgentRegistry, *, is_staged
         set_agent(obj.element, ADDRESS_AGENT)
     text = render(obj, RenderOptions())
     # A command with a secret in it would end up in logs.
-    if is_rendered_as_xml(text) or text != render(obj, RenderOptions(is_hidden=names_a_secret, masks_urls=True)):
+    if is_rendered_as_xml(text) or text != render(
+        obj, RenderOptions(is_hidden=names_a_secret, masks_inner_secrets=True)
+    ):
         return f"add `meta {OVERLAP_META}={HARMLESS}` to {name}"
     definition = "\n".join(line for line in text.splitlines() if not line.startswith("#"))
     return shlex.join(["crm", "configure", *split_line(definition.replace("\\\n", " "))])

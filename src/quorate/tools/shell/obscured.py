@@ -1,8 +1,8 @@
 """Restore secrets that `show` masked when its output is loaded again, as with `show > FILE` and `load replace FILE`.
 
 A masked parameter keeps the value that it has in the configuration. If it has none there, the commit is
-refused. A URL with a masked secret, such as a password, gets the secret
-back only if the rest of the URL is unchanged. Otherwise it is refused.
+refused. A URL or a command with a masked password gets it back
+only if the rest of the value is unchanged. Otherwise it is refused.
 """
 
 from __future__ import annotations
@@ -10,8 +10,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from quorate.model.cib import Cib
-from quorate.model.cib.masks import find_new_masks
-from quorate.model.masked_urls import has_masked_url, mask_urls
+from quorate.model.cib.masks import find_masked_attributes, find_new_masks, owner_id
+from quorate.model.masked_urls import has_masked_url
+from quorate.model.masks import mask_secrets
 from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit
@@ -37,16 +38,19 @@ def restore_secrets(configuration: Element, original: Cib) -> None:
         )
         if secret is not None:
             pair.set("value", secret)
-    for element in _elements_with_masked_urls(configuration):
+    for element, attribute in list(find_masked_attributes(configuration)):
         if element.tag == "recipient":
             _restore_recipients(element, original)
+            continue
+        if element.tag != "nvpair":
+            _restore_attribute(element, attribute, original)
             continue
         values = (
             pair.get("value") or ""
             for pair in _original_candidates(element, original)
             if pair.get("name") == element.get("name")
         )
-        if secret := next((value for value in values if mask_urls(value) == element.get("value")), None):
+        if secret := next((value for value in values if mask_secrets(value) == element.get("value")), None):
             element.set("value", secret)
 
 
@@ -67,12 +71,21 @@ def refuse_masked_urls(configuration: Element, original: Cib) -> None:
             stored_element.get("value") != value
             for stored_element in _elements_with_masked_urls(original.configuration)
         ):
-            problem = f"{mask_urls(value)} has {HIDDEN_VALUE} in place of a secret that is not known for this URL"
+            problem = f"{mask_secrets(value)} has {HIDDEN_VALUE} in place of a secret that is not known for this URL"
             raise CommandFailed(Exit.DATAERR, f"{problem}; give the whole URL")
 
 
 def _elements_with_masked_urls(root: Element) -> list[Element]:
     return [element for element in root.iter("nvpair", "recipient") if has_masked_url(element.get("value") or "")]
+
+
+def _restore_attribute(element: Element, name: str, original: Cib) -> None:
+    """Restore an XML attribute, such as a container's options, if exactly one stored value has this masked form."""
+    owner = original.find_configured(element.get("id") or owner_id(element))
+    stored_values = {stored.get(name, "") for stored in (() if owner is None else owner.iter(element.tag))}
+    values = [value for value in stored_values if mask_secrets(value) == element.get(name)]
+    if len(values) == 1:
+        element.set(name, values[0])
 
 
 def _restore_recipients(recipient: Element, original: Cib) -> None:
@@ -86,12 +99,12 @@ def _restore_recipients(recipient: Element, original: Cib) -> None:
     if alert is None or original_alert is None:
         return
     recipients = [
-        element for element in alert.iterfind("recipient") if mask_urls(element.get("value") or "") == masked_url
+        element for element in alert.iterfind("recipient") if mask_secrets(element.get("value") or "") == masked_url
     ]
     stored_urls = [
         value
         for element in original_alert.iterfind("recipient")
-        if mask_urls(value := element.get("value") or "") == masked_url
+        if mask_secrets(value := element.get("value") or "") == masked_url
     ]
     if len(recipients) == len(stored_urls):
         for element, value in zip(recipients, stored_urls, strict=True):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import pwd
+import shlex
 import shutil
 from collections.abc import Iterator
 from glob import iglob
@@ -14,6 +15,7 @@ import msgspec
 
 from quorate.model.files.keepalived import FILE_BYTES_MAX, statement_tree
 from quorate.model.files.saved_text import REMEDY, NotText, decode_text
+from quorate.model.masks import mask_secrets
 from quorate.model.migration import BehaviourDifference
 from quorate.model.migration.keepalived.node import NodeConfiguration, interpret_node
 from quorate.model.words import in_words
@@ -38,7 +40,7 @@ def load_node(path: Path, node: str, peer: str, *, is_copy: bool) -> NodeConfigu
 
 
 def script_differences(configuration: NodeConfiguration) -> Iterator[BehaviourDifference]:
-    """Yield a note for each script of this machine that cannot run, or that seems to depend on keepalived."""
+    """Yield a note for each script of this machine that has a password, cannot run, or seems to depend on keepalived."""
     commands = [
         command
         for role in configuration.roles
@@ -49,7 +51,14 @@ def script_differences(configuration: NodeConfiguration) -> Iterator[BehaviourDi
         if command is not None
     ]
     for words, user in dict.fromkeys((command.words, command.user.partition(":")[0]) for command in commands):
-        program = shutil.which(words[0])
+        program, place = shutil.which(words[0]), " ".join(words)
+        if (masked_command := mask_secrets(shlex.join(words))) != shlex.join(words):
+            place = masked_command
+            yield BehaviourDifference(
+                place=place,
+                consequence="its password becomes part of the configuration, which the group haclient can read; "
+                "move it into a file that the program reads",
+            )
         if user and not _is_user(user):
             consequence = (
                 f"there is no user {user} here, so this script cannot run, and as a check it fails; create the user, "
@@ -64,7 +73,7 @@ def script_differences(configuration: NodeConfiguration) -> Iterator[BehaviourDi
             )
         else:
             continue
-        yield BehaviourDifference(place=" ".join(words), consequence=consequence)
+        yield BehaviourDifference(place=place, consequence=consequence)
 
 
 def _is_user(name: str) -> bool:

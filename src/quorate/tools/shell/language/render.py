@@ -15,6 +15,7 @@ from collections.abc import Callable, Sequence
 from lxml import etree
 
 from quorate.model.escaping import escape_one_line, escape_xml
+from quorate.model.secrets import MASKED
 from quorate.model.values import parse_digits
 
 from . import render_sets
@@ -26,7 +27,7 @@ from .render_sets import RenderOptions
 from .resources import CONTAINER_ENGINES, MEMBER_PLACEHOLDER_TAG
 from .sets import ParseContext
 
-HIDDEN_VALUE = "******"
+HIDDEN_VALUE = MASKED
 
 
 def render(obj: ConfigObject, options: RenderOptions, *, single_line: bool = False) -> str:
@@ -62,6 +63,9 @@ def mask_secrets(root: Element, options: RenderOptions) -> None:
         if (value := element.get("value")) is not None:
             is_hidden = element.tag == "nvpair" and options.is_hidden(element.get("name") or "")
             element.set("value", HIDDEN_VALUE if is_hidden else options.display_value(value))
+    for element in root.iter(*CONTAINER_ENGINES, "storage-mapping"):
+        for name, text in element.items():
+            element.set(name, options.display_value(str(text)))
 
 
 def _format_xml(element: Element, options: RenderOptions) -> str:

@@ -10,14 +10,14 @@ from collections.abc import Callable, Collection, Sequence
 
 import msgspec
 
-from quorate.model.masked_urls import mask_urls
+from quorate.model.masks import HIDDEN, mask_secrets
 from quorate.model.values import is_true
 
 from .kinds import Element, has_generated_id
 from .lexer import quote_if_needed, quote_value
 
 _KEYWORD_BY_SET_TAG = {"instance_attributes": "params", "meta_attributes": "meta", "utilization": "utilization"}
-_MASKED_VALUE = '"******"'
+_MASKED_VALUE = f'"{HIDDEN}"'
 _ANSI_CODES = {"keyword": "36", "id": "1", "name": "34", "value": "32", "score": "35", "right": "33"}
 
 
@@ -52,11 +52,11 @@ class RenderOptions(msgspec.Struct, frozen=True, kw_only=True):
     nodes: Sequence[str] = ()
     style: HighlightStyle = msgspec.field(default=PLAIN_STYLE)
     checks_round_trip: bool = True  # parse the output again and compare; off if the text is only displayed
-    masks_urls: bool = False  # whether secrets inside URLs are masked
+    masks_inner_secrets: bool = False  # whether secrets inside values, such as URLs and commands, are masked
 
     def display_value(self, value: str) -> str:
         """Return the display form of a value whose name does not mark it as a secret."""
-        return mask_urls(value) if self.masks_urls else value
+        return mask_secrets(value) if self.masks_inner_secrets else value
 
 
 def format_attribute_set(element: Element, options: RenderOptions, *, instance_keyword: str = "params") -> str:

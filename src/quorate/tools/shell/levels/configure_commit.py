@@ -135,7 +135,7 @@ def format_staged_diff(session: Session) -> str:
         is_hidden=staged.render_options(hidden_patterns=DEFAULT_HIDDEN_PATTERNS).is_hidden,
         nodes=staged.node_names(),
         checks_round_trip=False,
-        masks_urls=True,
+        masks_inner_secrets=True,
     )
     cluster_lines = [
         line

@@ -1,0 +1,96 @@
+"""Passwords in commands are masked in every view of the configuration, and no mask is stored in their place."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from quorate.model.cib import Cib
+from quorate.model.cib.acl import readable_view
+from quorate.model.cib.masks import has_mask
+from quorate.model.masks import mask_commands, mask_secrets
+from quorate.tools.invocation import capturing_invocation
+from quorate.tools.pacemaker_commands import execute
+from tests.build import cib
+
+COMMANDS = (
+    "/opt/check --user=m --password=SECRET ping",
+    "check '--password=SECRET' ping",
+    "influx -password SECRET",
+    "/usr/bin/mysqladmin -u m -pSECRET ping",
+    "mariadb -e 'select 1; select 2' '-pSECRET'",
+    "sh -c 'redis-cli -p 6379 -a SECRET ping' && ls -a /x",
+    "ipmitool -p 623 -P SECRET power status",
+    "sshpass -p SECRET ssh -p 22 db mysql -pSECRET",
+    "curl -fsu 'anna:SECRET' http://localhost/",
+    "smbclient -U anna%SECRET -L localhost",
+    "sqlplus -s anna/SECRET",
+    "REDISCLI_AUTH=SECRET redis-cli ping",
+    "psql postgres://anna:SECRET@localhost/shop",
+)
+HARMLESS = (
+    "mkdir -p /run/mysql",
+    "mysql -p shop -P3306; cp -pr a b",
+    "find /var/lib/mysql -print",
+    "psql -p 5432",
+    "crm_resource -r fence_n1 -p ip -v 192.0.2.1",
+    "/etc/quorate/authkey: No such file",
+)
+CONFIGURATION = """
+property stonith-enabled=false enable-acl=true
+primitive db ocf:heartbeat:Dummy params fake="mysqladmin -pSECRET ping"
+bundle box podman image=db options="-e MYSQL_ROOT_PASSWORD=SECRET --rm"
+role reader read cib deny secrets
+acl_target anna reader
+"""
+
+
+@pytest.mark.parametrize("command", COMMANDS)
+def test_only_the_password_is_masked(command: str) -> None:
+    masked = command.replace("SECRET", "******")
+    assert mask_secrets(command) == mask_commands(command) == mask_secrets(masked) == masked
+    assert has_mask(masked)
+
+
+@pytest.mark.parametrize("command", ["mysql -p'one two'", "mysql '-pone two'", 'redis-cli -a "one two"'])
+def test_a_quoted_password_is_masked_to_its_end(command: str) -> None:
+    assert "two" not in mask_secrets(command)
+
+
+@pytest.mark.parametrize("text", HARMLESS)
+def test_other_options_stay(text: str) -> None:
+    assert mask_secrets(text) == text
+
+
+def configure(path: Path, arguments: str, text: str = "") -> tuple[int, str]:
+    call, out, _ = capturing_invocation(
+        "crm", "-F", "configure", *arguments.split(), environ={"CIB_file": str(path)}, stdin=text.encode()
+    )
+    call.may_run_agents = False
+    return execute(call), out.getvalue()
+
+
+@pytest.fixture
+def path(tmp_path: Path) -> Path:
+    path = tmp_path / "cib.xml"
+    path.write_bytes(cib().serialize())
+    assert configure(path, "load update -", CONFIGURATION)[0] == 0
+    return path
+
+
+def test_what_is_shown_loads_again_unless_the_command_was_edited(path: Path) -> None:
+    shown = configure(path, "show db box")[1]
+    assert "SECRET" not in shown + configure(path, "show xml")[1]
+    assert configure(path, "load update -", shown.replace("image=db", "image=new"))[0] == 0
+    for word in ("mysqladmin", "--rm"):
+        assert configure(path, "load update -", shown.replace(word, "other"))[0] != 0
+    assert path.read_text().count("SECRET") == 2 and 'image="new"' in path.read_text()
+
+
+def test_a_reader_without_secrets_sees_masks(path: Path) -> None:
+    document = Cib.parse(path.read_bytes())
+    stored = document.serialize()
+    with readable_view(document, "anna") as view:
+        assert view is not None and b"SECRET" not in view.serialize() and b"-p****** ping" in view.serialize()
+    assert document.serialize() == stored
