@@ -100,6 +100,7 @@ help-all:
 	@echo "make bundles-podman  test services inside bundles with real podman, in a locally built image"
 	@echo "make booth       booth between two clusters: a site is lost and comes back, with both loss policies"
 	@echo "make soak-store  PostgreSQL with Patroni on two nodes: ROUNDS=5 power cuts and as many cable cuts, with the store and with etcd (WITH=\"--modes sync\")"
+	@echo "make simulate-incidents  the incident record against the truth, and under random faults"
 	@echo "make soak-gone   live nodes that stay away: a forced removal, and the reboot of a last survivor"
 	@echo "make soak-disks  a pair with quorum disks: pulled cables, and one of three disks lost together with a node"
 	@echo "make soak-links  live nodes behind a small MTU, and nodes whose addresses are configured late"
@@ -382,6 +383,10 @@ defects: .venv/.ready packages
 
 soak: .venv/.ready packages
 	@QUORATE_SOAK_ROUNDS=$(or $(ROUNDS),20) QUORATE_CUTS=$(or $(CUTS),100) $(BIN)/pytest -m "soak or namespaces" tests/cluster tests/contract
+
+.PHONY: simulate-incidents
+simulate-incidents: .venv/.ready
+	@$(BIN)/pytest -m soak tests/simulation/test_incident_record.py
 
 .PHONY: soak-gone
 soak-gone: .venv/.ready packages

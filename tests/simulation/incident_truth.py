@@ -171,12 +171,13 @@ class Told(msgspec.Struct, frozen=True, kw_only=True):
 class Play:
     """A simulated cluster into which one fault is injected."""
 
-    def __init__(self, seed: int) -> None:
+    def __init__(self, seed: int, *, keeps_record: bool = False, every: int = 100_000) -> None:
         self.luck = random.Random(seed)
-        self.tapes, self.world = Tapes(every=100_000), World(seed)
+        self.tapes, self.world = Tapes(every=every), World(seed)
         self.cluster = cluster = SimulatedCluster.from_settings(self.world, Settings.parse(SETTINGS, "test"), CIB)
         for node in cluster.nodes.values():
             node.make_manager = self.tapes.make
+            node.machine.disk.incidents = b"" if keeps_record else None
             node.boot()
         self.run(5)
         while busy_reason(cluster):

@@ -219,6 +219,12 @@ class LoadMetadata(msgspec.Struct, frozen=True, kw_only=True):
     agent: str  # class[:provider]:type
 
 
+class SaveIncidents(msgspec.Struct, frozen=True, kw_only=True):
+    """Store the incident record, for `ManagerStarted.incidents`. There is no answer, and nothing may wait for it."""
+
+    incidents: bytes
+
+
 class JournalAlert(msgspec.Struct, frozen=True, kw_only=True):
     """Append a record to the alert journal, before any later effect is executed.
 
@@ -340,6 +346,7 @@ Effect = Union[
     RunFenceAgent,
     KillAgent,
     LoadMetadata,
+    SaveIncidents,
     JournalAlert,
     RunAlert,
     CallRemote,

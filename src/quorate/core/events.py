@@ -60,6 +60,8 @@ class ManagerStarted(msgspec.Struct, frozen=True, kw_only=True):
     facts: bytes = b""  # what `SaveRestartFacts` stored during this boot; empty if nothing
     alert_records: tuple[alerts.JournalRecord, ...] = ()  # what `JournalAlert` stored, in order
     zone: Zone = UTC
+    incidents: bytes | None = None  # What `SaveIncidents` stored. It is None if the driver keeps no incident record.
+    last_alive_at: int = 0  # The last sign of life of the previous manager, in wall-clock ns, or 0.
 
 
 class WallClock(msgspec.Struct, frozen=True, kw_only=True):
@@ -71,6 +73,7 @@ class WallClock(msgspec.Struct, frozen=True, kw_only=True):
 
     wall_time: int = msgspec.field(name="wall")
     zone: Zone = UTC
+    wall_ns: int = 0  # The exact time, for the incident record.
 
 
 class FromEngine(msgspec.Struct, frozen=True, kw_only=True):

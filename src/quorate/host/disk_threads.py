@@ -79,12 +79,12 @@ class WriteQueue:
         self._writes: deque[tuple[Callable[[], object], _thread.LockType]] = deque()
         self._writer_lock = _thread.allocate_lock()  # It is held while there is a thread.
 
-    def put(self, write: Callable[[], object]) -> bool:
+    def put(self, write: Callable[[], object], *, waits: bool = True) -> bool:
         """Queue a write, and wait a moment for it unless earlier ones are overdue. Return False if the queue is full."""
         backlog, done = len(self._writes), _make_held_lock()
         if backlog < WRITES_MAX:
             self._writes.append((write, done))
-        if self.resume() and not backlog:
+        if self.resume() and waits and not backlog:
             done.acquire(timeout=WAIT_SECONDS)
         return backlog < WRITES_MAX
 

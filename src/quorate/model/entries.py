@@ -219,6 +219,17 @@ class Proceed(msgspec.Struct, frozen=True, kw_only=True, tag="proceed"):
     without: tuple[int, ...]
 
 
+class IncidentsShared(msgspec.Struct, frozen=True, kw_only=True, tag="incidents"):
+    """A member's incident record at the start of the view, or a part of it. It is no entry, and nothing waits for it.
+
+    It is sent only if all members support the rule version `INCIDENTS`.
+    """
+
+    rank: tuple[int, ...]  # See `core/incidents/merging`.
+    incidents: bytes  # See `model/state/incidents`.
+    is_last: bool = True
+
+
 class MessageFragment(msgspec.Struct, frozen=True, kw_only=True, tag="part"):
     """A fragment of an encoded message that is too long for one datagram of the engine. The fragments of one sender
     arrive in order.
@@ -709,6 +720,7 @@ Message = Union[
     Synced,
     Ack,
     Proceed,
+    IncidentsShared,
     MessageFragment,
     Change,
     AttributeUpdate,

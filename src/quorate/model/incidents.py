@@ -12,10 +12,11 @@ from collections.abc import Sequence
 import msgspec
 
 from quorate.model import entries
-from quorate.model.ids import SELF_FENCING_DEVICE
+from quorate.model.ids import SECOND, SELF_FENCING_DEVICE
 from quorate.model.sentences import LocalizedText
 
 ARRIVING_OPERATIONS = frozenset({"start", "promote", "migrate_from"})
+AFTERMATH_NS = 600 * SECOND  # For this long after an outage, a failed fence device is the lesser news.
 LEAVING_OPERATIONS = frozenset({"stop", "demote", "migrate_to"})
 
 
@@ -45,6 +46,21 @@ class ConfigurationSummary(msgspec.Struct, frozen=True, kw_only=True):
     ignored_failures: frozenset[tuple[str, str]] = msgspec.field(default=frozenset(), name="ignored")
     # What runs where; None if that is to be derived from the facts.
     placements: frozenset[Placement] | None = msgspec.field(default=None, name="runs")
+
+    def is_wanted(self, name: str, is_promoted: bool) -> bool:
+        return name in self.enabled_primitives
+
+    def ignores_failure(self, name: str, operation: str) -> bool:
+        return (name, operation) in self.ignored_failures
+
+    def is_single(self, name: str) -> bool:
+        return name in self.single_instance
+
+    def may_overlap(self, name: str) -> bool:
+        return name in self.harmless
+
+    def find_service(self, name: str) -> str:
+        return ""
 
 
 class FactKind(enum.Enum):
@@ -158,7 +174,7 @@ def is_failure(fact: Fact) -> bool:
     return fact.kind is FactKind.FENCING_FAILED or (is_problem(fact) and not is_reaction)
 
 
-class Interruption(msgspec.Struct, frozen=True, kw_only=True):
+class Interruption(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A period in which no instance of `resource` ran, or no promoted instance if `is_promoted`."""
 
     resource: str
@@ -171,11 +187,14 @@ class Interruption(msgspec.Struct, frozen=True, kw_only=True):
     # Earlier interruptions of a flapping service are joined into one. It ran for `uptime_ns` between them.
     count: int = 1
     uptime_ns: int = 0
+    unconfirmed_node: str = ""  # It may still run on this node, which is lost or has failed to stop it.
+    uncertain_ns: int = 0  # It may have served for this long after `detected_at`, as on a node that was only cut off.
 
     def downtime_ns(self, now: int) -> tuple[int, int]:
         """Return the shortest and the longest time for which the service can have been down."""
         end = (now if self.until is None else self.until) - self.uptime_ns
-        return max(0, end - self.detected_at), max(0, end - self.since)
+        uncertain_ns = 0 if self.until is None else self.uncertain_ns
+        return max(0, end - self.detected_at - uncertain_ns), max(0, end - self.since)
 
 
 class IncidentCause(enum.Enum):
@@ -214,6 +233,9 @@ class Incident(msgspec.Struct, frozen=True, kw_only=True):
     omitted_interruptions: int = 0
     is_planned: bool = False  # Services move on request or return to a node, and nothing has gone wrong so far.
     change: Fact | None = None  # The command that led to the incident, if one did.
+    serial: int = 0  # This orders the record, whatever the clocks do.
+    progress: int = 0  # The number of fencings and starts. Of two versions, the one with more has seen the recovery.
+    failed_devices: tuple[str, ...] = ()  # The fence devices that keep it open.
 
     @property
     def first_failure(self) -> Fact | None:
@@ -240,6 +262,8 @@ class Incident(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def is_harmless(self) -> bool:
         """Return whether it is a finished move in which nothing went wrong: a switchover, or a return to normal."""
+        if self.id:
+            return self.is_planned and self.ended_at is not None
         if self.ended_at is None or any(
             is_problem(fact) or fact.kind is FactKind.NODE_LOST or fact.signal is not None for fact in self.facts
         ):
@@ -280,7 +304,7 @@ class Incident(msgspec.Struct, frozen=True, kw_only=True):
 
     def involves_resource(self, resource: str) -> bool:
         return any(resource in (fact.resource, primitive_name(fact.resource)) for fact in self.facts) or any(
-            resource == interruption.resource for interruption in self.interruptions
+            resource in (interruption.resource, interruption.service) for interruption in self.interruptions
         )
 
 
@@ -291,7 +315,7 @@ def select_incident(candidates: Sequence[Incident], at: int | None) -> Incident 
     if not candidates:
         return None
     if at is None:
-        return max(reversed(candidates), key=lambda incident: (incident.is_ongoing, not incident.is_harmless))
+        return _select_latest(candidates)
     return min(
         candidates,
         key=lambda incident: (
@@ -300,3 +324,16 @@ def select_incident(candidates: Sequence[Incident], at: int | None) -> Incident 
             else min(abs(incident.started_at - at), abs(incident.last_activity_at - at))
         ),
     )
+
+
+def _select_latest(candidates: Sequence[Incident]) -> Incident:
+    """Return the incident that a person most likely asks about. A failure during an outage does not hide the outage."""
+    if ongoing := [incident for incident in candidates if incident.is_ongoing]:
+        return max(reversed(ongoing), key=lambda incident: (not incident.is_planned, bool(incident.open_interruptions)))
+    *earlier, latest = [incident for incident in candidates if not incident.is_harmless] or candidates
+    for incident in reversed(earlier):
+        margin_ns = AFTERMATH_NS if latest.cause_fact.is_device and not latest.interruptions else 0
+        ended_at = latest.ended_at or latest.last_activity_at
+        if incident.interruptions and incident.started_at <= ended_at <= (incident.ended_at or 0) + margin_ns:
+            latest = incident
+    return latest

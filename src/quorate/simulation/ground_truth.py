@@ -52,6 +52,7 @@ class SimulatedDisk(msgspec.Struct):
     view_counter: int = msgspec.field(default=0, name="counter")  # the engine's stored view counter
     # serialized CIBs of forked histories that were saved, by name
     forks: dict[str, bytes] = msgspec.field(default_factory=dict)
+    incidents: bytes | None = None  # The incident record. With None, the node keeps none and sends no message for it.
     alerts: list[alert_model.JournalRecord] = msgspec.field(default_factory=list)
     settings: AgreedSettings | None = None  # the cluster-wide settings that the engine reads at its next start
     switching_engines: tuple[str, ...] = msgspec.field(

@@ -193,6 +193,7 @@ class SimulatedNode(SimulatedSupervisor):
                 wall_time=self.wall_time,
                 facts=machine.manager_run_state,
                 alert_records=tuple(machine.disk.alerts),
+                incidents=disk.incidents,
             )
         )
 
@@ -228,7 +229,8 @@ class SimulatedNode(SimulatedSupervisor):
             wall = self.wall_time
             if wall != self._last_reported_wall_time:
                 self._last_reported_wall_time = wall
-                self._execute_effects(manager.handle(ev.WallClock(wall_time=wall), now))
+                wall_ns = wall * SECOND + self.environment.world.now % SECOND
+                self._execute_effects(manager.handle(ev.WallClock(wall_time=wall, wall_ns=wall_ns), now))
             effects = manager.handle(event, now)
             if self.address_driver is not None:
                 self.address_driver.follow_manager(manager)
@@ -341,6 +343,9 @@ class SimulatedNode(SimulatedSupervisor):
             case fx.LoadMetadata():
                 xml = self.environment.agents.metadata(effect.agent)
                 self.deliver_later(5 * MILLISECOND, ev.MetadataLoaded(agent=effect.agent, xml=xml))
+            case fx.SaveIncidents():
+                if not (self.machine.disk.is_full or self.machine.disk.is_stalled):
+                    self.machine.disk.incidents = effect.incidents
             case fx.JournalAlert():
                 if effect.replaces_journal:
                     self.machine.disk.alerts.clear()

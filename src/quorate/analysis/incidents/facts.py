@@ -21,7 +21,7 @@ from quorate.analysis.replay.sources import RecordingSegment, timed_events
 from quorate.core import events as ev
 from quorate.core.incidents.entries import STATE_CHANGING_OPERATIONS as STATE_CHANGING_OPERATIONS
 from quorate.core.incidents.entries import facts_of_entry, summarize_configuration
-from quorate.core.incidents.link_faults import MtuHistory
+from quorate.core.incidents.losses import LossReader
 from quorate.core.manager import Manager
 from quorate.core.recording import moments
 from quorate.core.recording.reading import CheckpointError
@@ -43,7 +43,6 @@ from quorate.model.incidents import primitive_name
 from quorate.model.state import link_faults
 
 STATE_BYTES_MAX = 64 * 1024 * 1024  # a recording may come from an untrusted source
-LINK_FAILURE_WINDOW_NS = 5 * SECOND  # a link failure at most this long before a node is lost gives the time of the loss
 
 
 class FactReader:
@@ -56,14 +55,11 @@ class FactReader:
         self._boot_ids: dict[str, str] = {}  # boot ids by node name
         self._rejoined_at: dict[str, int] = {}  # nodes that have rejoined the view, and when
         self._lost_at: dict[str, int] = {}
-        # For each peer: when it fell silent, and whether its machine still answered.
-        self._link_failures: dict[int, tuple[int, bool]] = {}
-        self._token_ns = 0  # the token timeout: how long a node may be silent before it counts as lost
+        self._losses = LossReader()
         self._local_node = ""
         self._last_event_at = 0
         self._cib: Cib | None = None
         self._envelopes = MessageCodec()  # unpacks the log entries from the messages that the engine delivers
-        self._mtu_history = MtuHistory()
         # (node, boot id) that a device has confirmed as fenced -> the id of the fencing
         self._confirmed_fencings: dict[tuple[str, str], str] = {}
         # the ids of fencings whose target came back without a reboot; only used with `in`, so the order does not matter
@@ -85,7 +81,7 @@ class FactReader:
         ]
 
     def read_segment(self, segment: RecordingSegment) -> Iterator[Fact]:
-        self._local_node = segment.header.node
+        self._local_node = self._losses.local_node = segment.header.node
         try:
             manager = restore_manager(segment.header.checkpoint)
         # the checkpoint is from another release; the node names are then learned from the nodes' `Hello` messages
@@ -100,7 +96,7 @@ class FactReader:
                 except moments.RecordedEventError:
                     return
                 if isinstance(event, ev.FromEngine):
-                    yield from self._on_engine_event(at, event.event)
+                    yield from self._on_engine_event(at, recorded_input.at, event.event)
                 elif isinstance(event, ev.ManagerStarted):
                     yield from self._on_manager_started(at, event.boot_id)
             # `_last_event_at` marks the start of the gap in the recording if the node reboots. A wall-clock event only
@@ -110,13 +106,15 @@ class FactReader:
 
     def _on_checkpoint(self, manager: Manager, at: int) -> Iterator[Fact]:
         self._node_names |= {node_id: name for name, node_id, _ in manager.configuration.nodes}
-        self._token_ns = manager.configuration.token_ms * MILLISECOND
+        self._losses.token_ns = manager.configuration.token_ms * MILLISECOND
         view = manager.situation.view
         self._members = view.members if view is not None else self._members
         if manager.replication is not None:
             self._boot_ids |= {name: record.boot_id for name, record in manager.state.nodes.items() if record.boot_id}
             for name in manager.state.nodes:
-                self._mtu_history.on_attribute(name, get_any_attribute(manager.state.cib, name, link_faults.ATTRIBUTE))
+                self._losses.mtu_history.on_attribute(
+                    name, get_any_attribute(manager.state.cib, name, link_faults.ATTRIBUTE)
+                )
             yield self._configuration_fact(manager.state.cib, at, with_placements=self._cib is None)
 
     def _configuration_fact(self, cib: Cib, at: int, *, with_placements: bool) -> Fact:
@@ -150,10 +148,10 @@ class FactReader:
     def _node_name(self, node_id: int) -> str:
         return self._node_names.get(node_id, f"node {node_id}")
 
-    def _on_engine_event(self, at: int, event: group.EngineEvent) -> Iterator[Fact]:
+    def _on_engine_event(self, at: int, now: int, event: group.EngineEvent) -> Iterator[Fact]:
         match event:
             case group.LinkChanged(up=False):
-                self._link_failures[event.peer] = at, event.cause in group.PEER_ENGINE_EXIT_CAUSES
+                self._losses.on_link_changed(at, event)
                 yield Fact(
                     at=at,
                     kind=FactKind.LINK_SILENT,
@@ -161,9 +159,9 @@ class FactReader:
                     reason_text=f"{event.link}: {event.cause}",
                 )
             case group.Diagnosis() if event.peer is not None:
-                self._mtu_history.on_diagnosis(at, event, self._node_name(event.peer))
+                self._losses.mtu_history.on_diagnosis(at, event, self._node_name(event.peer))
             case group.ViewChanged():
-                yield from self._on_view_changed(at, event.view)
+                yield from self._on_view_changed(at, now, event)
             case group.MessageDelivered():
                 message = self._envelopes.receive(event, event.view).message
                 if message is not None:
@@ -171,25 +169,14 @@ class FactReader:
             case _:
                 return
 
-    def _on_view_changed(self, at: int, view: group.View) -> Iterator[Fact]:
+    def _on_view_changed(self, at: int, now: int, event: group.ViewChanged) -> Iterator[Fact]:
+        view = event.view
         for node_id in self._members:
             name = self._node_name(node_id)
             if node_id not in view.members and name not in self._nodes_shutting_down:
-                silent_at, has_engine_exited = self._link_failures.get(node_id, (0, False))
-                is_recent = at - silent_at < LINK_FAILURE_WINDOW_NS
-                # `view.nodes` has the nodes whose heartbeats are heard, even if their manager has left
-                is_alive = node_id in view.nodes or (is_recent and has_engine_exited)
-                last_healthy_at = at if is_alive else (silent_at if is_recent else at) - self._token_ns
                 self._lost_at[name] = at
-                path_faults = self._mtu_history.on_node_lost(at, name, self._local_node)
-                yield Fact(
-                    at=at,
-                    kind=FactKind.NODE_LOST,
-                    node=name,
-                    last_healthy_at=last_healthy_at,
-                    is_alive=is_alive,
-                    reason_text=path_faults,
-                )
+                loss = self._losses.describe_loss(event, node_id, name, at, now)
+                yield replace(loss, boot_id=self._boot_ids.get(name, ""))
         for node_id in view.members:
             if self._members and node_id not in self._members:
                 self._nodes_shutting_down.discard(self._node_name(node_id))
@@ -204,7 +191,7 @@ class FactReader:
                 yield from self._on_snapshot(at, message)
         else:
             if isinstance(message, entries.AttributeUpdate) and message.name == link_faults.ATTRIBUTE:
-                self._mtu_history.on_attribute(message.node, message.value)
+                self._losses.mtu_history.on_attribute(message.node, message.value)
             if isinstance(message, entries.ShutdownAsked):
                 self._nodes_shutting_down.add(message.node)
             if (

@@ -18,16 +18,23 @@ from quorate.model.messages import protocol
 from quorate.model.state.usage import NodeUsage
 from quorate.model.words import in_words
 
+from .incidents import filter_incidents
+
 RESOURCE_TAGS: Final = ("primitive", "group", "clone", "master", "bundle")
 
 
 def filter_status(
-    status: protocol.StatusReply, visible_cib: Cib, all_resource_ids: frozenset[str], *, with_document: bool
+    status: protocol.StatusReply,
+    visible_cib: Cib,
+    all_resource_ids: frozenset[str],
+    *,
+    with_document: bool,
+    sees_all: bool = False,
 ) -> protocol.StatusReply:
     """Return the status as a restricted user may see it.
 
     `visible_cib` is the part of the CIB that the user may read, and `all_resource_ids` has the ids of all resources. A
-    message that names a hidden node or resource is left out.
+    message that names a hidden node or resource is left out. `sees_all` says that the ACLs hide nothing.
     """
     visible_nodes = _node_names_in(visible_cib)
     hidden = hidden_names(status, visible_cib, all_resource_ids)
@@ -52,6 +59,9 @@ def filter_status(
         slow_actions=tuple(
             (name, message) for name, message in status.slow_actions if not mentions_any(in_words(message), hidden)
         ),
+        incidents=status.incidents
+        if sees_all or not status.incidents
+        else tuple(filter_incidents(status.incidents, visible_cib, resource_ids_in(visible_cib))),
         losses=tuple(loss for loss in status.losses if loss.node in visible_nodes),
         promises=tuple(entry for entry in status.promises if entry.node in visible_nodes),
         polled_services=tuple(name for name in status.polled_services if name not in hidden),

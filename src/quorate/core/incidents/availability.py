@@ -5,8 +5,8 @@ incidents. Monitors run only at intervals, so the exact time of a failure is unk
 reported it. An interruption therefore has two start times: when the service was last known to work, and when it was
 first known to be down.
 
-When a node stops responding, its services count as down. If it returns without
-having rebooted, its services are assumed to have kept running.
+When a node stops responding, its services count as down. The record treats the time until its fencing or its return as
+uncertain. For a recording, services are assumed to have kept running if their node returns without a reboot.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ import msgspec
 
 from quorate.model.incidents import ConfigurationSummary, Fact, FactKind, Interruption, Placement, primitive_name
 
+from .configuration import LiveConfiguration
 from .entries import RC_NOT_RUNNING, RC_RUNNING, RC_RUNNING_PROMOTED
 
 ServiceKey = tuple[str, bool]
@@ -44,6 +45,14 @@ class TrackedInterruption(msgspec.Struct, eq=False):
     @property
     def is_open(self) -> bool:
         return self.interruption.until is None and not self.is_retracted
+
+    @property
+    def service(self) -> ServiceKey:
+        return self.interruption.resource, self.interruption.is_promoted
+
+    def confirm_stop(self, at: int) -> None:
+        """Note that the service may have served until `at`, but no longer."""
+        self.update(unconfirmed_node="", uncertain_ns=max(0, at - self.interruption.detected_at))
 
     def update(self, **values: int | str) -> None:
         self.interruption = msgspec.structs.replace(self.interruption, **values)
@@ -83,8 +92,9 @@ def sort_interruptions(interruptions_to_sort: Iterable[Interruption]) -> list[In
 class AvailabilityTracker:
     """Tracks where services run and when they are interrupted. Pass the facts to `apply_fact` in time order."""
 
-    def __init__(self) -> None:
-        self._configuration: ConfigurationSummary | None = None
+    def __init__(self, configuration: LiveConfiguration | None = None) -> None:
+        self._configuration: ConfigurationSummary | LiveConfiguration | None = configuration
+        self._is_live = configuration is not None  # A manager runs for years, and can ask the status what runs.
         self._running_instances: dict[ServiceKey, dict[Placement, int]] = {}  # the start time of each running instance
         self._open_gaps: dict[ServiceKey, TrackedInterruption] = {}
         self._last_ok_at: dict[ServiceKey, int] = {}  # when a stopped instance was last known to work
@@ -94,50 +104,82 @@ class AvailabilityTracker:
         self.run_periods: list[RunPeriod] = []
         self._open_periods: dict[tuple[ServiceKey, Placement], RunPeriod] = {}
 
-    def should_run(self, resource: str) -> bool:
-        """Return whether the configuration says that the resource should run."""
-        return self._configuration is None or primitive_name(resource) in self._configuration.enabled_primitives
+    def should_run(self, service: ServiceKey) -> bool:
+        """Return whether the configuration says that the service should run."""
+        return self._configuration is None or self._configuration.is_wanted(*service)
 
     def is_failure_ignored(self, fact: Fact) -> bool:
         """Return whether the configuration says to ignore this failure."""
-        return (
-            self._configuration is not None
-            and (primitive_name(fact.resource), fact.operation) in self._configuration.ignored_failures
+        name = primitive_name(fact.resource)
+        return self._configuration is not None and self._configuration.ignores_failure(name, fact.operation)
+
+    def is_running(self, resource: str, node: str) -> bool:
+        return Placement(resource, node) in self._running_instances.get((primitive_name(resource), False), ())
+
+    def list_placements(self) -> tuple[Placement, ...]:
+        return tuple(
+            Placement(placement.resource, placement.node, placement in self._running_instances.get((name, True), ()))
+            for (name, is_promoted), placements in self._running_instances.items()
+            if not is_promoted
+            for placement in placements
         )
+
+    def set_placements(self, placements: Iterable[Placement]) -> None:
+        """Replace the knowledge of what runs where. Nothing is said about since when."""
+        self._running_instances = {}
+        for placement in placements:
+            for service in _service_keys(placement.resource, is_promoted=placement.is_promoted):
+                self._running_instances.setdefault(service, {})[_without_role(placement)] = 0
+
+    def close_unseen_gaps(self, at: int) -> None:
+        """End the gaps of the services that run again, although this node has not seen them start."""
+        for service, gap in list(self._open_gaps.items()):
+            if placements := self._running_instances.get(service):
+                gap.confirm_stop(at)
+                self._mark_running(service, min(placements), at)
+
+    def close_unwanted_gaps(self, at: int) -> None:
+        for service, gap in list(self._open_gaps.items()):
+            if not self.should_run(service):
+                gap.update(until=at)
+                del self._open_gaps[service]
+
+    def resume_gap(self, interruption: Interruption) -> TrackedInterruption:
+        """Go on tracking a stored interruption. It is retracted if another incident already has that outage."""
+        gap = TrackedInterruption(interruption)
+        if gap.is_open:
+            gap.is_retracted = self._open_gaps.setdefault(gap.service, gap) is not gap
+        return gap
 
     def duplicate_nodes(self, fact: Fact) -> tuple[str, ...]:
         """Return the nodes besides `fact.node` that run the fact's resource, if it may run on only one node."""
         name = primitive_name(fact.resource)
+        nodes = {placement.node for placement in self._running_instances.get((name, False), ())} - {fact.node}
         if (
-            self._configuration is None
-            or name not in self._configuration.single_instance
-            or name in self._configuration.harmless
+            not nodes
+            or self._configuration is None
+            or not self._configuration.is_single(name)
+            or self._configuration.may_overlap(name)
             or fact.resource in self._migration_sent_at
         ):
             return ()
-        return tuple(
-            sorted(
-                {
-                    placement.node
-                    for placement in self._running_instances.get((name, False), ())
-                    if placement.node != fact.node
-                }
-            )
-        )
+        return tuple(sorted(nodes))
 
     def apply_fact(self, fact: Fact) -> list[TrackedInterruption]:
         """Update the state with a fact, and return the gaps that it opens."""
         self._new_gaps = []
         match fact.kind:
-            case FactKind.CONFIGURATION if fact.configuration is not None:
+            case FactKind.CONFIGURATION:
                 self._on_configured(fact.configuration, fact.at)
             case FactKind.NODE_LOST if not fact.is_alive:
-                self._instances_on_lost_nodes[fact.node] = self._instances_on(fact.node)
-                silent_at = fact.last_healthy_at or fact.at
-                self._mark_all_stopped(self._instances_on_lost_nodes[fact.node], silent_at, silent_at)
+                self._on_node_lost(fact)
             case FactKind.FENCED | FactKind.CONFIRMED_OFF:
-                self._mark_all_stopped(self._instances_on(fact.node), fact.at, fact.at)
-                self._instances_on_lost_nodes.pop(fact.node, None)
+                self._on_node_stopped(fact)
+            case FactKind.WAIT_EXPIRED if self._is_live and not fact.is_alive:
+                self._on_node_stopped(fact)
+            case FactKind.CLUSTER_RESTARTED:
+                for node in sorted({placement.node for placement in self.list_placements()}):
+                    self._mark_all_stopped(self._instances_on(node), fact.last_healthy_at, fact.at)
             case FactKind.NODE_REJOINED:
                 self._on_node_rejoined(fact)
             case FactKind.MONITOR_RESULT if not fact.is_device:
@@ -148,13 +190,34 @@ class AvailabilityTracker:
                 pass
         return self._new_gaps
 
-    def _on_configured(self, configuration: ConfigurationSummary, at: int) -> None:
-        self._configuration = configuration
-        for service, gap in list(self._open_gaps.items()):
-            if service[0] not in configuration.enabled_primitives:
-                gap.update(until=at)
-                del self._open_gaps[service]
-        if configuration.placements is not None:
+    def _on_node_lost(self, fact: Fact) -> None:
+        instances, silent_at = self._instances_on(fact.node), fact.last_healthy_at or fact.at
+        self._mark_all_stopped(instances, silent_at, silent_at)
+        if self._is_live:
+            for gap in self._new_gaps:
+                gap.update(unconfirmed_node=fact.node)
+        else:
+            self._instances_on_lost_nodes[fact.node] = instances
+
+    def _on_node_stopped(self, fact: Fact) -> None:
+        last_ok_at = fact.last_healthy_at or fact.at
+        if (connection := self._open_gaps.get((fact.node, False))) is not None:  # It is a remote node.
+            last_ok_at = connection.interruption.since
+        self._mark_all_stopped(self._instances_on(fact.node), last_ok_at, fact.at)
+        self._instances_on_lost_nodes.pop(fact.node, None)
+        # A device reports no time if it found the node off.
+        was_off = fact.kind is FactKind.FENCED and not fact.duration_ns and not fact.last_healthy_at
+        self._confirm_stops(fact.node, 0 if was_off else fact.at)
+
+    def _confirm_stops(self, node: str, at: int) -> None:
+        for gap in self._open_gaps.values():
+            if gap.interruption.unconfirmed_node == node:
+                gap.confirm_stop(at)
+
+    def _on_configured(self, configuration: ConfigurationSummary | None, at: int) -> None:
+        self._configuration = configuration or self._configuration
+        self.close_unwanted_gaps(at)
+        if configuration is not None and configuration.placements is not None:
             self._running_instances = {}
             for placement in configuration.placements:
                 for service in _service_keys(placement.resource, is_promoted=placement.is_promoted):
@@ -166,6 +229,7 @@ class AvailabilityTracker:
         lost_instances = self._instances_on_lost_nodes.pop(fact.node, [])
         if fact.has_rebooted:
             self._mark_all_stopped(self._instances_on(fact.node), fact.last_healthy_at, fact.at)
+            self._confirm_stops(fact.node, fact.at)
             return
         for service, placement, since in lost_instances:
             gap = self._open_gaps.pop(service, None)
@@ -191,7 +255,7 @@ class AvailabilityTracker:
         services = _service_keys(fact.resource, is_promoted=fact.rc == RC_RUNNING_PROMOTED)
         placement = Placement(fact.resource, fact.node)
         if fact.rc == RC_NOT_RUNNING:
-            self._mark_instance_stopped(fact, last_ok_at=0)
+            self._mark_instance_stopped(fact, last_ok_at=fact.last_healthy_at)
         elif fact.rc in (RC_RUNNING, RC_RUNNING_PROMOTED):
             for service in services:
                 self._mark_running(service, placement, fact.at)
@@ -205,9 +269,15 @@ class AvailabilityTracker:
                 self._mark_stopped((name, True), placement, fact.at, fact.at, fact.key)
             case ((FactKind.ACTION_COMPLETED | FactKind.ACTION_FAILED), ("stop" | "demote")):
                 for service in _service_keys(fact.resource, is_promoted=True):
+                    if self._is_live and (service[1] or fact.operation == "stop"):
+                        began_at = fact.at - fact.duration_ns  # A node without a DC stops services with no request.
+                        self._mark_stopped(service, placement, began_at, began_at, fact.key)
                     self._correct_gap_start(service, fact)
             case FactKind.ACTION_COMPLETED, "start":
                 self._mark_running((name, False), placement, fact.at)
+                self._migration_sent_at.pop(fact.resource, None)
+                for node in self.duplicate_nodes(fact) if self._is_live else ():  # Its stop was implied, as in a guest.
+                    self._mark_stopped((name, False), Placement(fact.resource, node), fact.at, fact.at)
             case FactKind.ACTION_COMPLETED, "promote":
                 self._mark_running((name, True), placement, fact.at)
             case FactKind.ACTION_COMPLETED, "migrate_to":
@@ -248,9 +318,13 @@ class AvailabilityTracker:
             self._open_run_period(service, placement, at)
         gap = self._open_gaps.pop(service, None)
         if gap is not None:
+            if gap.interruption.unconfirmed_node:
+                gap.confirm_stop(at)
             gap.update(until=at, node=placement.node)
 
     def _open_run_period(self, service: ServiceKey, placement: Placement, since: int | None) -> None:
+        if self._is_live:
+            return
         period = self._open_periods[service, placement] = RunPeriod(service[0], placement.node, service[1], since)
         self.run_periods.append(period)
 
@@ -266,12 +340,19 @@ class AvailabilityTracker:
             period.until = noticed_at
         self._last_ok_at[service] = max(self._last_ok_at.get(service, last_ok_at), last_ok_at, started_at)
         if not placements:
-            self._open_gap(service, min(self._last_ok_at[service], noticed_at), noticed_at, action_key)
+            del self._running_instances[service]
+            self._open_gap(
+                service, min(self._last_ok_at.pop(service) or noticed_at, noticed_at), noticed_at, action_key
+            )
 
     def _open_gap(self, service: ServiceKey, since: int, noticed_at: int, action_key: str = "") -> None:
-        if service not in self._open_gaps and self.should_run(service[0]):
+        if service not in self._open_gaps and self.should_run(service):
             interruption = Interruption(
-                resource=service[0], is_promoted=service[1], since=since, detected_at=noticed_at
+                resource=service[0],
+                is_promoted=service[1],
+                since=since,
+                detected_at=noticed_at,
+                service="" if self._configuration is None else self._configuration.find_service(service[0]),
             )
             self._open_gaps[service] = gap = TrackedInterruption(interruption, action_key)
             self._new_gaps.append(gap)
@@ -282,6 +363,9 @@ class AvailabilityTracker:
         if gap is not None and fact.key and gap.stop_action_key == fact.key:
             started_at = max(gap.interruption.since, fact.at - fact.duration_ns)
             gap.update(since=started_at, detected_at=max(gap.interruption.detected_at, started_at))
+            if self._is_live:
+                gap.confirm_stop(fact.at)
+                gap.update(unconfirmed_node=fact.node if fact.kind is FactKind.ACTION_FAILED else "")
 
 
 def _service_keys(resource: str, *, is_promoted: bool) -> tuple[ServiceKey, ...]:

@@ -1,9 +1,7 @@
 """Converts entries of the cluster's replicated log to *facts*.
 
 A fact is a single event, such as a failed action or a lost node. The module `grouping` combines facts into incidents
-for `quorate explain --incident`. The entries come from a node's recording, or are rebuilt from the cluster's status
-(see `from_status`). The manager is a node's main cluster process, and `ws` is the scheduler's working set (the unpacked
-CIB).
+for `quorate explain --incident`. The entries come from the manager's log, or from a node's recording.
 """
 
 from __future__ import annotations
@@ -24,8 +22,9 @@ from quorate.model.cib.document import parse_fragment
 from quorate.model.cib.status import COMPLETE, TIMEOUT, effective_rc, is_failed_result
 from quorate.model.ids import MILLISECOND
 from quorate.model.incidents import ConfigurationSummary, Fact, FactKind, Placement, primitive_name
-from quorate.model.masked_urls import mask_urls
+from quorate.model.masks import mask_secrets
 from quorate.model.options import CLUSTER_OPTIONS_BY_NAME
+from quorate.model.secrets import MASKED, names_a_secret
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.words import in_words, message_or_fallback
 
@@ -109,6 +108,7 @@ def facts_of_entry(at: int, message: entries.Message, node_names: Mapping[str, s
                 reason_text=message.cause,
                 reason_message=message.why,
                 key=message.id,
+                boot_id=message.boot_id,
                 fencing_delay_ns=message.delay_ms * MILLISECOND,
             )
         case entries.FenceResult(action="off" | "reboot"):
@@ -129,6 +129,7 @@ def facts_of_entry(at: int, message: entries.Message, node_names: Mapping[str, s
                 reason_text=message.reason,
                 reason_message=message.why,
                 key=message.id,
+                boot_id=message.boot_id,
             )
         case entries.ManagerLapsed():  # The grace period for a node's absent manager has expired.
             yield Fact(
@@ -139,7 +140,9 @@ def facts_of_entry(at: int, message: entries.Message, node_names: Mapping[str, s
                 is_alive=True,
             )
         case entries.PeerLeaseExpired():  # An absent node's permission to run resources has expired.
-            yield Fact(at=at, kind=FactKind.WAIT_EXPIRED, node=message.node, reason_text=message.cause)
+            yield Fact(
+                at=at, kind=FactKind.WAIT_EXPIRED, node=message.node, reason_text=message.cause, boot_id=message.boot_id
+            )
         case entries.FailoverDecisionMade():  # An operator has allowed or forbidden the failover from a lost node.
             yield Fact(
                 at=at,
@@ -198,8 +201,12 @@ def is_operator_request(fact: Fact) -> bool:
     )
 
 
+def mask_value(name: str, value: str) -> str:
+    return MASKED if names_a_secret(name) else mask_secrets(value)
+
+
 def _format_attribute(name: str, value: str | None) -> str:
-    return f"{name} is {'gone' if value is None else mask_urls(value)}"
+    return f"{name} is {'gone' if value is None else mask_value(name, value)}"
 
 
 def _action_fact(at: int, message: entries.ActionRequest | entries.ActionResult, kind: FactKind) -> Fact:
@@ -278,7 +285,7 @@ def _change_facts(at: int, message: entries.Change, node_names: Mapping[str, str
         if message.command:
             author = f"{message.user or 'root'}@{message.origin}"
             yield Fact(
-                at=at, kind=FactKind.COMMAND, actor=author, reason_text=mask_urls(message.command), change=message
+                at=at, kind=FactKind.COMMAND, actor=author, reason_text=mask_secrets(message.command), change=message
             )
         return
     for index, (node, name, value) in enumerate(attributes):

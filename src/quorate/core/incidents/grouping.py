@@ -31,7 +31,7 @@ from quorate.model.incidents import (
     primitive_name,
 )
 
-from .availability import AvailabilityTracker, TrackedInterruption, sort_interruptions
+from .availability import AvailabilityTracker, ServiceKey, TrackedInterruption, sort_interruptions
 from .entries import RC_NOT_RUNNING, RC_RUNNING, RC_RUNNING_PROMOTED, is_operator_request
 
 SAME_COMMAND_WINDOW_NS = 3 * SECOND  # changes this close together count as one command
@@ -61,15 +61,16 @@ def _is_trigger(fact: Fact) -> bool:
         FactKind.COMMAND,
         FactKind.ATTRIBUTE,
         FactKind.LINK_SILENT,
+        FactKind.QUORUM_LOST,
     )
 
 
-def _first_cause(facts: Sequence[Fact]) -> tuple[int, IncidentCause]:
+def find_first_cause(facts: Sequence[Fact]) -> tuple[int, IncidentCause]:
     """Return the index of the fact that is the first cause, and the kind of cause.
 
     A spontaneous event, such as a service failure or a lost node, is a cause itself. Any other failure or move is
-    attributed to the last trigger before it. If there are several kinds of trigger, a user's request ranks first, then
-    a node that rejoined, then an attribute change.
+    attributed to the last trigger before it. If there are several kinds of trigger, a loss of quorum ranks first, then
+    a user's request, then a node that rejoined, then an attribute change.
     """
     first_index = next((index for index, fact in enumerate(facts) if is_problem(fact) or _is_leaving_action(fact)), 0)
     first_fact = facts[first_index]
@@ -96,6 +97,7 @@ def _first_cause(facts: Sequence[Fact]) -> tuple[int, IncidentCause]:
 
 
 _TRIGGERS = (  # (predicate, cause) for each kind of trigger, in order of precedence
+    (lambda fact: fact.kind is FactKind.QUORUM_LOST, IncidentCause.QUORUM_LOST),
     (is_operator_request, IncidentCause.USER_REQUEST),
     (lambda fact: fact.kind is FactKind.NODE_REJOINED, IncidentCause.NODE_REJOINED),
     (lambda fact: fact.kind is FactKind.ATTRIBUTE, IncidentCause.ATTRIBUTE_CHANGED),
@@ -119,6 +121,8 @@ def _inherent_cause(fact: Fact) -> IncidentCause | None:
             return IncidentCause.NODE_LOST
         case FactKind.MULTIPLE_ACTIVE:
             return IncidentCause.MULTIPLE_ACTIVE
+        case FactKind.CLUSTER_RESTARTED:
+            return IncidentCause.CLUSTER_RESTARTED
         case FactKind.RECORDING_GAP:
             return IncidentCause.RECORDING_GAP
         case FactKind.ACTION_FAILED if fact.interval_ns or fact.operation == "monitor":
@@ -148,6 +152,7 @@ _EXTERNAL_KINDS = frozenset(
         FactKind.NODE_LOST,
         FactKind.MULTIPLE_ACTIVE,
         FactKind.RECORDING_GAP,
+        FactKind.CLUSTER_RESTARTED,
         FactKind.COMMAND,
         FactKind.SHUTDOWN_REQUESTED,
         FactKind.NODE_REJOINED,
@@ -166,39 +171,41 @@ _FENCING_OPERATION = "fencing"
 
 def group_into_incidents(facts: Iterable[Fact]) -> list[Incident]:
     """Group facts into incidents, and return these in the order in which they begin."""
-    builder = _IncidentBuilder()
+    builder = IncidentBuilder()
     for fact in facts:
         builder.add_fact(fact)
     return sorted(builder.finish_all(), key=lambda incident: incident.started_at)
 
 
-class _IncidentDraft:
+class IncidentDraft:
     """An incident that is still collecting facts."""
 
     def __init__(self) -> None:
         self.facts: list[Fact] = []
         self.gaps: list[TrackedInterruption] = []
         self.last_activity_at = 0
-        # start times of actions and fencings, by (resource, node, operation)
-        self.in_flight: dict[tuple[str, str, str], int] = {}
+        # The start times of actions by resource, and of fencings under "", then by (node, operation).
+        self.in_flight: dict[str, dict[tuple[str, str], int]] = {}
+        self._latest_gaps: dict[ServiceKey, TrackedInterruption] = {}  # Closed ones are removed when they are met.
+        self.heading: Incident | None = None  # In the record: the id, the cause and the counters, once it has them.
         self.lost_nodes: set[str] = set()  # lost nodes that are not yet known to be stopped
         self.stopped_nodes: set[str] = set()  # nodes known to be stopped, whose silence is therefore no new loss
         self.failed_devices: set[str] = set()  # fence devices that have failed
 
     def add_fact(self, fact: Fact, gaps: Sequence[TrackedInterruption]) -> None:
         self.facts.append(fact)
-        self.gaps += gaps
+        self.add_gaps(gaps)
         if fact.kind not in _BACKGROUND_KINDS:
             self.last_activity_at = fact.at
         match fact.kind:
             case FactKind.ACTION_STARTED:
-                self.in_flight[primitive_name(fact.resource), fact.node, fact.operation] = fact.at
+                self.in_flight.setdefault(primitive_name(fact.resource), {})[fact.node, fact.operation] = fact.at
             case FactKind.ACTION_COMPLETED | FactKind.ACTION_FAILED:
-                self.in_flight.pop((primitive_name(fact.resource), fact.node, fact.operation), None)
+                self._end_work(primitive_name(fact.resource), fact.node, fact.operation)
             case FactKind.FENCING_REQUESTED:
-                self.in_flight["", fact.node, _FENCING_OPERATION] = fact.at
+                self.in_flight.setdefault("", {})[fact.node, _FENCING_OPERATION] = fact.at
             case FactKind.FENCING_FAILED:
-                self.in_flight.pop(("", fact.node, _FENCING_OPERATION), None)
+                self._end_work("", fact.node, _FENCING_OPERATION)
             case FactKind.NODE_LOST if fact.node not in self.stopped_nodes:
                 self.lost_nodes.add(fact.node)
             case _ if fact.kind in LOSS_RESOLVED_KINDS and not (fact.kind is FactKind.WAIT_EXPIRED and fact.is_alive):
@@ -209,26 +216,43 @@ class _IncidentDraft:
         is_node_down = fact.kind is FactKind.NODE_LOST and not fact.is_alive
         # no result will come from that node
         if is_node_down or fact.kind in (FactKind.FENCED, FactKind.CONFIRMED_OFF):
-            self.in_flight = {
-                key: at
-                for key, at in self.in_flight.items()
-                if key[1] != fact.node or (is_node_down and key[2] == _FENCING_OPERATION)
-            }
+            self.keep_work(lambda name, node: node != fact.node or (is_node_down and not name))
         if fact.is_device and fact.kind is FactKind.ACTION_FAILED:
             self.failed_devices.add(fact.resource)
         elif fact.is_device and fact.kind is FactKind.ACTION_COMPLETED:
             self.failed_devices.discard(fact.resource)
 
+    def add_gaps(self, gaps: Iterable[TrackedInterruption]) -> None:
+        for gap in gaps:
+            self.gaps.append(gap)
+            if gap.is_open:
+                self._latest_gaps[gap.service] = gap
+
+    def keep_work(self, is_pending: Callable[[str, str], bool]) -> None:
+        """Forget the work whose (resource, node) is not pending. The resource of a fencing is ""."""
+        for name, work in list(self.in_flight.items()):
+            for node, operation in list(work):
+                if not is_pending(name, node):
+                    self._end_work(name, node, operation)
+
+    def _end_work(self, name: str, node: str, operation: str) -> None:
+        work = self.in_flight.get(name, {})
+        work.pop((node, operation), None)
+        if not work:
+            self.in_flight.pop(name, None)
+
+    def has_open_gap(self) -> bool:
+        while self._latest_gaps:
+            if next(reversed(self._latest_gaps.values())).is_open:
+                return True
+            self._latest_gaps.popitem()
+        return False
+
     def has_work_in_flight(self, now: int) -> bool:
-        return any(now - at < IN_FLIGHT_MAX_NS for at in self.in_flight.values())
+        return any(now - at < IN_FLIGHT_MAX_NS for work in self.in_flight.values() for at in work.values())
 
     def is_over(self, now: int) -> bool:
-        return not (
-            self.lost_nodes
-            or self.failed_devices
-            or self.has_work_in_flight(now)
-            or any(gap.is_open for gap in self.gaps)
-        )
+        return not (self.lost_nodes or self.failed_devices or self.has_work_in_flight(now) or self.has_open_gap())
 
     def is_recent(self, now: int) -> bool:
         return bool(self.facts) and now - (self.last_activity_at or self.facts[-1].at) <= QUIET_PERIOD_NS
@@ -237,14 +261,9 @@ class _IncidentDraft:
         """Return whether a fact concerns a resource or node that keeps this incident open."""
         name = primitive_name(fact.resource)
         if name:
-            is_open = name in self.failed_devices or any(
-                gap.is_open and gap.interruption.resource == name for gap in self.gaps
-            )
-            return is_open or any(name == key[0] for key in self.in_flight)
-        return bool(fact.node) and (
-            fact.node in self.lost_nodes
-            or any(fact.node == key[1] for key in self.in_flight if key[2] == _FENCING_OPERATION)
-        )
+            gaps = self._latest_gaps.get((name, False)), self._latest_gaps.get((name, True))
+            return name in self.in_flight or name in self.failed_devices or any(gap and gap.is_open for gap in gaps)
+        return fact.node in self.lost_nodes or (fact.node, _FENCING_OPERATION) in self.in_flight.get("", ())
 
     def is_completed_request(self, now: int) -> bool:
         """Return whether a requested change has been completed and nothing went wrong."""
@@ -256,12 +275,12 @@ class _IncidentDraft:
         return all(_is_trigger(fact) for fact in self.facts)
 
 
-class _IncidentBuilder:
+class IncidentBuilder:
     """Takes facts in time order and sorts them into incidents."""
 
     def __init__(self) -> None:
         self._availability = AvailabilityTracker()
-        self._drafts: list[_IncidentDraft] = []
+        self._drafts: list[IncidentDraft] = []
         self._incidents: list[Incident] = []
         self._now = 0
 
@@ -271,7 +290,7 @@ class _IncidentBuilder:
             self._finish_drafts(lambda draft: True, is_truncated=True)
             self._availability = AvailabilityTracker()
         else:
-            self._finish_drafts(lambda draft: draft.is_over(fact.at) and not draft.is_recent(fact.at))
+            self._finish_drafts(lambda draft: not draft.is_recent(fact.at) and draft.is_over(fact.at))
         if (
             fact.kind is FactKind.MONITOR_RESULT
             and fact.rc in (RC_RUNNING, RC_RUNNING_PROMOTED)
@@ -285,46 +304,56 @@ class _IncidentBuilder:
         if fact.kind is FactKind.MONITOR_RESULT and gaps:  # a probe found the service unexpectedly stopped
             fact = msgspec.structs.replace(fact, kind=FactKind.ACTION_FAILED, reason_text=RC_TEXT[RC_NOT_RUNNING])
         if fact.kind not in (FactKind.CONFIGURATION, FactKind.MONITOR_RESULT):
-            self._draft_for(fact).add_fact(fact, gaps)
+            self._add_to_draft(fact, gaps)
+
+    def _add_to_draft(self, fact: Fact, gaps: Sequence[TrackedInterruption]) -> None:
+        self._draft_for(fact).add_fact(fact, gaps)
 
     def finish_all(self) -> list[Incident]:
         self._finish_drafts(lambda draft: True)
         return self._incidents
 
-    def _draft_for(self, fact: Fact) -> _IncidentDraft:
+    def _draft_for(self, fact: Fact) -> IncidentDraft:
         """Return the draft that a fact belongs to.
 
         Prefer a draft about the same service or node, then a recently active draft. Otherwise create a new one.
         """
-        related_draft = next((draft for draft in reversed(self._drafts) if draft.is_related_to(fact)), None)
-        recent_draft = next((draft for draft in reversed(self._drafts) if draft.is_recent(fact.at)), None)
-        if related_draft is not None:
-            if (
-                recent_draft is not None
-                and recent_draft is not related_draft
-                and recent_draft.has_only_triggers
-                and not _is_trigger(fact)
-            ):
-                related_draft.facts += recent_draft.facts  # such as an operator's commands to fix the incident
+        draft = self._find_related(fact)
+        if draft is None:
+            draft = self._find_active(fact)
+            if draft is None:
+                self._drafts.append(draft := IncidentDraft())
+        elif len(self._drafts) > 1 and not _is_trigger(fact):
+            recent_draft = self._find_recent(fact.at)
+            if recent_draft and recent_draft is not draft and not recent_draft.gaps and recent_draft.has_only_triggers:
+                draft.facts += recent_draft.facts  # such as an operator's commands to fix the incident
                 self._drafts.remove(recent_draft)
-            return related_draft
+        return draft
+
+    def _find_related(self, fact: Fact) -> IncidentDraft | None:
+        return next((draft for draft in reversed(self._drafts) if draft.is_related_to(fact)), None)
+
+    def _find_recent(self, now: int) -> IncidentDraft | None:
+        return next((draft for draft in reversed(self._drafts) if draft.is_recent(now)), None)
+
+    def _find_active(self, fact: Fact) -> IncidentDraft | None:
+        """Return the draft that takes a fact about a service or node that keeps no incident open."""
+        recent_draft = self._find_recent(fact.at)
         if recent_draft is not None and _is_spontaneous(fact) and recent_draft.is_completed_request(fact.at):
-            recent_draft = None  # a new failure does not belong to a planned change that has already succeeded
-        elif recent_draft is None and not _is_external(fact):
-            recent_draft = next((draft for draft in reversed(self._drafts) if draft.has_work_in_flight(fact.at)), None)
-        if recent_draft is None:
-            recent_draft = _IncidentDraft()
-            self._drafts.append(recent_draft)
+            return None  # a new failure does not belong to a planned change that has already succeeded
+        if recent_draft is None and not is_external(fact):
+            return next((draft for draft in reversed(self._drafts) if draft.has_work_in_flight(fact.at)), None)
         return recent_draft
 
-    def _finish_drafts(self, is_due: Callable[[_IncidentDraft], bool], *, is_truncated: bool = False) -> None:
+    def _finish_drafts(self, is_due: Callable[[IncidentDraft], bool], *, is_truncated: bool = False) -> None:
         for draft in [draft for draft in self._drafts if is_due(draft)]:
             self._drafts.remove(draft)
-            if (incident := _build_incident(draft, self._now)) is not None:
-                is_unfinished = is_truncated and incident.ended_at is None
-                self._incidents.append(
-                    msgspec.structs.replace(incident, is_truncated=True) if is_unfinished else incident
-                )
+            self._finish_draft(draft, is_truncated)
+
+    def _finish_draft(self, draft: IncidentDraft, is_truncated: bool) -> None:
+        if (incident := _build_incident(draft, self._now)) is not None:
+            is_unfinished = is_truncated and incident.ended_at is None
+            self._incidents.append(msgspec.structs.replace(incident, is_truncated=is_unfinished))
 
 
 def _format_nodes(nodes: Sequence[str]) -> str:
@@ -332,24 +361,20 @@ def _format_nodes(nodes: Sequence[str]) -> str:
     return f"{', '.join(leading_nodes)} and {last_node}"
 
 
-def _is_external(fact: Fact) -> bool:
+def is_external(fact: Fact) -> bool:
     """Return whether a fact originates outside the cluster's own actions."""
     return fact.kind in _EXTERNAL_KINDS or (fact.kind is FactKind.ACTION_FAILED and bool(fact.interval_ns))
 
 
-def _build_incident(draft: _IncidentDraft, now: int) -> Incident | None:
+def _build_incident(draft: IncidentDraft, now: int) -> Incident | None:
     """Build the incident from a draft. Return None if nothing went wrong and nothing moved."""
     facts = draft.facts
     all_interruptions = [gap.interruption for gap in draft.gaps if not gap.is_retracted]
     if not (any(map(is_problem, facts)) or _has_moved(facts) or any(gap.until is None for gap in all_interruptions)):
         return None
-    first_index, cause = _first_cause(facts)
+    first_index, cause = find_first_cause(facts)
     facts = facts[first_index:]
-    started_at = min(
-        (fact.last_healthy_at for fact in facts if fact.kind in _LATE_REPORTED_KINDS and fact.last_healthy_at),
-        default=facts[0].at,
-    )
-    started_at = min(started_at, facts[0].at, *(fact.onset.at for fact in facts if fact.onset is not None))
+    started_at = find_start_time(facts)
     interruptions = tuple(sort_interruptions(gap for gap in all_interruptions if gap.detected_at >= started_at))
     is_busy = draft.has_work_in_flight(now)
     is_over = not (
@@ -359,11 +384,19 @@ def _build_incident(draft: _IncidentDraft, now: int) -> Incident | None:
         cause=cause,
         facts=tuple(facts),
         started_at=started_at,
-        ended_at=_end_time(facts, interruptions) if is_over else None,
+        ended_at=find_end_time(facts, interruptions) if is_over else None,
         interruptions=interruptions,
         unfenced_nodes=tuple(sorted(draft.lost_nodes)),
         has_work_in_flight=is_busy,
     )
+
+
+def find_start_time(facts: Sequence[Fact]) -> int:
+    started_at = min(
+        (fact.last_healthy_at for fact in facts if fact.kind in _LATE_REPORTED_KINDS and fact.last_healthy_at),
+        default=facts[0].at,
+    )
+    return min(started_at, facts[0].at, *(fact.onset.at for fact in facts if fact.onset is not None))
 
 
 def _has_moved(facts: Sequence[Fact]) -> bool:
@@ -376,7 +409,7 @@ def _has_moved(facts: Sequence[Fact]) -> bool:
     )
 
 
-def _end_time(facts: Sequence[Fact], interruptions: Iterable[Interruption]) -> int:
+def find_end_time(facts: Sequence[Fact], interruptions: Iterable[Interruption]) -> int:
     """Return the time at which an incident ends, which is that of its last relevant fact or interruption.
 
     Actions on a node that has rebooted in the meantime do not count.

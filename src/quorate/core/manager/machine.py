@@ -64,6 +64,7 @@ from .effective_token import EffectiveTokenTimeout
 from .engine_restarts import HEARTBEAT_REFUSED_CODE
 from .feeder_terms import FeederLink, is_promise_covered_start
 from .fork_adoption import ForkAdoption
+from .incidents import IncidentKeeper
 from .last_survivor import LastSurvivor
 from .leave_consent import has_quorum_without
 from .link_facts import EngineLinkReports
@@ -150,6 +151,7 @@ class Manager:
         self.members = NodeElementUpkeep(cluster)  # adds missing members to the CIB's `nodes` section
         self.updating = RollingUpdateCoordinator(cluster, self.controller)  # rolling updates
         self.losses = NodeLossHistory(cluster, arbitration)  # the history of node losses
+        self.incidents = IncidentKeeper(cluster)
         self.restart_facts = RestartFacts(  # what the next manager in this boot must know
             cluster,
             outputs,
@@ -177,6 +179,7 @@ class Manager:
             arbitration=arbitration,
             controller=self.controller,
             executor=self.executor,
+            incidents=self.incidents,
             losses=self.losses,
             safety=self.safety,
             settings=self.settings,
@@ -272,7 +275,10 @@ class Manager:
         if not effects:
             return effects
         alerts = parts.call("alerts", (), self._alerts_for_reports, effects, now)
-        return truncate_at_stop_node([*alerts, *effects, *parts.take_reports()])
+        effects = [*alerts, *effects]
+        if self.incidents.is_kept:
+            effects = parts.call("incidents", effects, self.incidents.annotate, effects, now)
+        return truncate_at_stop_node([*effects, *parts.take_reports()])
 
     def _with_feeder_terms(self, effects: list[fx.Effect], now: int) -> list[fx.Effect]:
         """Prepend the effects that update the feeder's instructions ("terms") and save the restart facts.
@@ -456,6 +462,7 @@ class Manager:
                     if self.departure.intercept_shutdown(entry, now):
                         continue
                     if isinstance(entry, entries.ActionResult):
+                        cluster.optional_parts.call("incidents", None, self.incidents.on_result, entry, now)
                         outputs.emit(
                             *cluster.optional_parts.call(
                                 "alerts", [], self.alerts.on_result, entry, now, cluster.wall_time, cluster.state

@@ -29,6 +29,7 @@ from .departure import NodeDeparture
 from .disk_probes import DiskProber
 from .feeder_terms import FeederLink
 from .fork_adoption import ForkAdoption
+from .incidents import IncidentKeeper
 from .last_survivor import LastSurvivor
 from .link_facts import EngineLinkReports
 from .log_input import LogInput, NodeLoadRecorder
@@ -79,7 +80,8 @@ PARTS: Mapping[str, type[ManagerPart]] = {  # the keys are attribute names of `M
     "last_survivor": LastSurvivor,
     "degraded_nodes": DegradedNodeReporter,
     "disk_prober": DiskProber,
-    "log_input": LogInput,  # last, because on a membership change the other parts still need the old membership
+    "log_input": LogInput,  # late, because on a membership change the parts above still need the old membership
+    "incidents": IncidentKeeper,  # after the log, to see the starting state of a view before any entry
 }
 
 _PARTS_BY_EVENT = {

@@ -34,6 +34,7 @@ from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.engine import group
 from quorate.model.sentences import say
+from quorate.model.state.incidents import StoredRecord, decode_record, encode_record
 from quorate.model.untrusted import decode_msgpack
 from quorate.model.words import LocalizedError
 
@@ -45,9 +46,9 @@ from .restoring import restore_manager
 _MAPPING_FIELDS = frozenset({"parameters", "meta", "attributes", "fields"})
 _TEXT_FIELDS = frozenset(
     {"reason", "output", "errors", "error", "message", "messages", "command", "text", "detail", "cause", "xpath"}
-)
+) | {"why", "changes"}
 # localized messages, whose arguments may quote an agent
-_MESSAGE_FIELDS = frozenset({"said", "said_cause", "said_reason"})
+_MESSAGE_FIELDS = frozenset({"said", "said_cause", "said_reason", "told"})
 _NESTED_FIELDS = frozenset({"payload", "facts", "journal", "records"})  # fields that contain another encoded value
 _COMPRESSED_FIELDS = frozenset({"state", "status"})
 _DECOMPRESSED_BYTES_MAX = 256 * 1024 * 1024
@@ -125,6 +126,8 @@ class _Masker:
         return self._masks.mask_text(value) if "=" in value or " " in value or "://" in value else value
 
     def _mask_bytes(self, value: bytes, name: str) -> bytes:
+        if name == "incidents" and value:
+            return self._mask_incidents(value)
         if value.startswith(b"<"):
             return self.mask_document(value)
         if name in _NESTED_FIELDS and value:
@@ -134,6 +137,13 @@ class _Masker:
             masked = self.mask_document(unpacked) if unpacked.startswith(b"<") else self.mask_encoded(unpacked)
             return value if masked == unpacked else zlib.compress(masked, 1)
         return value
+
+    def _mask_incidents(self, data: bytes) -> bytes:
+        record = decode_record(data)
+        if record is None:
+            return b"unreadable"
+        masked = decode_msgpack(self.mask_encoded(msgspec.msgpack.encode(record)), StoredRecord)
+        return data if masked == record else encode_record(masked)
 
     def mask_document(self, data: bytes) -> bytes:
         end = data.rfind(_LINEAGES_TRAILER)

@@ -49,6 +49,14 @@ from quorate.core.fencing import (
 from quorate.core.fencing import machine as fencing_machine
 from quorate.core.fencing import metadata as fencing_metadata
 from quorate.core.fencing.former import turns as former_turns
+from quorate.core.incidents import availability as incidents_availability
+from quorate.core.incidents import changes as incidents_changes
+from quorate.core.incidents import configuration as incidents_configuration
+from quorate.core.incidents import grouping as incidents_grouping
+from quorate.core.incidents import link_faults as incidents_link_faults
+from quorate.core.incidents import losses as incidents_losses
+from quorate.core.incidents import merging as incidents_merging
+from quorate.core.incidents import record as incidents_record
 from quorate.core.manager import (
     arbitration_inputs,
     cluster,
@@ -80,6 +88,8 @@ from quorate.core.manager import (
     waiting_for,
     watchdog_waits,
 )
+from quorate.core.manager import incident_facts as manager_incident_facts
+from quorate.core.manager import incidents as manager_incidents
 from quorate.core.manager import machine as manager_machine
 from quorate.core.manager.clients import (
     dlm_requests,
@@ -116,6 +126,7 @@ from quorate.model import (
     shared_settings,
     zones,
 )
+from quorate.model import incidents as model_incidents
 from quorate.model import settings as model_settings
 from quorate.model import update as model_update
 from quorate.model.agents import waits as agents_waits
@@ -129,6 +140,8 @@ from quorate.model.options import option, reading
 from quorate.model.settings import agreed, options
 from quorate.model.settings import parts as settings_parts
 from quorate.model.state import history, usage
+from quorate.model.state import incidents as state_incidents
+from quorate.model.state import link_faults as state_link_faults
 from quorate.model.store import won
 
 
@@ -306,6 +319,30 @@ CLASSES: dict[str, type] = {
     "how": remote.SessionStartKind,
     "identity": replica.ReplicaIdentity,
     "idle-asked": entries.IdleWaitRequested,
+    "incident": model_incidents.Incident,
+    "incident-availability-tracker": incidents_availability.AvailabilityTracker,
+    "incident-cause": model_incidents.IncidentCause,
+    "incident-configuration-summary": model_incidents.ConfigurationSummary,
+    "incident-configuration-text": incidents_changes.ConfigurationText,
+    "incident-draft": incidents_grouping.IncidentDraft,
+    "incident-exchange": manager_incidents.Exchange,
+    "incident-fact": model_incidents.Fact,
+    "incident-fact-kind": model_incidents.FactKind,
+    "incident-former-boot": state_incidents.FormerBoot,
+    "incident-interruption": model_incidents.Interruption,
+    "incident-keeper": manager_incidents.IncidentKeeper,
+    "incident-known-link-fault": state_link_faults.KnownLinkFault,
+    "incident-live-configuration": incidents_configuration.LiveConfiguration,
+    "incident-live-fact-reader": manager_incident_facts.LiveFactReader,
+    "incident-loss-reader": incidents_losses.LossReader,
+    "incident-mtu-history": incidents_link_faults.MtuHistory,
+    "incident-placement": model_incidents.Placement,
+    "incident-record": incidents_record.IncidentRecord,
+    "incident-run-period": incidents_availability.RunPeriod,
+    "incident-share": incidents_merging.Share,
+    "incident-stored-record": state_incidents.StoredRecord,
+    "incident-tracked-interruption": incidents_availability.TrackedInterruption,
+    "incidents-shared": entries.IncidentsShared,
     "instance-alive": notices.LiveInstanceRecord,
     "join": group.JoinRequest,
     "keep-alert": fx.JournalAlert,
@@ -446,6 +483,7 @@ CLASSES: dict[str, type] = {
     "safety": safety.SplitBrainGuard,
     "save-facts": fx.SaveRestartFacts,
     "save-fork": fx.SaveFork,
+    "save-incidents": fx.SaveIncidents,
     "save-promise": fx.SavePromisedEpoch,
     "save-promise-table": fx.SaveSelfFencePromises,
     "save-settings": fx.SaveSettings,

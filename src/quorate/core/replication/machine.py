@@ -26,7 +26,7 @@ from __future__ import annotations
 
 import hashlib
 import zlib
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import msgspec
@@ -109,6 +109,11 @@ class ReplicationMachine(EntryLog):
         if not self.is_synced or not self._outbox.can_send_now:
             return self._outbox.enqueue(entry)
         self._send(entry)
+        return self._take_outputs()
+
+    def send_incidents(self, messages: Sequence[entries.IncidentsShared]) -> list[ManagerOutput]:
+        for message in messages:
+            self._send(message)
         return self._take_outputs()
 
     def handle_engine(self, event: group.EngineEvent, now: int) -> list[ManagerOutput]:
@@ -336,7 +341,7 @@ class ReplicationMachine(EntryLog):
     def _on_submission_lost(self, event: group.SubmissionLost) -> None:
         """Handle a message of this node that the engine could not send."""
         message = self._outbox.pop_lost_message(event.token)
-        if message is None:
+        if message is None or isinstance(message, entries.IncidentsShared):
             return
         if isinstance(message, entries.ENTRY_TYPES):
             self._outputs.append(ev.EntryLost(entry=message, cause=event.cause))
@@ -371,6 +376,8 @@ class ReplicationMachine(EntryLog):
                 self._on_member_synced(message)
             case Ack():
                 self._on_ack(sender, message, is_own=is_own)
+            case entries.IncidentsShared():
+                self.incident_shares.append(message)
             case MessageFragment():  # a fragment of a long message
                 pass
             case _:

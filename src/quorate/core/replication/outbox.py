@@ -122,7 +122,7 @@ class MessageCodec:
         payload = entries.encode(view, message)
         bulk = isinstance(message, Snapshot)  # set for all parts or none, because they must stay in order
         if len(payload) <= PART_BYTES:
-            return [self._submit(message, payload, bulk)]
+            return [self._submit(message, payload, bulk or isinstance(message, entries.IncidentsShared))]
         number = self._next_message_number
         self._next_message_number += 1
         count = -(-len(payload) // PART_BYTES)

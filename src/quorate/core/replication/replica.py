@@ -123,6 +123,7 @@ class Replica:
         self.dc: str | None = None
         self.has_state = False  # This manager process has been in sync at least once.
         self._is_hello_held = False  # This node's hello waits until its disk no longer marks it as the last survivor.
+        self.incident_shares: list[entries.IncidentsShared] = []  # The incident record takes them from here.
         self._hellos: dict[str, Hello] = {}
         self._excluded_ids: frozenset[int] = frozenset()  # The ids of members that the view started without.
         self._plan: SyncPlan | None = None
@@ -381,6 +382,7 @@ class Replica:
         self.dc = None
         self.may_commit_config = self._is_lineage_due = self._is_hello_held = False
         self._hellos = {}
+        self.incident_shares = []
         self.foreign_members = {}
         self.outdated_hellos = {}
         self._excluded_ids = frozenset()

@@ -32,6 +32,7 @@ import gc
 import os
 import signal
 import sys
+import time
 import traceback
 from collections.abc import Callable, Coroutine, Iterable
 from pathlib import Path
@@ -85,6 +86,7 @@ from .fencing_record import RECORDED_CODES, FencingRecordFile
 from .history import HistoryWriter
 from .icmp_refusals import IcmpRefusalListener
 from .inbox import EventQueue, remote_requester
+from .incident_file import IncidentFile
 from .link_faults import LinkFaultsPublisher, NetworkProblemTracker
 from .link_watch import LinkDiagnoser
 from .own_attributes import (
@@ -185,6 +187,7 @@ class Daemon:
         self._link_faults = LinkFaultsPublisher(self._network_problems, self.post, clock.now())
         self._fencing_record = FencingRecordFile(paths.state_dir)
         self._fencing_record_writes = WriteQueue()
+        self._incident_file = IncidentFile(paths.state_dir, self._report_from_thread)
         self._zone = PolledValue(clock.local_zone)
         self._liveness_writer = StampWriter(paths.liveness_file, clock.now())
         history = HistoryWriter(paths.state_dir / HISTORY)
@@ -266,6 +269,8 @@ class Daemon:
                 zone=self._zone.poll(),
                 facts=places.load_facts(self._facts_file),
                 alert_records=self._alerts.load(),
+                incidents=self._incident_file.load(),
+                last_alive_at=self._incident_file.last_alive_at,
             )
         )
 
@@ -303,6 +308,7 @@ class Daemon:
         self._next_tick.cancel()
         await asyncio.wait_for(asyncio.to_thread(self._storage_writer.close), _FINAL_WRITE_TIMEOUT_SECONDS)
         await asyncio.wait_for(asyncio.to_thread(self._alerts.close), _FINAL_WRITE_TIMEOUT_SECONDS)
+        await asyncio.to_thread(self._incident_file.close)
         if self._recorder is not None:
             await asyncio.to_thread(self._recorder.close)
 
@@ -346,7 +352,9 @@ class Daemon:
             wall = clock.wall()
             if wall != self._last_wall_seconds:
                 self._last_wall_seconds = wall
-                self._run_state_machine(events.WallClock(wall_time=wall, zone=self._zone.poll()), now)
+                self._run_state_machine(
+                    events.WallClock(wall_time=wall, wall_ns=time.time_ns(), zone=self._zone.poll()), now
+                )
             self._run_state_machine(event, now)
         except Exception as error:
             self._exit_on_error(error, f"handling {type(event).__name__}")
@@ -528,6 +536,8 @@ class Daemon:
                 self._remote_connections().perform(effect)
             case effects.JournalAlert() | effects.RunAlert():
                 self._alerts.perform(effect)
+            case effects.SaveIncidents():
+                self._incident_file.save(effect.incidents)
             case effects.RunScheduler():
                 self._scheduler.run(effect)
             case effects.Report():

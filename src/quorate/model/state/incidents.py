@@ -9,7 +9,7 @@ import zlib
 
 import msgspec
 
-from quorate.model.incidents import Incident
+from quorate.model.incidents import Incident, Placement
 from quorate.model.untrusted import decode_msgpack
 
 FILE_NAME = "incidents"
@@ -18,8 +18,24 @@ BYTES_MAX = 4 * 1024 * 1024  # Nothing larger is read or unpacked.
 _HEADER = b"quorate-incidents %d\n" % FORMAT
 
 
+class FormerBoot(msgspec.Struct, frozen=True, kw_only=True):
+    """What ran when a node went down. If all nodes went down, those services were interrupted."""
+
+    epoch: int = 0
+    alive_at: int = 0
+    restarted_at: int = 0
+    running: tuple[Placement, ...] = ()
+
+
 class StoredRecord(msgspec.Struct, frozen=True, kw_only=True):
+    """The record as a node stores it, and as it sends it to the other members."""
+
     incidents: tuple[Incident, ...] = ()  # Oldest first.
+    at: int = 0  # The node's wall-clock time.
+    boot_id: str = ""
+    epoch: int = 0  # The epoch of the last view.
+    running: tuple[Placement, ...] = ()
+    former_boot: FormerBoot | None = None  # It is set until the node knows whether the cluster ran without it.
 
 
 def encode_record(record: StoredRecord) -> bytes:
@@ -33,6 +49,7 @@ def decode_record(data: bytes) -> StoredRecord | None:
     stream = zlib.decompressobj()
     try:
         content = stream.decompress(data[len(_HEADER) :], BYTES_MAX)
-        return decode_msgpack(content, StoredRecord) if stream.eof else None
+        record = decode_msgpack(content, StoredRecord)
     except (zlib.error, msgspec.MsgspecError):
         return None
+    return record if stream.eof and all(incident.id and incident.facts for incident in record.incidents) else None

@@ -11,7 +11,7 @@ from typing import Literal, get_args
 
 from quorate.model.sentences import Sentence, say
 
-OptionalPart = Literal["updates", "usage", "recording", "events", "alerts", "addresses"]
+OptionalPart = Literal["updates", "usage", "recording", "events", "alerts", "addresses", "incidents"]
 OPTIONAL_PARTS: tuple[OptionalPart, ...] = get_args(OptionalPart)
 ATTRIBUTE = "#disabled-parts"
 LOG_CODE = "part-disabled"  # the code in the log; its fields are `part` and `error`
@@ -24,6 +24,7 @@ _EFFECTS: dict[OptionalPart, Sentence] = {
     "events": say("manager.without-events"),
     "alerts": say("manager.without-alerts"),
     "addresses": say("manager.without-addresses"),
+    "incidents": say("manager.without-incidents"),
 }
 
 

@@ -27,12 +27,14 @@ from quorate._version import FULL_VERSION
 from quorate.model import python
 from quorate.model.files.saved_text import text_of
 from quorate.model.files.toml import values_of
+from quorate.model.ids import SECOND
 from quorate.model.masks import SecretMasker
 from quorate.model.messages import peer_requests
 from quorate.model.patterns import lazy_pattern
 from quorate.model.state.history import DIRECTORY as HISTORY
 from quorate.model.untrusted import decode_msgpack
 from quorate.model.values import parse_digits
+from quorate.tools.history.stored_incidents import load_incidents
 
 from ..client import CONFIG_BYTES_MAX, RUN_DIR_DEFAULT
 from ..failure import CommandFailed
@@ -133,6 +135,7 @@ def _collect_text_parts(
         },
         "cib.xml": lambda: _query_cib(node, execute),
         "changes.txt": lambda: _format_changes(node, request),
+        "incidents.json": lambda: _format_incidents(node, request),
         "quorate.toml": lambda: node.config_text,
         "system.txt": lambda: _format_system_info(node),
         **{name: partial(_run_command, node, command, execute) for name, command in _COMMANDS.items()},
@@ -175,6 +178,21 @@ def _format_changes(node: _LocalNode, request: peer_requests.CollectFilesRequest
     except CommandFailed as failure:
         return f"{failure.message}\n"
     return "".join(f"{line}\n" for line in lines)
+
+
+def _format_incidents(node: _LocalNode, request: peer_requests.CollectFilesRequest) -> str:
+    """Return the stored incidents of the requested period. It is text, so that the report's masks apply."""
+    try:
+        incidents = load_incidents(Path(node.state_dir))
+    except OSError as error:
+        return f"{error}\n"
+    selected = incidents and [
+        incident
+        for incident in incidents
+        if incident.started_at // SECOND <= request.until
+        and (incident.ended_at is None or incident.ended_at // SECOND >= request.since)
+    ]
+    return msgspec.json.format(msgspec.json.encode(selected)).decode() + "\n"
 
 
 def _run_program(argv: tuple[str, ...]) -> str:

@@ -49,6 +49,7 @@ from quorate.model.time import INTERVAL_MS_MAX
 from quorate.model.words import in_words
 
 from ..cluster import ClusterKnowledge
+from ..incidents import IncidentKeeper
 from ..link_facts import EngineLinkReports
 from ..settings import SettingsTracker
 from ..updating import RollingUpdateCoordinator
@@ -93,8 +94,10 @@ class UnversionedChangeDetector:
         arbitration: Arbitration,
         waiting_for: WaitReporter,
         link_facts: EngineLinkReports,
+        incidents: IncidentKeeper,
     ) -> None:
         self._cluster = cluster
+        self._incidents = incidents
         self._arbitration = arbitration
         self._waiting_for = waiting_for
         self._link_facts = link_facts
@@ -114,6 +117,7 @@ class UnversionedChangeDetector:
         situation, arbitration = self._cluster.situation, self._arbitration
         snapshot = (
             self._entry_count,
+            self._incidents.version,
             self._link_facts.link_change_count,
             arbitration.version,
             tuple(
@@ -179,7 +183,9 @@ class ClientRequestHandler(ManagerPart):
         self._dlm_requests = DlmFenceRequests(cluster, fencer)
         self._idle_waits = IdleWaits(cluster, controller)
         self._liveness_checks = LivenessChecks(cluster, signs, settings)
-        self._unversioned_changes = UnversionedChangeDetector(cluster, arbitration, waiting_for, link_facts)
+        self._unversioned_changes = UnversionedChangeDetector(
+            cluster, arbitration, waiting_for, link_facts, page.incidents
+        )
         self._subscribers: dict[int, tuple[Any, ...]] = {}  # by client: the state that it was last notified of
         # by agent: the (client, serial) pairs that wait for its metadata
         self._metadata_waiters: dict[str, list[tuple[int, int]]] = {}

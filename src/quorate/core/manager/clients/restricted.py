@@ -16,6 +16,7 @@ from contextlib import contextmanager, nullcontext
 import msgspec
 
 from quorate.core import events as ev
+from quorate.core.access.incidents import count_items
 from quorate.core.access.visible import filter_status, resource_ids_in
 from quorate.core.remotes import rights
 from quorate.core.replication.guard import hide_internal_sets
@@ -118,7 +119,12 @@ def status_reply(
     if is_restricted(cluster, event):
         full_status = msgspec.structs.replace(full_status, updates=None)  # it names programs, services and nodes
     resources = resource_ids_in(cluster.state.cib)
+    item_count = None
+    if full_status.incidents and not event.remote:
+        with hide_internal_sets(cluster.state.cib):
+            item_count = count_items(cluster.state.cib)
     with readable_cib(cluster, event) as visible_cib:
         if visible_cib is not None:
-            return filter_status(full_status, visible_cib, resources, with_document=request.cib)
+            sees_all = item_count is not None and count_items(visible_cib) == item_count
+            return filter_status(full_status, visible_cib, resources, with_document=request.cib, sees_all=sees_all)
     return reply_to_request(event, rc=RC_PERMISSION, message=say("refusals.reads-nothing", user=event.user)).answer

@@ -46,6 +46,7 @@ from quorate.model.words import in_words
 
 from ..cluster import ClusterKnowledge
 from ..degraded_nodes import format_degraded_banners
+from ..incidents import IncidentKeeper
 from ..link_facts import EngineLinkReports
 from ..losses import NodeLossHistory
 from ..safety import SplitBrainGuard
@@ -162,6 +163,7 @@ class StatusReplyBuilder:
         arbitration: Arbitration,
         controller: Controller,
         executor: Executor,
+        incidents: IncidentKeeper,
         losses: NodeLossHistory,
         safety: SplitBrainGuard,
         settings: SettingsTracker,
@@ -174,6 +176,7 @@ class StatusReplyBuilder:
         self._arbitration = arbitration
         self._controller = controller
         self._executor = executor
+        self.incidents = incidents
         self._losses = losses
         self._safety = safety
         self._settings = settings
@@ -240,6 +243,9 @@ class StatusReplyBuilder:
                 open_questions(cluster, self._arbitration, self._waiting_for, self._signs, self._wall_times, now)
             ),
             banner_messages=banners,
+            incidents=self._cluster.optional_parts.call(
+                "incidents", None, self.incidents.list_incidents, now, is_complete=request.all_incidents
+            ),
             losses=self._losses.history,
             polled_services=self._polled_services(),
             slow_actions=self._executor.describe_delays(),

@@ -53,6 +53,7 @@ SENTENCES: Mapping[str, str] = {
     "without-updates": "该节点既不主持也不参与更新",
     "without-usage": "该节点不再测量和显示服务的资源需求",
     "without-recording": "该节点不再为 `quorate replay` 和 `quorate explain --incident` 记录",
+    "without-incidents": "该节点不会记录故障事件",
     "without-addresses": "该节点不会报告 IPaddr2 地址所在网卡失去载波",
     "without-events": "该节点只能在下一次监控时发现服务故障",
     "without-alerts": "该节点不再发送告警，也不接收告警的答复",

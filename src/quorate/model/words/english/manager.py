@@ -81,6 +81,7 @@ SENTENCES: Mapping[str, str] = {
     "without-updates": "the node neither leads an update nor takes part in one",
     "without-usage": "the node neither measures nor shows the services' resource usage",
     "without-recording": "the node records nothing for `quorate replay` and `quorate explain --incident`",
+    "without-incidents": "the node keeps no record of incidents",
     "without-addresses": "the node does not report a missing carrier under the addresses of IPaddr2",
     "without-events": "the node notices a failed service only at its next monitor",
     "without-alerts": "the node sends no alerts and accepts no answers to them",

@@ -354,6 +354,13 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "waiting": ("{text}",),
     "waiting-for-one": ("{text}",),
     "waiting-ended": ("The cluster does not wait any more ({what})",),
+    "incident-opened": ("Incident {incident} is open: {cause}",),
+    "incident-closed": (
+        "Incident {incident} is closed. Downtime of {services}: {downtime} s",
+        "Incident {incident} is closed. No service was down",
+    ),
+    "incidents-unreadable": ("The stored incident record cannot be read. This node takes that of the other nodes",),
+    "incidents-unsaved": ("The incident record cannot be stored: {error}. Services are not affected",),
     "quorum-gained": ("This partition has quorum",),
     "quorum-lost": ("This partition has no quorum",),
     "settings-differ": (

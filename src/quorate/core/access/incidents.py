@@ -1,0 +1,72 @@
+"""Filters the incident record for a user who may read only a part of the CIB.
+
+The record outlives the elements that the ACLs name. So such a user gets only facts about what is visible now, and no
+text that could quote a parameter.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+
+from msgspec.structs import replace
+
+from quorate.model.agents.results import RC_TEXT, result_message
+from quorate.model.cib import Cib
+from quorate.model.cib.status import TIMEOUT
+from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, primitive_name
+
+
+def count_items(cib: Cib) -> object:
+    """Return a number that differs if the ACLs hide any element or attribute."""
+    return cib.root.xpath("count(.//*) + count(*//@*)")
+
+
+def filter_incidents(incidents: Iterable[Incident], visible_cib: Cib, resources: Collection[str]) -> Iterator[Incident]:
+    """Yield what concerns the visible `resources` on the nodes whose status is visible."""
+    states = visible_cib.root.findall("status/node_state")
+    nodes = {state.get("uname", "") for state in states} - {""}
+    histories = {
+        primitive_name(history.get("id", ""))
+        for state in states
+        for history in state.iterfind("lrm/lrm_resources/lrm_resource[lrm_rsc_op]")
+    }
+    names = histories.intersection(resources)
+    for incident in incidents:
+        facts = [
+            fact
+            for fact in incident.facts
+            if fact.node in nodes
+            and fact.kind is not FactKind.ATTRIBUTE
+            and nodes.issuperset(fact.nodes)
+            and (not fact.resource or primitive_name(fact.resource) in names)
+        ]
+        if not facts:
+            continue
+        gaps = (
+            replace(
+                gap,
+                node=gap.node if gap.node in nodes else "",
+                unconfirmed_node=gap.unconfirmed_node if gap.unconfirmed_node in nodes else "",
+                service=gap.service if gap.service in resources else "",
+            )
+            for gap in incident.interruptions
+            if gap.resource in names
+        )
+        yield replace(
+            incident,
+            cause=incident.cause if facts[0] is incident.cause_fact else IncidentCause.UNKNOWN,
+            facts=tuple(map(_without_texts, facts)),
+            change=None,
+            interruptions=tuple(gaps),
+            unfenced_nodes=tuple(node for node in incident.unfenced_nodes if node in nodes),
+            failed_devices=tuple(name for name in incident.failed_devices if name in names),
+        )
+
+
+def _without_texts(fact: Fact) -> Fact:
+    bare = replace(fact, reason_text="", reason_message="", agent_output="", actor="", key="", onset=None, signal=None)
+    if fact.kind is FactKind.ACTION_FAILED:
+        message = result_message(fact.rc, TIMEOUT if fact.is_timed_out else 0)
+        return replace(bare, reason_text=RC_TEXT.get(fact.rc, "error"), reason_message=message)
+    has_fixed_text = fact.kind in (FactKind.WAIT_EXPIRED, FactKind.FAILOVER_DECISION, FactKind.MULTIPLE_ACTIVE)
+    return replace(bare, reason_text=fact.reason_text) if has_fixed_text else bare

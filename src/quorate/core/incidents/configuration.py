@@ -1,0 +1,105 @@
+"""Answers the availability tracker's questions from the live CIB.
+
+Only the resource in question is read, so a change of the configuration costs nothing for the others.
+"""
+
+from __future__ import annotations
+
+from quorate.core.replication.state import ReplicatedState
+from quorate.model.cib import Cib
+from quorate.model.cib.options import options_at
+from quorate.model.cib.overlap import cached_overlap_declarations
+from quorate.model.cib.resolved import ResolvedResource, resolved
+from quorate.model.patterns import lazy_pattern
+from quorate.model.values import is_true
+
+_BUNDLE_CONTAINER = lazy_pattern(r"(.+)-(?:docker|podman)-\d+")
+
+
+class LiveConfiguration:
+    """The counterpart of `ConfigurationSummary` in a manager."""
+
+    def __init__(self, state: ReplicatedState) -> None:
+        self._state = state
+        self.wall_time = 0  # Date rules are evaluated at this second.
+        self._stopped_members: dict[str, tuple[str, ...]] = {}  # This is a cache, by group.
+
+    def forget(self) -> None:
+        """Drop what was read from an earlier configuration."""
+        self._stopped_members = {}
+
+    def is_wanted(self, name: str, is_promoted: bool) -> bool:
+        """Return whether a resource exists, and nobody has asked for it to be stopped or demoted."""
+        resource, cib = self._find(name), self._state.cib
+        if resource is None or options_at(cib, self.wall_time).stop_all_resources:
+            return False
+        lineage, role = resource.lineage, _target_role(resource)
+        if is_promoted and (role in ("unpromoted", "slave") or lineage[-1].xml.tag in ("primitive", "group")):
+            return False
+        return not (
+            role == "stopped"
+            or (resource.parent is not None and name in self._list_stopped_members(resource.parent))
+            or any(_lacks_ticket(cib, owner.id, is_promoted) for owner in lineage)
+        )
+
+    def ignores_failure(self, name: str, operation: str) -> bool:
+        resource = self._find(name)
+        return resource is not None and any(
+            op.name == operation and resource.operation_meta(op.name, op.interval_ms).get("on-fail") == "ignore"
+            for op in resource.operations
+        )
+
+    def is_single(self, name: str) -> bool:
+        resource = self._find(name)
+        return resource is not None and resource.lineage[-1].xml.tag in ("primitive", "group")
+
+    def may_overlap(self, name: str) -> bool:
+        return name in cached_overlap_declarations(self._state.cib).harmless_ids
+
+    def find_service(self, name: str) -> str:
+        """Return the top-level resource that contains a primitive, or "" if there is none."""
+        resource = self._find(name)
+        top = name if resource is None else resource.lineage[-1].id
+        return "" if top == name else top
+
+    def monitor_interval_ms(self, name: str) -> int:
+        resource = self._find(name)
+        return 0 if resource is None else max((op.interval_ms for op in resource.monitors), default=0)
+
+    def _find(self, name: str) -> ResolvedResource | None:
+        resolver = resolved(self._state.cib, self.wall_time)
+        resource = resolver.find(name)
+        if resource is None and (match := _BUNDLE_CONTAINER.fullmatch(name)):
+            return resolver.find(match[1])
+        return resource
+
+    def _list_stopped_members(self, group: ResolvedResource) -> tuple[str, ...]:
+        """Return the first disabled member of a group and all that follow it."""
+        if group.id not in self._stopped_members:
+            resolver = resolved(self._state.cib, self.wall_time)
+            stopped: list[str] = []
+            for element in group.xml.iterchildren("primitive"):
+                if stopped or _target_role(ResolvedResource(resolver, element, group)) == "stopped":
+                    stopped.append(element.get("id", ""))
+            self._stopped_members[group.id] = tuple(stopped)
+        return self._stopped_members[group.id]
+
+
+def _target_role(resource: ResolvedResource) -> str:
+    return resource.meta.get("target-role", "").lower()
+
+
+def _lacks_ticket(cib: Cib, resource: str, is_promoted: bool) -> bool:
+    """Return whether a resource depends on a ticket that this site does not have, so that it belongs to another site."""
+    for reference in cib.references().get(resource, ()):
+        constraint = reference if reference.tag == "rsc_ticket" else next(reference.iterancestors("rsc_ticket"), None)
+        if constraint is None or (constraint.get("rsc-role") in ("Promoted", "Master") and not is_promoted):
+            continue
+        if not any(
+            ticket.get("id") == constraint.get("ticket")
+            and is_true(ticket.get("granted"))
+            and not is_true(ticket.get("standby"))
+            for ticket in cib.status.iterfind("tickets/ticket_state")
+        ):
+            return True
+    return False

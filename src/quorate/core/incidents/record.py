@@ -1,0 +1,272 @@
+"""The incident record of one node: the builder of `grouping`, with ids, bounds, and a way to go on from stored incidents.
+
+A draft is *published* at its first problem or interruption. It then gets an id and a cause, which never change. The id
+is a digest of the *origin* of that fact, which is a text that all members derive alike.
+
+Source: docs/decisions/0800-one-record-of-incidents.md.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable, Collection, Iterable, Sequence
+
+from msgspec.structs import replace
+
+from quorate.model.bounded import put_bounded
+from quorate.model.cib.failures import is_fencing_requested
+from quorate.model.ids import SECOND
+from quorate.model.incidents import (
+    ARRIVING_OPERATIONS,
+    Fact,
+    FactKind,
+    Incident,
+    IncidentCause,
+    is_problem,
+    primitive_name,
+)
+from quorate.model.state.incidents import StoredRecord
+
+from . import bounds
+from .availability import AvailabilityTracker, TrackedInterruption, sort_interruptions
+from .configuration import LiveConfiguration
+from .entries import is_operator_request
+from .grouping import (
+    QUIET_PERIOD_NS,
+    IncidentBuilder,
+    IncidentDraft,
+    find_end_time,
+    find_first_cause,
+    find_start_time,
+    is_external,
+)
+
+DRAFTS_MAX = 32  # With so many open incidents, a further failure joins the latest one.
+STALL_NS = 10 * SECOND  # A planned move is an outage once a service is down and nothing was done for this long.
+CHANGE_WINDOW_NS = 300 * SECOND  # An older change is not blamed for a failure.
+CHANGES_MAX = 64
+_PROGRESS_KINDS = (FactKind.FENCED, FactKind.CONFIRMED_OFF, FactKind.WAIT_EXPIRED)
+
+
+def is_active(incident: Incident, now: int) -> bool:
+    """Return whether further facts can belong to an incident."""
+    return incident.is_ongoing or abs(now - incident.last_activity_at) <= QUIET_PERIOD_NS
+
+
+class IncidentRecord(IncidentBuilder):
+    """Takes the facts as they happen. The work for one fact does not grow with the number of resources or failures."""
+
+    def __init__(self, configuration: LiveConfiguration, stored: StoredRecord, triggers: Iterable[Fact] = ()) -> None:
+        """Go on from `stored` at its time. `triggers` is a result of `list_triggers`."""
+        super().__init__()
+        self._configuration = configuration
+        self.availability = self._availability = AvailabilityTracker(configuration)
+        self.availability.set_placements(stored.running)
+        self._now = self._resumed_at = stored.at
+        self._origin = ""
+        self.serial = max((incident.serial for incident in stored.incidents), default=0)
+        self._untested_changes: dict[str, Fact] = {}  # By resource: its last change, until a monitor has succeeded.
+        self._incidents = bounds.trim_incidents(
+            bounds.trim_interruptions(incident) for incident in stored.incidents if not is_active(incident, stored.at)
+        )
+        for incident in stored.incidents:
+            if is_active(incident, stored.at):
+                self._resume(incident)
+        draft = IncidentDraft()
+        for fact in triggers:
+            draft.add_fact(fact, ())
+        self._drafts += [draft] if draft.facts else []
+
+    def add(self, fact: Fact, origin: str) -> None:
+        self._origin = origin
+        self._note_stalls(fact.at)
+        for line in fact.changes:
+            put_bounded(self._untested_changes, line.partition(":")[0], fact, CHANGES_MAX)
+        if fact.kind is FactKind.MONITOR_RESULT:
+            if fact.interval_ns:
+                self._untested_changes.pop(primitive_name(fact.resource), None)
+            for draft in self._drafts if fact.is_device else ():
+                draft.failed_devices.discard(fact.resource)
+        self.add_fact(fact)
+
+    def settle(self, now: int, pending: Collection[tuple[str, str]], is_lost: Callable[[str], bool]) -> None:
+        """Stop waiting for what the cluster no longer waits for. `pending` is as for `IncidentDraft.keep_work`."""
+        for draft in self._drafts:
+            draft.keep_work(lambda name, node: (name, node) in pending)
+            draft.lost_nodes = set(filter(is_lost, draft.lost_nodes))
+            draft.failed_devices = {name for name in draft.failed_devices if self._configuration.is_wanted(name, False)}
+            draft.gaps = bounds.fold_gaps(draft.gaps)
+        self._note_stalls(now)
+
+    def list_incidents(self, now: int) -> list[Incident]:
+        return bounds.sort_incidents([*self._incidents, *self.list_active(now)])
+
+    def list_active(self, now: int) -> list[Incident]:
+        return [_build(draft, draft.heading, now) for draft in self._drafts if draft.heading is not None]
+
+    def list_triggers(self) -> tuple[Fact, ...]:
+        """Return the recent facts that may yet turn out to be the cause of an incident."""
+        return tuple(
+            fact for draft in self._drafts if draft.heading is None for fact in draft.facts if not fact.resource
+        )
+
+    def list_lost_nodes(self) -> dict[str, str]:
+        """Return the boot id of each node whose loss is not resolved."""
+        return {
+            node: next((fact.boot_id for fact in reversed(draft.facts) if fact.node == node and fact.boot_id), "")
+            for draft in self._drafts
+            for node in sorted(draft.lost_nodes)
+        }
+
+    @property
+    def has_active_incident(self) -> bool:
+        return any(draft.heading is not None for draft in self._drafts)
+
+    def find_id(self, resource: str, node: str, now: int) -> str:
+        """Return the id of the incident that a resource, or else a node, is in right now. Return "" if there is none."""
+        subject = Fact(at=now, kind=FactKind.MONITOR_RESULT, resource=resource, node=node)
+        for draft in reversed(self._drafts):
+            last = draft.facts[-1]
+            is_last = last.at == now and (last.resource == resource if resource else last.node == node)
+            if draft.heading is not None and (is_last or draft.is_related_to(subject)):
+                return draft.heading.id
+        return ""
+
+    def predict_heading(self, failure: Fact, origin: str) -> Incident:
+        """Return the id and cause of the incident that a failure will belong to once it is in the log."""
+        draft = self._find_related(failure) or self._find_active(failure) or IncidentDraft()
+        return draft.heading or self._make_heading([*draft.facts, failure], origin)
+
+    def _resume(self, incident: Incident) -> None:
+        draft = IncidentDraft()
+        for fact in incident.facts:
+            draft.add_fact(fact, ())
+        gaps = map(self.availability.resume_gap, incident.interruptions)
+        draft.add_gaps(gap for gap in gaps if not gap.is_retracted)
+        draft.keep_work(lambda name, node: incident.has_work_in_flight)
+        draft.lost_nodes, draft.failed_devices = set(incident.unfenced_nodes), set(incident.failed_devices)
+        failure = incident.first_failure
+        draft.heading = replace(incident, facts=(incident.cause_fact, *filter(None, [failure])), interruptions=())
+        self._drafts.append(draft)
+
+    def _find_active(self, fact: Fact) -> IncidentDraft | None:
+        """Keep a new cause out of a closed incident, unless it is the same failure again."""
+        if len(self._drafts) >= DRAFTS_MAX:
+            return self._drafts[-1]
+        if is_problem(fact) and is_external(fact):
+            for draft in reversed(self._drafts):
+                if draft.heading is not None and draft.is_recent(fact.at) and _is_sequel(draft, fact):
+                    return draft
+        found = super()._find_active(fact)
+        if found is None or found.heading is None:
+            return found
+        is_new_cause = is_external(fact) or (
+            fact.kind is FactKind.FENCING_REQUESTED and is_fencing_requested(fact.reason)
+        )
+        if fact.kind is FactKind.ATTRIBUTE and not is_operator_request(fact) and not found.heading.is_planned:
+            return found  # Agents write attributes in the middle of a recovery.
+        if fact.kind is FactKind.ACTION_FAILED and fact.operation == "monitor":
+            # Only the members of one service, and what the incident has moved, are taken to fail together.
+            service = self._configuration.find_service(primitive_name(fact.resource))
+            first = found.facts[0]
+            is_akin = (service and service == self._configuration.find_service(primitive_name(first.resource))) or (
+                not first.resource and any(step.resource == fact.resource for step in found.facts)
+            )
+            return found if is_akin and not found.is_over(fact.at) else None
+        is_busy = found.lost_nodes or found.has_work_in_flight(fact.at)
+        return None if is_new_cause and not is_busy else found
+
+    def _add_to_draft(self, fact: Fact, gaps: Sequence[TrackedInterruption]) -> None:
+        draft = self._draft_for(fact)
+        if draft.heading is not None and fact.kind is FactKind.ATTRIBUTE and not is_operator_request(fact):
+            return
+        draft.add_fact(fact, gaps)
+        has_arrived = fact.kind is FactKind.ACTION_COMPLETED and fact.operation in ARRIVING_OPERATIONS
+        if draft.heading is None and (gaps or is_problem(fact) or fact.operation == "migrate_to"):
+            draft.heading = self._make_heading(draft.facts, self._origin)
+            self.serial = draft.heading.serial
+            del draft.facts[: draft.facts.index(draft.heading.facts[0])]
+        count = len(draft.facts)
+        if count > 2 * bounds.FACTS_MAX:
+            draft.facts = bounds.trim_facts(draft.facts)
+        if (heading := draft.heading) is not None:
+            draft.heading = replace(
+                heading,
+                is_planned=heading.is_planned and not is_problem(fact),
+                progress=heading.progress + (has_arrived or fact.kind in _PROGRESS_KINDS),
+                omitted_facts=heading.omitted_facts + count - len(draft.facts),
+            )
+
+    def _make_heading(self, facts: Sequence[Fact], origin: str) -> Incident:
+        """Return what is known of an incident when the last of `facts` makes it one."""
+        last = facts[-1]
+        candidates = [*(fact for fact in facts[:-1] if not fact.resource), last]
+        if is_problem(last):  # An agent's attribute can explain a move, but no failure.
+            candidates = [
+                fact for fact in candidates if fact.kind is not FactKind.ATTRIBUTE or is_operator_request(fact)
+            ]
+        if last.kind is FactKind.NODE_REJOINED or last.kind in (FactKind.FENCED, FactKind.CONFIRMED_OFF):
+            index, cause = len(candidates) - 1, IncidentCause.NODE_LOST
+        elif last.kind is FactKind.ACTION_COMPLETED:  # It is a stop that no DC has requested.
+            index, cause = find_first_cause([*candidates[:-1], replace(last, kind=FactKind.ACTION_STARTED)])
+        else:
+            index, cause = find_first_cause(candidates)
+        first = candidates[index]
+        change = self._untested_changes.get(primitive_name(last.resource))
+        if change is None or last.at - change.at > CHANGE_WINDOW_NS:
+            change = first if first.kind is FactKind.COMMAND else None
+        is_return = cause is IncidentCause.ATTRIBUTE_CHANGED and first.node not in ("", last.node)
+        is_requested = cause in (IncidentCause.USER_REQUEST, IncidentCause.NODE_REJOINED)
+        is_scheduled = cause is IncidentCause.UNKNOWN and last.kind is FactKind.ACTION_STARTED
+        return Incident(
+            id=self._make_id(origin),
+            serial=self.serial + 1,
+            cause=cause,
+            facts=(first, last),
+            started_at=find_start_time(candidates[index:]),
+            ended_at=None,
+            change=change,
+            is_planned=is_requested or is_return or is_scheduled,
+        )
+
+    def _make_id(self, origin: str) -> str:
+        incidents = [*self._incidents, *(draft.heading for draft in self._drafts)]
+        used = {incident.id for incident in incidents if incident is not None}
+        while (digest := hashlib.sha256(origin.encode()).hexdigest()[:8]) in used:
+            origin += "+"
+        return digest
+
+    def _note_stalls(self, now: int) -> None:
+        for draft in self._drafts:
+            if draft.heading is not None and draft.heading.is_planned and not draft.in_flight:
+                if now - max(draft.last_activity_at, self._resumed_at) >= STALL_NS and draft.has_open_gap():
+                    draft.heading = replace(draft.heading, is_planned=False)
+
+    def _finish_draft(self, draft: IncidentDraft, is_truncated: bool) -> None:
+        if draft.heading is not None:
+            incident = bounds.trim_interruptions(_build(draft, draft.heading, self._now))
+            self._incidents = bounds.trim_incidents([*self._incidents, incident])
+
+
+def _is_sequel(draft: IncidentDraft, fact: Fact) -> bool:
+    """Return whether a resource of the incident fails again, or a node that it has fenced falls silent."""
+    if fact.resource:
+        return any(step.kind is FactKind.ACTION_FAILED and step.resource == fact.resource for step in draft.facts)
+    return any(
+        step.kind is FactKind.FENCED and (step.node, step.boot_id) == (fact.node, fact.boot_id) for step in draft.facts
+    )
+
+
+def _build(draft: IncidentDraft, heading: Incident, now: int) -> Incident:
+    facts = bounds.fit_facts(draft.facts)
+    interruptions = tuple(sort_interruptions(gap.interruption for gap in draft.gaps))
+    return replace(
+        heading,
+        facts=facts,
+        omitted_facts=heading.omitted_facts + len(draft.facts) - len(facts),
+        ended_at=find_end_time(draft.facts, interruptions) if draft.is_over(now) else None,
+        interruptions=interruptions,
+        unfenced_nodes=tuple(sorted(draft.lost_nodes)),
+        failed_devices=tuple(sorted(draft.failed_devices)),
+        has_work_in_flight=draft.has_work_in_flight(now),
+    )

@@ -1,0 +1,175 @@
+"""Turns the manager's events into the facts of the incident record."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from msgspec.structs import replace
+
+from quorate.core import events as ev
+from quorate.core.fencing.watchdog_fencing import WATCHDOG_DEVICE
+from quorate.core.incidents.availability import AvailabilityTracker
+from quorate.core.incidents.bounds import clean_fact
+from quorate.core.incidents.changes import ConfigurationText, describe_changes
+from quorate.core.incidents.configuration import LiveConfiguration
+from quorate.core.incidents.entries import RC_NOT_RUNNING, facts_of_entry
+from quorate.core.incidents.losses import LossReader
+from quorate.core.quorum.conditions import Presence
+from quorate.model import entries
+from quorate.model.addresses.reports import TROUBLE_ATTRIBUTE_PREFIX
+from quorate.model.cib import status
+from quorate.model.cib.handovers import is_reloading
+from quorate.model.cib.holdings import RC_NOT_INSTALLED
+from quorate.model.engine import group
+from quorate.model.ids import MILLISECOND, SECOND, SELF_FENCING_DEVICE
+from quorate.model.incidents import Fact, FactKind, primitive_name
+from quorate.model.state import link_faults
+
+from .cluster import ClusterKnowledge
+
+PROBE_WINDOW_NS = 300 * SECOND  # A probe this soon after a manager's exit is taken to be its successor's.
+_NODE_STOPPED_KINDS = (FactKind.FENCED, FactKind.CONFIRMED_OFF, FactKind.WAIT_EXPIRED)
+
+
+def find_result_origin(result: entries.ActionResult) -> str:
+    """Return the origin of a result's fact. The executor knows it before the result is in the log."""
+    return f"{result.key} {result.call_id} {result.rc} {result.changed_at}"
+
+
+def list_result_facts(at: int, result: entries.ActionResult) -> list[Fact]:
+    """Return the facts of a result, unless the action did not run or a probe found no software on the node."""
+    is_probe = result.operation == "monitor" and not result.interval_ms
+    is_absent = is_probe and (result.rc == RC_NOT_INSTALLED or result.status == status.NOT_INSTALLED)
+    if is_absent or result.status == status.CANCELLED or result.rc == status.RC_REFUSED or result.operation == "notify":
+        return []
+    return [clean_fact(fact) for fact in facts_of_entry(at, result)]
+
+
+class LiveFactReader:
+    """The counterpart of a recording's `FactReader`. It has the replicated state at hand, and need not rebuild it."""
+
+    def __init__(self, cluster: ClusterKnowledge) -> None:
+        self._cluster = cluster
+        self.configuration = LiveConfiguration(cluster.state)
+        self.losses = LossReader()
+        self.offset_ns = 0  # This is the wall-clock time minus BOOTTIME.
+        self.companions: dict[str, int] = {}  # The incarnations of the managers that were in the last view and since.
+        self._watched: dict[int, bool] = {}  # The nodes that can be lost, each with whether it is a member.
+        self._boot_ids: dict[str, str] = {}
+        self._seen_at: dict[str, int] = {}  # By node: the BOOTTIME at which its manager was last known to work.
+        self._configuration_text = ConfigurationText()
+
+    def lose_sight(self, now: int) -> None:
+        """Note that this node's own daemons have exited. If peers are missing afterwards, that is not their loss."""
+        self._watched, self.companions = {}, {}
+        self._seen_at = {name: now for name, _, _ in self._cluster.configuration.nodes}
+
+    def list_losses(self, event: group.ViewChanged, now: int) -> Iterator[Fact]:
+        cluster, view = self._cluster, event.view
+        if cluster.configuration.node_id not in view.members:
+            self.lose_sight(now)
+        self.losses.local_node, self.losses.token_ns = cluster.node, cluster.configuration.token_ms * MILLISECOND
+        stayed = set(map(cluster.configuration.name_of, view.transitional))
+        self.companions = {name: number for name, number in self.companions.items() if name in stayed}
+        for node_id, was_member in list(self._watched.items()):
+            if node_id in (view.members if was_member else view.nodes):
+                continue
+            del self._watched[node_id]
+            name = cluster.configuration.name_of(node_id)
+            record = cluster.state.nodes.get(name)
+            if record is None or record.leaving or record.presence in (Presence.LEFT, Presence.LEFT_WITH_SERVICES):
+                continue
+            if node_id in view.nodes:
+                self._watched[node_id] = False
+            fact = self.losses.describe_loss(event, node_id, name, now + self.offset_ns, now)
+            self._seen_at[name] = fact.last_healthy_at - self.offset_ns
+            is_alive = fact.is_alive or is_reloading(cluster.state.cib, name)
+            if record.presence is not Presence.DOWN:  # The silence of a fenced node is no news.
+                yield clean_fact(replace(fact, boot_id=record.boot_id, is_alive=is_alive))
+
+    def list_returns(self, at: int, source: str, lost_boots: Mapping[str, str]) -> list[Fact]:
+        """Begin a view whose state came from `source`, and return the facts of the nodes that are back."""
+        cluster, hellos, facts = self._cluster, self._cluster.log.hellos, []
+        for name, hello in sorted(hellos.items()):
+            has_rebooted = (self._boot_ids.get(name) or lost_boots.get(name, "")) not in ("", hello.boot_id)
+            if source in self.companions:
+                is_new = self.companions.get(name) != hello.incarnation
+            else:
+                is_new = name == cluster.node != source
+            if is_new or name in lost_boots:
+                seen_at = self._seen_at[name] + self.offset_ns if name in self._seen_at else at
+                facts.append(
+                    Fact(
+                        at=at,
+                        kind=FactKind.NODE_REJOINED,
+                        node=name,
+                        has_rebooted=has_rebooted,
+                        last_healthy_at=seen_at,
+                    )
+                )
+            self._watched[hello.node_id], self._boot_ids[name] = True, hello.boot_id
+        self.companions = {name: hello.incarnation for name, hello in hellos.items()}
+        self._note_configuration()
+        return facts
+
+    def list_entry_facts(self, event: ev.EntryApplied, at: int, tracker: AvailabilityTracker) -> list[Fact]:
+        entry = event.entry
+        match entry:
+            case entries.ActionResult():
+                return [self._date_probe(fact, tracker) for fact in list_result_facts(at, entry) if event.changed]
+            case entries.Change():
+                return self._list_change_facts(entry, at) if event.changed else []
+            case entries.AttributeUpdate(name=link_faults.ATTRIBUTE):
+                self.losses.mtu_history.on_attribute(entry.node, entry.value)
+            case entries.AttributeUpdate() if not entry.name.startswith(TROUBLE_ATTRIBUTE_PREFIX):
+                cib = self._cluster.state.cib
+                # A private attribute is not in the status, and must not reach a disk.
+                if (
+                    entry.private
+                    or not event.changed
+                    or status.get_attribute(cib, entry.node, entry.name) != entry.value
+                ):
+                    return []
+            case entries.FenceResult() if entry.is_obsolete or event.message:
+                return []
+            case entries.PeerLeaseExpired() if not entry.boot_id:  # The node has not been up since the cluster started.
+                if all(placement.node != entry.node for placement in tracker.list_placements()):
+                    return []
+        return [self._date_stop(clean_fact(fact), tracker) for fact in facts_of_entry(at, entry)]
+
+    def _list_change_facts(self, change: entries.Change, at: int) -> list[Fact]:
+        facts, cluster, before = [Fact(at=at, kind=FactKind.CONFIGURATION)], self._cluster, self._configuration_text
+        self._note_configuration()
+        if before != self._configuration_text:
+            names = {str(node_id): name for name, node_id, _ in cluster.configuration.nodes}
+            for fact in facts_of_entry(at, change, names):
+                changes = describe_changes(before, cluster.state.cib) if fact.kind is FactKind.COMMAND else ()
+                facts.append(clean_fact(replace(fact, changes=changes)))
+        return facts
+
+    def _note_configuration(self) -> None:
+        self._configuration_text = ConfigurationText(self._cluster.state.cib.configuration_text())
+        self.configuration.forget()
+
+    def _date_probe(self, fact: Fact, tracker: AvailabilityTracker) -> Fact:
+        """Add when a service that a probe finds stopped was last monitored."""
+        if fact.rc != RC_NOT_RUNNING or fact.interval_ns or not tracker.is_running(fact.resource, fact.node):
+            return fact
+        seen_at = self._seen_at.get(fact.node, -self.offset_ns) + self.offset_ns
+        watched_until = seen_at if fact.at - seen_at < PROBE_WINDOW_NS else fact.at
+        interval_ms = self.configuration.monitor_interval_ms(primitive_name(fact.resource))
+        return replace(fact, last_healthy_at=watched_until - interval_ms * MILLISECOND) if interval_ms else fact
+
+    def _date_stop(self, fact: Fact, tracker: AvailabilityTracker) -> Fact:
+        """Add when a node that now counts as stopped was last known to be up, unless it was lost and found off."""
+        if fact.kind not in _NODE_STOPPED_KINDS:
+            return fact
+        cluster = self._cluster
+        is_timed = fact.duration_ns or fact.actor in (WATCHDOG_DEVICE, SELF_FENCING_DEVICE)
+        if not is_timed and all(placement.node != fact.node for placement in tracker.list_placements()):
+            return fact
+        is_heard = fact.node in map(cluster.configuration.name_of, self._watched)
+        if is_heard or fact.node not in self._seen_at:
+            unnoticed_ns = fact.duration_ns or cluster.configuration.token_ms * MILLISECOND
+            return replace(fact, last_healthy_at=fact.at - unnoticed_ns)
+        return replace(fact, last_healthy_at=self._seen_at[fact.node] + self.offset_ns)

@@ -1,0 +1,303 @@
+"""Test that all nodes keep the same incident record, and that it agrees with what really happened."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from unittest import mock
+
+import pytest
+from msgspec.structs import replace
+
+from quorate.core import effects as fx
+from quorate.core import events as ev
+from quorate.core.incidents import merging
+from quorate.core.incidents.losses import LossReader
+from quorate.core.incidents.record import IncidentRecord
+from quorate.core.manager.incidents import IncidentKeeper
+from quorate.core.manager.optional_parts import OptionalParts
+from quorate.model import entries
+from quorate.model.ids import SECOND
+from quorate.model.incidents import Incident, IncidentCause, select_incident
+from quorate.model.messages import protocol
+from quorate.model.state.incidents import decode_record
+from quorate.simulation.cluster import FenceDevice
+from tests.simulation.regressions import assert_catches
+
+from .incident_truth import DEVICE, FAULTS, NODES, Play, wall
+
+NEAR_NS = 3 * SECOND // 10
+
+
+class Story(Play):
+    """A cluster whose nodes keep the record."""
+
+    def __init__(self, seed: int = 1, every: int = 100_000) -> None:
+        super().__init__(seed, keeps_record=True, every=every)
+        self.nodes = self.cluster.nodes
+
+    def ask(self, node: str, user: str = "", *, is_complete: bool = True) -> tuple[Incident, ...] | None:
+        query = protocol.StatusQuery(serial=7777, cib=False, all_incidents=is_complete, user=user)
+        self.nodes[node].deliver(ev.Asked(client=7777, uid=0, user=user or "root", request=query))
+        self.run(0.1)
+        answers = [effect.answer for effect in self.list_effects(node) if isinstance(effect, fx.AnswerClient)]
+        return protocol.decode_answer(protocol.encode(answers[-1])).incidents
+
+    def list_effects(self, node: str) -> list[fx.Effect]:
+        pieces = [piece for tape in self.tapes.all if tape.configuration.node == node for piece in tape.pieces]
+        return [effect for _, events in pieces for _, _, effects in events for effect in effects]
+
+    def list_log(self, node: str) -> list[str]:
+        reports = (effect for effect in self.list_effects(node) if isinstance(effect, fx.Report))
+        return [report.code for report in reports if report.code.startswith("incident")]
+
+    def agree(self) -> list[Incident]:
+        """Check that all nodes list the same incidents, and return the unplanned ones."""
+        managers = {name: node.manager for name, node in self.nodes.items() if node.machine.is_on and node.manager}
+        for manager in managers.values():
+            assert not manager._cluster.optional_parts.disabled
+        first, *others = map(self.ask, managers)
+        for record in others:
+            assert outline(record) == outline(first), "the nodes differ"
+        return [incident for incident in first if not incident.is_planned]
+
+    def check_downtimes(self) -> None:
+        for node in (name for name in NODES if self.nodes[name].machine.is_on):
+            gaps = [gap for incident in self.ask(node) for gap in incident.interruptions if gap.until]
+            for service in (("address", False), ("server", False), ("mail", False), ("base", True)):
+                true_ns = sum(until - since for name, since, until in self.truth.away if name == service)
+                ranges = [gap.downtime_ns(0) for gap in gaps if (gap.resource, gap.is_promoted) == service]
+                low, high = map(sum, zip((0, 0), *ranges, strict=True))
+                assert low - NEAR_NS <= true_ns <= high + NEAR_NS, f"the downtime of {service} on {node}"
+
+    def heal(self) -> None:
+        self.cluster.network.heal()
+        self.cluster.on_network_changed()
+        for name, node in self.nodes.items():
+            self.truth.mended(name)
+            if not node.machine.is_on:
+                node.is_unplugged = False
+                node.boot()
+        self.run(12)
+
+    def change(self, xml: str, section: str = "resources", kind: str = "modify") -> None:
+        serial, request = self.cluster.new_request("change")
+        change = protocol.CibChange(
+            serial=serial,
+            request=request,
+            kind=kind,
+            section=section,
+            allow_create=True,
+            command="crm",
+            xml=xml.encode(),
+        )
+        self.cluster.ask("n1", change)
+        self.run(4)
+
+    def set(self, resource: str, tag: str, name: str, value: str) -> None:
+        pair = f'<nvpair id="{resource}-{name}" name="{name}" value="{value}"/>'
+        self.change(f'<primitive id="{resource}"><{tag} id="{resource}-{tag}">{pair}</{tag}></primitive>')
+
+    def crash(self, service: str = "mail") -> None:
+        self.cluster.crash_service(self.served_by(service), service)
+        self.run(14)
+
+    def break_mail(self) -> None:
+        self.cluster.agents.failing_actions.update((node, "mail", "start") for node in NODES)
+        self.crash()
+
+    def repair_mail(self) -> None:
+        self.cluster.agents.failing_actions.clear()
+        serial, request = self.cluster.new_request("cleanup")
+        self.cluster.ask("n1", protocol.ClearHistory(serial=serial, request=request, resource="mail", node=None))
+        self.run(5)
+
+
+def outline(record: tuple[Incident, ...]) -> list[object]:
+    return [(item.id, item.cause, item.is_ongoing, item.is_planned, len(item.interruptions)) for item in record]
+
+
+@pytest.mark.parametrize(
+    "seed",
+    [seed if seed in (1, 7, 8) else pytest.param(seed, marks=pytest.mark.soak) for seed in range(2 * len(FAULTS))],
+)
+def test_the_record_agrees_with_the_truth(seed: int) -> None:
+    story = Story(seed)
+    cause, _ = FAULTS[seed % len(FAULTS)](story)
+    story.rest()
+    story.heal()
+    assert len(story.agree()) <= 1
+    record = story.ask("n1")
+    assert record[0].cause is cause and not any(incident.is_ongoing for incident in record)
+    story.check_downtimes()
+
+
+def lose_a_node() -> None:
+    story = Story()
+    began_at = wall(story.world.now)
+    story.power_off(story.served_by("mail"))
+    story.run(8)
+    story.heal()
+    (incident,) = story.agree()
+    assert abs(incident.started_at - began_at) < NEAR_NS, "the start"
+
+
+def step_the_clock() -> None:
+    story = Story()
+    story.break_mail()
+    story.nodes["n2"].clock_ahead_s = 3600
+    story.repair_mail()
+    story.agree()
+    story.check_downtimes()
+
+
+def split_in_two() -> None:
+    story = Story()
+    story.cluster.devices[DEVICE] = FenceDevice(fail_probability=1.0)
+    story.cut(node := story.served_by("mail"))
+    story.run(6)
+    story.heal()
+    assert [(item.cause_fact.node, item.is_ongoing) for item in story.agree()] == [(node, False)], "one story"
+    story.check_downtimes()
+
+
+_describe_loss, _make_id = LossReader.describe_loss, IncidentRecord._make_id
+
+
+@pytest.mark.parametrize(
+    ("target", "mutation", "scenario", "failure"),
+    [
+        ((IncidentKeeper, "_merge"), lambda *_: None, lose_a_node, "the nodes differ"),
+        (
+            (LossReader, "describe_loss"),
+            lambda *args: replace(_describe_loss(*args), last_healthy_at=0),
+            lose_a_node,
+            "the start",
+        ),
+        ((merging, "set_clock"), lambda record, at: record, step_the_clock, "the downtime"),
+        (
+            (IncidentRecord, "_make_id"),
+            lambda self, origin: _make_id(self, origin + self._drafts[-1].facts[-1].node),
+            split_in_two,
+            "one story",
+        ),
+    ],
+)
+def test_a_mutant_is_caught(
+    target: tuple[object, str], mutation: object, scenario: Callable[[], None], failure: str
+) -> None:
+    assert_catches(mock.patch.object(*target, mutation), scenario, failure)
+
+
+def test_an_open_incident_outlasts_every_manager_and_a_small_failure_and_is_replayed() -> None:
+    story = Story(every=400)
+    story.break_mail()
+    (outage,) = story.agree()
+    assert story.list_log("n1") == ["incident-opened"]
+    for node in story.nodes.values():
+        node.replace_manager()
+        story.run(3)
+    story.crash("server")
+    (summary, _) = story.ask("n3", is_complete=False)
+    assert summary.is_ongoing and summary.latest_failure.operation == "start" and summary.omitted_facts
+    story.repair_mail()
+    incidents = story.agree()
+    assert len(incidents) == 2 and select_incident(incidents, None).id == outage.id and incidents[0].ended_at
+    story.check_downtimes()
+    assert story.tapes.differing() == []
+
+
+def test_a_power_failure_of_all_nodes_is_an_incident_even_with_bad_disks() -> None:
+    story = Story()
+    story.crash()
+    for node in story.nodes.values():
+        node.power_off()
+    story.nodes["n1"].machine.disk.incidents = story.nodes["n1"].machine.disk.incidents[:-9]
+    story.run(20)
+    story.heal()
+    assert [item.cause for item in story.agree()] == [IncidentCause.SERVICE_FAILED, IncidentCause.CLUSTER_RESTARTED]
+    assert "incidents-unreadable" in story.list_log("n1")
+    story.check_downtimes()
+
+
+def test_reloads_stops_and_a_clean_restart_are_no_failures_and_an_idle_node_writes_nothing() -> None:
+    story = Story()
+    story.nodes["n3"].replace_engine()
+    story.run(5)
+    story.set("address", "meta_attributes", "target-role", "Stopped")
+    assert story.ask("n1") == ()
+    count = len(story.list_effects("n1"))
+    story.run(20)
+    assert not any(isinstance(effect, fx.SaveIncidents) for effect in story.list_effects("n1")[count:])
+    for node in story.nodes.values():
+        node.ask_to_stop()
+    story.run(20)
+    for node in story.nodes.values():
+        node.power_off()
+    story.heal()
+    assert story.agree() == []
+
+
+def test_a_change_is_named_without_secrets_and_a_deliberate_stop_closes_its_incident() -> None:
+    story = Story()
+    story.set("mail", "instance_attributes", "password", "hunter2")
+    story.set("mail", "instance_attributes", "port", "25")
+    story.cluster.agents.failing_actions.update((node, "mail", "start") for node in NODES)
+    story.set("mail", "instance_attributes", "port", "26")
+    (incident,) = story.agree()
+    assert incident.is_ongoing and incident.change.changes == ("mail: port=26 (was 25)",)
+    story.set("mail", "meta_attributes", "target-role", "Stopped")
+    assert not story.agree()[0].is_ongoing
+    stored = repr(decode_record(story.nodes["n2"].machine.disk.incidents))
+    assert "mail: password=" in stored and "hunter2" not in stored
+
+
+def test_a_change_that_leaves_a_service_nowhere_to_run_is_an_outage() -> None:
+    story = Story()
+    bans = "".join(f'<rsc_location id="ban-{node}" rsc="mail" node="{node}" score="-INFINITY"/>' for node in NODES)
+    story.change(f"<constraints>{bans}</constraints>", "constraints")
+    story.run(12)
+    (incident,) = story.agree()
+    assert incident.is_ongoing and incident.change.changes[0] == "ban-n1: created rsc=mail node=n1 score=-INFINITY"
+
+
+def test_alerts_name_the_incident_and_acls_hide_it() -> None:
+    story = Story()
+    story.change(
+        """<configuration><crm_config><cluster_property_set id="o"><nvpair id="o1" name="enable-acl" value="true"/>
+        </cluster_property_set></crm_config><alerts><alert id="a" path="/bin/true"/></alerts><acls>
+        <acl_role id="all"><acl_permission id="a1" kind="read" xpath="/cib"/></acl_role>
+        <acl_role id="less"><acl_permission id="a2" kind="deny" reference="mail"/></acl_role>
+        <acl_target id="ann"><role id="all"/></acl_target>
+        <acl_target id="bob"><role id="all"/><role id="less"/></acl_target></acls></configuration>""",
+        "configuration",
+    )
+    node = story.served_by("mail")
+    story.crash()
+    story.crash("server")
+    mail, server = story.agree()
+    events = [effect.event for effect in story.list_effects(node) if isinstance(effect, fx.RunAlert)]
+    fields = [event.fields for event in events if event.values.get("rsc") == "mail"]
+    assert {values.get("incident") for values in fields} == {mail.id}
+    assert fields[0]["incident_cause"].startswith("monitor of mail failed") and float(fields[-1]["downtime_s"]) > 0
+    assert story.ask("n1", "ann") == story.ask("n1")
+    assert [incident.id for incident in story.ask("n1", "bob")] == [server.id]
+
+
+def test_a_bug_in_the_record_does_not_stop_a_recovery() -> None:
+    story = Story()
+    # The simulator takes a disabled part for a violation.
+    with (
+        mock.patch.object(IncidentRecord, "add", side_effect=KeyError),
+        mock.patch.object(OptionalParts, "take_reports", return_value=[]),
+    ):
+        story.crash()
+    assert story.cluster.owners("mail") and story.ask("n1") is None
+
+
+def test_an_earlier_release_is_sent_no_record() -> None:
+    with mock.patch.object(entries, "RULES", entries.PATIENCE):
+        story = Story()
+        story.crash()
+    assert len(story.agree()) == 1 and "quorate-incidents" not in repr(
+        [effect for effect in story.list_effects("n1") if isinstance(effect, fx.ToEngine)]
+    )
