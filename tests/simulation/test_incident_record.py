@@ -20,6 +20,7 @@ from quorate.model.ids import SECOND
 from quorate.model.incidents import Incident, IncidentCause, select_incident
 from quorate.model.messages import protocol
 from quorate.model.state.incidents import decode_record
+from quorate.simulation.campaigns.random_faults import campaign
 from quorate.simulation.cluster import FenceDevice
 from tests.simulation.regressions import assert_catches
 
@@ -301,3 +302,21 @@ def test_an_earlier_release_is_sent_no_record() -> None:
     assert len(story.agree()) == 1 and "quorate-incidents" not in repr(
         [effect for effect in story.list_effects("n1") if isinstance(effect, fx.ToEngine)]
     )
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("seed", range(40))
+def test_after_random_faults_all_nodes_list_the_same_closed_incidents(seed: int) -> None:
+    cluster = campaign.PlannedCluster(
+        seed, campaign.plan_for(seed, (2, 3, 5), campaign.ALL_FAULTS, engine="views" if seed % 10 else "heartbeat")
+    )
+    for node in cluster.nodes.values():
+        node.machine.disk.incidents = b""
+    assert not campaign.run_plan(cluster).violation
+    cluster.world.run_until(cluster.world.now + 3 * SECOND)
+    first, *others = (
+        node.manager.incidents.list_incidents(node.now, is_complete=True) for node in cluster.nodes.values()
+    )
+    for record in others:
+        assert outline(record) == outline(first)
+    assert [incident for incident in first if incident.is_ongoing] == []

@@ -1,0 +1,101 @@
+"""Test the bounds of the incident record, and its stored form."""
+
+from __future__ import annotations
+
+import cProfile
+import pstats
+
+import pytest
+
+from quorate.core.incidents import bounds, merging
+from quorate.core.incidents.configuration import LiveConfiguration
+from quorate.core.incidents.record import IncidentRecord
+from quorate.core.replication.state import ReplicatedState
+from quorate.model.cib import Cib
+from quorate.model.ids import SECOND
+from quorate.model.incidents import Fact, FactKind, Placement
+from quorate.model.state.incidents import StoredRecord, decode_record, encode_record
+
+
+def make_record(count: int = 2) -> IncidentRecord:
+    resources = "".join(f'<primitive id="r{n}" class="ocf" provider="p" type="T"/>' for n in range(count))
+    sections = f"<crm_config/><nodes/><resources>{resources}</resources><constraints/>"
+    cib = Cib.parse(
+        f'<cib epoch="1" num_updates="0" admin_epoch="0"><configuration>{sections}</configuration><status/></cib>'.encode()
+    )
+    running = tuple(Placement(f"r{n}", "n1") for n in range(count))
+    return IncidentRecord(LiveConfiguration(ReplicatedState(cib=cib)), StoredRecord(running=running))
+
+
+def interrupt(record: IncidentRecord, resource: str, second: int, seconds: int) -> None:
+    at = second * SECOND
+    failure = Fact(
+        at=at,
+        kind=FactKind.ACTION_FAILED,
+        node="n1",
+        resource=resource,
+        operation="monitor",
+        rc=7,
+        interval_ns=SECOND,
+        last_healthy_at=at - SECOND,
+        agent_output="password=hunter2 " + "x " * 400,
+    )
+    record.add(bounds.clean_fact(failure), str(second))
+    record.add(
+        Fact(at=at + seconds * SECOND, kind=FactKind.ACTION_COMPLETED, node="n1", resource=resource, operation="start"),
+        "",
+    )
+    record.settle(at + seconds * SECOND, (), lambda node: False)
+
+
+def test_quick_flapping_is_one_bounded_incident_with_the_whole_downtime() -> None:
+    record = make_record()
+    for number in range(200):
+        interrupt(record, "r0", 100 + 5 * number, 2)
+    (incident,) = record.list_incidents(2000 * SECOND)
+    assert incident.downtime_ns(0) == (400 * SECOND, 600 * SECOND)
+    assert len(incident.interruptions) == bounds.GAPS_PER_SERVICE_MAX and len(incident.facts) <= bounds.FACTS_MAX
+    assert len(incident.facts) + incident.omitted_facts == 400 and "hunter2" not in repr(incident)
+
+
+def test_slow_flapping_does_not_evict_the_long_outage_and_a_large_record_is_sent_in_parts(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    record = make_record()
+    interrupt(record, "r1", 100, 600)
+    for number in range(100):
+        interrupt(record, "r0", 1000 + 60 * number, 2)
+    incidents = tuple(record.list_incidents(9000 * SECOND))
+    assert incidents[0].involves_resource("r1") and len(incidents) == bounds.LATEST_MAX + bounds.LONGEST_MAX + 1
+    monkeypatch.setattr(merging, "SHARE_BYTES_MAX", 1000)
+    stored = StoredRecord(incidents=incidents, running=record.availability.list_placements())
+    shares = [merging.Share((0,), decode_record(part)) for part in merging.split_record(stored)]
+    assert len(shares) > 1 and merging.merge_shares(reversed(shares), 0) == stored
+
+
+def count_failover_calls(count: int) -> int:
+    record = make_record(count)
+    with cProfile.Profile() as profile:
+        record.add(Fact(at=SECOND, kind=FactKind.NODE_LOST, node="n1"), "loss")
+        record.add(Fact(at=SECOND, kind=FactKind.FENCED, node="n1"), "")
+        for kind in (FactKind.ACTION_STARTED, FactKind.ACTION_COMPLETED):
+            for number in range(count):
+                record.add(Fact(at=2 * SECOND, kind=kind, node="n2", resource=f"r{number}", operation="start"), "")
+        (incident,) = record.list_incidents(2 * SECOND)
+    assert incident.ended_at and len(incident.interruptions) == count
+    return pstats.Stats(profile).total_calls
+
+
+def test_the_work_of_a_failover_is_linear() -> None:
+    assert count_failover_calls(1000) < 4.4 * count_failover_calls(250)
+
+
+def test_a_damaged_or_later_file_is_refused() -> None:
+    record = make_record()
+    interrupt(record, "r0", 100, 2)
+    stored = StoredRecord(incidents=tuple(record.list_incidents(0)))
+    data = encode_record(stored)
+    assert decode_record(data) == stored and decode_record(data.replace(b" 1\n", b" 2\n", 1)) is None
+    for index in range(len(data)):
+        assert decode_record(data[:index]) is None
+        assert decode_record(data[:index] + bytes([data[index] ^ 1]) + data[index + 1 :]) in (None, stored)
