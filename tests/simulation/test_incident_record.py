@@ -305,11 +305,9 @@ def test_an_earlier_release_is_sent_no_record() -> None:
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("seed", range(40))
+@pytest.mark.parametrize("seed", range(22))
 def test_after_random_faults_all_nodes_list_the_same_closed_incidents(seed: int) -> None:
-    cluster = campaign.PlannedCluster(
-        seed, campaign.plan_for(seed, (2, 3, 5), campaign.ALL_FAULTS, engine="views" if seed % 10 else "heartbeat")
-    )
+    cluster = campaign.PlannedCluster(seed, campaign.plan_for(seed, (2, 3, 5), campaign.ALL_FAULTS, engine="both"))
     for node in cluster.nodes.values():
         node.machine.disk.incidents = b""
     assert not campaign.run_plan(cluster).violation

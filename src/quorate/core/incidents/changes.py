@@ -89,7 +89,7 @@ def _find_owner(cib: Cib, element_id: str) -> str:
     element = cib.find_configured(element_id)
     while element is not None and not is_internal_set(element):
         if element.tag in _OBJECT_TAGS:
-            return element.get("uname") or element.get("id", "")
+            return element.get("uname") or element.get("id") or ""
         if element.tag in _SECTION_NAMES:
             return _SECTION_NAMES[str(element.tag)]
         element = element.getparent()

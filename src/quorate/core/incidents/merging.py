@@ -42,7 +42,7 @@ def merge_shares(shares: Iterable[Share], at: int) -> StoredRecord:
     incidents: dict[str, Incident] = {}
     for record in records:
         for incident in record.incidents:
-            if incident.id not in incidents or _knows_more(incident, incidents[incident.id]):
+            if incident.id not in incidents or incident.progress > incidents[incident.id].progress:
                 incidents[incident.id] = incident
     boots = [record.former_boot for record in records if record.former_boot is not None]
     return replace(
@@ -51,10 +51,6 @@ def merge_shares(shares: Iterable[Share], at: int) -> StoredRecord:
         incidents=tuple(sort_incidents(incidents.values())),
         former_boot=max(boots, key=lambda boot: (boot.epoch, boot.alive_at)) if len(boots) == len(records) else None,
     )
-
-
-def _knows_more(incident: Incident, other: Incident) -> bool:
-    return incident.progress > other.progress
 
 
 def set_clock(record: StoredRecord, at: int) -> StoredRecord:
@@ -68,6 +64,7 @@ def set_clock(record: StoredRecord, at: int) -> StoredRecord:
         record,
         at=at,
         incidents=tuple(incidents),
+        triggers=tuple(shift_fact(fact, step) for fact in record.triggers),
         former_boot=boot and replace(boot, alive_at=boot.alive_at + step, restarted_at=boot.restarted_at + step),
     )
 

@@ -9,7 +9,7 @@ Source: docs/decisions/0800-one-record-of-incidents.md.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Sequence
 
 from msgspec.structs import replace
 
@@ -56,8 +56,8 @@ def is_active(incident: Incident, now: int) -> bool:
 class IncidentRecord(IncidentBuilder):
     """Takes the facts as they happen. The work for one fact does not grow with the number of resources or failures."""
 
-    def __init__(self, configuration: LiveConfiguration, stored: StoredRecord, triggers: Iterable[Fact] = ()) -> None:
-        """Go on from `stored` at its time. `triggers` is a result of `list_triggers`."""
+    def __init__(self, configuration: LiveConfiguration, stored: StoredRecord) -> None:
+        """Go on from `stored` at its time."""
         super().__init__()
         self._configuration = configuration
         self.availability = self._availability = AvailabilityTracker(configuration)
@@ -73,7 +73,7 @@ class IncidentRecord(IncidentBuilder):
             if is_active(incident, stored.at):
                 self._resume(incident)
         draft = IncidentDraft()
-        for fact in triggers:
+        for fact in stored.triggers:
             draft.add_fact(fact, ())
         self._drafts += [draft] if draft.facts else []
 
@@ -104,11 +104,12 @@ class IncidentRecord(IncidentBuilder):
     def list_active(self, now: int) -> list[Incident]:
         return [_build(draft, draft.heading, now) for draft in self._drafts if draft.heading is not None]
 
-    def list_triggers(self) -> tuple[Fact, ...]:
+    def list_triggers(self, now: int) -> tuple[Fact, ...]:
         """Return the recent facts that may yet turn out to be the cause of an incident."""
-        return tuple(
-            fact for draft in self._drafts if draft.heading is None for fact in draft.facts if not fact.resource
-        )
+        drafts = [
+            draft for draft in self._drafts if draft.heading is None and (draft.lost_nodes or draft.is_recent(now))
+        ]
+        return bounds.fit_facts([fact for draft in drafts for fact in draft.facts if not fact.resource])
 
     def list_lost_nodes(self) -> dict[str, str]:
         """Return the boot id of each node whose loss is not resolved."""

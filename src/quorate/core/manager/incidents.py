@@ -48,7 +48,6 @@ class Exchange(msgspec.Struct):
     """The records that the members had at the start of a view, this node's first, and the facts since then."""
 
     shares: list[merging.Share]
-    triggers: tuple[Fact, ...]
     facts: list[tuple[Fact, str]] = []
     is_sent: bool = False
 
@@ -194,11 +193,11 @@ class IncidentKeeper(ManagerPart):
             boot = FormerBoot(epoch=stored.epoch, alive_at=alive_at, restarted_at=at, running=stored.running)
             stored = replace(stored, running=(), former_boot=stored.former_boot or boot)
         self._epoch = stored.epoch
-        self._resume(replace(stored, at=at), ())
+        self._resume(replace(stored, at=at))
         return [fx.Report(severity="warning", code="incidents-unreadable", fields={})] if data and not loaded else []
 
-    def _resume(self, stored: StoredRecord, triggers: Sequence[Fact]) -> None:
-        self._record = IncidentRecord(self._reader.configuration, stored, triggers)
+    def _resume(self, stored: StoredRecord) -> None:
+        self._record = IncidentRecord(self._reader.configuration, stored)
         self._former_boot = stored.former_boot
         self.version += 1
         for incident in stored.incidents:  # The log does not tell old news.
@@ -212,6 +211,7 @@ class IncidentKeeper(ManagerPart):
             boot_id=self._cluster.boot_id,
             epoch=self._epoch,
             running=self._record.availability.list_placements(),
+            triggers=self._record.list_triggers(at),
             former_boot=self._former_boot,
         )
 
@@ -226,12 +226,10 @@ class IncidentKeeper(ManagerPart):
         if not event.wall_ns or -merging.CLOCK_TOLERANCE_NS < step < merging.CLOCK_TOLERANCE_NS:
             return
         reader.offset_ns += step
-        triggers = [merging.shift_fact(fact, step) for fact in self._record.list_triggers()]
-        self._resume(merging.set_clock(self._export(at), at + step), triggers)
+        self._resume(merging.set_clock(self._export(at), at + step))
         if exchange is not None:
             own = exchange.shares[0]
             exchange.shares[0] = replace(own, record=merging.set_clock(own.record, own.record.at + step))
-            exchange.triggers = tuple(merging.shift_fact(fact, step) for fact in exchange.triggers)
             exchange.facts = [(merging.shift_fact(fact, step), origin) for fact, origin in exchange.facts]
 
     def _on_applied(self, event: ev.EntryApplied, at: int) -> None:
@@ -319,7 +317,7 @@ class IncidentKeeper(ManagerPart):
         if len(hellos) > 1:
             rank = (int(source in side), len(side), -cluster.configuration.node_id)
             share = merging.Share(rank, replace(self._export(at), at=began_at))
-            self._exchange = Exchange([share], self._record.list_triggers())
+            self._exchange = Exchange([share])
         self._request_save(at)
 
     def _send_share(self, at: int, *, may_be_large: bool) -> list[ManagerOutput]:
@@ -352,7 +350,7 @@ class IncidentKeeper(ManagerPart):
                 exchange.shares.append(merging.Share(message.rank, record))
         if len(exchange.shares) == count:
             return
-        self._resume(merging.merge_shares(exchange.shares, own.record.at), exchange.triggers)
+        self._resume(merging.merge_shares(exchange.shares, own.record.at))
         for fact, origin in exchange.facts:
             self._apply(fact, origin)
         self._request_save(at)

@@ -9,7 +9,7 @@ import zlib
 
 import msgspec
 
-from quorate.model.incidents import Incident, Placement
+from quorate.model.incidents import Fact, Incident, Placement
 from quorate.model.untrusted import decode_msgpack
 
 FILE_NAME = "incidents"
@@ -35,6 +35,7 @@ class StoredRecord(msgspec.Struct, frozen=True, kw_only=True):
     boot_id: str = ""
     epoch: int = 0  # The epoch of the last view.
     running: tuple[Placement, ...] = ()
+    triggers: tuple[Fact, ...] = ()  # Recent facts that may yet turn out to be the cause of an incident.
     former_boot: FormerBoot | None = None  # It is set until the node knows whether the cluster ran without it.
 
 
