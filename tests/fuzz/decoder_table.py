@@ -17,7 +17,7 @@ from quorate.model.entries import Position
 from quorate.model.files import authkey, remote_key
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import AgreedSettings, pack_settings
-from quorate.model.state import files
+from quorate.model.state import files, incidents
 from quorate.model.store import backup
 from quorate.tools.shell.language import lexer
 from quorate.tools.shell.language.sets import ParseContext
@@ -434,6 +434,7 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "model.state.files:parse_journal": (
         files.journal_header(1, Position(1, 1)) + files.encode_record(1, Position(1, 2), b"a"),
     ),
+    "model.state.incidents:decode_record": (incidents.encode_record(incidents.StoredRecord(boot_id="b")),),
     "model.state.usage:parse_usage": ("4096/512/2 web=10/20/3 db=100/200/30",),
     "model.store.backup:decode_backup": (
         backup.encode_backup({b"/a": b"b", b"/c": b"\xff"}, node="n1", taken_at="now", revision=1),

@@ -15,6 +15,9 @@ from quorate.core.incidents.losses import LossReader
 from quorate.core.incidents.record import IncidentRecord
 from quorate.core.manager.incidents import IncidentKeeper
 from quorate.core.manager.optional_parts import OptionalParts
+from quorate.core.recording import moments
+from quorate.core.recording.masked import mask_recording
+from quorate.core.recording.restoring import restore_manager
 from quorate.model import entries
 from quorate.model.ids import SECOND
 from quorate.model.incidents import Incident, IncidentCause, select_incident
@@ -22,6 +25,7 @@ from quorate.model.messages import protocol
 from quorate.model.state.incidents import decode_record
 from quorate.simulation.campaigns.random_faults import campaign
 from quorate.simulation.cluster import FenceDevice
+from quorate.tools.report.recordings import PlaceholderMasker
 from tests.simulation.regressions import assert_catches
 
 from .incident_truth import DEVICE, FAULTS, NODES, Play, wall
@@ -239,17 +243,25 @@ def test_reloads_stops_and_a_clean_restart_are_no_failures_and_an_idle_node_writ
 
 
 def test_a_change_is_named_without_secrets_and_a_deliberate_stop_closes_its_incident() -> None:
-    story = Story()
+    story = Story(every=200)
     story.set("mail", "instance_attributes", "password", "hunter2")
     story.set("mail", "instance_attributes", "port", "25")
     story.cluster.agents.failing_actions.update((node, "mail", "start") for node in NODES)
     story.set("mail", "instance_attributes", "port", "26")
     (incident,) = story.agree()
-    assert incident.is_ongoing and incident.change.changes == ("mail: port=26 (was 25)",)
+    assert incident.is_ongoing and incident.change.changes == ("mail: port=26 (was port=25)",)
     story.set("mail", "meta_attributes", "target-role", "Stopped")
     assert not story.agree()[0].is_ongoing
     stored = repr(decode_record(story.nodes["n2"].machine.disk.incidents))
     assert "mail: password=" in stored and "hunter2" not in stored
+    start, events = story.tapes.all[0].pieces[-1]
+    masks = PlaceholderMasker(["port"])
+    masked_start, masked_events = mask_recording(start, moments.decode_events(moments.encode_events(events)), masks)
+    assert b"hunter2" in start and b"hunter2" not in masked_start
+    assert b"port=25" in start and b"port=25" not in masked_start
+    manager = restore_manager(masked_start)
+    for event in masked_events:
+        assert moments.digest_effects(manager.handle(moments.unpack_event(event), event.at)) == event.effects_digest
 
 
 def test_a_change_that_leaves_a_service_nowhere_to_run_is_an_outage() -> None:

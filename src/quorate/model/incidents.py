@@ -125,7 +125,7 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     event: entries.ServiceEvent | None = None  # Set in a fact of the kind `SERVICE_EVENT`.
     signal: entries.StopSignal | None = None  # The signal that made a node leave.
     boot_id: str = ""  # The boot of the node that was lost or fenced.
-    changes: tuple[str, ...] = ()  # What a command changed, such as "vip: ip=10.0.0.9 (was 10.0.0.8)".
+    changes: tuple[str, ...] = ()  # What a command changed, such as "vip: ip=10.0.0.9 (was ip=10.0.0.8)".
 
     @property
     def reason(self) -> LocalizedText:

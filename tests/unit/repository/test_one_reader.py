@@ -37,7 +37,7 @@ FILES_BY_REASON = {
         core/scheduler/facts/resources.py model/cib/grammar.py model/cib/masks.py model/options/lookup.py
         tools/commands/retired.py tools/pacemaker_commands/crm_verify.py tools/pacemaker_commands/resource_lists.py
         tools/report/recordings.py tools/shell/advice.py tools/shell/agent_checks.py tools/shell/checks.py
-        tools/shell/levels/configure.py tools/shell/obscured.py
+        tools/shell/levels/configure.py tools/shell/obscured.py core/incidents/changes.py
     """,
     "reads cluster options or node attributes": """
         cli/history.py core/manager/clients/promise_status.py core/quorum/agreement.py core/remotes/rights.py

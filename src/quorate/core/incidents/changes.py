@@ -35,7 +35,10 @@ class ConfigurationText(msgspec.Struct, frozen=True):
 
 
 def describe_changes(before: ConfigurationText, cib: Cib) -> tuple[str, ...]:
-    """Return lines such as "vip: ip=10.0.0.9 (was 10.0.0.8)". Each begins with the object that changed."""
+    """Return lines such as "vip: ip=10.0.0.9 (was ip=10.0.0.8)".
+
+    Each begins with the object that changed. Every value follows its name, so that the masks of a report find it.
+    """
     old_tags, new_tags = set(before.xml.split(b"<")), set(cib.configuration_text().split(b"<"))
     old, new = _index_elements(old_tags - new_tags), _index_elements(new_tags - old_tags)
     lines = list(islice(_list_changes(old, new, cib), LINES_MAX + 1))
@@ -75,7 +78,7 @@ def _list_changes(old: dict[str, Element], new: dict[str, Element], cib: Cib) ->
                     yield (
                         prefix
                         + _format_pair(key, value)
-                        + (f" (was {mask_value(key, former[key])})" if key in former else "")
+                        + (f" (was {_format_pair(key, former[key])})" if key in former else "")
                     )
             yield from (f"{prefix}{key} deleted" for key in former if key not in values)
     deleted = {name: element for name, element in old.items() if cib.find_configured(name) is None}

@@ -216,13 +216,13 @@ def mask_recording(
     Raises MaskingError, CheckpointError, RecordedEventError.
     """
     try:
-        return _mask_recording(restore_manager(start_checkpoint), start_checkpoint, recorded_events, _Masker(masks))
+        return _mask_recording(restore_manager(start_checkpoint), recorded_events, _Masker(masks))
     except (msgspec.MsgspecError, pickle.PicklingError) as error:
         raise MaskingError(str(error)) from None
 
 
 def _mask_recording(
-    manager: Manager, start_checkpoint: bytes, recorded_events: Sequence[RecordedEvent], masker: _Masker
+    manager: Manager, recorded_events: Sequence[RecordedEvent], masker: _Masker
 ) -> tuple[bytes, list[RecordedEvent]] | None:
     # Retired events (of a kind that this release no longer has) cannot be checked for secrets, so they are dropped.
     has_retired = any(map(is_retired, recorded_events))
@@ -239,7 +239,7 @@ def _mask_recording(
     cib = _masked_cib(manager.state.cib, masker)
     _record_configuration_digests(manager.state.cib, cib, masker)
     masked_start = _masked_checkpoint(manager, masker)
-    if not has_changes and masked_start == checkpoint.take_checkpoint(restore_manager(start_checkpoint)):
+    if not has_changes and masked_start == checkpoint.take_checkpoint(manager):
         return None
     masked_manager = restore_manager(masked_start)
     return masked_start, list(_replay_side_by_side(manager, masked_manager, recorded_events, events, masker))
