@@ -14,6 +14,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.model.ids import SECOND
+from quorate.model.incidents import IncidentCause
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
 from quorate.simulation.cluster import FenceDevice, SimulatedCluster
@@ -22,7 +23,6 @@ from quorate.simulation.node import WALL_EPOCH
 from quorate.simulation.observers import Observer
 from quorate.simulation.services import OCF_OK, OCF_PROMOTED, primitive_id
 from quorate.simulation.world import World
-from quorate.tools.history.incidents.grouping import IncidentCause
 
 from .taped import Tapes
 
@@ -171,12 +171,13 @@ class Told(msgspec.Struct, frozen=True, kw_only=True):
 class Play:
     """A simulated cluster into which one fault is injected."""
 
-    def __init__(self, seed: int) -> None:
+    def __init__(self, seed: int, *, keeps_record: bool = False, every: int = 100_000) -> None:
         self.luck = random.Random(seed)
-        self.tapes, self.world = Tapes(every=100_000), World(seed)
+        self.tapes, self.world = Tapes(every=every), World(seed)
         self.cluster = cluster = SimulatedCluster.from_settings(self.world, Settings.parse(SETTINGS, "test"), CIB)
         for node in cluster.nodes.values():
             node.make_manager = self.tapes.make
+            node.machine.disk.incidents = b"" if keeps_record else None
             node.boot()
         self.run(5)
         while busy_reason(cluster):

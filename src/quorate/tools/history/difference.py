@@ -13,10 +13,10 @@ from lxml import etree
 
 from quorate.core.replication.stored import is_internal_set
 from quorate.model.cib import Cib
+from quorate.model.masks import HIDDEN, SecretMasker, masked_copy
 from quorate.model.settings.agreed import AgreedSettingsError, agreed_settings, describe_differences
 from quorate.model.words import in_words
 
-from ..masks import HIDDEN, SecretMasker, masked_copy
 from ..shell.language.kinds import ConfigObject, objects, sort_for_listing
 from ..shell.language.render import render
 from ..shell.language.render_sets import RenderOptions
@@ -33,7 +33,9 @@ def format_difference(old: Cib, new: Cib) -> list[str]:
     lines = [] if schemas[0] == schemas[1] else [f"- schema {schemas[0]}", f"+ schema {schemas[1]}"]
     lines += [f"+ settings: {change}" for change in _settings_changes(old, new)]
     nodes = sorted({node.get("uname") or "" for cib in (old, new) for node in cib.configuration.iterfind("nodes/node")})
-    rendering = RenderOptions(is_hidden=SecretMasker().is_secret, nodes=nodes, checks_round_trip=False, masks_urls=True)
+    rendering = RenderOptions(
+        is_hidden=SecretMasker().is_secret, nodes=nodes, checks_round_trip=False, masks_inner_secrets=True
+    )
     configurations = _without_equal_elements(old.configuration, new.configuration)
     old_objects, new_objects = map(_objects_by_key, configurations)
     # Values are masked before they are rendered, because quoting can disguise a secret inside a value.
