@@ -30,10 +30,10 @@ _PATTERNS: dict[str, tuple[tuple[str, str], ...]] = {
         (r"^(?:takeover|failover|return)(?=  )", BOLD),
     ),
     "explain": (
-        (r"^\S+: (was .*)", RED),
-        (r"^\S+: is and stays (Stopped)", RED),
-        (r"^\S+: is and stays (.*)", GREEN),
-        (r"^\S+: (is .*, will be .*)", YELLOW),
+        (r"^\S+: (was .*|has FAILED .*)", RED),
+        (r"^\S+: is (Stopped)$", RED),
+        (r"^\S+: (is .*, will be .*|is starting .*)", YELLOW),
+        (r"^\S+: is ((?:Started|Promoted|Unpromoted) on (?!.*, will be ).*)", GREEN),
         (r"^\S+  +(has failed|does not run|is blocked|was\b[^:]*)", RED),  # the list of all resources
         (r"^\S+  +(is starting|is stopping|is stopped on purpose|runs\b.*(?:not everywhere|has failed|:))", YELLOW),
         (r"^\S+  +(runs\b.*)", GREEN),

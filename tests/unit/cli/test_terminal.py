@@ -118,7 +118,7 @@ def test_a_report_has_the_same_words_in_colour_and_none_in_json(tmp_path: Path) 
     with run_in_terminal(argv) as terminal:
         terminal.wait_for_exit()
     piped = subprocess.run(argv, capture_output=True, text=True, check=True).stdout
-    assert "web: \x1b[" in terminal.output or "is and stays \x1b[" in terminal.output
+    assert "web: \x1b[" in terminal.output or ": is \x1b[" in terminal.output
     assert "\x1b" not in piped and terminal.screen() == piped.split("\n")
     with run_in_terminal([*argv, "--json"], stderr=subprocess.DEVNULL) as terminal:
         terminal.wait_for_exit()

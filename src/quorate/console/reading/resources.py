@@ -238,6 +238,10 @@ def _placement_summary(name: str, explanations: Sequence[causes.Explanation]) ->
             if other_nodes
             else (cluster_text("error", "why-lost", name=name, nodes=current_nodes))
         )
+    if current_nodes and all(explanation.has_failed for explanation in explanations if explanation.running_on):
+        return cluster_text("error", "incident-failure", resource=name, node=", ".join(current_nodes))
+    if all(explanation.is_starting for explanation in explanations if explanation.running_on):
+        current_nodes = ()
     if not current_nodes and not planned_nodes:
         return cluster_text("error", "why-nowhere", name=name)
     if not current_nodes:

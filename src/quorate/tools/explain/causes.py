@@ -18,6 +18,7 @@ from quorate.core.scheduler.placement.colocations import is_node_available
 from quorate.core.scheduler.working_set import Colocation, Node, Resource, Role, WorkingSet
 from quorate.core.scheduler.working_set.reasons import Cause, Reason
 from quorate.model.addresses.reports import AddressTrouble
+from quorate.model.sentences import say
 from quorate.model.values import INFINITY
 
 from . import drbd, explanation, stopped
@@ -53,6 +54,8 @@ def explain_placement(plan: Schedule, rsc: Resource, visited_indexes: frozenset[
         role=rsc.role.text,
         running_on=[node.name for node in rsc.running_on],
         next_role=rsc.next_role.text,
+        has_failed=rsc.failed and bool(rsc.running_on),
+        is_starting=rsc.start_pending,
         node=assigned_node.name if assigned_node is not None and not is_stopped else None,
         score=rsc.allowed_node_scores.get(assigned_node.index) if assigned_node is not None else None,
     )
@@ -256,13 +259,18 @@ def _to_causes(ws: WorkingSet, rsc: Resource, reason: Reason) -> Iterator[Explai
     elif reason.cause is Cause.FAIL_COUNT:
         failed_resource = ws.resource_by_id.get(str(subject), rsc)
         count = fail_count(ws, ws.nodes[reason.node], failed_resource).count
-        yield ExplainedCause(
+        cause = ExplainedCause(
             kind=kind,
             subject=f"fail-count-{fail_count_name(failed_resource)}",
             resource=fail_count_name(failed_resource),
             node=node,
             score=score,
-            detail=f"{_format_count(count)} of migration-threshold {_format_count(failed_resource.migration_threshold)}",
+        )
+        yield explanation.with_detail(
+            cause,
+            say("why.banned-by-failure", resource=fail_count_name(failed_resource))
+            if count >= INFINITY
+            else say("why.threshold", count=count, threshold=failed_resource.migration_threshold),
         )
         yield from explanation.newest_failures(explanation.resources_sharing_failures(failed_resource), reason.node)
     elif reason.cause is Cause.FAILURE:
@@ -291,10 +299,6 @@ def _to_causes(ws: WorkingSet, rsc: Resource, reason: Reason) -> Iterator[Explai
         )
     elif reason.cause not in (Cause.BEST, Cause.NO_NODE):
         yield ExplainedCause(kind=kind, subject=None if subject is None else str(subject), node=node, score=score)
-
-
-def _format_count(value: int) -> str:
-    return "INFINITY" if value >= INFINITY else str(value)
 
 
 def _node_state_causes(node: Node) -> Iterator[ExplainedCause]:

@@ -25,8 +25,9 @@ from quorate.model.addresses.trouble_messages import format_trouble
 from quorate.model.cib.status_marks import exit_reason
 from quorate.model.rules import RuleInput, evaluate_condition, evaluate_rule
 from quorate.model.sentences import LocalizedText, Sentence, say
-from quorate.model.values import INFINITY, format_score
+from quorate.model.values import INFINITY, format_score, parse_digits
 from quorate.model.words import in_words
+from quorate.tools.monitor.formatting import result_message
 
 
 class ExplainedCause(msgspec.Struct, frozen=True, kw_only=True):
@@ -88,6 +89,9 @@ class Explanation(msgspec.Struct, kw_only=True):
     blocked: list[ExplainedCause] = msgspec.field(default_factory=list)  # what keeps the cluster from acting on it
     # failures in its history that no other cause mentions
     failures: list[ExplainedCause] = msgspec.field(default_factory=list)
+    # It has failed on `running_on` and is not stopped yet. The scheduler counts that as active, but it serves nobody.
+    has_failed: bool = msgspec.field(default=False, name="failed")
+    is_starting: bool = msgspec.field(default=False, name="starting")  # Its start on `running_on` has not finished.
 
 
 def cause_kind(cause: Cause) -> str:
@@ -167,7 +171,14 @@ def with_detail(cause: ExplainedCause, message: Sentence) -> ExplainedCause:
 def exit_message(operation: Operation) -> Sentence:
     """Describe an operation's recorded exit code and exit reason, regardless of how the scheduler interprets the code."""
     rc, reason = operation.xml.get("rc-code", str(operation.rc)), exit_reason(operation.xml)
-    return say("reasons.rc-why", rc=rc, why=reason) if reason else say("reasons.rc", rc=rc)
+    status = operation.xml.get("op-status", "0")
+    if status.isdecimal() and parse_digits(status):  # The agent gave no exit code, as after a timeout.
+        result = result_message(0, parse_digits(status))
+    elif rc.isdecimal() and parse_digits(rc) in range(1, 10):
+        result = say("reasons.said-code", why=result_message(parse_digits(rc), 0), code=rc)
+    else:
+        result = say("reasons.exit-code", code=rc)
+    return say("why.result", result=result, reason=reason) if reason else result
 
 
 # The details behind a cause: the attribute that a rule tests, a node's health, a lack of capacity, a missing promotion

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from quorate.core.scheduler.working_set.actions import split_key
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.values import format_score
 from quorate.model.words import in_words
@@ -54,9 +55,8 @@ def _format_primitive(explanation: Explanation, node: str | None) -> Iterator[st
     for cause in (*explanation.blocked, *explanation.failures):
         yield f"  {format_cause(cause)}"
     for cause in explanation.not_running:
-        label = (
-            "does not keep running" if explanation.running_on and not lost_node_state(explanation) else "does not run"
-        )
+        is_running = explanation.running_on and not (explanation.has_failed or lost_node_state(explanation))
+        label = "does not keep running" if is_running else "does not run"
         yield f"  {label}: {format_cause(cause)}"
     for cause in explanation.not_promoted:
         yield f"  is not promoted: {format_cause(cause)}"
@@ -84,11 +84,13 @@ def format_headline(explanation: Explanation) -> str:
             f"{explanation.resource}: was {current}, which is "
             f"{node_state}{f'; will be {planned}' if planned not in (current, 'Stopped') else ''}"
         )
-    return (
-        f"{explanation.resource}: is {current}, will be {planned}"
-        if current != planned
-        else f"{explanation.resource}: is and stays {current}"
-    )
+    nodes = ", ".join(explanation.running_on)
+    if explanation.has_failed:
+        is_left_alone = any(cause.kind != "multiple-active" for cause in explanation.blocked)
+        outlook = "the cluster does not act on it" if is_left_alone else f"will be {planned}"
+        return f"{explanation.resource}: has FAILED on {nodes}, {outlook}"
+    state = f"starting on {nodes}" if explanation.is_starting and nodes else current
+    return f"{explanation.resource}: is {state}" + (f", will be {planned}" if current != planned else "")
 
 
 def lost_node_state(explanation: Explanation) -> str:
@@ -103,13 +105,7 @@ def lost_node_state(explanation: Explanation) -> str:
 def _format_node(rating: NodeRating) -> Iterator[str]:
     score = "no score" if rating.score is None else f"score {format_score(rating.score)}"
     labels = {"chosen": "chosen", "possible": "possible", "forbidden": "not possible", "unavailable": "not available"}
-    is_implied = bool(rating.causes) and all(
-        cause.kind == "colocation" and cause.detail == "implied" for cause in rating.causes
-    )
-    yield (
-        f"  {rating.node}: "
-        f"{labels[rating.verdict]}{' by itself' if is_implied and rating.verdict == 'forbidden' else ''}, {score}"
-    )
+    yield f"  {rating.node}: {labels[rating.verdict]}, {score}"
     for node_cause in rating.causes:
         yield f"    - {format_cause(node_cause)}"
 
@@ -144,10 +140,12 @@ def cause_message(cause: ExplainedCause) -> Sentence:
             return say("why.colocation", subject=subject, resource=resource, points=score_text)
         case "stickiness":
             return say("why.stickiness", subject=subject, resource=resource, points=score_text)
+        case "fail-count" if isinstance(detail_text, Sentence) and detail_text.code == "why.banned-by-failure":
+            return detail_text
         case "fail-count":
             return say("why.fail-count", subject=subject, detail=detail)
         case "failure":
-            return say("why.failure", subject=subject, node=node, detail=detail)
+            return say("why.failure", subject=_operation_name(subject), node=node, detail=detail)
         case "best":
             return say("why.best", node=node, points=score_text)
         case "fencing":
@@ -194,6 +192,13 @@ def cause_message(cause: ExplainedCause) -> Sentence:
     )
 
 
+def _operation_name(key: str) -> LocalizedText:
+    """Return "monitor of web" for an operation key such as `web_monitor_10000`. Other text is returned unchanged."""
+    resource, operation, _ = split_key(key)
+    is_key = resource and key.rpartition("_")[2].isdecimal()
+    return say("why.operation", operation=operation, resource=resource) if is_key else key
+
+
 def _node_message(kind: str, node: str, subject: str, detail: LocalizedText) -> Sentence | None:
     """Return the message for a cause that lies in a node's state, or None for other kinds."""
     match kind:
@@ -227,7 +232,9 @@ def _resource_message(
             return say("why.unmanaged", subject=subject or "is-managed", resource=resource_name, points=score_text)
         case "blocked":
             on_node: LocalizedText = say("why.on", node=cause.node) if cause.node else ""
-            by_failure: LocalizedText = say("why.by-failed", subject=subject, where=on_node) if subject else ""
+            by_failure: LocalizedText = (
+                say("why.by-failed", subject=_operation_name(subject), where=on_node) if subject else ""
+            )
             return say("why.blocked", resource=resource, by=by_failure, detail=detail)
         case "target-role":
             return say("why.target-role", resource=resource_name)

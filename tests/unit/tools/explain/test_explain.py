@@ -69,7 +69,7 @@ def test_failures_and_their_clean_up() -> None:
     )
     view, moves = asked(root, "a")
     cause = next(one for one in view_of(view, "n1").causes if one.kind == "fail-count")
-    assert (cause.subject, cause.detail) == ("fail-count-a", "3 of migration-threshold 1")
+    assert (cause.subject, cause.detail) == ("fail-count-a", "3 failures, and migration-threshold is 1")
     cleaned = next(move for move in moves if move.kind == "cleaned-up")
     assert cleaned.target_nodes == ("n1",) and cleaned.remedy == "crm_resource --cleanup -r a -N n1"
 
@@ -78,10 +78,12 @@ def test_a_failure_is_shown_even_if_it_has_no_effect() -> None:
     failed = history("a", 1, "stop", rc=1, reason="umount: /data: target is busy")
     view, _ = asked(scenario(primitive("a"), status={1: failed}), "a")
     lines = [text.format_cause(one) for one in (*view.blocked, *view.failures)]
-    assert lines == ["a is blocked by the failed a_stop_0 on n1: rc=1 umount: /data: target is busy"]
+    assert lines == ["a is blocked by the failed stop of a on n1: error (exit code 1): umount: /data: target is busy"]
     failed = history("a", 1, "monitor", rc=1, reason="no answer").replace('interval="0"', 'interval="10000"')
     view, _ = asked(scenario(primitive("a"), status={1: failed}), "a")
-    assert [text.format_cause(one) for one in view.failures] == ["a_monitor_0 failed on n1: rc=1 no answer"]
+    assert [text.format_cause(one) for one in view.failures] == [
+        "monitor of a failed on n1: error (exit code 1): no answer"
+    ]
 
 
 def test_a_reached_limit_says_what_the_last_failure_was() -> None:
@@ -91,8 +93,8 @@ def test_a_reached_limit_says_what_the_last_failure_was() -> None:
     view, _ = asked(scenario(primitive("a"), status={1: failed}), "a")
     lines = [text.format_cause(one) for one in view_of(view, "n1").causes]
     assert lines == [
-        "fail-count-a has reached the limit: INFINITY of migration-threshold INFINITY",
-        "a_start_0 failed on n1: rc=1 no such address",
+        "a failure keeps a off this node until it is cleaned up or expires",
+        "start of a failed on n1: error (exit code 1): no such address",
     ]
 
 
@@ -174,7 +176,7 @@ def test_no_command_is_suggested_that_would_allow_shell_injection(name: str) -> 
 
 def test_a_start_that_cannot_come_is_not_announced() -> None:
     root = scenario(primitive("b", STOPPED) + primitive("a"), '<rsc_order id="o" first="b" then="a"/>')
-    assert command.format_explanation(root, NOW, "a", None, False).startswith("a: is and stays Stopped")
+    assert command.format_explanation(root, NOW, "a", None, False).startswith("a: is Stopped\n")
 
 
 def test_the_connection_to_a_remote_node_comes_before_a_start_there() -> None:
@@ -204,7 +206,7 @@ def test_a_member_of_a_group_waits_for_the_one_before_it() -> None:
 def test_an_error_that_counts_for_all_nodes_is_named_where_it_was() -> None:
     failed = history("a", 2, rc=6, reason="no such card") + attributes(2, fail_count_a__start_0="INFINITY")
     view, _ = asked(scenario(primitive("a"), status={2: failed}), "a")
-    expected = "a_start_0 failed on n2: rc=6 no such card"
+    expected = "start of a failed on n2: not configured (exit code 6): no such card"
     assert [text.format_cause(one) for one in view_of(view, "n1").causes] == [f"{expected} (this counts for all nodes)"]
     assert [text.format_cause(one) for one in view_of(view, "n2").causes].count(expected) == 1
 
@@ -277,7 +279,7 @@ def test_instances_are_counted_that_an_order_waits_for() -> None:
     clone = f'<clone id="c">{meta("c", clone_min="3")}{primitive("b")}</clone>'
     output = told(scenario(clone + primitive("a"), '<rsc_order id="o" first="c" then="a"/>'), "a")
     assert "order constraint o needs 3 instances of c first (clone-min): 2 can run, 1 missing" in output
-    assert output.startswith("a: is and stays Stopped")
+    assert output.startswith("a: is Stopped\n")
 
 
 @pytest.mark.parametrize(
@@ -300,7 +302,7 @@ def test_nobody_is_advised_to_delete_a_safeguard(constraint: str) -> None:
 def test_no_start_is_promised_of_what_cannot_be_started() -> None:
     inside = '<bundle id="b"><rkt image="x"/><network ip-range-start="10.0.0.9"/>' + primitive("far") + "</bundle>"
     output = told(scenario(inside), "far")
-    assert output.startswith("far:0: is and stays Stopped\n  does not run: resources inside rkt bundles")
+    assert output.startswith("far:0: is Stopped\n  does not run: resources inside rkt bundles")
 
 
 def test_a_service_inside_a_bundle_needs_its_container_and_no_other_node_is_named() -> None:
@@ -315,7 +317,7 @@ def test_a_service_inside_a_bundle_needs_its_container_and_no_other_node_is_name
 def test_no_start_is_promised_while_the_cluster_waits() -> None:
     waits = protocol.WaitReason(code="nodes", text="WAITING FOR n2. Start it", blocks_all_starts=True)
     output = told(scenario(primitive("a")), "a", (waits,))
-    assert output.startswith("a: is and stays Stopped\n  does not run: the cluster waits") and output.endswith(
+    assert output.startswith("a: is Stopped\n  does not run: the cluster waits") and output.endswith(
         "! WAITING FOR n2. Start it"
     )
     lost = protocol.WaitReason(code="fencing", text="n9 was lost and is not fenced")
@@ -367,3 +369,9 @@ def test_an_arrow_that_another_path_implies_is_left_out() -> None:
     start = next(number for number, key in keys.items() if key == "b_start_0")
     assert "a_start_0" in [keys[first] for first in arrows[start]]
     assert "a_monitor_0" not in [keys[first] for first in arrows[start]]
+
+
+def test_a_resource_whose_start_failed_is_not_said_to_run() -> None:
+    failed = history("a", 1, rc=1) + attributes(1, fail_count_a__start_0="INFINITY")
+    output = command.format_explanation(scenario(primitive("a"), status={1: failed}), NOW, "a", None, False)
+    assert output.startswith("a: has FAILED on n1, will be Started on n2\n")

@@ -40,7 +40,7 @@ def said(name: str) -> list[str]:
                 "web is down: server does not run on any node. Start failed on n1, n2 and n3: exit code 1",
                 "    quorate explain server",
                 "",
-                "web    has failed: server_start_0 failed on n3: rc=1",
+                "web    has failed: start of server failed on n3: error (exit code 1)",
                 "power  runs on n1",
             ],
         ),
@@ -119,8 +119,8 @@ def test_the_overview_of_a_file_says_where_each_resource_runs_and_why_not(tmp_pa
     file.write_bytes(etree.tostring(root))
     result = CliRunner().invoke(explain_resource.explain, ["-x", str(file)])
     assert result.output.splitlines() == [
-        "c  has failed: c_start_0 failed on n2: rc=1 it says why",
-        "b  is blocked on n1: b_stop_0 failed on n1: rc=1 it says why",
+        "c  has failed: start of c failed on n2: error (exit code 1): it says why",
+        "b  is blocked on n1: stop of b failed on n1: error (exit code 1): it says why",
         "a  runs on n1; it has failed on n2",
         "d  is stopped on purpose",
         "`quorate explain NAME` explains one resource, and what would move it.",

@@ -22,7 +22,8 @@ def test_an_instance_that_has_failed_too_often_has_a_reason_and_a_cleanup() -> N
     root = scenario(clone, status={1: there, 2: histories(2, d=("start", 0, 0))})
     output = told(root, "c")
     assert (
-        output.count("d_monitor_10000 failed on n1: rc=7 it says why") == 2 and "1 of migration-threshold 1" in output
+        output.count("monitor of d failed on n1: not running (exit code 7): it says why") == 2
+        and "1 failure, and migration-threshold is 1" in output
     )
     assert remedies(root, "c")[0] == ("crm_resource --cleanup -r c -N n1", ("n1", "n2"))
 
@@ -31,7 +32,10 @@ def test_a_wrong_parameter_closes_a_node_to_all_instances_by_name() -> None:
     clone = f'<clone id="c">{meta("c", promotable="true")}{primitive("d")}</clone>'
     root = scenario(clone, status={1: failed(1, "d", rc=2), 2: histories(2, d=("start", 0, 0))})
     output = told(root, "c")
-    assert "d_start_0 failed on n1: rc=2 it says why" in output and "crm_resource --cleanup -r c -N n1" in output
+    assert (
+        "start of d failed on n1: invalid parameter (exit code 2): it says why" in output
+        and "crm_resource --cleanup -r c -N n1" in output
+    )
 
 
 def test_a_resource_stopped_by_on_fail_is_explained() -> None:
@@ -83,7 +87,7 @@ def test_the_last_member_of_a_group_names_the_one_that_is_down() -> None:
     root = scenario(group, status={1: failed(1, "d2"), 2: failed(2, "d2")})
     output = told(root, "d3")
     assert (
-        "it needs d2, and that does not run: d2 has failed on every node that is available: d2_start_0 failed on n1: rc=1"
+        "it needs d2, and that does not run: d2 has failed on every node that is available: start of d2 failed on n1: error (exit code 1)"
         in output
     )
     assert "crm_resource --cleanup -r d2 -N n1" in output
@@ -113,7 +117,10 @@ def test_an_option_that_nobody_has_set_is_not_blamed() -> None:
 
 def test_a_failure_that_affects_all_nodes_is_shown_once() -> None:
     output = told(scenario(primitive("a"), status={2: failed(2, "a", rc=6)}), "a")
-    assert "does not run: a_start_0 failed on n2: rc=6 it says why (this counts for all nodes)\n" in output
+    assert (
+        "does not run: start of a failed on n2: not configured (exit code 6): it says why (this counts for all nodes)\n"
+        in output
+    )
 
 
 def test_two_causes_have_two_remedies() -> None:
@@ -128,7 +135,8 @@ def test_two_causes_have_two_remedies() -> None:
     [
         (
             2,
-            "if this were fixed: a_start_0 failed on n1: rc=2 it says why; and then the failures of a on n1 were cleaned up",
+            "if this were fixed: start of a failed on n1: invalid parameter (exit code 2): it says why; "
+            "and then the failures of a on n1 were cleaned up",
         ),
         (1, "if the cause of the failures of a on n1 were fixed, and then they were cleaned up"),
     ],
@@ -185,6 +193,6 @@ def test_a_connection_that_waits_before_it_is_tried_again_says_so() -> None:
 
 
 def test_a_node_that_only_the_rest_of_its_group_keeps_it_from_is_not_called_impossible() -> None:
-    assert "n2: not possible by itself, score -INFINITY\n    - colocated with a" in told(
+    assert "n2: not possible, score -INFINITY\n    - colocated with a" in told(
         scenario(f'<group id="g">{primitive("a")}{primitive("b")}</group>'), "b"
     )

@@ -101,7 +101,7 @@ SENTENCES: Mapping[str, str] = {
     "why-colocation": "须与 {resource} 在同一节点运行",
     "why-together-not": "{resource} 不能在此运行，而两者须在同一节点运行",
     "why-apart": "与 {resource} 的约束 {subject} 不倾向于此",
-    "why-stickiness": "它在此运行，并应留在原处",
+    "why-stickiness": "它上次在此启动，粘性使它倾向于此节点",
     "why-fail-count": "它在 {node} 上失败次数过多",
     "why-best": "{node} 至少同样合适",
     "why-offline": "{node} 离线",

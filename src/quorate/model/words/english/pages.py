@@ -109,7 +109,7 @@ SENTENCES: Mapping[str, str] = {
     "why-colocation": "It is colocated with {resource}",
     "why-together-not": "{resource} cannot run here, and they are colocated",
     "why-apart": "The constraint {subject} with {resource} lowers its score",
-    "why-stickiness": "It runs here, and stickiness keeps it here",
+    "why-stickiness": "Stickiness favours this node, where it was last started",
     "why-fail-count": "It has failed too often on {node}",
     "why-best": "{node} is at least as good",
     "why-offline": "{node} is offline",

@@ -24,9 +24,13 @@ SENTENCES: Mapping[str, str] = {
     "location": "location constraint {subject}{points}",
     "together": "colocated with {resource}{points}",
     "colocation": "colocation constraint {subject} with {resource}{points}",
-    "stickiness": "it runs there, and {subject} of {resource} holds it{points}",
+    "stickiness": "{subject} of {resource} favours the node on which it was last started{points}",
     "fail-count": "{subject} has reached the limit{detail}",  # {subject} is the fail count
     "failure": "{subject} failed on {node}{detail}",
+    "banned-by-failure": "a failure keeps {resource} off this node until it is cleaned up or expires",
+    "threshold": "{count} {count:failure|failures}, and migration-threshold is {threshold}",
+    "operation": "{operation} of {resource}",  # stands for {subject} in "failure" and "by-failed"
+    "result": "{result}: {reason}",  # the result of an operation, and the agent's exit reason
     "best": "{node} has at least as good a score{points}",
     # {detail} is the fencing problem, and {subject} the option that enables fencing
     "fencing": "{detail}, and {subject} is on",
