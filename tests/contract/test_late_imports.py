@@ -172,3 +172,33 @@ link.open()
 link.close()
 """
     output_of(script, modules_of(RELEASED, tmp_path), str(TOP / "src"))
+
+
+def test_a_readiness_check_before_the_reload_is_refused_with_advice(tmp_path: Path) -> None:
+    """The old peer RPC service answers only if the new module raises an error that it knows."""
+    script = """
+import sys
+from unittest.mock import MagicMock
+old, new, toml = sys.argv[1:]
+sys.path.insert(0, old)
+import quorate.command, quorate.host.supervisor.run
+from quorate.host.supervisor import preloading
+preloading.load(preloading._SHARED)
+from quorate.peer_requests import work
+from quorate.model.settings import Settings
+
+for name, module in list(sys.modules.items()):  # the upgrade
+    if name.partition(".")[0] == "quorate" and hasattr(module, "__path__"):
+        module.__path__[:] = [place.replace(old, new) for place in module.__path__]
+from quorate.peer_requests import readiness
+
+readiness.Connection = MagicMock()
+readiness.Connection().__enter__().ask().cib = (
+    b"<cib><configuration><crm_config/><nodes/><resources/><constraints/></configuration><status/></cib>"
+)
+try:
+    readiness.could_start(work.CouldStart(services=(), salt=b""), Settings.parse(toml, "quorate.toml"), None)
+except work.CommandFailed as failure:
+    print(failure.message)
+"""
+    assert b"run `quorate reload` first" in output_of(script, modules_of(RELEASED, tmp_path), str(TOP / "src"), TOML)

@@ -50,6 +50,17 @@ _VIRTUAL_IP_PARAMETERS = {
 
 def could_start(request: CouldStart, settings: Settings, store: SecretStore) -> Readiness:
     """Check whether this node could start the services that a drill asks about. Raises CommandFailed."""
+    try:
+        return _inspect_services(request, settings, store)
+    except (TypeError, AttributeError) as error:
+        # A process of 0.1.0 loads this module from the newly installed files, beside its own old modules. It sends no
+        # answer at all after an error that it does not expect.
+        raise CommandFailed(
+            Exit.ERROR, f"the check cannot run ({error}). If quorate was upgraded there, run `quorate reload` first"
+        ) from error
+
+
+def _inspect_services(request: CouldStart, settings: Settings, store: SecretStore) -> Readiness:
     with Connection(settings.run_dir, client="quorate drill") as connection:
         status = connection.ask(protocol.StatusQuery(serial=connection.next_serial()), protocol.StatusReply)
     cib_xml = status.cib or b""

@@ -67,7 +67,7 @@ def format_summary(result: ReadinessCheckResult) -> str:
         ]
         return f"NOT READY: {' and '.join(failing_nodes)} could not start {', '.join(failing_services)}. Nothing was started or stopped"
     if len(result.nodes) < 2:
-        return f"UNKNOWN: only {' and '.join(result.nodes) or 'no node'} answered, so nothing was compared"
+        return f"UNKNOWN: {f'only {result.nodes[0]}' if result.nodes else 'no node'} answered, so nothing was compared"
     node_names = " and ".join(result.nodes)
     if result.problems:
         cause = "differ" if result.nodes_differ else "have the same weakness"

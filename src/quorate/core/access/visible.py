@@ -54,6 +54,7 @@ def filter_status(
         ),
         losses=tuple(loss for loss in status.losses if loss.node in visible_nodes),
         promises=tuple(entry for entry in status.promises if entry.node in visible_nodes),
+        remote_versions={},  # Only the doctor needs them, and the user may not know these nodes.
         polled_services=tuple(name for name in status.polled_services if name not in hidden),
         usage=tuple(_redact_usage(usage, hidden) for usage in status.usage if usage.node in visible_nodes),
     )

@@ -56,6 +56,7 @@ class PeerFacts(msgspec.Struct, frozen=True, kw_only=True):
     """What another node reports about itself."""
 
     version: str = ""
+    remote_versions: dict[str, str] = {}  # the versions of the remote nodes to which it is connected
     settings_digest: str = ""
     clock_ahead_ms: int = 0  # how far its clock is ahead of this node's
     clock_error_ms: int = 0  # the possible error of that measurement

@@ -177,6 +177,7 @@ class Manager:
             arbitration=arbitration,
             controller=self.controller,
             executor=self.executor,
+            hosts=self.hosts,
             losses=self.losses,
             safety=self.safety,
             settings=self.settings,

@@ -48,6 +48,7 @@ RESUBMIT_NS = 200 * MILLISECOND  # The delay before entries that the log had no 
 # node. Results beyond it are not lost: the node sends them again in the next session.
 PENDING_RESULTS_MAX = 1_000
 TIMEOUT_MARGIN_MS = 500  # A start gives up this long before its timeout, so that it can report why.
+_VERSION_LENGTH_MAX = 64  # A remote node is not trusted.
 _NOT_RUNNING, _ERROR, _UNIMPLEMENTED = 7, 1, 3  # OCF exit codes
 _SHUTDOWN_REQUEST_PREFIX = "remote:"  # Begins the request id with which a remote node asks to be drained.
 
@@ -358,6 +359,16 @@ class RemoteConnections(ManagerPart):
                 now + RECONNECT_GRACE_NS,
             )
             self._attempt_connection(connection, now)
+
+    def remote_versions(self) -> dict[str, str]:
+        """Return the version that each connected remote node has reported."""
+        return {
+            name: connection.greeting.release[:_VERSION_LENGTH_MAX]
+            for name, connection in sorted(self._connections.items())
+            if connection.phase is ConnectionPhase.UP
+            and connection.greeting is not None
+            and connection.greeting.release
+        }
 
     def _give_up(self, connection: RemoteConnection, now: int) -> None:
         """Stop connecting. Either the pending action of the connection resource fails, or a node that was connected is

@@ -130,6 +130,7 @@ class NodeExamination(msgspec.Struct, frozen=True, kw_only=True):
     # The zone's offsets from UTC in the coming year.
     utc_offsets: tuple[int, ...] = msgspec.field(default=(), name="offsets")
     action_stats: dict[str, ActionStats] = msgspec.field(default={}, name="took")  # How long its agents have taken.
+    remote_versions: dict[str, str] = {}  # The versions of the remote nodes to which it is connected.
     is_virtual: bool = False
     watchdog_identity: str = ""  # As its driver reports it.
     # The longest time for which no majority confirmed this node's membership while it ran services. If such a gap gets

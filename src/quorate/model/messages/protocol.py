@@ -368,6 +368,8 @@ class NodeInfo(msgspec.Struct, frozen=True, kw_only=True):
     supports_handovers: bool = msgspec.field(default=False, name="knows_handovers")
     # It can be asked which services it could start, as a drill (a planned failover test) needs.
     supports_drills: bool = msgspec.field(default=False, name="knows_drills")
+    # "older" or "newer" if its rule version shows that it runs another release than the replying node.
+    relative_release: str = ""
 
 
 class ArbiterState(msgspec.Struct, frozen=True, kw_only=True):
@@ -460,6 +462,7 @@ class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply")
     node_id: int = 0
     engine: str = ""  # The membership layer: "heartbeat" (quorate's own) or "corosync".
     version: str = ""
+    remote_versions: dict[str, str] = {}  # The versions of the remote nodes to which this node is connected.
     dc: str | None = None
     quorate: bool = False
     votes: int = 0

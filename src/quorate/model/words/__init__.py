@@ -142,6 +142,8 @@ class _Formatter(string.Formatter):
         if "|" in format_spec:
             singular, plural = format_spec.split("|")
             return singular if value == 1 or (isinstance(value, tuple) and len(value) == 1) else plural
+        if isinstance(value, tuple):  # A template that names no list format must not show a Python tuple.
+            value = self._formats["row"](value)
         return str(super().format_field(value, format_spec))
 
 

@@ -28,7 +28,6 @@ from quorate.core.doctor import (
 )
 from quorate.model.cib import Cib, CibError
 from quorate.model.messages import peer_requests, protocol
-from quorate.model.promises import has_feeder
 from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.state import durations
@@ -304,6 +303,7 @@ def _query_peers(
         earliest_ms, latest_ms = start_time * 1000 + report.took_ms, end_time * 1000
         peers[name] = PeerFacts(
             version=report.version,
+            remote_versions=report.remote_versions,
             settings_digest=report.digest,
             # how far the peer's clock is ahead of ours
             clock_ahead_ms=int(report.wall_ms - (earliest_ms + latest_ms) / 2),
@@ -324,7 +324,7 @@ def examine_for_peer(config: Path) -> peer_requests.NodeExamination:
     """Examine this node, and return the report for a doctor that runs on another node."""
     start_time = time.time()
     digest, fencing_attempts, action_durations = "", None, {}
-    identity, gap_ms, drbd_reports = "", 0, None
+    identity, status, drbd_reports = "", protocol.StatusReply(serial=0), None
     try:
         settings = read_settings(config)
         digest, fencing_attempts, action_durations = (
@@ -332,7 +332,7 @@ def examine_for_peer(config: Path) -> peer_requests.NodeExamination:
             _read_fencing_record(settings, []),
             stored.read_durations(Path(settings.state_dir)),
         )
-        identity, gap_ms = machine.watchdog_identity(settings), _renewal_gap_ms(settings)
+        identity, status = machine.watchdog_identity(settings), _own_status(settings)
         drbd_reports = drbd.read_reports_for_peer(Path(settings.state_dir))
         problems = relax_for_startup(settings, examine_machine(settings))
         problems += [*_disk_space_problems(settings), *machine.cgroup_problems(), *machine.store_problems(settings)]
@@ -366,24 +366,18 @@ def examine_for_peer(config: Path) -> peer_requests.NodeExamination:
         action_stats=action_durations,
         is_virtual=machine.is_virtual_machine(),
         watchdog_identity=identity,
-        renewal_gap_ms=gap_ms,
+        renewal_gap_ms=status.renewal_gap_ms,
+        remote_versions=status.remote_versions,
         drbd=drbd_reports,
         **local_zone_facts(os.environ.get("TZ")),
     )
 
 
-def _renewal_gap_ms(settings: Settings) -> int:
-    """Return the longest gap between two renewals of this node's watchdog lease.
-
-    The lease is renewed while the node is in contact with the cluster, and the node self-fences if it expires. A long
-    gap therefore warns of needless self-fencing. The result is 0 if this node has no such lease, or if its manager does
-    not answer.
-    """
-    if not has_feeder(settings.watchdog.timeout_ms if settings.watchdog.device else 0, settings.arbiters):
-        return 0
+def _own_status(settings: Settings) -> protocol.StatusReply:
+    """Return the status from this node's manager, or an empty one if it does not answer."""
     try:
         with Connection(settings.run_dir, client="quorate doctor") as connection:
             query = protocol.StatusQuery(serial=connection.next_serial(), cib=False)
-            return connection.ask(query, protocol.StatusReply, timeout=QUERY_TIMEOUT_SECONDS).renewal_gap_ms
+            return connection.ask(query, protocol.StatusReply, timeout=QUERY_TIMEOUT_SECONDS)
     except CommandFailed:
-        return 0
+        return protocol.StatusReply(serial=0)

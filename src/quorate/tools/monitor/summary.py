@@ -84,9 +84,13 @@ def _dc_version(status: ClusterStatus) -> str:
     """Return the version to show beside the DC.
 
     quorate writes `dc-version` only into a new cluster's CIB, so the option is out of date after an upgrade. For a live
-    cluster, the release of the node that answers is shown instead.
+    cluster, the release of the node that answers is shown instead. If the DC is known to run another release, it is
+    shown as "quorate-older" or "quorate-newer", because managers do not exchange release numbers.
     """
     stored_version = status.ws.options.dc_version
     if status.reply is not None and status.reply.version and (stored_version or "quorate-").startswith("quorate-"):
-        return f"quorate-{status.reply.version.partition('+')[0]}"
+        relative_release = next(
+            (node.relative_release for node in status.reply.nodes if node.name == status.reply.dc), ""
+        )
+        return f"quorate-{relative_release or status.reply.version.partition('+')[0]}"
     return stored_version or "unknown"

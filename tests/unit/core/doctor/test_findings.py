@@ -361,6 +361,8 @@ BITES: list[tuple[str, Severity, DoctorFacts]] = [
         facts(running_cluster=running(links=(LinkState(peer="n2", link="net1", kind="udp", address="", up=False),))),
     ),
     ("settings-differ", W, facts(running_cluster=of_peer(settings_digest="another"))),
+    ("versions-differ", A, facts(running_cluster=running(remote_versions={"far": "0.1.0"}))),
+    ("versions-differ", A, facts(running_cluster=of_peer(remote_versions={"far": "0.1.0"}))),
     (
         "versions-differ",
         A,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import functools
+import string
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -258,3 +259,20 @@ def test_the_reason_for_an_invalid_option_value_exists_in_every_language() -> No
 
 def test_the_warning_of_a_full_run_directory_has_a_blank_before_its_remedy() -> None:
     assert "space. Free" in in_words(say("manager.run-directory-full", node="n1", directory="/run/quorate"))
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_no_message_shows_a_python_tuple(language: str) -> None:
+    """Every field without a format is given a list, since a template cannot know what its callers pass."""
+    parts = {path.stem for path in (Path(words.__path__[0]) / "english").glob("*.py")} - {"__init__", "reports"}
+    checked = 0
+    for part in sorted(parts):
+        for name, template in table(language, part).items():
+            fields = [(field, spec, how) for _, field, spec, how in string.Formatter().parse(template) if field]
+            if all(
+                not how and (spec in ("", "listed", "several", "row") or "|" in str(spec)) for _, spec, how in fields
+            ):
+                message = say(f"{part}.{name}", **{field: ("n1", "n2") for field, _, _ in fields})
+                assert "('n1'" not in in_words(message, language), message.code
+                checked += 1
+    assert checked > 2000

@@ -23,6 +23,7 @@ from quorate.core.manager import arbiter_status
 from quorate.core.manager.signs_of_life import SignsOfLife
 from quorate.core.quorum.conditions import Presence, stop_evidence
 from quorate.core.quorum.rights import ArbiterAnswers, Electorate, QuorumFacts, check_quorum
+from quorate.core.remotes import RemoteConnections
 from quorate.core.replication.guard import hide_internal_sets
 from quorate.core.replication.refuted import is_refuted, refuted_devices, result_reason
 from quorate.core.replication.state import ReplicatedState
@@ -32,7 +33,7 @@ from quorate.model.cib.fencing_needs import fencing_needs
 from quorate.model.cib.private import get_any_attribute
 from quorate.model.cib.recovery import has_event_option, is_monitored_on_event
 from quorate.model.cib.remotes import min_rules_version_for_remotes
-from quorate.model.entries import DRILLS, HANDOVERS
+from quorate.model.entries import DRILLS, HANDOVERS, RULES
 from quorate.model.fencing.advice import ineffective_devices
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.messages import protocol
@@ -162,6 +163,7 @@ class StatusReplyBuilder:
         arbitration: Arbitration,
         controller: Controller,
         executor: Executor,
+        hosts: RemoteConnections,
         losses: NodeLossHistory,
         safety: SplitBrainGuard,
         settings: SettingsTracker,
@@ -174,6 +176,7 @@ class StatusReplyBuilder:
         self._arbitration = arbitration
         self._controller = controller
         self._executor = executor
+        self._hosts = hosts
         self._losses = losses
         self._safety = safety
         self._settings = settings
@@ -217,6 +220,7 @@ class StatusReplyBuilder:
             node_id=configuration.node_id,
             engine=configuration.engine,
             version=configuration.version,
+            remote_versions=self._hosts.remote_versions(),
             dc=situation.dc,
             quorate=situation.rights.quorate,
             votes=present_votes + self._arbitration.status(now).granted_votes,
@@ -279,7 +283,7 @@ class StatusReplyBuilder:
         view_node_ids = situation.view.nodes if situation.view is not None else ()
         # `DRILLS` and `HANDOVERS` are the protocol versions that introduced `quorate drill` and `quorate reload`.
         nodes_without_drills = cluster.replica.members_older_than(DRILLS) if cluster.replica is not None else ()
-        nodes = []
+        nodes, relative_releases = [], self._relative_releases()
         required_rules_version = min_rules_version_for_remotes(cluster.state.cib)
         nodes_without_remotes = (
             # `outdated_hellos` has the nodes that are kept out because their release is too old
@@ -308,9 +312,22 @@ class StatusReplyBuilder:
                     supports_remotes=name not in nodes_without_remotes,
                     supports_handovers=name not in nodes_without_handovers,
                     supports_drills=name in situation.online and name not in nodes_without_drills,
+                    relative_release=relative_releases.get(name, ""),
                 )
             )
         return tuple(nodes)
+
+    def _relative_releases(self) -> dict[str, str]:
+        """Return "older" or "newer" for each other member that supports other log rules than this node."""
+        cluster, replica = self._cluster, self._cluster.replica
+        if replica is None or not cluster.situation.synced:
+            return {}
+        older, not_newer = replica.members_older_than(RULES), replica.members_older_than(RULES + 1)
+        return {
+            name: "older" if name in older else "newer"
+            for name in cluster.situation.online
+            if name != cluster.configuration.node and (name in older or name not in not_newer)
+        }
 
     def _polled_services(self) -> tuple[str, ...]:
         """Return the services on this node whose failure is noticed only by their next monitor, and not by an event."""

@@ -45,10 +45,13 @@ SENTENCES: Mapping[str, str] = {
         "{node} 的看门狗无法及时重启它，因此从它转移服务需要 {failover_ms:seconds}。\n请换用其他看门狗，或用 failover-time 接受这个时间"
     ),
     "no-device": "{node} 的看门狗无法启用，它只能靠软件自我隔离；内核挂起时这没有作用。\n原因见 {node} 的日志",
-    "still-bound": "{nodes} 失联时仍会自行重启：多数票还没有记录这项更改",
-    "older-release": "{nodes} 运行的是旧版本，因此 failover-time 还不起作用，各节点自我隔离的承诺也不会放宽。\n请升级 {nodes}",
-    "not-met": "{nodes} 还没有以此版本加入集群，因此 failover-time 不起作用。\n请启动或升级 {nodes}",
-    "not-released": "更改已完成，但 {nodes} 失联时仍会自行重启：多数票还没有记录它。\n继续之前请查看 `crm status`",
+    "still-bound": "{nodes:listed} 失联时仍会自行重启：多数票还没有记录这项更改",
+    "older-release": (
+        "{nodes:listed} 运行的是旧版本，"
+        "因此 failover-time 还不起作用，各节点自我隔离的承诺也不会放宽。\n请升级 {nodes:listed}"
+    ),
+    "not-met": "{nodes:listed} 还没有以此版本加入集群，因此 failover-time 不起作用。\n请启动或升级 {nodes:listed}",
+    "not-released": "更改已完成，但 {nodes:listed} 失联时仍会自行重启：多数票还没有记录它。\n继续之前请查看 `crm status`",
     "refused-short": (
         "failover-time={value} 短于 {token_ms} ms 的令牌和看门狗所允许的时间。\n请设为 {least_ms:seconds} 或更长，或减小 token_ms"
     ),

@@ -68,16 +68,19 @@ SENTENCES: Mapping[str, str] = {
         "\nThe log of {node} says why"
     ),
     "still-bound": (  # A node keeps its old promise until a majority has recorded the new, weaker one.
-        "{nodes} still {nodes:resets itself|reset themselves} if cut off: a majority of the votes has not recorded the change yet"
+        "{nodes:listed} still {nodes:resets itself|reset themselves} if cut off: a majority of the votes has not recorded the change yet"
     ),
     "older-release": (
-        "{nodes} {nodes:runs|run} an earlier release, so failover-time has no effect yet and the nodes' promises to self-fence do not "
-        "become weaker. \nUpgrade {nodes}"
+        "{nodes:listed} {nodes:runs|run} an earlier release, so failover-time has no effect yet and the nodes' promises to self-fence "
+        "do not become weaker. \nUpgrade {nodes:listed}"
     ),
-    "not-met": "{nodes} {nodes:has|have} not joined with this release yet, so failover-time has no effect. \nStart or upgrade {nodes}",
+    "not-met": (
+        "{nodes:listed} {nodes:has|have} not joined with this release yet, so failover-time has no effect. "
+        "\nStart or upgrade {nodes:listed}"
+    ),
     # Replies to commands.
     "not-released": (  # a weaker promise is not in effect yet
-        "The change is made, but {nodes} still {nodes:resets itself|reset themselves} if cut off: a majority of "
+        "The change is made, but {nodes:listed} still {nodes:resets itself|reset themselves} if cut off: a majority of "
         "the votes has not recorded it yet. \nCheck crm status before you continue"
     ),
     "refused-short": (
