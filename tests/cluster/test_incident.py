@@ -52,12 +52,12 @@ def test_a_failed_stop_is_reported_with_the_output_of_the_agent(lab: Laboratory)
     lab.run(other, ["sleep", "2"])  # received events are written within a second
     account = lab.run(other, ["quorate", "explain", "--incident"]).stdout
     steps = [
-        "typed: crm",
+        "Unavailable: service for",
+        "changed the configuration (crm resource move service",
         f"stop of service on {active} FAILED",
         f"{active} is to be fenced",
         f"{active} IS FENCED",
         f"service started on {other}",
-        "Unavailable: service for",
     ]
     positions = [account.find(step) for step in steps]
     assert -1 not in positions and positions == sorted(positions), account

@@ -63,9 +63,11 @@ def test_the_exit_of_a_process_is_the_first_line_on_every_node(lab: Laboratory) 
     # Events in the first seconds after a start are ignored.
     lab.run(active, ["sh", "-c", "sleep 5; kill -9 $(cat /run/sleeper.pid)"])
     for node in NODES:
-        account = incident_with(lab, node, "Unavailable: service for")
-        assert account.splitlines()[2].endswith(f"+0.0 s  a process of service ended on {active}"), account
-        assert re.search(r"Unavailable: service for [\d.]+ s\n\n", account), account
+        account = incident_with(lab, node, "over after")
+        assert account.split("\n\n")[1].splitlines()[0].endswith(f"+0.0 s  a process of service ended on {active}"), (
+            account
+        )
+        assert re.search(r"Unavailable: service for [\d.]+ s\n", account), account
 
 
 def test_a_stop_action_that_signals_quorate_is_named(lab: Laboratory) -> None:

@@ -12,12 +12,12 @@ import pytest
 
 from quorate.analysis.incidents.facts import FactReader
 from quorate.analysis.replay.sources import find_recordings
-from quorate.cli.explain import format_incident
 from quorate.core.incidents.grouping import group_into_incidents
 from quorate.model.ids import SECOND
 from quorate.model.incidents import Incident, IncidentCause
 
 from .incident_truth import MONITOR_S, Play, Told, played, wall
+from .recorded_incidents import format_incident
 
 SEEDS = int(os.environ.get("QUORATE_INCIDENTS", "20"))
 NEAR_NS = SECOND // 5

@@ -12,7 +12,6 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.analysis.replay.terminal import format_date_time
-from quorate.cli.explain import format_incident
 from quorate.cli.main import quorate
 from quorate.core.events import ServiceStopHint
 from quorate.model.ids import SECOND
@@ -21,6 +20,7 @@ from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
 from quorate.simulation.campaigns.random_faults.plan import SeedPlan, single_service_configuration
 from quorate.simulation.node import WALL_EPOCH
 
+from .recorded_incidents import format_incident
 from .taped import Tapes
 
 LOST_S = 120
@@ -57,13 +57,14 @@ def report(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def test_the_chain_begins_with_the_first_cause_and_ends_with_what_was_done(report: Path):
     text = "\n".join(format_incident(report, format_date_time((WALL_EPOCH + 50) * SECOND), "service1", None))
     steps = [
+        "Unavailable: service1 for",
+        "Cause: monitor of service1 failed",
         "monitor of service1 on",
         "FAILED after 0.2 s: not running",
-        "stop of service",
+        " s  stop of service",
         "is to be fenced",
         "IS FENCED",
         "service1 started",
-        "Unavailable: service1 for",
         "In short: monitor of service1",
         "was fenced",
     ]
@@ -106,7 +107,7 @@ def test_a_rebooted_node_reports_how_long_it_was_offline(report: Path):
         for node in ("n1", "n2", "n3")
         for line in format_incident(report, format_date_time((WALL_EPOCH + 50) * SECOND), None, node)
     )
-    (seconds,) = re.findall(r"has no record of the last ([\d.]+) s", text)
+    (seconds,) = re.findall(r" s  n\d has booted. It has no record of the last ([\d.]+) s", text)
     assert float(seconds) > 1
 
 
@@ -153,10 +154,10 @@ def test_every_node_starts_the_incident_with_the_real_event(tmp_path: Path):
     tapes.write(tmp_path)
     for name in cluster.nodes:
         lines = list(format_incident(tmp_path, "last", None, name))
-        assert format_date_time((WALL_EPOCH + 43) * SECOND) in lines[0] and lines[2].endswith(
+        assert format_date_time((WALL_EPOCH + 43) * SECOND) in lines[0] and lines[4].endswith(
             f"a process of service1 ended on {node.name}"
         ), lines
-        assert not any("Two times" in line for line in lines), lines
+        assert not any("unknown time" in line for line in lines), lines
 
 
 # The fence device prefers n1, as the device that fences n2 does in a real cluster.

@@ -13,6 +13,7 @@ from lxml import etree
 from quorate.base.locations import config_path
 from quorate.model.entries import matches_resource
 from quorate.model.escaping import escape_one_line
+from quorate.model.ids import SECOND
 from quorate.model.sentences import say
 from quorate.model.state import left_running
 from quorate.model.words import in_words
@@ -84,7 +85,14 @@ def explain(resource: str | None, node: str | None, as_json: bool, file: str | N
             click.echo(format_overview(root, now, status, as_json))
         else:
             wait_reasons, inspector = (status.wait_reasons, _drbd_inspector()) if status is not None else ((), None)
-            click.echo(format_explanation(root, now, resource, node, as_json, wait_reasons, inspector))
+            explanation = format_explanation(root, now, resource, node, as_json, wait_reasons, inspector)
+            if status is not None and status.incidents and not as_json:
+                from quorate.analysis.incidents.summary import format_open_incidents
+
+                names, now_ns = _resource_and_member_names(root, resource), int(invocation.wall_clock() * SECOND)
+                for line in format_open_incidents(status.incidents, names, now_ns):
+                    click.echo(escape_one_line(line))
+            click.echo(explanation)
             for name, message in status.slow_actions if status is not None and not as_json else ():
                 if matches_resource(resource, name):
                     click.echo(in_words(message))

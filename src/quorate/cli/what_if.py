@@ -16,6 +16,7 @@ from typing import Literal
 import click
 import msgspec
 
+from quorate.analysis.incidents.recorded import LAST, select_recorded
 from quorate.analysis.replay.player import CheckpointError, SegmentPlayer
 from quorate.analysis.replay.sources import find_recordings, segment_at
 from quorate.analysis.replay.terminal import format_date_time, print_lines
@@ -32,7 +33,6 @@ from quorate.tools.doctor import stored
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.staging import with_quorate_error_prefix
 
-from .explain import LAST, select_incident
 from .json_output import json_option, print_json
 from .replay import local_recording_dir
 
@@ -184,7 +184,7 @@ def compare_outcomes(
     `past_durations` has the durations of agent actions at other times.
     """
     recordings = find_recordings(path)
-    recording_node, incident, _ = select_incident(recordings, time_text, None, None)
+    recording_node, incident, _ = select_recorded(recordings, time_text, None, None)
     segment = segment_at(recordings.segments_by_node[recording_node], incident.started_at - 1)
     if segment is None:
         raise CommandFailed(Exit.NOSUCH, f"the recording of {recording_node} begins in the middle of the incident")

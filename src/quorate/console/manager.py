@@ -34,7 +34,7 @@ from .reading import status as status_reading
 from .reading.agents import describe_agent
 from .reading.definitions import definitions_of
 from .reading.incidents import incident_records, timeline
-from .reading.resources import explain_placement, top_level_resources
+from .reading.resources import explain_placement
 from .reading.snapshot import ClusterSnapshot
 from .values import Change, ConsoleAction, Done, Effects, Fencing, Incident, Proof, Status, TimeLine, Why
 
@@ -211,7 +211,7 @@ def _for_alert_link(time_line: TimeLine) -> TimeLine:
 
 
 def _timelines(snapshot: ClusterSnapshot) -> dict[str, TimeLine]:
-    return {
-        record.incident.id: timeline(snapshot, record)
-        for record in incident_records(snapshot, tuple(top_level_resources(snapshot)))
-    }
+    """Return the timelines by their ids in the console and in the record."""
+    timelines = [timeline(snapshot, record) for record in incident_records(snapshot)]
+    by_record_id = {line.incident.record_id: line for line in timelines if line.incident.record_id}
+    return by_record_id | {line.incident.id: line for line in timelines}

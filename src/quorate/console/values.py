@@ -190,6 +190,20 @@ class Incident(msgspec.Struct, frozen=True, kw_only=True):
     ended_at: int | None = None  # None while it is ongoing.
     nodes: tuple[str, ...] = ()
     resources: tuple[str, ...] = ()
+    record_id: str = ""  # Its id in `quorate explain --incident` and in the log.
+
+
+class Downtime(msgspec.Struct, frozen=True, kw_only=True):
+    """The shortest and the longest time for which a resource can have been down in an incident."""
+
+    resource: str
+    min_s: float
+    max_s: float
+
+
+MarkKind = Literal[
+    "lost", "fencing", "fenced", "failure", "stop", "start", "promote", "demote", "return", "decision", "change"
+]
 
 
 class Mark(msgspec.Struct, frozen=True, kw_only=True):
@@ -197,7 +211,7 @@ class Mark(msgspec.Struct, frozen=True, kw_only=True):
 
     at: int
     node: str
-    kind: Literal["lost", "fencing", "fenced", "failure", "stop", "start", "promote", "demote", "return", "decision"]
+    kind: MarkKind
     text: Text
     resource: str = ""
 
@@ -218,6 +232,7 @@ class TimeLine(msgspec.Struct, frozen=True, kw_only=True):
     incident: Incident
     marks: tuple[Mark, ...] = ()  # The events of the incident.
     bars: tuple[Bar, ...] = ()  # Where each resource ran, and when.
+    downtimes: tuple[Downtime, ...] = ()  # Of the resources that run again.
     questions: tuple[Question, ...] = ()
 
 

@@ -82,6 +82,7 @@ class Invocation(msgspec.Struct, kw_only=True):
     # Whether agents may be run to get their metadata. False for an untrusted configuration, which could name any
     # program.
     may_run_agents: bool = msgspec.field(default=True, name="asks_agents")
+    shell_words: tuple[str, ...] = ()  # The command of the crm shell on whose behalf this command runs, if any.
 
     def now(self) -> LocalTime:
         """Return the wall-clock time in seconds with the caller's time zone, for date-based rules."""
@@ -161,6 +162,7 @@ class Invocation(msgspec.Struct, kw_only=True):
             wall_clock=self.wall_clock,
             manager_transport=self.manager_transport,
             may_run_agents=self.may_run_agents,
+            shell_words=self.shell_words,
         )
 
 

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from quorate.console.cluster import Principal, RequestRefused
 from quorate.console.reading.incidents import incident_records, timeline
-from quorate.console.reading.resources import explain_placement, top_level_resources
+from quorate.console.reading.resources import explain_placement
 from quorate.console.reading.snapshot import build_snapshot
 from quorate.console.reading.status import build_console_status
 from quorate.console.values import Fault, Proof, TimeLine, Why
@@ -24,6 +24,7 @@ from quorate.model.messages.protocol import ArbiterState, FenceRecord, NodeLoss,
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import in_words, table, template_fields
 from quorate.model.zones import UTC, LocalTime
+from tests import incident_samples
 from tests.console.standin import StandIn
 
 from .pages_helpers import CHINESE, page
@@ -61,11 +62,7 @@ class Seen(StandIn):
         return explanation
 
     async def incident_timeline(self, who: Principal, name: str) -> TimeLine:
-        return next(
-            timeline(self.look, case)
-            for case in incident_records(self.look, tuple(top_level_resources(self.look)))
-            if case.incident.id == name
-        )
+        return next(timeline(self.look, case) for case in incident_records(self.look) if case.incident.id == name)
 
     async def proofs(self, who: Principal) -> tuple[Proof, ...]:
         return (self.proof,) if self.proof is not None else ()
@@ -243,3 +240,9 @@ def test_a_refusal_has_no_english(said: Sentence) -> None:
 
     cluster.status = refuse  # type: ignore[assignment, method-assign]
     assert list(english(page(cluster, "/", status=409, headers=CHINESE))) == []
+
+
+@pytest.mark.parametrize("name", ["FAILOVER", "FAILED_FENCING", "BAD_CHANGE"])
+def test_the_pages_of_recorded_incidents_are_in_chinese(name: str) -> None:
+    cluster = Seen(reply(node(1), node(2), incidents=incident_samples.record_of(*getattr(incident_samples, name))))
+    assert cluster.status_now.incidents and read_all(cluster) == []

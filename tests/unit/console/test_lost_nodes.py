@@ -1,4 +1,4 @@
-"""What the console says about lost nodes, and which absences are incidents."""
+"""What the console says about lost nodes."""
 
 from __future__ import annotations
 
@@ -6,44 +6,14 @@ import pytest
 from msgspec.structs import replace
 
 from quorate.console.metrics.page import format_metrics
-from quorate.console.reading.incidents import is_incident_of_question
 from quorate.console.values import Resource, Text
-from quorate.model.messages.protocol import NodeLoss
 from quorate.model.words import table
 from tests.console import samples
 from tests.console.standin import StandIn
 
 from .clusters import facts
 from .pages_helpers import page
-from .readings_helpers import AT, FENCED, LOST, RUNNING, history, node, read, recorded, reply
-
-
-def loss(number: int, at: int, seconds: int) -> NodeLoss:
-    return NodeLoss(node="n2", boot_id="boot-2-long", loss_number=number, lost_at=at, returned_at=at + seconds)
-
-
-def incident_ids(*losses: NodeLoss, **more: object) -> dict[int, str]:
-    status = read(reply(RUNNING, node(2), losses=losses, **more), AT + 9_000)
-    return {incident.began_at: incident.id for incident in status.incidents}
-
-
-def test_a_reload_is_no_incident_unless_something_follows_from_it() -> None:
-    reload = replace(loss(1, AT, 5), is_reload=True)
-    assert incident_ids(reload, replace(loss(2, AT + 900, 1), is_reload=True)) == {}
-    assert incident_ids(reload, fences=(FENCED,))
-    assert incident_ids(replace(reload, presumed_off_at=AT + 4))
-    assert incident_ids(replace(reload, returned_at=AT + 60))
-
-
-def test_a_short_loss_that_is_no_reload_is_an_incident() -> None:
-    assert list(incident_ids(loss(1, AT, 2))) == [AT]
-
-
-def test_an_id_stays_with_its_incident() -> None:
-    first, both = incident_ids(loss(1, AT, 60)), incident_ids(loss(1, AT, 60), loss(2, AT + 900, 60))
-    assert first[AT] == both[AT] != both[AT + 900]
-    assert is_incident_of_question(both[AT + 900], "takeover:n2:boot-2-long")
-    assert not is_incident_of_question(both[AT + 900], "takeover:n2:boot-3-long")
+from .readings_helpers import AT, LOST, history, node, read, recorded, reply
 
 
 def test_an_instance_on_a_lost_node_may_still_run() -> None:

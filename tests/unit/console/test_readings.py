@@ -7,13 +7,11 @@ from __future__ import annotations
 
 from typing import Any
 
-import msgspec
 import pytest
 from lxml import etree
 
 from quorate.console.actions.plan import preview_event
-from quorate.console.reading.incidents import incident_records, timeline
-from quorate.console.reading.resources import explain_placement, top_level_resources
+from quorate.console.reading.resources import explain_placement
 from quorate.console.reading.snapshot import build_snapshot, parse_cib
 from quorate.core.prediction import CibChanges, LiveState
 from quorate.model.messages import protocol
@@ -21,6 +19,7 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
 from quorate.model.zones import UTC, LocalTime
 from tests import REPO_ROOT
+from tests.incident_samples import FAILOVER, record_of
 from tests.messages import has_message
 from tests.unit.core.doctor.states import NOW
 from tests.unit.core.doctor.verdict_helpers import MATRIX
@@ -30,9 +29,7 @@ from .readings_helpers import (
     FENCED,
     GONE,
     LOST,
-    POWER,
     RESOURCES,
-    RUNNING,
     TAKEN_OVER,
     history,
     node,
@@ -44,101 +41,14 @@ from .readings_helpers import (
 RICH = REPO_ROOT / "tests" / "golden/cib/rich.xml"
 
 
-def test_a_failover_is_shown_from_the_loss_to_the_last_start() -> None:
-    seen = build_snapshot(
-        reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "down"), fences=(FENCED,)), LocalTime(AT + 60, UTC)
-    )
-    (case,) = incident_records(seen, tuple(top_level_resources(seen)))
-    assert (case.incident.id, case.incident.began_at, case.incident.ended_at) == ("n2-boot-2-l", AT, AT + 4)
-    line = timeline(seen, case)
-    assert [(mark.at - AT, mark.kind) for mark in line.marks] == [
-        (0, "lost"),
-        (0, "fencing"),
-        (2, "fenced"),
-        (3, "start"),
-        (4, "start"),
-    ]
-    assert {bar.role for bar in line.bars} == {"Started"}
-    assert {(bar.resource, bar.node) for bar in line.bars} == {
-        ("ip", "n1"),
-        ("server", "n1"),
-        ("ip", "n2"),
-        ("server", "n2"),
-    }
-
-
-@pytest.mark.parametrize("began", [f'last-rc-change="{AT}"', ""])
-def test_a_failover_is_not_over_while_a_service_is_starting(began: str) -> None:
-    """A pending operation usually has no timestamp in the status section."""
-    start = recorded("ip", "start", AT, rc=193, status=-1).replace(f'last-rc-change="{AT}"', began)
-    fenced = msgspec.structs.replace(FENCED, ended_at=AT)
-    seen = build_snapshot(
-        reply(
-            node(1, POWER, history("ip", start)), node(2, state=GONE), presences=("online", "down"), fences=(fenced,)
-        ),
-        LocalTime(AT + 1, UTC),
-    )
-    (case,) = incident_records(seen, tuple(top_level_resources(seen)))
-    assert case.incident.ended_at is None
-
-
-def test_a_pending_action_on_a_lost_node_keeps_no_incident_open() -> None:
-    stop = recorded("ip", "stop", AT, rc=193, status=-1).replace(f'last-rc-change="{AT}"', "")
-    seen = build_snapshot(
-        reply(TAKEN_OVER, node(2, history("ip", stop), state=GONE), presences=("online", "down"), fences=(FENCED,)),
-        LocalTime(AT + 60, UTC),
-    )
-    (case,) = incident_records(seen, tuple(top_level_resources(seen)))
-    assert case.incident.ended_at == AT + 4
-
-
-def test_a_loss_without_fencing_is_remembered_as_an_incident() -> None:
-    loss = protocol.NodeLoss(
-        node="n2", boot_id="boot-2-long", loss_number=1, lost_at=AT, decision="no", decided_by="anna", decided_at=AT + 5
-    )
-    back = msgspec.structs.replace(loss, returned_at=AT + 9)
-    seen = build_snapshot(reply(RUNNING, node(2), losses=(back,)), LocalTime(AT + 60, UTC))
-    (case,) = incident_records(seen, tuple(top_level_resources(seen)))
-    assert (case.incident.id, case.incident.began_at, case.incident.ended_at) == ("n2-boot-2-l", AT, AT + 9)
-    assert case.incident.text.text == "n2 was lost, and anna declined the failover of its services"
-    assert [(mark.at - AT, mark.kind) for mark in timeline(seen, case).marks] == [
-        (0, "lost"),
-        (5, "decision"),
-        (9, "return"),
-    ]
-    taken = msgspec.structs.replace(loss, decision="", presumed_off_at=AT + 1)
-    (incident,) = read(
-        reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "lapsed"), losses=(taken,))
-    ).incidents
-    assert incident.text.text == "n2 was lost, and is assumed to be off without fencing" and incident.resources == (
-        "ip",
-        "server",
-    )
-
-
-@pytest.mark.parametrize(
-    ("cause", "said"),
-    [
-        ("the node is gone without a word", "n2 was lost, and its fencing failed"),
-        ("asked for by anna", "The fencing of n2 failed"),
-        ("db could not be stopped there (exit code 1)", "The fencing of n2 failed"),
-    ],
-)
-def test_only_what_was_lost_is_called_lost(cause: str, said: str) -> None:
-    failed = msgspec.structs.replace(FENCED, state="failed", cause=cause, reason="no answer")
-    (incident,) = read(reply(RUNNING, node(2), fences=(failed,))).incidents
-    assert (incident.text.text, incident.text.code) == (said, "cluster.incident-fencing-failed")
-
-
 def test_a_resolved_incident_leaves_the_verdict() -> None:
     status = read(reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "down"), fences=(FENCED,)))
     assert (
         status.verdict.text.startswith("web runs on n1 alone: n2 is not in the cluster.")
         and status.nodes[1].since == AT + 2
     )
-    back = read(reply(TAKEN_OVER, node(2), fences=(FENCED,)))
+    back = read(reply(TAKEN_OVER, node(2), fences=(FENCED,), incidents=record_of(*FAILOVER)))
     assert back.verdict.level == "ok" and len(back.incidents) == 1
-    assert read(reply(TAKEN_OVER, node(2), fences=(FENCED,)), AT + 8 * 86_400).incidents == ()
 
 
 def test_a_service_on_a_lost_node_is_not_reported_as_down() -> None:
@@ -172,8 +82,6 @@ def test_a_failure_names_its_reason_and_hides_its_secrets() -> None:
     group = status.resources[0]
     assert status.verdict.level == "error" and "web" in status.verdict.text
     assert group.text is not None and "<img src=x" in group.text.text and "s3cret" not in str(status)
-    (incident,) = status.incidents
-    assert incident.id == f"ip-n1-{AT}" and incident.ended_at is None
 
 
 @pytest.mark.parametrize(

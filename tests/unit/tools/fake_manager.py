@@ -15,6 +15,7 @@ from contextlib import suppress
 from types import TracebackType
 
 from quorate.model.cib import Cib, CibError, Operation, apply, paths, query
+from quorate.model.incidents import Incident
 from quorate.model.messages import protocol
 from tests.waiting import PATIENCE_SECONDS
 
@@ -43,6 +44,7 @@ class FakeManager:
         self.forget_next = False
         self.refuse: dict[str, protocol.Reply] = {}  # request tag -> error reply
         self.fences: tuple[protocol.FenceRecord, ...] = ()
+        self.incidents: tuple[Incident, ...] | None = None
         self.banners: tuple[str, ...] = ()
         self.promises: tuple[protocol.NodePromise, ...] = ()
         self.dc = "node1"
@@ -140,6 +142,7 @@ class FakeManager:
             controller_state="S_IDLE",
             configuration_synced=self.is_joined,
             fences=self.fences,
+            incidents=self.incidents,
             banners=self.banners,
             promises=self.promises,
             links=self.links,

@@ -1,5 +1,5 @@
-"""Explains the incidents in a recording, from the first cause to the cluster's response.
+"""Explains incidents, from the first cause to the cluster's response.
 
-A recording is the log of all inputs that a node's manager daemon has received. `facts` extracts the relevant events
-from it, and `text` formats the analysis that `core/incidents` makes of them. The command is in `cli/explain`.
+`command` finds an incident in the cluster's record, and `recorded` and `facts` find one in a recording. `text` formats
+the report, with its first lines from `summary` and `advice`. `listing` has the table and the JSON.
 """

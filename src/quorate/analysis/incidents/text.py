@@ -1,116 +1,101 @@
 """Formats an incident for `quorate explain --incident`.
 
-The output says whether the incident is over. It then has a timeline with one line per step, the outages, and a one-line
-summary of the chain of events.
-
-An incident is a chain of related facts. A `Fact` is one event from the recording of a node's inputs. An `Interruption`
-is an outage of a service. The outage began between the time when the service was last known to work and the time when
-its failure was noticed, so its length may be shown as a range.
-
-A node's *promise* is its guarantee to stop its services or self-fence within a known time after it loses contact.
+The output begins with at most ten lines that stand alone: the state, the downtime, the cause and the next step. A
+timeline with one line per step follows, and then one line with the outcome.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from itertools import takewhile
 
 from msgspec.structs import replace
 
 from quorate.analysis.replay.terminal import format_date_time, format_time_of_day
-from quorate.core.fencing.watchdog_fencing import WATCHDOG_DEVICE
 from quorate.core.incidents.entries import is_operator_request
-from quorate.core.replication.refuted import STILL_RUNNING_REASON
-from quorate.model.entries import ServiceEvent
-from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, Interruption, primitive_name
+from quorate.model.ids import SECOND
+from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, primitive_name
+from quorate.model.state.fencings import STILL_RUNNING_REASON, WATCHDOG_DEVICE
+from quorate.tools.explain.steps import (
+    format_attribute,
+    format_event,
+    format_operator_decision,
+    format_pending_actions,
+    format_step,
+    format_stop_cause,
+)
+
+from .summary import format_duration, format_names, format_summary, service_label
 
 AGENT_OUTPUT_LINES_MAX = 8
-COMMAND_LENGTH_MAX = 100
 REPEATS_MAX = 3  # more repeats of an attempt are collapsed, with their count
-OUTAGE_TOLERANCE_NS = 200 * MILLISECOND  # two estimates of an outage that differ by no more than this are shown as one
-_PAST_TENSE = {
-    "start": "started",
-    "stop": "stopped",
-    "promote": "promoted",
-    "demote": "demoted",
-    "migrate_to": "left by migration",
-    "migrate_from": "came by migration",
-}
-# A node can notice a service's failure before the next monitor runs, for example when a process exits. These are the
-# texts for each kind of such event.
-_EVENT_TEMPLATES = {
-    "process": "a process of {resource} ended on {node}",
-    "unit": "the systemd unit {name} of {resource} ended on {node}",
-    "service": "{resource} ended on {node}",
-    "address": "the address {name} was removed on {node}",
-    "mount": "{name} was unmounted on {node}",
-}
 _ACTIVATING_OPERATIONS = frozenset({"start", "promote", "migrate_from"})
 
 
-def format_incident(incident: Incident, recording_node: str) -> Iterator[str]:
-    """Yield the lines of the report on an incident. Times are by the clock of `recording_node`."""
-    started_at = incident.started_at
-    yield f"Incident of {format_date_time(started_at)}, {_format_state(incident)}, as {recording_node} has recorded it"
+def format_incident(
+    incident: Incident, recording_node: str = "", *, now: int | None = None, notes: Sequence[str] = ()
+) -> Iterator[str]:
+    """Yield the lines of the report on an incident.
+
+    `recording_node` is named if the incident is only that node's account. `now` is None if the present state is not
+    known. `notes` are up to three lines that follow the cause.
+    """
+    yield format_title(incident) + (f", as {recording_node} has recorded it" if recording_node else "")
+    yield from format_summary(incident, now)
+    yield from notes
     yield ""
+    for at, text, output in timeline_steps(incident):
+        yield _format_line(at, incident.started_at, text)
+        yield from (f"{'':27}output: {line}" for line in output)
+    if incident.omitted_facts:
+        yield f"  ({incident.omitted_facts} more steps were not kept; the nodes' logs have them)"
+    yield ""
+    yield "In short: " + ", then ".join(_summary_clauses(incident))
+
+
+def format_title(incident: Incident) -> str:
+    name = f"Incident {incident.id}" if incident.id else "Incident"
+    return f"{name} of {format_date_time(incident.started_at)}, {_format_state(incident)}"
+
+
+def timeline_steps(incident: Incident) -> Iterator[tuple[int, str, list[str]]]:
+    """Yield the time, the text and the agent's output for each step that is worth showing."""
+    started_at, change = incident.started_at, incident.change
+    if change is not None and change.at < started_at:
+        yield change.at, format_step(change, is_fence_target=False, is_cause=True), []
     timeline = incident.timeline
     if started_at < timeline[0].at and incident.cause is IncidentCause.NODE_LOST:
-        yield _format_line(started_at, started_at, f"{incident.cause_fact.node} was heard for the last time")
+        yield started_at, f"{incident.cause_fact.node} was heard for the last time", []
     fence_targets: set[str] = set()  # nodes that are to be fenced
     previous_step_text = ""
     for fact, count in _without_repeats(timeline):
         if fact.kind is FactKind.FENCING_REQUESTED:
             fence_targets.add(fact.node)
-        step_text = _format_step(
+        step_text = format_step(
             _without_unused_delay(fact, incident),
             is_fence_target=fact.node in fence_targets,
-            is_cause=fact is incident.cause_fact,
+            is_cause=fact is incident.cause_fact or is_operator_request(fact),
         )
-        step_text += "" if fact.node in fence_targets else _format_pending_actions(fact, timeline)
+        step_text += "" if fact.node in fence_targets else format_pending_actions(fact, timeline)
         if step_text and step_text != previous_step_text:  # one command may change several things
-            yield _format_line(fact.at, started_at, f"{step_text} ({count} times until now)" if count else step_text)
-            yield from (f"{'':27}output: {line}" for line in _agent_output(fact))
+            yield fact.at, f"{step_text} ({count} times until now)" if count else step_text, _agent_output(fact)
             previous_step_text = step_text
-    if incident.interruptions:
-        yield ""
-        yield "Unavailable: " + "; ".join(_format_outages(incident.interruptions))
-        reported_events = {
-            (primitive_name(fact.resource), fact.at) for fact in timeline if fact.kind is FactKind.SERVICE_EVENT
-        }
-        starts_at_event = [
-            (outage.resource, outage.since) in reported_events
-            for outage in incident.interruptions
-            if _has_uncertain_start(outage)
-        ]
-        # Explain the outages that are shown as a range ("Two times"), such as "2.0 to 11.5 s".
-        if any(starts_at_event):
-            yield "Two times: the longer one counts from the event, the shorter one from the monitor that failed."
-        if not all(starts_at_event):
-            yield "Two times: the service failed at an unknown time between two runs of its monitor."
-    yield ""
-    yield "In short: " + ", then ".join(_summary_clauses(incident))
 
 
 def _format_line(at: int, started_at: int, text: str) -> str:
-    return f"  {format_time_of_day(at)}  {'+' + _format_seconds(at - started_at):>9}  {text}"
-
-
-def _format_seconds(ns: int) -> str:
-    return f"{ns / SECOND:.1f} s"
+    return f"  {format_time_of_day(at)}  {(at - started_at) / SECOND:>+7.1f} s  {text}"
 
 
 def _format_names_with_verb(names: Sequence[str]) -> str:
     """Return the names followed by "is" or "are"."""
-    return f"{', '.join(names)} {'is' if len(names) == 1 else 'are'}"
+    return f"{format_names(names)} {'is' if len(names) == 1 else 'are'}"
 
 
 def _format_state(incident: Incident) -> str:
     if incident.cause is IncidentCause.RECORDING_GAP:
         return f"while {incident.cause_fact.node} was off"
     if incident.ended_at is not None:
-        return f"over after {_format_seconds(incident.ended_at - incident.started_at)}"
+        return f"over after {format_duration(incident.ended_at - incident.started_at)}"
     if incident.is_truncated:
         return "whose end is not known"
     return "NOT OVER: " + "; ".join(_ongoing_reasons(incident))
@@ -119,14 +104,15 @@ def _format_state(incident: Incident) -> str:
 def _ongoing_reasons(incident: Incident) -> Iterator[str]:
     open_outages = incident.open_interruptions
     if open_outages:
-        names = list(dict.fromkeys(_service_label(outage) for outage in open_outages))
+        names = list(dict.fromkeys(service_label(outage) for outage in open_outages))
         yield f"{_format_names_with_verb(names)} down since {format_time_of_day(min(outage.detected_at for outage in open_outages))}"
     if incident.unfenced_nodes:
         yield f"{_format_names_with_verb(incident.unfenced_nodes)} lost and not fenced"
     if incident.has_work_in_flight and not open_outages:
         yield "the cluster is still running actions"
     if not (open_outages or incident.unfenced_nodes or incident.has_work_in_flight):
-        yield "a fence device does not work"
+        has_failed_device = any(fact.is_device and fact.kind is FactKind.ACTION_FAILED for fact in incident.facts)
+        yield "a fence device does not work" if has_failed_device else "the cluster has not settled yet"
 
 
 def _without_repeats(facts: Sequence[Fact]) -> Iterator[tuple[Fact, int]]:
@@ -170,130 +156,6 @@ def _attempt_key(fact: Fact) -> tuple[FactKind, str, str, str]:
     return fact.kind, fact.node, fact.resource, fact.operation or fact.reason_text
 
 
-def _format_step(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str:
-    """Return the timeline text for a fact, or "" if it is not worth showing.
-
-    `is_fence_target` means that the node is to be fenced, so that its silence is expected.
-    """
-    match fact.kind:
-        case FactKind.LINK_SILENT:
-            return "" if is_fence_target else f"{fact.node} is not heard on {fact.reason_text}"
-        case FactKind.NODE_LOST if fact.is_alive:
-            return f"quorate has exited on {fact.node}, but the machine is still running"
-        case FactKind.NODE_LOST:
-            return (
-                f"{fact.node} is silent"
-                if is_fence_target
-                else f"{fact.node} IS LOST" + (f". {fact.reason_text}" if fact.reason_text else "")
-            )
-        case FactKind.NODE_REJOINED:
-            return f"{fact.node} is a member again" + (", after a boot" if fact.has_rebooted else "")
-        case FactKind.ACTION_FAILED:
-            return (
-                f"{fact.operation} of {fact.resource} on {fact.node} FAILED after {_format_seconds(fact.duration_ns)}: "
-                f"{fact.reason_text}"
-            )
-        case FactKind.SERVICE_EVENT if fact.event is not None:
-            return _format_event(fact, fact.event) + (
-                "" if fact.event.is_confirmed else "; no monitor ran at once to confirm a failure"
-            )
-        case FactKind.ACTION_COMPLETED:
-            return (
-                ""
-                if fact.is_device
-                else f"{fact.resource} {_PAST_TENSE[fact.operation]} on {fact.node} (it took {_format_seconds(fact.duration_ns)})"
-            )
-        case FactKind.MULTIPLE_ACTIVE:
-            return f"{fact.resource} WAS FOUND RUNNING on {fact.reason_text} at once"
-        case FactKind.FENCING_REQUESTED:
-            delay_text = (
-                f". {fact.actor} waits up to {_format_seconds(fact.fencing_delay_ns)} first, unless it finds {fact.node} off: "
-                "they must not fence each other"
-            )
-            delay_suffix = delay_text if fact.fencing_delay_ns > 0 else ""
-            return f"{fact.node} is to be fenced ({fact.operation}) by {fact.actor}, because {fact.reason_text}{delay_suffix}"
-        # the device confirmed the fencing, but the node kept running
-        case FactKind.FENCED if fact.reason_text == STILL_RUNNING_REASON:
-            return f"the device {fact.actor} REPORTED THAT {fact.node} IS OFF, BUT {fact.node} KEPT RUNNING"
-        case FactKind.FENCED if fact.actor == WATCHDOG_DEVICE:
-            return f"{fact.node} HAS SELF-FENCED: the time in which its watchdog resets it is over"
-        case FactKind.FENCED | FactKind.WAIT_EXPIRED if fact.is_self_fencing_wait_over:
-            return f"THE PROMISE OF {fact.node} HAS EXPIRED: it has stopped its services or self-fenced"
-        case FactKind.FENCED:
-            return f"{fact.node} IS FENCED ({fact.operation}{f', by the device {fact.actor}' if fact.actor else ''})"
-        case FactKind.FENCING_FAILED:
-            return (
-                f"fencing of {fact.node}{f' with {fact.actor}' if fact.actor else ''} FAILED: "
-                f"{fact.reason_text or 'no reason was given'}"
-            )
-        case FactKind.CONFIRMED_OFF:
-            return f"a person has confirmed that {fact.node} is off"
-        case FactKind.FAILOVER_DECISION:
-            return _format_operator_decision(fact)
-        case FactKind.WAIT_EXPIRED if fact.reason_text == "stonith-disabled":
-            return f"{fact.node} is assumed to be off without proof, because fencing is disabled"
-        case FactKind.WAIT_EXPIRED:
-            return f"{fact.node} counts as lost: {fact.reason_text}"
-        case FactKind.SHUTDOWN_REQUESTED:
-            return f"{fact.node} is to be stopped{_format_stop_cause(fact)}"
-        case FactKind.COMMAND:
-            return f"{fact.actor} typed: {_shorten(fact.reason_text)}"
-        case FactKind.ATTRIBUTE if is_cause or is_operator_request(fact):
-            return _format_attribute(fact) + (f", by {fact.actor}" if fact.actor else "")
-        case FactKind.RECORDING_GAP:
-            hint = f". To see what happened, run this command on {fact.actor}" if fact.actor else ""
-            return f"{fact.node} has booted. It has no record of the last {_format_seconds(fact.duration_ns)}{hint}"
-        case _:
-            return ""
-
-
-def _format_event(fact: Fact, event: ServiceEvent) -> str:
-    template = _EVENT_TEMPLATES.get(event.kind, _EVENT_TEMPLATES["service"])  # A later release may know more kinds.
-    return template.format(name=event.name, resource=fact.resource, node=fact.node)
-
-
-def _format_stop_cause(fact: Fact) -> str:
-    """Describe what made a node leave. Log entries from earlier releases do not record it."""
-    if fact.signal is not None:
-        return f" by a signal, {fact.signal.format()}"
-    return f" by a person ({fact.actor})" if fact.actor else ""
-
-
-def _format_pending_actions(fact: Fact, timeline: Sequence[Fact]) -> str:
-    """Name the actions that were in flight on a node when it got a signal or was lost. One of those actions may be the
-    cause.
-    """
-    if fact.signal is None and fact.kind is not FactKind.NODE_LOST:
-        return ""
-    pending_actions: dict[tuple[str, str], None] = {}
-    for earlier_fact in takewhile(lambda other: other is not fact, timeline):
-        if earlier_fact.node != fact.node or earlier_fact.is_device:
-            continue
-        if earlier_fact.kind is FactKind.ACTION_STARTED:
-            pending_actions[earlier_fact.operation, earlier_fact.resource] = None
-        elif earlier_fact.kind in (FactKind.ACTION_COMPLETED, FactKind.ACTION_FAILED):
-            pending_actions.pop((earlier_fact.operation, earlier_fact.resource), None)
-        elif earlier_fact.kind in (FactKind.FENCED, FactKind.NODE_REJOINED):
-            pending_actions.clear()
-    actions = [f"the {operation} of {resource}" for operation, resource in pending_actions]
-    if len(actions) > REPEATS_MAX + 1:
-        actions[REPEATS_MAX:] = [f"{len(actions) - REPEATS_MAX} more actions"]
-    return f", during {' and '.join(actions)}" if actions else ""
-
-
-def _format_operator_decision(fact: Fact) -> str:
-    decision = "allowed the failover from" if fact.reason_text == "now" else "refused the failover from"
-    return f"{fact.actor or 'a person'} {decision} {fact.node}"
-
-
-def _format_attribute(fact: Fact) -> str:
-    return f"attribute {fact.reason_text}" + (f" on {fact.node}" if fact.node else "")
-
-
-def _shorten(command: str) -> str:
-    return command if len(command) <= COMMAND_LENGTH_MAX else f"{command[: COMMAND_LENGTH_MAX - 3]}..."
-
-
 def _agent_output(fact: Fact) -> list[str]:
     """Return the last lines of a failed action's output, which are the most informative."""
     return (
@@ -303,41 +165,8 @@ def _agent_output(fact: Fact) -> list[str]:
     )
 
 
-def _service_label(outage: Interruption) -> str:
-    return f"{outage.resource} (promoted)" if outage.is_promoted else outage.resource
-
-
-def _has_uncertain_start(outage: Interruption) -> bool:
-    """Return whether the outage may have begun noticeably earlier than it was detected."""
-    return outage.detected_at - outage.since > OUTAGE_TOLERANCE_NS
-
-
-def _format_outages(interruptions: Sequence[Interruption]) -> Iterator[str]:
-    """Yield each service once, with the total length of its outages."""
-    for service in dict.fromkeys(map(_service_label, interruptions)):
-        outages = [outage for outage in interruptions if _service_label(outage) == service]
-        duration_bounds = [
-            (outage.until - outage.detected_at, outage.until - outage.since)
-            for outage in outages
-            if outage.until is not None
-        ]
-        parts = []
-        if duration_bounds:
-            min_ns, max_ns = (sum(lengths) for lengths in zip(*duration_bounds, strict=True))
-            duration_text = (
-                _format_seconds(max_ns)
-                if max_ns - min_ns <= OUTAGE_TOLERANCE_NS * len(duration_bounds)
-                else f"{min_ns / SECOND:.1f} to {_format_seconds(max_ns)}"
-            )
-            parts.append(
-                f"for {duration_text}" + (f" in {len(duration_bounds)} parts" if len(duration_bounds) > 1 else "")
-            )
-        parts += [f"since {format_time_of_day(outage.detected_at)}" for outage in outages if outage.until is None]
-        yield f"{service} {', and '.join(parts)}"
-
-
 def _summary_clauses(incident: Incident) -> Iterator[str]:
-    """Yield the chain of causes in brief, without duplicates, and then where the services ended up."""
+    """Yield the first and the last link of the chain of causes, and then where the services ended up."""
     clauses: dict[str, None] = {}
     fence_targets: set[str] = set()  # the loss of these nodes is a result of their fencing
     timeline = incident.timeline
@@ -347,30 +176,39 @@ def _summary_clauses(incident: Incident) -> Iterator[str]:
         if clause := _summary_clause(
             fact, is_fence_target=fact.node in fence_targets, is_cause=fact is incident.cause_fact
         ):
-            clauses[clause + _format_pending_actions(fact, timeline)] = None
-    yield from clauses
+            clauses[clause + format_pending_actions(fact, timeline)] = None
+    chain = list(clauses)
+    yield from (*chain[:1], *chain[1:][-1:])
     resources_by_node: dict[str, list[str]] = {}
     for name, node in _final_locations(incident).items():
         resources_by_node.setdefault(node, []).append(name)
     for node, resources in resources_by_node.items():
         if node:
-            yield f"{', '.join(resources)} {'runs' if len(resources) == 1 else 'run'} on {node}"
+            yield f"{format_names(resources)} {'runs' if len(resources) == 1 else 'run'} on {node}"
         else:
-            yield f"{_format_names_with_verb(resources)} down"
+            yield (
+                f"{format_names(resources)} stayed down until the record ends"
+                if incident.is_truncated
+                else f"{_format_names_with_verb(resources)} down"
+            )
 
 
 def _summary_clause(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str:
     match fact.kind:
         case FactKind.COMMAND:
-            return f"{fact.actor} typed `{_shorten(fact.reason_text)}`"
+            return f"{fact.actor or 'somebody'} changed the configuration"
+        case FactKind.QUORUM_LOST:
+            return "quorum was lost"
+        case FactKind.CLUSTER_RESTARTED:
+            return "all nodes went down"
         case FactKind.SHUTDOWN_REQUESTED:
-            return f"{fact.node} was stopped{_format_stop_cause(fact) if fact.signal else ''}"
+            return f"{fact.node} was stopped{format_stop_cause(fact) if fact.signal else ''}"
         case FactKind.ATTRIBUTE if is_cause or is_operator_request(fact):
-            return _format_attribute(fact)
+            return format_attribute(fact)
         case FactKind.NODE_REJOINED if not is_fence_target:
             return f"{fact.node} came back"
         case FactKind.SERVICE_EVENT if fact.event is not None and fact.event.is_confirmed:
-            return _format_event(fact, fact.event)
+            return format_event(fact, fact.event)
         case FactKind.ACTION_FAILED:
             return f"{fact.operation} of {fact.resource} failed on {fact.node}"
         case FactKind.MULTIPLE_ACTIVE:
@@ -390,7 +228,7 @@ def _summary_clause(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str
         case FactKind.CONFIRMED_OFF:
             return f"a person confirmed that {fact.node} is off"
         case FactKind.FAILOVER_DECISION:
-            return _format_operator_decision(fact)
+            return format_operator_decision(fact)
         case FactKind.RECORDING_GAP:
             return f"{fact.node} had booted"
         case _:

@@ -84,7 +84,7 @@ def _incident_for_alert(alert: Duty, incidents: tuple[Incident, ...]) -> Inciden
     candidates = [
         incident for incident in incidents if alert.node in incident.nodes and _was_in_progress(incident, alert.at)
     ]
-    node_incidents = [incident for incident in candidates if incident.id.startswith(alert.node)]
+    node_incidents = [incident for incident in candidates if f"{incident.id}-".startswith(f"{alert.node}-")]
     if alert.resource:
         candidates = [
             incident for incident in candidates if alert.resource in incident.resources or incident in node_incidents

@@ -58,7 +58,9 @@ class StatusCache:
         self.user, self.credential = CONSOLE_USER, ""
         self.last_credential = ""  # The credential that was sent with the last query.
         self._reply: protocol.StatusReply | None = None
+        self._brief_reply: protocol.StatusReply | None = None  # The same, with only a summary of the incidents.
         self._queried_at = 0.0
+        self._valid_at = 0.0  # When the last query that has been answered began.
         self._cached_at = 0.0
         self._query_task: asyncio.Task[protocol.StatusReply] | None = None
         self._derived_values: dict[Hashable, asyncio.Future[Any]] = {}
@@ -71,31 +73,40 @@ class StatusCache:
         ManagerUnavailable.
         """
         while True:
-            is_fresh = monotonic_seconds() - self._queried_at < POLL_SECONDS and self._queried_at >= since
+            is_fresh = monotonic_seconds() - self._queried_at < POLL_SECONDS and self._valid_at >= since
             if self._reply is not None and self._connection.is_open and is_fresh:
                 return self._reply
             if self._query_task is None or self._query_task.done():
                 self._query_task = asyncio.create_task(self._query(self.user, self.credential))
             reply = await asyncio.shield(self._query_task)
-            if self._queried_at >= since:
+            if self._valid_at >= since:
                 return reply
 
     async def _query(self, user: str, credential: str) -> protocol.StatusReply:
         self.last_credential = credential
         await asyncio.sleep(max(0.0, self._queried_at + POLL_SECONDS - monotonic_seconds()))
         self._queried_at = monotonic_seconds()
-        answer = await self._connection.ask(
-            protocol.StatusQuery(serial=0, user=user, client=CLIENT), QUERY_TIMEOUT_SECONDS, credential
+        brief_reply = await self._ask(user, credential, all_incidents=False)
+        is_old = monotonic_seconds() - self._cached_at > MAX_AGE_SECONDS
+        if self._reply is None or brief_reply != self._brief_reply or is_old:
+            # The whole incident record is too large for each poll.
+            detailed = await self._ask(user, credential, all_incidents=True) if brief_reply.incidents else brief_reply
+            self._reply = msgspec.structs.replace(brief_reply, incidents=detailed.incidents)
+            self._brief_reply, self._cached_at = brief_reply, monotonic_seconds()
+            self._derived_values = {}
+        self._valid_at = self._queried_at
+        return self._reply
+
+    async def _ask(self, user: str, credential: str, *, all_incidents: bool) -> protocol.StatusReply:
+        query = protocol.StatusQuery(
+            serial=0, user=user, client=CLIENT, cib=not all_incidents, all_incidents=all_incidents
         )
+        answer = await self._connection.ask(query, QUERY_TIMEOUT_SECONDS, credential)
         if not isinstance(answer, protocol.StatusReply):
             raise refusal_for_answer(answer)
-        if answer.cib is None:
+        if query.cib and answer.cib is None:
             raise RequestRefused(503, "no-configuration", say("reasons.no-configuration"), rc=102)
-        new_reply = msgspec.structs.replace(answer, serial=0)
-        if self._reply is None or new_reply != self._reply or monotonic_seconds() - self._cached_at > MAX_AGE_SECONDS:
-            self._reply, self._cached_at = new_reply, monotonic_seconds()
-            self._derived_values = {}
-        return self._reply
+        return msgspec.structs.replace(answer, serial=0)
 
     async def derive(
         self, reply: protocol.StatusReply, key: Hashable, compute: Callable[[], T], *, queue_key: str = ""

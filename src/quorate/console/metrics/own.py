@@ -9,6 +9,8 @@ such as Patroni use for leader election.
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from quorate.core.doctor import (
     TRANSITIONAL_STATES,
     failed_resource_ids,
@@ -21,6 +23,7 @@ from quorate.core.scheduler import WorkingSet
 from quorate.core.scheduler.outcome import primitives
 from quorate.model.arbiters import Verdict
 from quorate.model.cib import Cib
+from quorate.model.ids import SECOND
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import Sentence
 from quorate.model.words import in_words
@@ -102,6 +105,17 @@ RESOURCE_IN_TRANSITION = _family(
     "Services that are disabled or unmanaged have no sample",
     "resource",
 )
+INCIDENTS_OPEN = _family("incidents_open", "How many incidents are not over. Planned moves do not count")
+RESOURCE_DOWN_SINCE = _family(
+    "resource_down_since_seconds",
+    "When the service went down in an open incident, in Unix time. Otherwise there is no sample",
+    "resource",
+)
+RESOURCE_LAST_DOWNTIME = _family(
+    "resource_last_downtime_seconds",
+    "How long the service was down at most in its last finished outage. Planned moves do not count",
+    "resource",
+)
 
 
 NODE_MEMORY = _family("node_memory_bytes", "Memory of the node", "node")
@@ -171,12 +185,36 @@ def add_samples(samples: MetricSamples, reply: StatusReply, status: ClusterStatu
     for question in reply.pending_decisions:
         samples.put(QUESTION_OPEN, 1, cluster=cluster, question=question.id.partition(":")[0], node=question.node)
     _add_usage_samples(samples, reply)
+    _add_incident_samples(samples, reply)
     # The records are in log order, so the last one wins.
     last_by_target = {record.target: record for record in reply.fences}
     for target, record in last_by_target.items():
         for state in FENCING_STATES:
             samples.put(FENCING, record.state == state, cluster=cluster, target=target, state=state)
         samples.put(FENCED_AT, record.began_at, cluster=cluster, target=target)
+
+
+def _add_incident_samples(samples: MetricSamples, reply: StatusReply) -> None:
+    """Add what the incident record says. A node without a record has no samples, since zero would mean health."""
+    if reply.incidents is None:
+        return
+    incidents = [incident for incident in reply.incidents if not (incident.is_planned or incident.is_harmless)]
+    samples.put(INCIDENTS_OPEN, sum(incident.is_ongoing for incident in incidents), cluster=reply.cluster)
+    down_since: dict[str, int] = {}
+    last_downtimes: dict[str, int] = {}
+    for incident in incidents:
+        for service in dict.fromkeys(outage.service or outage.resource for outage in incident.interruptions):
+            outages = tuple(
+                outage for outage in incident.interruptions if (outage.service or outage.resource) == service
+            )
+            part = replace(incident, interruptions=outages)
+            if not part.open_interruptions:
+                _, last_downtimes[service] = part.downtime_ns(incident.last_activity_at)
+            elif incident.is_ongoing:
+                down_since.setdefault(service, min(outage.detected_at for outage in part.open_interruptions))
+    for family, values in ((RESOURCE_DOWN_SINCE, down_since), (RESOURCE_LAST_DOWNTIME, last_downtimes)):
+        for service, ns in values.items():
+            samples.put(family, round(ns / SECOND, 3), cluster=reply.cluster, resource=service)
 
 
 def _add_usage_samples(samples: MetricSamples, reply: StatusReply) -> None:

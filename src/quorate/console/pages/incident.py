@@ -15,7 +15,7 @@ import msgspec
 
 from quorate.model.time import clamp_to_calendar
 
-from ..values import Bar, Mark, TimeLine
+from ..values import Bar, Downtime, Mark, TimeLine
 from ..web.elements import Element, element
 from . import paths
 from .document import PageView, back_link, button, page_document, section
@@ -34,6 +34,7 @@ EVENT_ICONS: Mapping[str, IconName] = {
     "demote": "off",
     "return": "ok",
     "decision": "notice",
+    "change": "notice",
 }
 
 
@@ -64,14 +65,38 @@ def incident_page(view: PageView, timeline: TimeLine) -> Element:
             class_="verdict plain",
         ),
         question_sections(view, timeline.questions),
+        [_downtime_line(i18n, downtime) for downtime in timeline.downtimes],
         _timeline_section(i18n, timeline, events),
         section(i18n("pages.events"), element("ol", _event_items(view, events), class_="events"), name="events")
         if events
         else None,
-        element("p", button(i18n("forms.log", node=view.status.node), paths.log(incident.id)), class_="choices")
-        if view.may_act
-        else None,
+        list(_log_offers(view, timeline)) if view.may_act else None,
     )
+
+
+def _downtime_line(i18n: Localizer, downtime: Downtime) -> Element:
+    resource, least, most = downtime.resource, downtime.min_s, downtime.max_s
+    if least == most:
+        return element("p", i18n("pages.downtime", resource=resource, most=most))
+    return element("p", i18n("pages.downtime-range", resource=resource, least=least, most=most))
+
+
+def _log_offers(view: PageView, timeline: TimeLine) -> Iterator[Element]:
+    """Yield the way to the log of each node on which an action failed, and then to that of this node.
+
+    A console reads only its own node's log, so another node's log is in that node's console.
+    """
+    i18n, path = view.i18n, paths.log(timeline.incident.id)
+    consoles = {node.name: node.console for node in view.status.nodes}
+    for node in dict.fromkeys(mark.node for mark in timeline.marks if mark.kind == "failure" and mark.resource):
+        if node == view.status.node:
+            continue
+        if url := consoles.get(node):
+            yield element("p", button(i18n("forms.log", node=node), url.rstrip("/") + path), class_="choices")
+        else:
+            command = f"journalctl -u 'quorate*' --since @{timeline.incident.began_at - 60}"
+            yield element("p", i18n("pages.log-elsewhere", node=node), " ", element("code", command))
+    yield element("p", button(i18n("forms.log", node=view.status.node), path), class_="choices")
 
 
 def _event_items(view: PageView, events: Sequence[Mark]) -> list[Element]:
@@ -80,7 +105,7 @@ def _event_items(view: PageView, events: Sequence[Mark]) -> list[Element]:
         element(
             "li",
             view.i18n.time(event.at),
-            icon(EVENT_ICONS[event.kind]),
+            icon("error" if event.text.level == "error" else EVENT_ICONS[event.kind]),
             element(
                 "a" if event.resource and not view.principal.incident else "span",
                 view.i18n.text(event.text),
@@ -98,7 +123,7 @@ def _event_items(view: PageView, events: Sequence[Mark]) -> list[Element]:
 
 # The events that get a marker. Starts and stops need none, because they show as the ends of bars.
 NUMBERED_EVENTS = ("lost", "fencing", "fenced", "failure", "return", "decision")
-OFFLINE_EVENTS = ("lost", "fencing", "fenced")
+OFFLINE_EVENTS = ("lost", "fenced")  # A fencing that has only begun, or has failed, says nothing about the node.
 DAY_S = 86_400
 TICK_STEPS_S = (
     1,
@@ -272,7 +297,7 @@ def _markers(i18n: Localizer, time_range: TimeRange, node: str, events: Sequence
             element("circle", cx=f"{position}%", cy=_MARKER_ROW_HEIGHT / 2, r=11),
             element("text", str(number), x=f"{position}%", y=_MARKER_ROW_HEIGHT / 2 + 4.5, text_anchor="middle"),
             href=f"#event-{number}",
-            class_=f"number {'away' if event.kind in (*OFFLINE_EVENTS, 'failure') else ''}".strip(),
+            class_=f"number {'away' if event.kind in (*OFFLINE_EVENTS, 'fencing', 'failure') else ''}".strip(),
         )
 
 

@@ -1,11 +1,10 @@
 """Recent incidents for the web console, with their timelines and open questions.
 
-An *incident* is a failure and everything that followed from it. `core/incidents` reconstructs it from the
-cluster's records, as a `model.Incident` with one `Fact` for each event. This module converts that into the
-`Incident` values that the console shows.
+An *incident* is a failure and everything that followed from it. This module converts the incidents of the cluster's
+record into the `Incident` values that the console shows.
 
-It also assigns their ids. An id is built from names and the node's boot id, so it is the same on every node and an
-alert can refer to it. If two nodes were lost together, the console therefore shows two incidents, one for each node.
+The link in an alert may decide on the failover from one node only. So each lost or fenced node has an entry of its own,
+whose id is built from its name and its boot id. Everything else has the id of the record.
 
 A *question* is a decision about a lost node that only an operator can make. The answers are "now" (fail over at once),
 "no" (do not fail over) and "off" (the node is off).
@@ -20,35 +19,28 @@ from typing import Literal
 
 import msgspec
 
-from quorate.core.incidents import grouping
-from quorate.core.incidents.availability import RunPeriod, find_run_periods
-from quorate.model import incidents as model
+from quorate.model import incidents as recorded
 from quorate.model.cib.failures import failed_resource, is_fencing_requested
 from quorate.model.ids import SECOND
-from quorate.model.incidents import Fact, FactKind, is_problem, primitive_name
-from quorate.model.messages.protocol import FenceRecord, NodeLoss, PendingDecision, StatusReply
-from quorate.model.sentences import say
-from quorate.model.state.fencings import MANUAL_DEVICE
-from quorate.tools.history.incidents.from_status import facts_from_status
+from quorate.model.incidents import Fact, FactKind, IncidentCause, primitive_name
+from quorate.model.messages.protocol import PendingDecision, StatusReply
+from quorate.model.sentences import LocalizedText, say
+from quorate.model.state.fencings import STILL_RUNNING_REASON
+from quorate.model.words import message_or_fallback
 
-from ..values import Bar, Choice, Incident, Level, Mark, Question, Resource, Text, TimeLine
+from ..values import Bar, Choice, Downtime, Incident, Level, Mark, MarkKind, Question, Resource, Text, TimeLine
 from .snapshot import ClusterSnapshot
-from .texts import cluster_text, mask_message
+from .texts import cluster_text, mask_message, mask_secrets
 
-INCIDENT_AGE_MAX_S = 7 * 86_400
-INCIDENTS_SHOWN_MAX = 50
 BOOT_ID_PREFIX_LENGTH = 8
-BRIEF_LOSS_S = 15  # A longer absence is an incident even during a reload.
-_START_OPERATIONS = frozenset({"start", "promote", "migrate_from"})
+_FENCING_KINDS = (FactKind.FENCING_REQUESTED, FactKind.FENCING_FAILED, FactKind.FENCED, FactKind.CONFIRMED_OFF)
 
 
 class IncidentRecord(msgspec.Struct, frozen=True, kw_only=True):
-    """An incident as the console shows it, with the reconstructed incident from which it was made."""
+    """An incident as the console shows it, with the recorded incident from which it was made."""
 
     incident: Incident
-    source_incident: model.Incident
-    # The periods in which services ran on each node, including those before the incident.
-    run_periods: Sequence[RunPeriod]
+    source_incident: recorded.Incident
 
 
 def _incident_id(node: str, boot_id: str) -> str:
@@ -56,158 +48,132 @@ def _incident_id(node: str, boot_id: str) -> str:
     return f"{node}-{boot_id[:BOOT_ID_PREFIX_LENGTH]}" if boot_id else node
 
 
-def incident_records(snapshot: ClusterSnapshot, resources: Sequence[Resource]) -> list[IncidentRecord]:
-    """Return the recent incidents, newest first. If several have the same id, the oldest keeps it and the later ones
-    get their start time appended, so a new incident never takes over an id.
+def incident_records(snapshot: ClusterSnapshot) -> list[IncidentRecord]:
+    """Return the incidents, newest first, without planned moves. If several have the same id, the oldest keeps it and
+    the later ones get their start time appended, so a new incident never takes over an id.
     """
     used_ids: set[str] = set()
     records: list[IncidentRecord] = []
-    losses = tuple(loss for loss in snapshot.reply.losses if not _is_uneventful_reload(loss, snapshot.reply))
-    if losses != snapshot.reply.losses:
-        snapshot = msgspec.structs.replace(snapshot, reply=msgspec.structs.replace(snapshot.reply, losses=losses))
-    history_facts = facts_from_status(snapshot.reply, snapshot.ws)
-    run_periods = find_run_periods(history_facts)
-    for source_incident in grouping.group_into_incidents(history_facts):
-        if not any(map(is_problem, source_incident.facts)):
-            continue
-        for incident in (
-            *_node_incidents(snapshot, source_incident),
-            *_multiple_active_incidents(source_incident),
-            *_failure_incidents(source_incident),
-        ):
+    for source in (*(snapshot.reply.incidents or ()), *_unrecorded_losses(snapshot.reply)):
+        for incident in () if source.is_planned or source.is_harmless else _console_incidents(source):
             if incident.id in used_ids:
                 incident = msgspec.structs.replace(incident, id=f"{incident.id}-{incident.began_at}")
             used_ids.add(incident.id)
-            if incident.ended_at is not None and snapshot.now - incident.ended_at >= INCIDENT_AGE_MAX_S:
-                continue
-            records.append(IncidentRecord(incident=incident, source_incident=source_incident, run_periods=run_periods))
-    return sorted(records, key=lambda record: (-record.incident.began_at, record.incident.id))[:INCIDENTS_SHOWN_MAX]
+            records.append(IncidentRecord(incident=incident, source_incident=source))
+    return sorted(records, key=lambda record: (-record.incident.began_at, record.incident.id))
 
 
-def _is_uneventful_reload(loss: NodeLoss, reply: StatusReply) -> bool:
-    """Return whether a node was away for `quorate reload`, came back at once, and nothing followed from its absence.
+def _unrecorded_losses(reply: StatusReply) -> Iterator[recorded.Incident]:
+    """Yield an incident for each lost node that the record lacks.
 
-    Only its peers record such a loss, so the nodes would also disagree about the incident.
+    The record is an optional part of the manager, but the link in an alert must always lead to its question.
     """
-    if not loss.is_reload or loss.decision or loss.presumed_off_at:
-        return False
-    if not loss.returned_at or loss.returned_at - loss.lost_at > BRIEF_LOSS_S:
-        return False
-    period = range(loss.lost_at - 1, loss.returned_at + 2)  # The times are rounded to seconds.
-    return not any(fence.target == loss.node and fence.began_at in period for fence in reply.fences)
+    known_boots = {boot for source in reply.incidents or () for boot in _node_boots(source)}
+    for node in reply.nodes:
+        if node.lost_at and (node.name, node.boot_id) not in known_boots:
+            fact = Fact(at=node.lost_at * SECOND, kind=FactKind.NODE_LOST, node=node.name, boot_id=node.boot_id)
+            yield recorded.Incident(cause=IncidentCause.NODE_LOST, facts=(fact,), started_at=fact.at, ended_at=None)
 
 
-def _build_incident(
-    source_incident: model.Incident, incident_id: str, text: Text, node: str, resources: Iterable[str]
-) -> Incident:
-    ended_at = None if source_incident.ended_at is None else source_incident.ended_at // SECOND
+def _node_boots(source: recorded.Incident) -> list[tuple[str, str]]:
+    """Return the name and the boot id of each node that was lost or was to be fenced."""
+    facts = [fact for fact in source.facts if fact.kind in (FactKind.NODE_LOST, FactKind.FENCING_REQUESTED)]
+    nodes_with_boot = {fact.node for fact in facts if fact.boot_id}
+    return list(
+        dict.fromkeys((fact.node, fact.boot_id) for fact in facts if fact.boot_id or fact.node not in nodes_with_boot)
+    )
+
+
+def _console_incidents(source: recorded.Incident) -> Iterator[Incident]:
+    """Yield an entry for each lost or fenced node, and one for whatever went wrong on the other nodes."""
+    boots = _node_boots(source)
+    for node, boot_id in boots:
+        facts = [fact for fact in source.facts if fact.node == node and fact.boot_id in ("", boot_id)]
+        yield _build_incident(source, _incident_id(node, boot_id), _text_of_node(node, facts), (node,))
+    failures = [
+        fact
+        for fact in source.facts
+        if fact.kind is FactKind.MULTIPLE_ACTIVE
+        or (fact.kind is FactKind.ACTION_FAILED and fact.node not in dict(boots))
+    ]
+    if failures or not boots:
+        nodes = (node for fact in failures or source.facts for node in fact.nodes or (fact.node,) if node)
+        yield _build_incident(source, source.id, _text_of_services(source, failures), tuple(dict.fromkeys(nodes)))
+
+
+def _build_incident(source: recorded.Incident, incident_id: str, text: Text, nodes: tuple[str, ...]) -> Incident:
+    resources = {outage.resource for outage in source.interruptions} | {
+        primitive_name(fact.resource)
+        for fact in source.facts
+        if fact.resource and (not fact.is_device or fact.kind is FactKind.ACTION_FAILED)
+    }
     return Incident(
         id=incident_id,
+        record_id=source.id,
         text=text,
-        began_at=source_incident.started_at // SECOND,
-        ended_at=ended_at,
-        nodes=(node,),
+        began_at=source.started_at // SECOND,
+        ended_at=None if source.is_ongoing else (source.ended_at or source.last_activity_at) // SECOND,
+        nodes=nodes,
         resources=tuple(sorted(resources)),
     )
 
 
-def _node_incidents(snapshot: ClusterSnapshot, source_incident: model.Incident) -> Iterator[Incident]:
-    """Yield an incident for each node that was lost or fenced."""
-    fences_by_id = {fence.id: fence for fence in snapshot.reply.fences}
-    node_boots = dict.fromkeys(
-        # `fact.key` is the node's boot id for NODE_LOST, and the id of the request for FENCING_REQUESTED
-        (fact.node, fact.key if fact.kind is FactKind.NODE_LOST else fences_by_id[fact.key].boot_id)
-        for fact in source_incident.facts
-        if fact.kind is FactKind.NODE_LOST or fact.kind is FactKind.FENCING_REQUESTED
-    )
-    started_resources = {
-        primitive_name(fact.resource)
-        for fact in source_incident.facts
-        if fact.kind is FactKind.ACTION_COMPLETED and fact.operation in _START_OPERATIONS and not fact.is_device
-    }
-    for name, boot_id in node_boots:
-        fences = [
-            fence
-            for fence in snapshot.reply.fences
-            if (fence.target, fence.boot_id) == (name, boot_id) and fence.action != "on"
-        ]
-        losses = [loss for loss in snapshot.reply.losses if (loss.node, loss.boot_id) == (name, boot_id)]
-        text = _text_of_node(name, fences, losses[-1] if losses else None)
-        yield _build_incident(
-            source_incident,
-            _incident_id(name, boot_id),
-            text,
-            name,
-            started_resources | {interruption.resource for interruption in source_incident.interruptions},
-        )
+def _text_of_node(node: str, facts: Sequence[Fact]) -> Text:
+    """Return the title for a node that was lost or was to be fenced. `facts` are those about this node."""
+    fencings = [fact for fact in facts if fact.kind in _FENCING_KINDS]
+    if not fencings:
+        return _text_of_loss(node, facts)
+    success = next((fact for fact in fencings if fact.kind in (FactKind.FENCED, FactKind.CONFIRMED_OFF)), None)
+    attempts = fencings if success is None else fencings[: fencings.index(success)]
+    # Only the last request counts: an earlier one has failed.
+    cause = next((fact.reason for fact in reversed(attempts) if fact.kind is FactKind.FENCING_REQUESTED), "")
+    was_lost = not (failed_resource(cause) or is_fencing_requested(cause))
+    if success is None and any(fact.kind is FactKind.FENCING_FAILED for fact in attempts):
+        summary = say("cluster.lost-unfenced" if was_lost else "cluster.not-fenced", node=node)
+        return cluster_text("error", "incident-fencing-failed", node=node, what=summary)
+    if success is None:
+        return cluster_text("error", "incident-fencing" if was_lost else "incident-being-fenced", node=node)
+    if success.kind is FactKind.CONFIRMED_OFF:
+        return cluster_text("warning", "mark-confirmed", node=node)
+    if success.reason_text == STILL_RUNNING_REASON:
+        return cluster_text("error", "mark-refuted", node=node, device=success.actor)
+    if resource := failed_resource(cause):
+        return cluster_text("warning", "incident-failed-there", node=node, resource=resource)
+    if is_fencing_requested(cause):
+        return cluster_text("notice", "incident-by-hand", node=node)
+    return cluster_text("warning", "incident-fenced", node=node)
 
 
-def _text_of_node(node_name: str, fences: Sequence[FenceRecord], loss: NodeLoss | None) -> Text:
-    last_fence = fences[-1] if fences else None
-    successful_fence = next((fence for fence in fences if fence.state == "success"), None)
-    if last_fence is None:
-        return _text_of_loss(node_name, loss)
-    if last_fence.state == "pending":
-        return cluster_text("error", "incident-fencing", node=node_name)
-    if successful_fence is None:
-        was_lost = not (failed_resource(last_fence.cause_message) or is_fencing_requested(last_fence.cause_message))
-        summary = say("cluster.lost-unfenced" if was_lost else "cluster.not-fenced", node=node_name)
-        return cluster_text("error", "incident-fencing-failed", node=node_name, what=summary)
-    if successful_fence.device == MANUAL_DEVICE:
-        return cluster_text("warning", "mark-confirmed", node=node_name)
-    if resource := failed_resource(successful_fence.cause_message):
-        return cluster_text("warning", "incident-failed-there", node=node_name, resource=resource)
-    if is_fencing_requested(successful_fence.cause_message):
-        return cluster_text("notice", "incident-by-hand", node=node_name)
-    return cluster_text("warning", "incident-fenced", node=node_name)
+def _text_of_loss(node: str, facts: Sequence[Fact]) -> Text:
+    """Return the title for a node that was lost and not fenced."""
+    is_presumed_off = any(fact.kind is FactKind.WAIT_EXPIRED and not fact.is_alive for fact in facts)
+    for fact in reversed(facts):
+        if fact.kind is FactKind.FAILOVER_DECISION:
+            code = "incident-now" if fact.reason_text == "now" else "incident-no"
+            return cluster_text("warning" if is_presumed_off else "error", code, node=node, by=fact.actor)
+    if is_presumed_off:
+        return cluster_text("warning", "incident-unfenced", node=node)
+    return cluster_text("error", "incident-lost", node=node)
 
 
-def _text_of_loss(node_name: str, loss: NodeLoss | None) -> Text:
-    """Return the text about a node that was lost and not fenced."""
-    if loss is not None and loss.decision:
-        return cluster_text(
-            "warning" if loss.presumed_off_at else "error",
-            f"incident-{loss.decision}",
-            node=node_name,
-            by=loss.decided_by,
-        )
-    if loss is not None and loss.presumed_off_at:
-        return cluster_text("warning", "incident-unfenced", node=node_name)
-    return cluster_text("error", "incident-lost", node=node_name)
-
-
-def _multiple_active_incidents(source_incident: model.Incident) -> Iterator[Incident]:
-    """Yield an incident for each service that was found running on several nodes."""
-    for fact in {
-        primitive_name(fact.resource): fact for fact in source_incident.facts if fact.kind is FactKind.MULTIPLE_ACTIVE
-    }.values():
-        name = primitive_name(fact.resource)
-        text = cluster_text(
-            "error" if source_incident.ended_at is None else "warning", "was-twice", name=name, nodes=fact.nodes
-        )
-        incident = _build_incident(source_incident, f"{name}-twice", text, fact.node, (name,))
-        yield msgspec.structs.replace(incident, nodes=fact.nodes)
-
-
-def _failure_incidents(source_incident: model.Incident) -> Iterator[Incident]:
-    """Yield an incident for each resource failure, except on nodes that were lost or fenced in the same incident."""
-    lost_nodes = {
-        fact.node for fact in source_incident.facts if fact.kind in (FactKind.NODE_LOST, FactKind.FENCING_REQUESTED)
-    }
-    down_resources = {outage.resource for outage in source_incident.open_interruptions}
-    failed_at: dict[tuple[str, str], int] = {}
-    for fact in _failures(source_incident):
-        if fact.node not in lost_nodes:
-            failed_at.setdefault((primitive_name(fact.resource), fact.node), fact.at // SECOND)
-    for (name, node), at in failed_at.items():
-        text = cluster_text(
-            "error" if name in down_resources else "warning", "incident-failure", resource=name, node=node
-        )
-        yield _build_incident(source_incident, f"{name}-{node}-{at}", text, node, (name,))
-
-
-def _failures(source_incident: model.Incident) -> Iterator[Fact]:
-    return (fact for fact in source_incident.facts if fact.kind is FactKind.ACTION_FAILED)
+def _text_of_services(source: recorded.Incident, failures: Sequence[Fact]) -> Text:
+    level: Level = "error" if source.is_ongoing and source.open_interruptions else "warning"
+    for fact in failures:
+        if fact.kind is FactKind.MULTIPLE_ACTIVE:
+            return cluster_text(
+                "error" if source.is_ongoing else "warning",
+                "was-twice",
+                name=primitive_name(fact.resource),
+                nodes=fact.nodes,
+            )
+    if failures:
+        fact = min(failures, key=lambda failure: failure.is_device)
+        return cluster_text(level, "incident-failure", resource=primitive_name(fact.resource), node=fact.node)
+    if source.cause is IncidentCause.CLUSTER_RESTARTED:
+        return cluster_text(level, "mark-restarted")
+    if names := tuple(dict.fromkeys(outage.service or outage.resource for outage in source.interruptions)):
+        return cluster_text(level, "incident-interrupted", names=names)
+    return next((mark.text for mark in _timeline_marks(source.cause_fact)), cluster_text(level, "incident-moved"))
 
 
 def with_descendants(resources: Iterable[Resource]) -> Iterator[Resource]:
@@ -266,8 +232,6 @@ def _question_text(question: PendingDecision) -> Text:
 # node.
 
 
-LOOKBACK_S = 120  # A period that ended this long before the incident is not shown.
-MarkKind = Literal["lost", "fencing", "fenced", "failure", "stop", "start", "promote", "demote", "return", "decision"]
 _MARK_KIND_BY_OPERATION: dict[str, Literal["start", "stop", "promote", "demote"]] = {
     "start": "start",
     "migrate_from": "start",
@@ -279,13 +243,17 @@ _MARK_KIND_BY_OPERATION: dict[str, Literal["start", "stop", "promote", "demote"]
 
 
 def timeline(snapshot: ClusterSnapshot, record: IncidentRecord) -> TimeLine:
-    marks = sorted(
-        (mark for fact in record.source_incident.facts for mark in _timeline_marks(fact)), key=lambda mark: mark.at
-    )
+    source = record.source_incident
+    # Agents set attributes all the time, so only the one that caused the incident is shown.
+    facts = [fact for fact in source.facts if fact.kind is not FactKind.ATTRIBUTE or fact is source.cause_fact]
+    if source.change is not None and source.change.at < source.started_at:
+        facts.insert(0, source.change)
+    marks = sorted((mark for fact in facts for mark in _timeline_marks(fact)), key=lambda mark: mark.at)
     return TimeLine(
         incident=record.incident,
         marks=tuple(marks),
-        bars=tuple(_bars(record)),
+        bars=tuple(_bars(source)),
+        downtimes=tuple(_downtimes(source)),
         questions=tuple(
             question
             for question in questions(snapshot.reply)
@@ -305,17 +273,30 @@ def _is_superseded(record: IncidentRecord, reply: StatusReply) -> bool:
 def _timeline_marks(fact: Fact) -> Iterator[Mark]:
     node = fact.node
     match fact.kind:
+        case FactKind.COMMAND:
+            changes = tuple(map(mask_secrets, fact.changes or (fact.reason_text,)))
+            yield _mark(fact, "change", cluster_text("notice", "mark-change", by=fact.actor, changes=changes))
+        case FactKind.ATTRIBUTE:
+            yield _mark(fact, "change", cluster_text("notice", "mark-attribute", what=_reason(fact)))
+        case FactKind.SHUTDOWN_REQUESTED:
+            yield _mark(fact, "change", cluster_text("notice", "mark-shutdown", node=node))
+        case FactKind.QUORUM_LOST:
+            yield _mark(fact, "failure", cluster_text("error", "mark-no-quorum", nodes=fact.nodes))
+        case FactKind.CLUSTER_RESTARTED:
+            yield _mark(fact, "failure", cluster_text("error", "mark-restarted"))
+        case FactKind.FENCED if fact.reason_text == STILL_RUNNING_REASON:
+            yield _mark(fact, "fencing", cluster_text("error", "mark-refuted", node=node, device=fact.actor))
         case FactKind.NODE_LOST:
             yield _mark(fact, "lost", cluster_text("error", "mark-lost", node=node))
         case FactKind.FENCING_REQUESTED:
-            cause, fenced_by = mask_message(fact.reason), fact.actor or say("reasons.cluster")
+            cause, fenced_by = _reason(fact), fact.actor or say("reasons.cluster")
             yield _mark(
                 fact,
                 "fencing",
                 cluster_text("warning", "mark-fencing", by=fenced_by, node=node, action=fact.operation, cause=cause),
             )
         case FactKind.FENCING_FAILED:
-            reason = mask_message(fact.reason) or say("reasons.no-reason")
+            reason = _reason(fact) or say("reasons.no-reason")
             yield _mark(fact, "fencing", cluster_text("error", "mark-fencing-failed", node=node, reason=reason))
         # the time within which the node guarantees to stop its services or self-fence has passed
         case FactKind.FENCED if fact.is_self_fencing_wait_over:
@@ -329,10 +310,16 @@ def _timeline_marks(fact: Fact) -> Iterator[Mark]:
         case FactKind.CONFIRMED_OFF:
             yield _mark(fact, "decision", cluster_text("notice", "mark-confirmed", node=node))
         case FactKind.FAILOVER_DECISION:
-            yield _mark(fact, "decision", cluster_text("notice", f"mark-{fact.reason_text}", node=node, by=fact.actor))
+            yield _mark(
+                fact,
+                "decision",
+                cluster_text(
+                    "notice", "mark-now" if fact.reason_text == "now" else "mark-no", node=node, by=fact.actor
+                ),
+            )
         case FactKind.WAIT_EXPIRED if fact.is_self_fencing_wait_over:
             yield _mark(fact, "decision", cluster_text("notice", "mark-expired", node=node))
-        case FactKind.WAIT_EXPIRED:
+        case FactKind.WAIT_EXPIRED if not fact.is_alive:
             # the node is assumed to be off without having been fenced
             yield _mark(fact, "decision", cluster_text("warning", "mark-lapsed", node=node))
         case FactKind.NODE_REJOINED:
@@ -343,7 +330,7 @@ def _timeline_marks(fact: Fact) -> Iterator[Mark]:
                 "mark-failure",
                 operation=fact.operation,
                 resource=fact.resource,
-                reason=mask_message(fact.reason),
+                reason=_reason(fact),
             )
             yield _mark(fact, "failure", text)
         case FactKind.MULTIPLE_ACTIVE:
@@ -359,19 +346,53 @@ def _mark(fact: Fact, kind: MarkKind, text: Text) -> Mark:
     return Mark(at=fact.at // SECOND, node=fact.node, kind=kind, text=text, resource=fact.resource)
 
 
-def _bars(record: IncidentRecord) -> Iterator[Bar]:
-    """Yield a bar for each period in which a service affected by the incident was running on a node."""
-    promoted_instances = {(period.resource, period.node) for period in record.run_periods if period.is_promoted}
-    for period in record.run_periods:
-        if (
-            period.resource in record.incident.resources
-            and not period.is_promoted
-            and _is_recent_enough(period, record)
-        ):
-            role = "Promoted" if (period.resource, period.node) in promoted_instances else "Started"
-            began_at, ended_at = (None if at is None else at // SECOND for at in (period.since, period.until))
-            yield Bar(resource=period.resource, node=period.node, role=role, began_at=began_at, ended_at=ended_at)
+def _reason(fact: Fact) -> LocalizedText:
+    return mask_message(message_or_fallback(fact.reason_message, fact.reason_text))
 
 
-def _is_recent_enough(period: RunPeriod, record: IncidentRecord) -> bool:
-    return period.until is None or period.until // SECOND >= record.incident.began_at - LOOKBACK_S
+def _downtimes(source: recorded.Incident) -> Iterator[Downtime]:
+    """Yield the downtime of each service that runs again."""
+    down_names = {outage.resource for outage in source.open_interruptions}
+    for name in dict.fromkeys(outage.resource for outage in source.interruptions if outage.resource not in down_names):
+        bounds = [
+            outage.downtime_ns(source.last_activity_at) for outage in source.interruptions if outage.resource == name
+        ]
+        min_s, max_s = (round(sum(lengths) / SECOND, 1) for lengths in zip(*bounds, strict=True))
+        yield Downtime(resource=name, min_s=min_s, max_s=max_s)
+
+
+def _bars(source: recorded.Incident) -> list[Bar]:
+    """Return a bar for each period in which the steps show that a service ran on a node."""
+    bars: dict[tuple[str, str], list[Bar]] = {}
+
+    def end_bar(name: str, node: str, at: int) -> None:
+        lane = bars.setdefault((name, node), [Bar(resource=name, node=node, role="Started")])
+        if lane and lane[-1].ended_at is None:
+            lane[-1] = msgspec.structs.replace(lane[-1], ended_at=at // SECOND)
+
+    for fact in (fact for fact in source.facts if not fact.is_device):
+        name, node = primitive_name(fact.resource), fact.node
+        match fact.kind, fact.operation:
+            case FactKind.ACTION_COMPLETED, "start" | "migrate_from" | "promote" | "demote":
+                if fact.operation in ("promote", "demote"):
+                    former_role = "Promoted" if fact.operation == "demote" else "Started"
+                    bars.setdefault((name, node), [Bar(resource=name, node=node, role=former_role)])
+                    end_bar(name, node, fact.at)
+                role = "Promoted" if fact.operation == "promote" else "Started"
+                bars.setdefault((name, node), []).append(
+                    Bar(resource=name, node=node, role=role, began_at=fact.at // SECOND)
+                )
+            case FactKind.ACTION_FAILED, "start":
+                bars.setdefault((name, node), [])  # The stop that follows does not show that it ran.
+            case (FactKind.ACTION_COMPLETED, "stop" | "migrate_to") | (FactKind.ACTION_FAILED, "monitor" | "stop"):
+                end_bar(name, node, fact.failed_at)
+            case FactKind.NODE_LOST | FactKind.FENCED | FactKind.CONFIRMED_OFF, _ if not fact.is_alive:
+                silent_at = fact.last_healthy_at or fact.at
+                lost_names = [
+                    outage.resource for outage in source.interruptions if outage.detected_at in (silent_at, fact.at)
+                ]
+                for lost_name in (*lost_names, *(key[0] for key in bars if key[1] == node)):
+                    end_bar(lost_name, node, silent_at)
+            case _:
+                pass
+    return [bar for lane in bars.values() for bar in lane]

@@ -78,7 +78,7 @@ def build_console_status(snapshot: ClusterSnapshot, console_urls: Mapping[str, s
         links=tuple(links(reply)),
         arbiters=tuple(arbiters(reply)),
         resources=services,
-        incidents=tuple(record.incident for record in incident_records(snapshot, services)),
+        incidents=tuple(record.incident for record in incident_records(snapshot)),
     )
     return msgspec.structs.replace(result, etag=digest(msgspec.structs.replace(result, at=0)))
 

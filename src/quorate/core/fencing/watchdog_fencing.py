@@ -28,8 +28,8 @@ from quorate.model.fencing.devices import FenceDevice
 from quorate.model.ids import MILLISECOND
 from quorate.model.options import ClusterOptions
 from quorate.model.sentences import Sentence, say
+from quorate.model.state.fencings import WATCHDOG_DEVICE as WATCHDOG_DEVICE
 
-WATCHDOG_DEVICE = "watchdog"  # The device name that Pacemaker's fencing topology uses.
 # The devices of a request that orders a member to reset. A target of any release obeys the first.
 RESET_ORDER = (WATCHDOG_DEVICE, SELF_FENCING_DEVICE)
 _ORDER_OPTION = "orders-reset"

@@ -20,10 +20,9 @@ from quorate.model.fencing.agents import GUARD_SCRIPT_PREFIXES, is_fabric_device
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.fencing.devices import UNKNOWN_AGENT
 from quorate.model.sentences import LocalizedText, say
+from quorate.model.state.fencings import STILL_RUNNING_REASON as STILL_RUNNING_REASON
 
 from .state import ReplicatedState
-
-STILL_RUNNING_REASON = "the device said that the node is off, and the node ran on"
 
 
 def is_refuted(result: FenceResult | None) -> bool:

@@ -15,6 +15,8 @@ from quorate.model.decoding import decoded
 
 FILE_NAME = "fencing-tried"
 NODES_MAX = 256
+WATCHDOG_DEVICE = "watchdog"  # The device name that Pacemaker's fencing topology uses.
+STILL_RUNNING_REASON = "the device said that the node is off, and the node ran on"
 MANUAL_DEVICE = "manual"  # the device name for a fencing that an operator confirmed
 # The device name that is recorded when a node obeyed an order to reset, and is back already. Under the name of a wait,
 # the result would make nodes of every release record that the promise of the new boot has expired.

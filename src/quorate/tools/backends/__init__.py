@@ -56,9 +56,9 @@ class Backend(Protocol):
     ) -> None:
         """Execute one CIB operation (see `model.cib.KINDS`) atomically."""
 
-    def status(self, *, cib: bool = True) -> protocol.StatusReply:
+    def status(self, *, cib: bool = True, all_incidents: bool = False) -> protocol.StatusReply:
         """Return the state that is not in the CIB: fencing history, heartbeat links, warnings, and permissions to run
-        resources and fence.
+        resources and fence. `all_incidents` asks for the whole incident record instead of its summary.
         """
 
     def set_attribute(
@@ -181,5 +181,6 @@ def open_backend(call: Invocation, *, timeout_ms: int = 0) -> Backend:
         groups=groups,
         transport=call.manager_transport,
         argv=call.args,
+        shell_words=call.shell_words,
         time_limit_seconds=min(timeout_ms, _TIMEOUT_MS_MAX) / 1000 or None,
     )

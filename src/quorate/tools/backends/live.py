@@ -41,18 +41,20 @@ class LiveBackend:
         groups: tuple[str, ...] = (),
         transport: ManagerTransport | None = None,
         argv: Sequence[str] = (),
+        shell_words: Sequence[str] = (),
         time_limit_seconds: float | None = None,
     ) -> None:
         """Connect to the manager whose socket is in `run_directory`, unless `transport` already provides a connection.
 
         `groups` are the groups of `user`. `argv` holds the arguments after the command name; they are recorded in the
-        configuration history. `time_limit_seconds` bounds all requests over the socket together.
+        configuration history, unless `shell_words` has the command of the crm shell that runs this one.
+        `time_limit_seconds` bounds all requests over the socket together.
         """
         self._connection: ManagerTransport = transport or Connection(
             run_directory, client=client, user=user, time_limit_seconds=time_limit_seconds
         )
         self._groups = groups
-        self._command_line = (client, argv)
+        self._command_line = ("crm", shell_words) if shell_words and client != "cibsecret" else (client, argv)
 
     def close(self) -> None:
         self._connection.close()
@@ -142,8 +144,10 @@ class LiveBackend:
             )
         )
 
-    def status(self, *, cib: bool = True) -> protocol.StatusReply:
-        reply = self._connection.ask(protocol.StatusQuery(cib=cib, **self._common_fields()), protocol.StatusReply)
+    def status(self, *, cib: bool = True, all_incidents: bool = False) -> protocol.StatusReply:
+        reply = self._connection.ask(
+            protocol.StatusQuery(cib=cib, all_incidents=all_incidents, **self._common_fields()), protocol.StatusReply
+        )
         if reply.rc:
             raise CommandFailed(reply.rc, reply.message)
         return reply

@@ -189,7 +189,7 @@ class OfflineBackend:
         _write_and_sync(self.path, "r+b" if os.path.exists(self.path) else "wb", data)
         os.unlink(recovery_path)
 
-    def status(self, *, cib: bool = True) -> protocol.StatusReply:
+    def status(self, *, cib: bool = True, all_incidents: bool = False) -> protocol.StatusReply:
         """Return a status that contains only the CIB and the node name."""
         visible_cib = self._visible_cib()
         return protocol.StatusReply(serial=0, cib=visible_cib.serialize() if cib else None, node=self.local_node())

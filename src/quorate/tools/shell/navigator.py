@@ -240,6 +240,7 @@ class Navigator:
             return 0
         if word in command.deprecated_names and word.replace("_", "-") != command.name.replace("_", "-"):
             self.session.note(f"{word} is an old name for {command.name}")
+        self.session.command_words = (*self.path, command.name, *map(str, args))
         return command.run(self.session, args)
 
     def _return_to(self, path: list[str]) -> int:

@@ -68,6 +68,7 @@ class Session:
         self.ask: Callable[[str], str] | None = None
         self._base_environ = dict(call.environ)  # The environment at startup, before the session selected a shadow CIB.
         self._backend: Backend | None = None
+        self.command_words: tuple[str, ...] = ()  # The command that is running, for the configuration history.
         self._staged: StagedCib | None = None
 
     @property
@@ -202,6 +203,7 @@ class Session:
     def run_command(self, name: str, *args: str, stdin: bytes = b"") -> int:
         """Run a cluster command (`crm_mon`, ...) with this session's streams, and return its exit code."""
         call = self.call.for_command(name, list(args))
+        call.shell_words = self.command_words
         call.read_input = lambda: stdin
         code = self._execute(call)
         self.reopen()
@@ -221,6 +223,7 @@ class Session:
         """
         out, err = io.StringIO(), io.StringIO()
         call = self.call.for_command(name, list(args), out=out, err=err)
+        call.shell_words = self.command_words
         if on_base_cib:
             call.environ = {**self._base_environ, "CIB_shadow": self.call.environ.get("CIB_shadow", "")}
         call.read_input = lambda: stdin

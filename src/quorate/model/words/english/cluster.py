@@ -242,6 +242,9 @@ SENTENCES: Mapping[str, str] = {
     "incident-no": "{node} was lost, and {by} declined the failover of its services",
     "incident-unfenced": "{node} was lost, and is assumed to be off without fencing",
     "incident-failure": "{resource} failed on {node}",
+    "incident-being-fenced": "{node} is being fenced",
+    "incident-interrupted": "{names:several} {names:was|were} interrupted",
+    "incident-moved": "Services were moved",
     "was-twice": "{name} was found running on {nodes:listed} at once: its data may be damaged",
     # Events ("marks") on an incident's timeline.
     "mark-lost": "{node} was lost",
@@ -258,6 +261,12 @@ SENTENCES: Mapping[str, str] = {
     "mark-stop": "{resource} was stopped",
     "mark-promote": "{resource} was promoted",
     "mark-demote": "{resource} was demoted",
+    "mark-change": "{by} changed the configuration: {changes:clauses}",
+    "mark-attribute": "A node attribute changed: {what}",
+    "mark-shutdown": "{node} was asked to shut down",
+    "mark-no-quorum": "The partition of {nodes:listed} lost quorum",
+    "mark-restarted": "All nodes booted without a clean shutdown",
+    "mark-refuted": "{device} reported that {node} was off, but it kept running",
     "mark-return": "{node} is back",
     # Headlines of the explanation of a resource's placement.
     "why-nowhere": "{name} does not run, and no node can start it at present",

@@ -1,7 +1,9 @@
 """The `history` level of the crm shell: a timeline of events on all nodes, and the scheduler's past transitions.
 
-The timeline is built from replicated data: the operations in the CIB's status section and the fencing history. It
-reaches back only as far as they do (the last operation of each kind on each node). Transitions come from the scheduler
+The timeline has the operations in the CIB's status section and the fencing history. The incident record adds the steps
+that these lack, or have lost to a cleanup or a reboot.
+
+Transitions come from the scheduler
 inputs saved on this node, so they are found on the node that was the DC.
 """
 
@@ -16,6 +18,8 @@ import msgspec
 from quorate.base.locations import config_file
 from quorate.model.cib import Cib
 from quorate.model.cib.copies import multiple_active_findings
+from quorate.model.ids import SECOND
+from quorate.model.incidents import FactKind, Incident
 from quorate.model.messages import protocol
 from quorate.model.patterns import lazy_pattern
 from quorate.model.state.fencings import MANUAL_DEVICE
@@ -23,6 +27,7 @@ from quorate.model.time import clamp_to_calendar
 from quorate.model.values import parse_digits
 
 from ...client import raw_settings
+from ...explain.steps import format_step
 from ...failure import CommandFailed, Exit
 from .. import completions
 from ..language.lexer import LanguageError
@@ -44,6 +49,7 @@ class HistoryEvent(msgspec.Struct, frozen=True, order=True):
     node: str
     description: str
     resource: str = ""
+    key: str = ""  # The transition key of an operation, or the id of a fencing.
 
     def format_line(self) -> str:
         timestamp = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(clamp_to_calendar(self.at)))
@@ -71,20 +77,20 @@ def operation_events(cib: Cib) -> Iterator[HistoryEvent]:
                     state.get("uname") or "",
                     f"{task} of {name}{interval_suffix}: {result_text}{reason}{unexpected_suffix}",
                     name,
+                    # All results of a recurring monitor have the same key, and only a failed one is a step.
+                    op.get("transition-key", "") if unexpected_suffix or interval == "0" else "",
                 )
 
 
-def _fencing_events(session: Session) -> Iterator[HistoryEvent]:
-    if not session.is_live:
-        return
-    for record in session.backend.status(cib=False).fences:
+def _fencing_events(status: protocol.StatusReply) -> Iterator[HistoryEvent]:
+    for record in status.fences:
         executor = record.executor or "nobody yet"
         reason = f" ({record.reason})" if record.reason else ""
         cause = f"; cause: {record.cause}" if record.cause else ""
         description = (
             f"{record.action} of {record.target} by {executor} for {record.client}: {record.state}{reason}{cause}"
         )
-        yield HistoryEvent(record.ended_at or record.began_at, record.target, description, record.target)
+        yield HistoryEvent(record.ended_at or record.began_at, record.target, description, record.target, record.id)
 
 
 def _multiple_active_events(cib: Cib) -> Iterator[HistoryEvent]:
@@ -94,10 +100,24 @@ def _multiple_active_events(cib: Cib) -> Iterator[HistoryEvent]:
         yield HistoryEvent(incident.at, incident.recording_nodes[0], description, incident.resource)
 
 
+def _incident_events(incidents: Iterable[Incident], known_events: list[HistoryEvent]) -> Iterator[HistoryEvent]:
+    """Yield the steps of the incidents, except those that are among `known_events`."""
+    known_keys = {event.key for event in known_events if event.key}
+    for incident in incidents:
+        for fact in incident.timeline:
+            text = format_step(fact, is_fence_target=False, is_cause=fact is incident.cause_fact)
+            if text and fact.key not in known_keys:
+                yield HistoryEvent(fact.at // SECOND, fact.node, f"{text} [incident {incident.id}]", fact.resource)
+
+
 def _timeline(session: Session, args: list[str]) -> int:
     cib = session.cib()
     nodes = [node.get("uname") or "" for node in cib.configuration.iterfind("nodes/node")]
-    events = sorted([*operation_events(cib), *_fencing_events(session), *_multiple_active_events(cib)])
+    status = (
+        session.backend.status(cib=False, all_incidents=True) if session.is_live else protocol.StatusReply(serial=0)
+    )
+    events = sorted([*operation_events(cib), *_fencing_events(status), *_multiple_active_events(cib)])
+    events = sorted([*events, *_incident_events(status.incidents or (), events)], key=lambda event: event.at)
     known_names = {*nodes, *(event.resource for event in events), *completions.resources(session, [])}
     for word in args:
         if word not in known_names:
@@ -110,7 +130,7 @@ def _timeline(session: Session, args: list[str]) -> int:
 
 # These agents send gratuitous ARP at the end of their start.
 ADDRESS_AGENTS = frozenset({"IPaddr", "IPaddr2", "IPv6addr", "SharedAddress", "address"})
-# A start on another node within this time after the fencing completed counts as part of the failover.
+# If the incident record lacks a fencing, a start on another node within this time counts as part of the failover.
 FAILOVER_WINDOW_S = 120
 
 
@@ -123,7 +143,8 @@ def _show_failovers(session: Session, args: list[str]) -> int:
         raise session.usage_error("history takeovers [NODE]")
     if not session.is_live:
         return session.error("a CIB file has no fencing history; use a live cluster")
-    records = session.backend.status(cib=False).fences
+    status = session.backend.status(cib=False, all_incidents=True)
+    records = status.fences
     if args and all(fence_record.target != args[0] for fence_record in records):  # A removed node still has records.
         require_node(session, args[0])
     fencings = [
@@ -135,11 +156,27 @@ def _show_failovers(session: Session, args: list[str]) -> int:
     ]
     if not fencings:
         session.info("no failover" + (f" from {args[0]}" if args else ""))
-    starts = list(_successful_starts(session.cib()))
+    cib = session.cib()
     for record in fencings:
-        for line in format_failover(record, starts):
+        for line in format_failover(record, _starts_after(record, status.incidents or (), cib)):
             session.print_line(line)
     return 0
+
+
+def _starts_after(
+    record: protocol.FenceRecord, incidents: Iterable[Incident], cib: Cib
+) -> list[tuple[int, str, str, bool]]:
+    """Return the starts that followed a fencing in its incident, in the form of `_successful_starts`."""
+    histories = cib.root.iterfind("status/node_state/lrm/lrm_resources/lrm_resource")
+    addresses = {history.get("id") for history in histories if history.get("type") in ADDRESS_AGENTS}
+    for incident in incidents:
+        if positions := [position for position, fact in enumerate(incident.facts) if fact.key == record.id]:
+            return [
+                (max(fact.at // SECOND, record.ended_at), fact.resource, fact.node, fact.resource in addresses)
+                for fact in incident.facts[positions[-1] :]
+                if fact.kind is FactKind.ACTION_COMPLETED and fact.operation in ("start", "promote")
+            ]
+    return [start for start in _successful_starts(cib) if start[0] <= record.ended_at + FAILOVER_WINDOW_S]
 
 
 def _successful_starts(cib: Cib) -> Iterator[tuple[int, str, str, bool]]:
@@ -156,9 +193,7 @@ def _successful_starts(cib: Cib) -> Iterator[tuple[int, str, str, bool]]:
 def format_failover(record: protocol.FenceRecord, starts: Iterable[tuple[int, str, str, bool]]) -> list[str]:
     """Return one line for each step of a failover, in order. Steps that did not happen are left out."""
     began_at, ended_at = record.began_at, record.ended_at
-    later_starts = sorted(
-        start for start in starts if ended_at <= start[0] <= ended_at + FAILOVER_WINDOW_S and start[2] != record.target
-    )
+    later_starts = sorted(start for start in starts if ended_at <= start[0] and start[2] != record.target)
     method = f"device {record.device}" if record.device != MANUAL_DEVICE else f"confirmed by hand: {record.reason}"
     lines = [
         HistoryEvent(began_at, record.target, f"lost or marked for fencing: {record.cause}").format_line(),
@@ -270,7 +305,7 @@ LEVEL = Level(
             run=_timeline,
             complete=_complete_nodes_and_resources,
             aliases=("events",),
-            details="Built from the replicated status: the last operation of each kind on each node, and the fencing history.",
+            details="The last operation of each kind on each node, the fencing history, and the steps of all recorded incidents.",
         ),
         Command(
             name="takeovers",

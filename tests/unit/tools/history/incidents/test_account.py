@@ -36,7 +36,7 @@ def test_each_interruption_counts_and_not_the_time_between_them() -> None:
 def test_a_clone_serves_as_long_as_one_instance_runs() -> None:
     known = runs(("c", "n1"), ("c", "n2"), ("c", "n3"), clones=("c",))
     (one,) = group_into_incidents([known, fact(0, FactKind.NODE_LOST, node="n1"), fact(1, FactKind.FENCED, node="n1")])
-    assert one.interruptions == () and "Unavailable" not in told(one)
+    assert one.interruptions == () and "Unavailable: no service\n" in told(one)
 
 
 def test_services_of_a_node_fenced_before_its_loss_is_seen_were_unavailable() -> None:
@@ -146,7 +146,7 @@ def test_an_outage_is_not_over_and_further_attempts_belong_to_it() -> None:
         and "n2 is lost and not fenced" in report
         and "over after" not in report
     )
-    assert report.count("fencing of n2 FAILED: no answer") == 2 and "(5 times until now)" in report
+    assert report.count(" s  fencing of n2 FAILED: no answer") == 2 and "(5 times until now)" in report
     assert report.endswith("then n2 could not be fenced, then goods is down")
 
 
@@ -197,7 +197,7 @@ def test_a_service_that_nobody_can_start_is_down_until_somebody_can() -> None:
     (one,) = group_into_incidents(
         [runs(("web", "n1")), *failed, typed(500, "crm configure edit"), *done(501, "start", "n1")]
     )
-    assert away(one) == [("web", 0, 502)] and "root@n1 typed: crm configure edit" in told(one)
+    assert away(one) == [("web", 0, 502)] and "root@n1 changed the configuration (crm configure edit)" in told(one)
 
 
 def test_attributes_written_by_agents_keep_no_incident_open_and_are_not_shown() -> None:
@@ -209,7 +209,7 @@ def test_attributes_written_by_agents_keep_no_incident_open_and_are_not_shown() 
     died = [each for at in (0, 32) for each in (dies(at, "n1"), *done(at, "stop", "n1"), *done(at + 1, "start", "n1"))]
     incidents = group_into_incidents(sorted([runs(("web", "n1")), *written, *died], key=lambda each: each.at))
     assert [one.cause for one in incidents] == [IncidentCause.SERVICE_FAILED, IncidentCause.SERVICE_FAILED]
-    assert all("data-status" not in told(one) and "typed" not in told(one) for one in incidents)
+    assert all("data-status" not in told(one) and "changed the configuration" not in told(one) for one in incidents)
     assert told(incidents[0]).endswith("In short: monitor of web failed on n1, then web runs on n1")
 
 
@@ -320,7 +320,11 @@ def test_a_node_that_is_lost_soon_after_a_change_is_an_incident_of_its_own() -> 
     silence = [fact(8, FactKind.LINK_SILENT, node="n2", reason_text="net0"), fact(8.5, FactKind.NODE_LOST, node="n2")]
     loss = [*silence, fencing, fact(16, FactKind.FENCED, node="n2", key="f")]
     *_, one = group_into_incidents([runs(("web", "n2")), *change, *loss, *done(17, "start", "n1")])
-    assert one.cause is IncidentCause.NODE_LOST and away(one) == [("web", 8.5, 18)] and "typed" not in told(one)
+    assert (
+        one.cause is IncidentCause.NODE_LOST
+        and away(one) == [("web", 8.5, 18)]
+        and "changed the configuration" not in told(one)
+    )
     assert "n1 waits up to 7.0 s first, unless it finds n2 off: they must not fence each other" in told(one)
 
 
@@ -330,7 +334,7 @@ def test_a_failed_stop_follows_from_the_last_command_and_not_from_earlier_ones()
     moves = [typed(at, "crm resource move web") for at in (4, 4.1)]
     (one,) = group_into_incidents([typed(0, "crm configure primitive web"), *moves, failed])
     assert [entry.reason_text for entry in one.facts] == ["crm resource move web", "crm resource move web", ""]
-    assert told(one).count("typed: crm resource move web") == 1
+    assert told(one).count(" s  root@n1 changed the configuration (crm resource move web)") == 1
 
 
 def test_a_service_that_fails_by_itself_is_a_first_cause() -> None:

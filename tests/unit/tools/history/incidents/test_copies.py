@@ -5,15 +5,12 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from quorate.console.reading.incidents import incident_records, timeline
-from quorate.console.reading.snapshot import build_snapshot
 from quorate.core.controller.requests import internal_cleanup
 from quorate.core.doctor import RunningClusterFacts, Severity, examine_cluster
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.copies import detect_multiple_active, multiple_active_findings
 from quorate.model.words import in_words
-from quorate.model.zones import UTC, LocalTime
 from tests.messages import has_message
 from tests.unit.core.controller.rig import ControllerRig, cib_with
 from tests.unit.core.doctor.clusters import facts
@@ -116,14 +113,6 @@ def test_the_doctor_asks_for_a_check_of_the_data() -> None:
     assert has_message(still, "cluster.found-twice", name="app", nodes="n1 and n2") and severity is Severity.UNSAFE, (
         "once is enough"
     )
-
-
-def test_the_console_has_an_incident() -> None:
-    seen = build_snapshot(after().reply(), LocalTime(NOW, UTC))
-    (case,) = incident_records(seen, ())
-    assert case.incident.text.text == "app was found running on n1 and n2 at once: its data may be damaged"
-    assert case.incident.nodes == ("n1", "n2") and case.incident.ended_at == AT + 5
-    assert [mark.kind for mark in timeline(seen, case).marks] == ["failure", "stop", "start"]
 
 
 def test_an_attribute_that_somebody_has_typed_breaks_nothing() -> None:

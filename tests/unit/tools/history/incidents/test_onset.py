@@ -54,28 +54,26 @@ def test_the_event_is_the_first_line_and_the_beginning_of_the_outage(kind: str, 
     lines = restarted(failed(115, 15, kind=kind, name=name))
     assert (
         "over after 17.0 s" in lines[0]
-        and lines[2].endswith(f"+0.0 s  {line}")
-        and "+15.0 s  monitor of web on n1 FAILED" in lines[3]
+        and lines[4].endswith(f"+0.0 s  {line}")
+        and "+15.0 s  monitor of web on n1 FAILED" in lines[5]
     )
-    assert lines[-3:-1] == ["Unavailable: web for 17.0 s", ""] and lines[-1].startswith(
-        f"In short: {line}, then monitor"
-    )
+    assert lines[1] == "Unavailable: web for 17.0 s" and lines[-1].startswith(f"In short: {line}, then monitor")
 
 
 def test_without_an_event_there_are_two_times() -> None:
     lines = restarted(failed(115, None))
-    assert "Unavailable: web for 2.0 to 62.0 s" in lines and "at an unknown time" in lines[-3]
+    assert "Unavailable: web for 2.0 to 62.0 s" in lines[1] and "at an unknown time" in lines[1]
 
 
 def test_an_unconfirmed_event_is_only_the_earliest_beginning() -> None:
     lines = restarted(failed(115, 40, is_confirmed=False))
-    assert "no monitor ran at once" in lines[2] and "Unavailable: web for 2.0 to 42.0 s" in lines
-    assert "counts from the event" in lines[-3] and lines[-1].startswith("In short: monitor")
+    assert "no monitor ran at once" in lines[4] and "Unavailable: web for 2.0 to 42.0 s" in lines[1]
+    assert "counts from the event" in lines[1] and lines[-1].startswith("In short: monitor")
 
 
 def test_events_are_listed_in_their_own_order_and_not_in_that_of_the_results() -> None:
     lines = account(runs(("web", "n1"), ("db", "n1")), failed(105, 0, resource="db"), failed(115, 15))
-    assert [line.partition(" s  ")[2][:16] for line in lines[2:6]] == [
+    assert [line.partition(" s  ")[2][:16] for line in lines[lines.index("") + 1 :][:4]] == [
         "a process of web",
         "a process of db ",
         "monitor of db on",

@@ -1,0 +1,196 @@
+"""The first lines of the report on an incident: what was down and for how long, the cause, and the change before it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, Interruption, is_failure, primitive_name
+from quorate.tools.explain.steps import (
+    format_event,
+    format_pending_actions,
+    format_reason,
+    format_seconds,
+    format_step,
+    shorten,
+)
+
+NAMES_MAX = 4  # Further services in one line are only counted.
+OUTPUT_LINES_MAX, OUTPUT_LINE_LENGTH_MAX = 3, 160
+OUTAGE_TOLERANCE_NS = 200 * MILLISECOND  # Two estimates of an outage that differ by no more than this are shown as one.
+
+
+def format_summary(incident: Incident, now: int | None) -> Iterator[str]:
+    """Yield at most six lines. `now` is None if it is not known whether the open interruptions have ended."""
+    yield f"Unavailable: {format_downtime(incident, now)}{_format_range_note(incident)}"
+    cause = root_fact(incident)
+    yield f"Cause: {format_cause(incident)}"
+    yield from _format_output(cause)
+    if (change := leading_change(incident)) is not None and change != cause:
+        text = format_step(change, is_fence_target=False, is_cause=True)
+        yield f"Change: {format_duration(max(0, cause.at - change.at))} earlier, {text}"
+    failures = independent_failures(incident)
+    if later_failures := [fact for fact in failures if _failure_key(fact) != _failure_key(cause)]:
+        yield f"Then: {_format_failure(later_failures[-1], incident)}"
+        if later_failures[-1].agent_output != cause.agent_output:
+            yield from _format_output(later_failures[-1])
+
+
+def concerns(incident: Incident, resource: str | None) -> bool:
+    """Return whether an incident involves a primitive, or has interrupted a group or a clone. None matches all."""
+    return (
+        resource is None
+        or incident.involves_resource(resource)
+        or any(outage.service == resource for outage in incident.interruptions)
+    )
+
+
+def format_open_incidents(incidents: Sequence[Incident], names: Sequence[str], now: int) -> Iterator[str]:
+    """Yield the lines with which `quorate explain RESOURCE` begins. `names` are the resource and its primitives."""
+    for incident in reversed(incidents):
+        outages = [outage for outage in incident.open_interruptions if outage.resource in names]
+        if outages and incident.is_ongoing and not incident.is_planned:
+            age = format_duration(max(outage.downtime_ns(now)[0] for outage in outages))
+            # A lost node that is not fenced may still run the service.
+            state = "unreachable" if incident.unfenced_nodes else "down"
+            yield f"{names[0]} has been {state} for {age}: {format_cause(incident)}"
+            yield f"  see: quorate explain --incident {incident.id}"
+            yield ""
+
+
+def independent_failures(incident: Incident) -> list[Fact]:
+    """Return the failures, without those that only follow from the fencing or that would distract from a service."""
+    failures, fence_targets = [], set()
+    for fact in incident.facts:
+        if fact.kind is FactKind.FENCING_REQUESTED:
+            fence_targets.add(fact.node)
+        elif is_failure(fact) and not (fact.kind is FactKind.NODE_LOST and fact.node in fence_targets):
+            failures.append(fact)
+    return [fact for fact in failures if not fact.is_device] or failures
+
+
+def root_fact(incident: Incident) -> Fact:
+    """Return the fact to name as the cause: the first thing that broke, or else what made the cluster act."""
+    cause = incident.cause_fact
+    is_trigger = cause.kind in (FactKind.COMMAND, FactKind.ATTRIBUTE, FactKind.NODE_REJOINED, FactKind.ACTION_STARTED)
+    if is_trigger or cause.is_device or (cause.kind is FactKind.SHUTDOWN_REQUESTED and cause.signal is None):
+        failures = independent_failures(incident)
+        return next((fact for fact in failures if not (fact.is_device and incident.interruptions)), cause)
+    return cause
+
+
+def leading_change(incident: Incident) -> Fact | None:
+    """Return the command or other deliberate event that led to the incident, if there was one."""
+    triggers = (FactKind.COMMAND, FactKind.ATTRIBUTE, FactKind.NODE_REJOINED, FactKind.SHUTDOWN_REQUESTED)
+    return incident.change or (incident.cause_fact if incident.cause_fact.kind in triggers else None)
+
+
+def format_cause(incident: Incident) -> str:
+    cause = root_fact(incident)
+    if incident.cause is IncidentCause.UNKNOWN and not is_failure(cause):
+        return "no failure or command was recorded; a rule with a date or an expired failure can move services"
+    return _format_failure(cause, incident) or "it was not recorded"
+
+
+def _failure_key(fact: Fact) -> tuple[object, ...]:
+    """Return the key under which failures are told as one. An action can fail in the same way on several nodes."""
+    subject = primitive_name(fact.resource) if fact.kind is FactKind.ACTION_FAILED else fact.node
+    return fact.kind, subject, fact.operation, format_reason(fact)
+
+
+def _format_failure(fact: Fact, incident: Incident) -> str:
+    if fact.kind is FactKind.ACTION_FAILED:
+        repeats = [other for other in incident.facts if _failure_key(other) == _failure_key(fact)]
+        nodes = list(dict.fromkeys(other.node for other in repeats))
+        count = f" {len(repeats)} times" if len(repeats) > len(nodes) else ""
+        subject = f"the fence device {fact.resource}" if fact.is_device else fact.resource
+        text = f"{fact.operation} of {subject} failed{count} on {format_names(nodes)}: {format_reason(fact)}"
+        onset = fact.onset
+        if onset is not None and onset.event is not None and onset.event.is_confirmed:
+            return f"{format_event(onset, onset.event)}, and {text}"
+        return text
+    during = format_pending_actions(fact, incident.facts)
+    if fact.kind is FactKind.NODE_LOST and not fact.is_alive:
+        detail = fact.reason_text or "It lost power, crashed, hung, or was cut off from the network"
+        return f"{fact.node} stopped answering on all heartbeat links{during}. {detail}"
+    if fact.kind is FactKind.FENCING_REQUESTED:
+        return f"the fencing of {fact.node} was requested: {format_reason(fact)}"
+    return format_step(fact, is_fence_target=False, is_cause=True) + during
+
+
+def _format_output(fact: Fact) -> Iterator[str]:
+    """Yield one line with the end of the agent's output, unless the reason has said it all."""
+    reason = format_reason(fact)
+    lines = (line.strip().removeprefix("ocf-exit-reason:") for line in fact.agent_output.splitlines())
+    if new_lines := [line for line in dict.fromkeys(lines) if line not in reason]:
+        yield "  output: " + " | ".join(shorten(line, OUTPUT_LINE_LENGTH_MAX) for line in new_lines[-OUTPUT_LINES_MAX:])
+
+
+def format_names(names: Sequence[str]) -> str:
+    return ", ".join(names[:NAMES_MAX]) + (f" and {len(names) - NAMES_MAX} more" if len(names) > NAMES_MAX else "")
+
+
+def format_duration(ns: int) -> str:
+    minutes, seconds = divmod(ns // SECOND, 60)
+    if minutes < 2:
+        return format_seconds(ns)
+    return f"{minutes} min {seconds} s" if minutes < 120 else f"{minutes // 60} h {minutes % 60} min"
+
+
+def service_label(outage: Interruption) -> str:
+    return f"{outage.resource} (promoted)" if outage.is_promoted else outage.resource
+
+
+def outages_by_service(incident: Incident) -> dict[str, list[Interruption]]:
+    outages: dict[str, list[Interruption]] = {}
+    for outage in incident.interruptions:
+        outages.setdefault(service_label(outage), []).append(outage)
+    return outages
+
+
+def total_downtime_ns(outages: Sequence[Interruption], now: int) -> tuple[int, int]:
+    """Return the shortest and the longest possible sum of these interruptions."""
+    bounds = [outage.downtime_ns(now) for outage in outages]
+    return sum(low for low, _ in bounds), sum(high for _, high in bounds)
+
+
+def format_downtime(incident: Incident, now: int | None) -> str:
+    """Name each service with the total length of its outages. Those that are still down come first."""
+    parts = []
+    services = outages_by_service(incident).items()
+    for service, outages in sorted(services, key=lambda item: all(outage.until is not None for outage in item[1])):
+        is_end_unknown = now is None or not incident.is_ongoing
+        min_ns, max_ns = total_downtime_ns(outages, known_until(incident, now))
+        count = sum(outage.count for outage in outages)
+        length = format_duration(max_ns)
+        if any(outage.until is None for outage in outages):
+            length = f"at least {format_duration(min_ns)}" if is_end_unknown else f"{format_duration(min_ns)} so far"
+        elif max_ns - min_ns > OUTAGE_TOLERANCE_NS * count:
+            length = f"{format_duration(min_ns) if 'min' in length else f'{min_ns / SECOND:.1f}'} to {length}"
+        parts.append(f"{service} for {length}" + (f" in {count} parts" if count > 1 else ""))
+    if omitted_count := len(parts[NAMES_MAX:]) + incident.omitted_interruptions:
+        parts[NAMES_MAX:] = [f"and {omitted_count} more"]
+    is_unknown = incident.cause in (IncidentCause.RECORDING_GAP, IncidentCause.CLUSTER_RESTARTED)
+    return "; ".join(parts) or ("not known" if is_unknown else "no service")
+
+
+def known_until(incident: Incident, now: int | None) -> int:
+    """Return the time up to which the open interruptions are known to have lasted."""
+    return now if now is not None and incident.is_ongoing else incident.last_activity_at
+
+
+def _format_range_note(incident: Incident) -> str:
+    """Say why a downtime is a range, if a failed monitor is the reason."""
+    uncertain_resources = {
+        outage.resource
+        for outage in incident.interruptions
+        if outage.until is not None and outage.detected_at - outage.since > OUTAGE_TOLERANCE_NS * outage.count
+    }
+    for fact in incident.facts:
+        is_failed_monitor = fact.kind is FactKind.ACTION_FAILED and fact.interval_ns
+        if is_failed_monitor and primitive_name(fact.resource) in uncertain_resources:
+            if fact.onset is None:
+                return f" ({fact.resource} failed at an unknown time between two monitors)"
+            if fact.failed_at == fact.at:
+                return " (the longer time counts from the event, the shorter one from the failed monitor)"
+    return ""

@@ -1,1 +1,0 @@
-"""Reconstructs incidents from the status."""
