@@ -220,7 +220,7 @@ def test_s2_the_lost_node_is_switched_off_before_anything_is_taken_over(pair: Pa
         ), summary
         assert steps[0] <= steps[1] <= steps[2]
         history = pair.lab.run("n1", ["crm", "history", "takeovers", "n2"]).stdout
-        assert "off asked of n1" in history and "neighbours notified of address (ARP)" in history
+        assert "off asked of n1" in history and "virtual IP address announced (ARP)" in history
 
 
 @pytest.fixture(scope="module")

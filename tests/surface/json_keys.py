@@ -32,5 +32,14 @@ def _indirect_keys() -> dict[str, set[str]]:
             find_object("core.manager.arbiter_status:arbiters_report", "core.manager.arbiters_told:describe")
         ),
         "quorate detect": printed_keys(find_object("host.detector.report:format_json", "host.detector.report:as_json")),
+        "quorate explain": _incident_keys(),
         "quorate store status": {key for key in store_keys if not key.startswith(("because", "is_counted"))},
     }
+
+
+def _incident_keys() -> set[str]:
+    try:
+        listing = find_object("analysis.incidents.listing:")
+    except ImportError:  # Earlier releases print no incident as JSON.
+        return set()
+    return struct_keys(listing.IncidentList) | struct_keys(listing.IncidentDocument)

@@ -37,7 +37,7 @@ _PATTERNS: dict[str, tuple[tuple[str, str], ...]] = {
         (r"^\S+  +(has failed|does not run|is blocked|was\b[^:]*)", RED),  # the list of all resources
         (r"^\S+  +(is starting|is stopping|is stopped on purpose|runs\b.*(?:not everywhere|has failed|:))", YELLOW),
         (r"^\S+  +(runs\b.*)", GREEN),
-        (r"^\S+ (has been (?:down|unreachable)) for ", BOLD_RED),
+        (r"^\S+ (has been (?:down|in an unknown state)) for ", BOLD_RED),
         (r"^Incident .*(NOT OVER)", BOLD_RED),
         (r"^(?:Unavailable|Cause|Change|Then|Now|Next|Also|Note):", BOLD),
         (r"^What would change .*:$", BOLD),

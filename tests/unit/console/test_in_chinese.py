@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from html import escape
+from typing import Any
 
 import pytest
 from lxml import etree
@@ -20,6 +21,7 @@ from quorate.core.events import AgentExited
 from quorate.core.executor.results import exit_outcome
 from quorate.model import entries
 from quorate.model.cib.status_marks import localized_reason_attribute
+from quorate.model.incidents import FactKind
 from quorate.model.messages.protocol import ArbiterState, FenceRecord, NodeLoss, StatusReply
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import in_words, table, template_fields
@@ -119,7 +121,11 @@ def failed(said: LocalizedText, rc: int = 1, op_status: int = 0) -> str:
 )
 def test_an_agent_that_has_failed(event: AgentExited) -> None:
     rc, op_status, sentence = exit_outcome(event, REQUEST)
-    assert read_all(Seen(reply(failed(sentence, rc, op_status), node(2)))) == []
+    fact = incident_samples.action(100, FactKind.ACTION_FAILED, "start", "n1", reason_message=sentence)
+    assert (
+        read_all(Seen(reply(failed(sentence, rc, op_status), node(2), incidents=incident_samples.record_of(fact))))
+        == []
+    )
 
 
 FAILED_THERE = say("reasons.stop-failed-why", resource="ip", why=say("reasons.exit-code-why", code="1", why=AGENTS))
@@ -157,10 +163,25 @@ def fenced(cause: Sentence, result: Sentence | None = None) -> FenceRecord:
     )
 
 
+def with_fencing(fence: FenceRecord) -> dict[str, Any]:
+    """Return the fields of a status that has this fencing in its history and in its incident record."""
+    loss, request, success, *_ = incident_samples.FAILOVER
+    request = replace(request, reason_text=fence.cause, reason_message=fence.cause_message)
+    failure = replace(
+        success, kind=FactKind.FENCING_FAILED, reason_text=fence.reason, reason_message=fence.failure_message
+    )
+    return {
+        "fences": (fence,),
+        "incidents": incident_samples.record_of(loss, request, failure if fence.reason else success),
+    }
+
+
 @pytest.mark.parametrize("cause", CAUSES, ids=lambda cause: cause.code)
 def test_a_node_that_is_fenced(cause: Sentence) -> None:
     assert (
-        read_all(Seen(reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "down"), fences=(fenced(cause),))))
+        read_all(
+            Seen(reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "down"), **with_fencing(fenced(cause))))
+        )
         == []
     )
 
@@ -168,7 +189,9 @@ def test_a_node_that_is_fenced(cause: Sentence) -> None:
 @pytest.mark.parametrize("result", RESULTS, ids=lambda result: result.code)
 def test_a_fencing_that_fails(result: Sentence) -> None:
     fence = fenced(say("reasons.gone"), result)
-    assert read_all(Seen(reply(RUNNING, node(2, state=LOST), presences=("online", "lost"), fences=(fence,)))) == []
+    assert (
+        read_all(Seen(reply(RUNNING, node(2, state=LOST), presences=("online", "lost"), **with_fencing(fence)))) == []
+    )
 
 
 def test_an_arbiter_that_postpones_a_failover() -> None:
@@ -192,11 +215,16 @@ def test_a_node_that_is_lost_without_fencing() -> None:
         decided_at=AT + 5,
         presumed_off_at=AT + 6,
     )
-    assert read_all(Seen(reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "lapsed"), losses=(loss,)))) == []
+    decision = incident_samples.of_n2(105, FactKind.FAILOVER_DECISION, reason_text="now", actor="anna")
+    record = incident_samples.record_of(
+        incident_samples.LOSS, decision, incident_samples.of_n2(106, FactKind.WAIT_EXPIRED)
+    )
+    status = reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "lapsed"), losses=(loss,), incidents=record)
+    assert read_all(Seen(status)) == []
 
 
 def test_text_from_a_member_of_an_earlier_release_is_shown() -> None:
-    old = reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "down"), fences=(FENCED,))
+    old = reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "down"), **with_fencing(FENCED))
     assert any("the node is gone without" in text for text in read_all(Seen(old)))
 
 

@@ -68,6 +68,9 @@ def _advise_open(incident: Incident, status: StatusReply, cib: Cib, now_ns: int,
     actions = [action for action in pending_actions(incident.facts) if action.node in online_nodes]
     if actions and incident.has_work_in_flight:
         action = actions[-1]
+        for name, message in status.slow_actions if action.node == status.node else ():
+            if name == action.resource:  # This node also knows what the agent waits for.
+                return in_words(message), patience
         age = format_duration(max(0, now_ns - action.at))
         return f"the {action.operation} of {action.resource} on {action.node} has been running for {age}", patience
     failed_names = {primitive_name(fact.resource) for fact in failures}
@@ -79,7 +82,8 @@ def _advise_open(incident: Incident, status: StatusReply, cib: Cib, now_ns: int,
             return f"{name} is blocked, because it could not be stopped and may still run", in_words(
                 say("cluster.end-it", name=name)
             )
-        obstacles = placement.blocked or placement.not_running or placement.not_promoted
+        blockers = placement.blocked if part.blocked or not part.managed else []
+        obstacles = blockers or placement.not_running or placement.not_promoted
         if not obstacles:
             continue
         cause = (causes.main_cause(placement) if obstacles is placement.not_running else None) or obstacles[0]

@@ -27,7 +27,7 @@ from quorate.tools.invocation import Invocation
 from . import listing, text
 from .advice import format_advice
 from .recorded import LAST, FoundIncident, list_recorded, select_recorded
-from .summary import concerns, format_downtime, known_until
+from .summary import format_downtime, known_until
 
 LIST = "list"
 QUERY_TIMEOUT_MS = 10_000
@@ -42,6 +42,9 @@ class IncidentQuery(msgspec.Struct, frozen=True, kw_only=True):
     resource: str | None = None
     node: str | None = None  # The node whose recording is to be read.
     as_json: bool = False
+
+    def matches(self, incident: Incident) -> bool:
+        return self.resource is None or incident.involves_resource(self.resource)
 
 
 class _Record(msgspec.Struct, frozen=True):
@@ -61,7 +64,7 @@ def explain_incident(call: Invocation, recording_dir: Path, query: IncidentQuery
     wall_ns = int(call.wall_clock() * SECOND)
     source, now = ("stored", None) if record.status is None else ("cluster", wall_ns)
     notes = [f"Note: {record.warning}, so this may be out of date. Ask another node"] if record.warning else []
-    candidates = [incident for incident in record.incidents if concerns(incident, query.resource)]
+    candidates = [incident for incident in record.incidents if query.matches(incident)]
     if query.selector == LIST:
         yield from () if query.as_json else notes
         yield from _format_list(candidates, source, now, query)
@@ -86,9 +89,7 @@ def explain_recorded(path: Path, query: IncidentQuery) -> Iterator[str]:
         raise CommandFailed(Exit.USAGE, "incidents in a recording have no id: name a time, or see `--incident list`")
     recordings = find_recordings(path)
     if query.selector == LIST:
-        incidents = [
-            incident for incident in list_recorded(recordings, query.node) if concerns(incident, query.resource)
-        ]
+        incidents = [incident for incident in list_recorded(recordings, query.node) if query.matches(incident)]
         lines = _format_list(incidents, "recording", None, query)
     else:
         lines = _format_found(select_recorded(recordings, query.selector, query.resource, query.node), query)

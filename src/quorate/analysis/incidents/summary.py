@@ -36,23 +36,13 @@ def format_summary(incident: Incident, now: int | None) -> Iterator[str]:
             yield from _format_output(later_failures[-1])
 
 
-def concerns(incident: Incident, resource: str | None) -> bool:
-    """Return whether an incident involves a primitive, or has interrupted a group or a clone. None matches all."""
-    return (
-        resource is None
-        or incident.involves_resource(resource)
-        or any(outage.service == resource for outage in incident.interruptions)
-    )
-
-
 def format_open_incidents(incidents: Sequence[Incident], names: Sequence[str], now: int) -> Iterator[str]:
     """Yield the lines with which `quorate explain RESOURCE` begins. `names` are the resource and its primitives."""
     for incident in reversed(incidents):
         outages = [outage for outage in incident.open_interruptions if outage.resource in names]
         if outages and incident.is_ongoing and not incident.is_planned:
             age = format_duration(max(outage.downtime_ns(now)[0] for outage in outages))
-            # A lost node that is not fenced may still run the service.
-            state = "unreachable" if incident.unfenced_nodes else "down"
+            state = "in an unknown state" if all(outage.unconfirmed_node for outage in outages) else "down"
             yield f"{names[0]} has been {state} for {age}: {format_cause(incident)}"
             yield f"  see: quorate explain --incident {incident.id}"
             yield ""
@@ -88,7 +78,7 @@ def leading_change(incident: Incident) -> Fact | None:
 def format_cause(incident: Incident) -> str:
     cause = root_fact(incident)
     if incident.cause is IncidentCause.UNKNOWN and not is_failure(cause):
-        return "no failure or command was recorded; a rule with a date or an expired failure can move services"
+        return "not known. It left no trace, like a rule with a date, or ACLs hide it"
     return _format_failure(cause, incident) or "it was not recorded"
 
 
@@ -180,7 +170,9 @@ def known_until(incident: Incident, now: int | None) -> int:
 
 
 def _format_range_note(incident: Incident) -> str:
-    """Say why a downtime is a range, if a failed monitor is the reason."""
+    """Say why a downtime is a range, or is not certain."""
+    if nodes := sorted({outage.unconfirmed_node for outage in incident.open_interruptions} - {""}):
+        return f" (unless still running on {format_names(nodes)})"
     uncertain_resources = {
         outage.resource
         for outage in incident.interruptions

@@ -105,7 +105,8 @@ def _ongoing_reasons(incident: Incident) -> Iterator[str]:
     open_outages = incident.open_interruptions
     if open_outages:
         names = list(dict.fromkeys(service_label(outage) for outage in open_outages))
-        yield f"{_format_names_with_verb(names)} down since {format_time_of_day(min(outage.detected_at for outage in open_outages))}"
+        state = "in an unknown state" if all(outage.unconfirmed_node for outage in open_outages) else "down"
+        yield f"{_format_names_with_verb(names)} {state} since {format_time_of_day(min(outage.detected_at for outage in open_outages))}"
     if incident.unfenced_nodes:
         yield f"{_format_names_with_verb(incident.unfenced_nodes)} lost and not fenced"
     if incident.has_work_in_flight and not open_outages:

@@ -90,7 +90,8 @@ class StatusCache:
         is_old = monotonic_seconds() - self._cached_at > MAX_AGE_SECONDS
         if self._reply is None or brief_reply != self._brief_reply or is_old:
             # The whole incident record is too large for each poll.
-            detailed = await self._ask(user, credential, all_incidents=True) if brief_reply.incidents else brief_reply
+            has_record = brief_reply.incidents is not None
+            detailed = await self._ask(user, credential, all_incidents=True) if has_record else brief_reply
             self._reply = msgspec.structs.replace(brief_reply, incidents=detailed.incidents)
             self._brief_reply, self._cached_at = brief_reply, monotonic_seconds()
             self._derived_values = {}

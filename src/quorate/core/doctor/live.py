@@ -403,8 +403,9 @@ def _node_differences(facts: DoctorFacts, running: RunningClusterFacts) -> Itera
         )
     versions = {running.status.node: running.status.version}
     versions |= {name: peer.version for name, peer in running.peers.items() if peer.version}
-    for host in (running.status, *running.peers.values()):
-        versions |= host.remote_versions
+    versions |= running.status.remote_versions
+    for peer in running.peers.values():
+        versions |= peer.remote_versions
     if len(set(versions.values())) > 1:
         version_list = ", ".join(f"{name} {version}" for name, version in sorted(versions.items()))
         yield Finding(

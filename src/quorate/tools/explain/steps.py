@@ -77,11 +77,14 @@ def format_step(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str:
             return f"{fact.resource} WAS FOUND RUNNING on {fact.reason_text} at once"
         case FactKind.FENCING_REQUESTED:
             delay_text = (
-                f". {fact.actor} waits up to {format_seconds(fact.fencing_delay_ns)} first, unless it finds {fact.node} off: "
+                f". {fact.actor or 'The other node'} waits up to {format_seconds(fact.fencing_delay_ns)} first, unless it finds {fact.node} off: "
                 "they must not fence each other"
             )
             delay_suffix = delay_text if fact.fencing_delay_ns > 0 else ""
-            return f"{fact.node} is to be fenced ({fact.operation}) by {fact.actor}, because {format_reason(fact)}{delay_suffix}"
+            details = (f" by {fact.actor}" if fact.actor else "") + (
+                f", because {format_reason(fact)}" if fact.reason else ""
+            )
+            return f"{fact.node} is to be fenced ({fact.operation}){details}{delay_suffix}"
         # the device confirmed the fencing, but the node kept running
         case FactKind.FENCED if fact.reason_text == STILL_RUNNING_REASON:
             return f"the device {fact.actor} REPORTED THAT {fact.node} IS OFF, BUT {fact.node} KEPT RUNNING"

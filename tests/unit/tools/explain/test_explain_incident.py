@@ -29,7 +29,9 @@ from tests.unit.tools.fake_manager import FakeManager
 from .explain_helpers import attributes, scenario
 
 SMALL_FAILURE = (
-    action(200, FactKind.ACTION_FAILED, "monitor", "n1", "server", interval_ns=SECOND, last_healthy_at=199 * SECOND),
+    action(
+        200, FactKind.ACTION_FAILED, "monitor", "n1", "server", rc=7, interval_ns=SECOND, last_healthy_at=199 * SECOND
+    ),
     action(201, FactKind.ACTION_COMPLETED, "start", "n1", "server"),
 )
 

@@ -196,9 +196,9 @@ def test_a_failover_is_shown_step_by_step() -> None:
     assert steps == [
         "lost or marked for fencing: the node is gone without a word",
         "+  0 s  reboot asked of node1",
-        "+ 10 s  the power is off (device fd); no access from here on",
+        "+ 10 s  fenced (device fd); no access from here on",
         "+ 11 s  address started",
-        "+ 11 s  neighbours notified of address (ARP)",
+        "+ 11 s  virtual IP address announced (ARP)",
         "+ 12 s  web started",
     ]
 

@@ -201,7 +201,7 @@ def format_failover(record: protocol.FenceRecord, starts: Iterable[tuple[int, st
             began_at, record.target, f"+{0:>3} s  {record.action} asked of {record.executor or 'nobody'}"
         ).format_line(),
         HistoryEvent(
-            ended_at, record.target, f"+{ended_at - began_at:>3} s  the power is off ({method}); no access from here on"
+            ended_at, record.target, f"+{ended_at - began_at:>3} s  fenced ({method}); no access from here on"
         ).format_line(),
     ]
     for started_at, resource, node, announces_address in later_starts:
@@ -209,7 +209,7 @@ def format_failover(record: protocol.FenceRecord, starts: Iterable[tuple[int, st
         if announces_address:
             lines.append(
                 HistoryEvent(
-                    started_at, node, f"+{started_at - began_at:>3} s  neighbours notified of {resource} (ARP)"
+                    started_at, node, f"+{started_at - began_at:>3} s  virtual IP {resource} announced (ARP)"
                 ).format_line()
             )
     return lines
@@ -310,11 +310,11 @@ LEVEL = Level(
         Command(
             name="takeovers",
             usage="[NODE]",
-            summary="Each failover step by step: lost, reset, power off, started, neighbours notified",
+            summary="Each failover step by step: lost, fenced, started, virtual IPs announced",
             example="history takeovers",
             run=_show_failovers,
             complete=completions.nodes,
-            details="Times are in whole seconds; the DC's log has a line for each failover (`Takeover from NODE`) with milliseconds.",
+            details="Times are in whole seconds; the DC's log has a line for each failover (`Failover from NODE`) with milliseconds.",
         ),
         Command(
             name="failures",
