@@ -124,7 +124,7 @@ class Standing:
 
 def cluster(count: int = 2, *arbiters: Any) -> Standing:
     """Return a cluster of `count` nodes with two resources that run on n1."""
-    nodes = WithArbiters(*arbiters, count=count)
+    nodes = WithArbiters(*arbiters, count=count, incidents=b"")
     nodes.views(tuple(range(1, count + 1)))
     standing = Standing(nodes)
     for section, xml in (("crm_config", OPTIONS), ("resources", RESOURCES), ("acls", ACLS)):

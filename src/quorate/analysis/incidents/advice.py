@@ -22,6 +22,8 @@ from quorate.tools.explain.text import format_cause
 
 from .summary import format_duration, format_names, independent_failures, leading_change, root_fact
 
+_UNDO_STEP = "if the change was a mistake, undo it (`quorate history` shows it)"
+
 
 def format_advice(incident: Incident, status: StatusReply, now_ns: int, local_time: int) -> Iterator[str]:
     """Yield the two lines. `status` includes the CIB, and `local_time` is the time in seconds for its rules."""
@@ -93,6 +95,8 @@ def _advise_open(incident: Incident, status: StatusReply, cib: Cib, now_ns: int,
                 repair,
             )
         step = _format_undo(cib, local_time, status) or f"`quorate explain {name}` lists what would let it run"
+        if root_fact(incident).kind is FactKind.COMMAND:
+            step = f"{_UNDO_STEP}. {step}"
         return f"{name} stays down: {format_cause(cause)}", f"{repair}. {step}" if repair else step
     if incident.unfenced_nodes:
         return (
@@ -136,7 +140,7 @@ def _format_repair(incident: Incident, failures: list[Fact]) -> str:
         fix = f"check the address and the password of the device (`stonith_admin --query {name}`)"
     change = leading_change(incident)
     if incident.is_ongoing and change is not None and change.kind is FactKind.COMMAND:
-        fix = f"if the change was a mistake, undo it (`quorate history` shows it); otherwise {fix}"
+        fix = f"{_UNDO_STEP}; otherwise {fix}"
     caution = "" if incident.is_ongoing else ", which may move it back"
     return f"{fix}, then run `crm resource cleanup {name}`{caution}"
 

@@ -186,12 +186,10 @@ def _summary_clauses(incident: Incident) -> Iterator[str]:
     for node, resources in resources_by_node.items():
         if node:
             yield f"{format_names(resources)} {'runs' if len(resources) == 1 else 'run'} on {node}"
+        elif incident.is_truncated or all(outage.unconfirmed_node for outage in incident.open_interruptions):
+            yield f"the state of {format_names(resources)} is unknown"
         else:
-            yield (
-                f"{format_names(resources)} stayed down until the record ends"
-                if incident.is_truncated
-                else f"{_format_names_with_verb(resources)} down"
-            )
+            yield f"{_format_names_with_verb(resources)} down"
 
 
 def _summary_clause(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str:

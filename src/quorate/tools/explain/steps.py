@@ -77,7 +77,8 @@ def format_step(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str:
             return f"{fact.resource} WAS FOUND RUNNING on {fact.reason_text} at once"
         case FactKind.FENCING_REQUESTED:
             delay_text = (
-                f". {fact.actor or 'The other node'} waits up to {format_seconds(fact.fencing_delay_ns)} first, unless it finds {fact.node} off: "
+                f". {fact.actor or 'The other node'} waits up to {format_seconds(fact.fencing_delay_ns)} first, "
+                f"unless it finds {fact.node} off: "
                 "they must not fence each other"
             )
             delay_suffix = delay_text if fact.fencing_delay_ns > 0 else ""

@@ -19,7 +19,8 @@ from quorate.model.promises import Renewals
 class Several:
     """Managers n1, n2, ... on an ideal bus. Nodes in `deaf` receive no messages, and `views` installs new views."""
 
-    def __init__(self, count: int, **options: Any) -> None:
+    def __init__(self, count: int, incidents: bytes | None = None, **options: Any) -> None:
+        self.incidents = incidents  # The stored incident record. With None, the managers keep none.
         self.now = 0
         self.counter = 0
         self.nodes = tuple((f"n{i}", i, 1) for i in range(1, count + 1))
@@ -43,7 +44,12 @@ class Several:
             promised_epoch=0, position=Position(0, 0), cib=None, self_fence_promises=tables[-1] if tables else b""
         )
         started = ev.ManagerStarted(
-            boot_id=boot_id, incarnation=incarnation, stored=stored, wall_time=1_700_000_000, facts=facts
+            boot_id=boot_id,
+            incarnation=incarnation,
+            stored=stored,
+            wall_time=1_700_000_000,
+            facts=facts,
+            incidents=self.incidents,
         )
         self.give(name, started)
 
