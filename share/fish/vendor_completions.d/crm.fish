@@ -131,7 +131,7 @@ complete -c crm -n '__fish_seen_subcommand_from cluster' -f -a restart -d 'Not a
 complete -c crm -n '__fish_seen_subcommand_from site' -f -a ticket -d 'Grant, revoke or show a ticket manually'
 complete -c crm -n '__fish_seen_subcommand_from history' -f -a timeline -d 'Operations and fencing of all nodes in order of time'
 complete -c crm -n '__fish_seen_subcommand_from history' -f -a events -d 'Operations and fencing of all nodes in order of time'
-complete -c crm -n '__fish_seen_subcommand_from history' -f -a takeovers -d 'Each failover step by step lost, reset, power off, started, neighbours notified'
+complete -c crm -n '__fish_seen_subcommand_from history' -f -a takeovers -d 'Each failover step by step lost, fenced, started, virtual IPs announced'
 complete -c crm -n '__fish_seen_subcommand_from history' -f -a failures -d 'Failed operations and fencing, with counts'
 complete -c crm -n '__fish_seen_subcommand_from history' -f -a transitions -d 'List the transitions that this node computed, oldest first'
 complete -c crm -n '__fish_seen_subcommand_from history' -f -a peinputs -d 'List the transitions that this node computed, oldest first'

@@ -76,9 +76,14 @@ def test_progress_garbles_neither_output_nor_prompts(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("stream", ["stdout", "stderr"])
-def test_progress_never_goes_into_a_pipe(stream: str) -> None:
-    argv = slow_command("time.sleep(0.5)", f"print('result', file=sys.{stream})")
-    with run_in_terminal(argv, **{stream: subprocess.PIPE}) as terminal:
+def test_progress_never_goes_into_a_pipe(stream: str, tmp_path: Path) -> None:
+    argv = slow_command(
+        "time.sleep(0.5)", "while not os.path.exists('seen'): time.sleep(0.01)", f"print('result', file=sys.{stream})"
+    )
+    with run_in_terminal(argv, cwd=tmp_path, **{stream: subprocess.PIPE}) as terminal:
+        if stream == "stdout":
+            terminal.wait_for("Working")
+        (tmp_path / "seen").touch()
         assert terminal.wait_for_exit() == 0
         assert getattr(terminal.process, stream).read() == b"result\n"
     assert ("Working" in terminal.output) == (stream == "stdout") and terminal.screen() == [""]

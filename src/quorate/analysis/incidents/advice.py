@@ -14,7 +14,7 @@ from quorate.core.scheduler.working_set import Role
 from quorate.model.cib import Cib
 from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, primitive_name
 from quorate.model.messages.protocol import StatusReply, WaitReason
-from quorate.model.sentences import say
+from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words, message_or_fallback, problem_and_remedy
 from quorate.tools.explain import causes
 from quorate.tools.explain.steps import pending_actions
@@ -22,6 +22,10 @@ from quorate.tools.explain.text import format_cause
 
 from .summary import format_duration, format_names, independent_failures, leading_change, root_fact
 
+_WRONG_MACHINE_STEP = (
+    "a node was lost while it fenced another, so the device may control the wrong machine: compare the addresses and "
+    "plugs of the fence devices"
+)
 _UNDO_STEP = "if the change was a mistake, undo it (`quorate history` shows it)"
 
 
@@ -39,6 +43,10 @@ def format_advice(incident: Incident, status: StatusReply, now_ns: int, local_ti
     else:
         ws = unpack(cib.root, local_time)
         state, step = _format_locations(incident, ws), _format_follow_up(incident, ws)
+    if any(
+        isinstance(fact.reason, Sentence) and fact.reason.code == "reasons.executor-gone" for fact in incident.facts
+    ):
+        step = f"{_WRONG_MACHINE_STEP}. Then: {step}"
     yield f"Now: {state}"
     yield f"Next: {step}"
 

@@ -71,7 +71,9 @@ def root_fact(incident: Incident) -> Fact:
 
 def leading_change(incident: Incident) -> Fact | None:
     """Return the command or other deliberate event that led to the incident, if there was one."""
-    triggers = (FactKind.COMMAND, FactKind.ATTRIBUTE, FactKind.NODE_REJOINED, FactKind.SHUTDOWN_REQUESTED)
+    if incident.cause_fact.kind is FactKind.COMMAND:
+        return incident.cause_fact
+    triggers = (FactKind.ATTRIBUTE, FactKind.NODE_REJOINED, FactKind.SHUTDOWN_REQUESTED)
     return incident.change or (incident.cause_fact if incident.cause_fact.kind in triggers else None)
 
 

@@ -147,3 +147,9 @@ def test_a_change_is_recorded_with_the_command_of_the_shell(manager: FakeManager
     assert {request.command for request in manager.asked if isinstance(request, protocol.CibChange)} == {
         "crm resource ban ip n2"
     }
+
+
+def test_a_node_that_dies_while_it_fences_casts_doubt_on_the_device(manager: FakeManager) -> None:
+    failure = replace(FAILED_FENCING[-1], reason_message=say("reasons.executor-gone", node="n1"))
+    manager.incidents = record_of(*FAILED_FENCING[:-1], failure)
+    assert any("may control the wrong machine" in line for line in explain(manager.directory)[:10])
