@@ -179,6 +179,7 @@ class Manager:
             arbitration=arbitration,
             controller=self.controller,
             executor=self.executor,
+            hosts=self.hosts,
             incidents=self.incidents,
             losses=self.losses,
             safety=self.safety,
