@@ -68,7 +68,10 @@ def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, cod
         click.echo(mask_urls(text.format_json(diagnosis, collected_data)))
     elif brief:
         codes_found = " ".join(dict.fromkeys(finding.code for finding in diagnosis.findings))
-        click.echo(text.format_verdict(diagnosis, collected_data) + (f" ({codes_found})" if codes_found else ""))
+        verdict = ". ".join(
+            [text.format_verdict(diagnosis, collected_data), *text.format_outages(diagnosis, collected_data)[:1]]
+        )
+        click.echo(mask_urls(verdict) + (f" ({codes_found})" if codes_found else ""))
     else:
         invocation = invocation_from_process("quorate", [])
         width = (

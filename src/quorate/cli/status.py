@@ -1,4 +1,4 @@
-"""`quorate status`: shows the members, the quorum, and what this node is allowed to do."""
+"""`quorate status`: shows the services, the members and the quorum."""
 
 from __future__ import annotations
 
@@ -10,13 +10,15 @@ import click
 from quorate.model.messages import protocol
 from quorate.tools.failure import CommandFailed
 from quorate.tools.invocation import invocation_from_process
-from quorate.tools.overview import format_json, format_status, query_status
+from quorate.tools.overview import assess_health, format_json, format_status, query_status
 from quorate.tools.terminal import BOLD_RED, GREEN, RED, YELLOW, colourize, make_colour_rule
 
 COLOURS = (
     make_colour_rule(r"^!! .*", BOLD_RED),
     make_colour_rule(r"^Quorum: +(NO,.*)", BOLD_RED),
-    make_colour_rule(r"^(?:DC|Rights): +(none)$", BOLD_RED),
+    make_colour_rule(r"^DC: +(none)$", BOLD_RED),
+    make_colour_rule(r"^May not: +(.*)", RED),
+    make_colour_rule(r"^  \S+ +(DOWN|unknown)\b", BOLD_RED),
     make_colour_rule(r"^Links: +(.*); see", RED),
     make_colour_rule(r"^ +\d+  \S+ +(absent|up, manager absent)  votes", RED),
     make_colour_rule(r"^ +\d+  \S+ +(member, joining)  votes", YELLOW),
@@ -41,7 +43,8 @@ def fetch_status(*, cib: bool = False) -> protocol.StatusReply:
 @click.command()
 @click.option("--json", "as_data", is_flag=True, help="Print JSON.")
 def status(as_data: bool) -> None:
-    """Show the members of the cluster, the quorum, and what this node may do."""
+    """Show the services, the members of the cluster, and the quorum."""
     reply = fetch_status(cib=True)
-    click.echo(format_json(reply) if as_data else colour_if_enabled(format_status(reply)), nl=False)
-    sys.exit(0 if reply.quorate and all(link.up for link in reply.links) else 1)
+    health = assess_health(reply)
+    click.echo(format_json(reply, health) if as_data else colour_if_enabled(format_status(reply, health)), nl=False)
+    sys.exit(0 if reply.quorate and all(link.up for link in reply.links) and not health.is_service_down else 1)

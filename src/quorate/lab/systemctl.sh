@@ -36,7 +36,7 @@ say() { [ -n "$quiet" ] || echo "$1"; }
 case $verb in
 is-active) if runs; then say active; else say inactive; exit 3; fi ;;
 is-enabled) say enabled ;;
-status) if runs; then echo "quorate.service: active (running)"; quorate status; else echo "quorate.service: inactive (dead)"; exit 3; fi ;;
+status) if runs; then echo "quorate.service: active (running)"; quorate status || true; else echo "quorate.service: inactive (dead)"; exit 3; fi ;;
 start) start ;;
 stop) stop ;;
 restart) stop; start ;;

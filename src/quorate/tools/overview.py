@@ -1,12 +1,9 @@
-"""The commands `quorate status` and `quorate links`, which show the state of the stack itself (crm_mon shows the
-resources).
+"""The commands `quorate status` and `quorate links`, which show the services, the nodes, the quorum and the links.
 
-All data comes from one reply of the manager (the node's cluster daemon). The exit code is 0 if this node has quorum and
-every link is up, 1 if not, and 102 if the cluster is not running on this node.
+All data comes from one reply of the manager (the node's cluster daemon).
 
 Terms in the output:
 - engine: the membership layer, which is either quorate's own or Corosync.
-- view: one agreed membership. Its epoch is a number that grows with each view.
 - promise: a node's commitment to self-fence.
 """
 
@@ -14,6 +11,7 @@ from __future__ import annotations
 
 import json
 import time
+from typing import TYPE_CHECKING, NamedTuple
 
 from quorate.model.escaping import escape_one_line
 from quorate.model.messages import protocol
@@ -21,10 +19,27 @@ from quorate.model.promise_summary import summarize_promises
 
 from .client import Connection, run_dir
 
-# What a partition may do: keep its resources running, fence, change the CIB, and take over a lost node's resources.
-PARTITION_RIGHTS = ("keep", "fence", "write", "take-over")
+if TYPE_CHECKING:
+    from quorate.core.doctor import ListedService
+
+# What a partition may do, by the name of the right.
+PARTITION_RIGHTS = {
+    "keep": "run services that need quorum",
+    "fence": "fence",
+    "write": "change the configuration",
+    "take-over": "fail over services that need fencing",
+}
 # The exit of most services is noticed at once. For a "polled" service, only its next monitor operation notices it.
 POLLED_SERVICES_SHOWN_MAX = 10
+
+
+class Health(NamedTuple):
+    """What the health summary adds to the manager's reply."""
+
+    top_lines: tuple[str, ...]  # the warnings that `crm_mon` shows at the top
+    headlines: tuple[str, ...] = ()  # those of them that do not come from the manager
+    services: list[ListedService] | None = None  # None if their state is unknown
+    is_service_down: bool = False
 
 
 def query_status(environ: dict[str, str], *, cib: bool = False) -> protocol.StatusReply:
@@ -35,24 +50,25 @@ def query_status(environ: dict[str, str], *, cib: bool = False) -> protocol.Stat
         return connection.ask(protocol.StatusQuery(serial=connection.next_serial(), cib=cib), protocol.StatusReply)
 
 
-def headlines_of(reply: protocol.StatusReply) -> tuple[str, ...]:
-    """Return the health check's warnings about what is down and what one more failure would take down. There are none
-    if the reply has no CIB.
-    """
+def assess_health(reply: protocol.StatusReply) -> Health:
+    """Return the health summary of a reply. Without a CIB, it has only the manager's warnings."""
+    if reply.cib is None:
+        return Health(top_lines=reply.banners)
     from lxml import etree
 
-    from .monitor.headlines import headlines
+    from quorate.core.doctor import list_services, summarize_health
+    from quorate.model.cib import Cib
 
-    return () if reply.cib is None else headlines(etree.fromstring(reply.cib), int(time.time()), reply)
+    from .monitor.headlines import format_points, format_top_lines
 
-
-def top_lines_of(reply: protocol.StatusReply) -> tuple[str, ...]:
-    """Return the warnings that `crm_mon` shows at the top of the status."""
-    from lxml import etree
-
-    from .monitor.headlines import top_lines
-
-    return reply.banners if reply.cib is None else top_lines(etree.fromstring(reply.cib), int(time.time()), reply)
+    cib, now = Cib(etree.fromstring(reply.cib)), int(time.time())
+    points = summarize_health(cib, now, reply)
+    return Health(
+        top_lines=format_top_lines(points, now, reply),
+        headlines=format_points(points, now),
+        services=list_services(cib, now, points),
+        is_service_down=any(point.is_service_down for point in points),
+    )
 
 
 def format_promises(reply: protocol.StatusReply) -> list[str]:
@@ -62,22 +78,23 @@ def format_promises(reply: protocol.StatusReply) -> list[str]:
     return [in_words(message) for message in summarize_promises(reply.promises)]
 
 
-def format_status(reply: protocol.StatusReply) -> str:
-    lines = [f"!! {banner}" for banner in top_lines_of(reply)]
+def format_status(reply: protocol.StatusReply, health: Health | None = None) -> str:
+    health = health or assess_health(reply)
+    lines = [f"!! {banner}" for banner in health.top_lines]
     if lines:
         lines.append("")
     quorum = "yes" if reply.quorate else "NO"
-    granted_rights = [right for right in PARTITION_RIGHTS if right in reply.rights]
     lines += [
         f"Cluster:  {reply.cluster}, engine {reply.engine}, version {reply.version}",
-        f"Node:     {reply.node} (id {reply.node_id}), controller {reply.controller_state or 'not started'}",
+        f"Node:     {reply.node} (id {reply.node_id})",
         f"DC:       {reply.dc or 'none'}",
         f"Quorum:   {quorum}, {reply.votes} of {reply.expected_votes} votes",
-        f"Rights:   {', '.join(granted_rights) or 'none'}",
-        f"View:     {'.'.join(str(part) for part in reply.view)}, epoch {reply.epoch}",
-        "",
-        "Nodes:",
     ]
+    if denied_actions := [action for right, action in PARTITION_RIGHTS.items() if right not in reply.rights]:
+        lines.append(f"May not:  {', '.join(denied_actions)}")
+    if health.services is not None:
+        lines += ["", "Services:" if health.services else "Services: none", *_format_services(health.services)]
+    lines += ["", "Nodes:"]
     width = max((len(node.name) for node in reply.nodes), default=0)
     for node in sorted(reply.nodes, key=lambda n: n.id):
         lines.append(f"  {node.id:>4}  {node.name:<{width}}  {format_node_state(node)}  votes {node.votes}")
@@ -104,6 +121,17 @@ def format_status(reply: protocol.StatusReply) -> str:
             "monitor notices when they exit",
         ]
     return "\n".join(map(escape_one_line, lines)) + "\n"
+
+
+def _format_services(services: list[ListedService]) -> list[str]:
+    width = max((len(service.name) for service in services), default=0)
+    lines = []
+    for service in services:
+        state = "partly running" if service.state == "partly" else service.state
+        nodes = ", ".join(f"{node} (promoted)" if node in service.promoted_nodes else node for node in service.nodes)
+        mark = "DOWN, " if service.is_down and service.state != "unknown" else ""
+        lines.append(f"  {service.name:<{width}}  {mark}{state}" + (f" on {nodes}" if nodes else ""))
+    return lines
 
 
 def format_fence_race(race: protocol.FenceRacePrediction) -> str:
@@ -135,12 +163,14 @@ def format_links(links: tuple[protocol.LinkState, ...]) -> str:
     )
 
 
-def format_json(reply: protocol.StatusReply) -> str:
+def format_json(reply: protocol.StatusReply, health: Health | None = None) -> str:
     import msgspec
 
+    health = health or assess_health(reply)
     value = msgspec.to_builtins(reply)
     for key in ("type", "serial", "rc", "message", "cib", "fences"):
         value.pop(key, None)
-    value["headlines"] = headlines_of(reply)
+    value["headlines"] = health.headlines
+    value["services"] = msgspec.to_builtins(health.services)
     value["self_fencing"] = format_promises(reply)
     return json.dumps(value, indent=2) + "\n"

@@ -20,6 +20,7 @@ from msgspec.structs import replace
 from quorate.core.doctor import (
     NodeState,
     VerdictPoint,
+    format_details,
     format_point,
     pending_fencings,
     state_of_node,
@@ -120,9 +121,9 @@ def fencing_history(reply: StatusReply) -> tuple[Fencing, ...]:
 
 # For verdict points with these codes, the reason is not shown separately: the manager's own messages already give it.
 _CODES_EXPLAINED_BY_MANAGER = ("no-quorum", "no-quorum-harmless", "stands-still", "waits-harmless", "warned")
-# A point's next step is shown as a separate text only if its message code has this prefix. Other next steps come from
+# A point's next step is shown as a separate text only if its message code has such a prefix. Other next steps come from
 # the manager, whose messages are shown anyway.
-_OWN_CODE_PREFIX = "cluster."
+_OWN_CODE_PREFIXES = ("cluster.", "outage.")
 # The command with which an operator answers whether to fail over. It is not shown, because it would suggest only one of
 # the two possible answers.
 _ANSWER_COMMAND = "quorate takeover"
@@ -137,18 +138,18 @@ _EQUIVALENT_CODES = {
 def verdict_texts(snapshot: ClusterSnapshot) -> list[Text]:
     """Return the texts of the verdict, the most important first.
 
-    The first text includes its reason and its next step. The reason and the next step then follow as texts of their
-    own.
+    The first text includes its age, cause and next step, which then follow as texts of their own.
     """
     first_point, *other_points = summarize_health(Cib(snapshot.status.cib), snapshot.now, snapshot.reply)
-    # Leave out how long the state has lasted (`since`), because that would change the text every minute.
-    full_text = mask_secrets(in_words(format_point(replace(first_point, since=None), snapshot.now)))
+    full_text = mask_secrets(in_words(format_point(first_point, snapshot.now, with_seconds=False)))
     texts = [replace(_text_with_command(first_point), text=full_text)]
-    if first_point.reason and first_point.code not in _CODES_EXPLAINED_BY_MANAGER:
-        texts.append(_text(first_point.reason, first_point.level))
+    if first_point.code not in _CODES_EXPLAINED_BY_MANAGER:
+        other_messages = [point.message for point in other_points]
+        details = format_details(first_point, snapshot.now)
+        texts += [_text(detail, first_point.level) for detail in details if detail not in other_messages]
     if (
         isinstance(first_point.next_step, Sentence)
-        and first_point.next_step.code.startswith(_OWN_CODE_PREFIX)
+        and first_point.next_step.code.startswith(_OWN_CODE_PREFIXES)
         and not first_point.has_condition
     ):
         texts.append(_text(first_point.next_step, first_point.level))

@@ -55,17 +55,19 @@ from .findings import (
     Severity,
     VerdictPoint,
     VerdictRank,
-    format_point,
-    format_point_with_command,
 )
 from .interrupting_advice import with_safe_advice
 from .live import disk_space_problem, run_directory_problem
 from .next_loss import MemoryShortage, memory_shortages, peak_memory_by_service
+from .point_text import UNKNOWN_STATE_CODES, format_details, format_point, format_point_with_command
 from .promises import unarmed_nodes
 from .resource_state import TRANSITIONAL_STATES, OverallState, failed_resource_ids, is_serving, state_of
+from .root_causes import order_by_root_cause
+from .service_list import ListedService, list_services
 from .services import unmonitored_ids
-from .summary import holds_harmless_services, summarize_health
+from .summary import summarize_health
 from .unmeasured import Unmeasured, find_unmeasured, format_unmeasured
+from .waits import holds_harmless_services
 
 __all__ = [
     "Unmeasured",
@@ -97,11 +99,14 @@ __all__ = [
     "explanation_of",
     "failed_resource_ids",
     "format_dangerous_settings",
+    "format_details",
     "format_point",
     "format_point_with_command",
     "impact_of_leaving",
     "lost_services_of",
     "is_serving",
+    "ListedService",
+    "list_services",
     "memory_shortages",
     "objection_to_reload",
     "peak_memory_by_service",
@@ -113,6 +118,7 @@ __all__ = [
     "unmonitored_ids",
     "summarize_health",
     "NO_QUORUM_CODES",
+    "UNKNOWN_STATE_CODES",
     "holds_harmless_services",
     "address_notes",
     "unreachable_notes",
@@ -229,6 +235,7 @@ class DoctorDiagnosis(msgspec.Struct, frozen=True, kw_only=True):
     # the findings that the operator has accepted, each with the reason
     accepted_findings: tuple[tuple[Finding, str], ...] = ()
     harmless_services: tuple[str, ...] = ()  # all primitives, if the cluster is safe only because all are harmless
+    outages: tuple[VerdictPoint, ...] = ()  # the points of the health summary about services that are down
 
     @property
     def worst_severity(self) -> Severity | None:
@@ -236,14 +243,15 @@ class DoctorDiagnosis(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def examine_cluster(facts: DoctorFacts) -> DoctorDiagnosis:
-    """Run all rules, and return their findings: outages first, then by severity."""
+    """Run all rules, and return their findings: outages first, then by severity, each after its root cause."""
     if facts.cib is not None:
         facts = msgspec.structs.replace(facts, cib=facts.cib.at(facts.now))
     facts = storage.without_irrelevant_problems(facts)
     protection, points = split_brain_protection(facts), outages.verdict_points(facts)
+    waits = list(live.waiting_findings(facts, points))
     all_findings = [
-        *live.waiting_findings(facts, points),
-        *outages.outage_findings(facts, points),
+        *waits,
+        *outages.outage_findings(facts, points, waits),
         *outages.multiple_active_findings(facts, points),
         *live.absent_node_findings(facts, points),
         *live.unhealthy_node_findings(facts),
@@ -295,8 +303,10 @@ def examine_cluster(facts: DoctorFacts) -> DoctorDiagnosis:
         for code in unknown_codes
     ]
     return DoctorDiagnosis(
-        # The sort is stable, so equal findings keep the order of the rules.
-        findings=tuple(sorted(open_findings, key=lambda finding: (not finding.is_down, -finding.severity))),
+        findings=order_by_root_cause(open_findings),
+        outages=tuple(point for point in points if point.is_service_down)
+        if any(finding.is_down for finding in open_findings)
+        else (),
         accepted_findings=tuple((finding, acceptance_reasons[finding.code]) for finding in accepted_findings),
         harmless_services=() if protection.can_fence else harmless_services,
     )

@@ -28,7 +28,8 @@ from quorate.model.addresses.trouble_messages import format_no_carrier, format_t
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.values import INFINITY
 
-from .findings import VerdictPoint, format_point, format_point_with_command, make_point
+from .findings import VerdictPoint, make_point
+from .point_text import format_point, format_point_with_command
 
 
 class AddressState(msgspec.Struct, frozen=True, kw_only=True):

@@ -15,6 +15,7 @@ from typing import Literal
 from msgspec.structs import replace
 
 from quorate.core.scheduler import WorkingSet, schedule
+from quorate.core.scheduler.facts.operations import operation_settings
 from quorate.core.scheduler.facts.unseen import UnseenResource, unseen_resources_of
 from quorate.core.scheduler.outcome import will_run
 from quorate.core.scheduler.placement.colocations import is_node_available
@@ -30,8 +31,9 @@ from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.values import INFINITY
 
 from .address_states import address_states, obstacle_reason
-from .findings import VerdictPoint, make_point
+from .findings import PendingAction, VerdictPoint, make_point
 from .next_loss import UnfenceableServiceNode, constrained_working_set, find_unfenceable_service_nodes
+from .recorded_outages import RecordedOutage, recorded_outages
 from .resource_state import (
     OverallState,
     direct_children_of,
@@ -56,6 +58,13 @@ _STATE_BY_PRESENCE: dict[str, NodeState] = {
 def pending_fencings(reply: StatusReply) -> dict[str, FenceRecord]:
     """Return the pending fencing operations, by target. Unfencing is left out."""
     return {fence.target: fence for fence in reply.fences if fence.state == "pending" and fence.action != "on"}
+
+
+def nodes_being_fenced(reply: StatusReply) -> tuple[str, ...]:
+    """Return the targets of pending fencings, except those whose fencing has failed before or has no device."""
+    messages = (wait.localized_text for wait in reply.wait_reasons if wait.code == "fencing")
+    stuck_nodes = [message.fields.get("node") for message in messages if message is not None]
+    return tuple(name for name in pending_fencings(reply) if name not in stuck_nodes)
 
 
 def state_of_node(node: NodeInfo, fence_targets: dict[str, FenceRecord]) -> NodeState:
@@ -87,7 +96,7 @@ class ClusterStates:
         remote_nodes = [node for node in self.ws.ordered_nodes if node.is_remote_or_guest and not node.is_bundle_node]
         self.nodes |= {node.name: state_of_remote_node(node, fence_targets) for node in remote_nodes}
         failures = failed_resource_ids(self.ws)
-        configured_services = [rsc for rsc in self.ws.resources if _is_service(rsc) and not rsc.removed]
+        configured_services = [rsc for rsc in self.ws.resources if is_service(rsc) and not rsc.removed]
         # services that are not started because they lack a ticket
         self.services_without_ticket = tuple(
             rsc for rsc in configured_services if not is_disabled(rsc) and not _has_ticket(rsc)
@@ -99,6 +108,49 @@ class ClusterStates:
             for rsc in configured_services
             if states[rsc.id] != "disabled" and not is_disabled(rsc) and _has_ticket(rsc)
         ]
+
+    @cached_property
+    def outages(self) -> dict[str, RecordedOutage]:
+        """What the incident record knows about the services that are interrupted, by service."""
+        return recorded_outages(self.reply.incidents or (), [rsc.id for rsc, _ in self.services])
+
+    @cached_property
+    def pending_actions(self) -> dict[str, PendingAction]:
+        """An action that is in flight for a service, by service. Monitors are left out."""
+        return {
+            rsc.id: PendingAction(
+                resource=part.history_id,
+                operation=operation.task,
+                node=operation.node.name,
+                began_at=operation.last_change,
+                timeout_ms=operation_settings(self.ws, part, operation.node, operation.task, 0).timeout_ms,
+            )
+            for rsc, _ in self.services
+            for part in primitives_of(rsc)
+            for operation in part.operations
+            if operation.task == part.pending_action != "monitor"
+            and operation.xml.get("op-status") == _OP_STATUS_PENDING
+            and operation.node.online
+        }
+
+    @cached_property
+    def service_states(self) -> dict[str, OverallState]:
+        return {rsc.id: state for rsc, state in self.services}
+
+    @property
+    def may_start(self) -> bool:
+        """Whether this partition has the quorum that its services need. Harmless services need none."""
+        return self.reply.quorate or self.needs.are_all_exempt
+
+    @property
+    def nodes_being_fenced(self) -> tuple[str, ...]:
+        return tuple(name for name in self.nodes_in_states("fencing") if name in nodes_being_fenced(self.reply))
+
+    @property
+    def lost_nodes(self) -> tuple[str, ...]:
+        """The absent nodes that are not known to be off. A member that is fenced after a failed stop is not lost."""
+        members = {node.name for node in self.reply.nodes if node.presence == "online"}
+        return tuple(name for name in self.nodes_in_states("absent", "fencing") if name not in members)
 
     @cached_property
     def planned_working_set(self) -> WorkingSet:
@@ -139,10 +191,10 @@ class ClusterStates:
         return tuple(name for name, state in self.nodes.items() if state in states)
 
 
-def _is_service(rsc: Resource) -> bool:
+def is_service(rsc: Resource) -> bool:
     parts = list(direct_children_of(rsc))
     if parts:
-        return any(map(_is_service, parts))
+        return any(map(is_service, parts))
     return not rsc.is_fencing_device and not rsc.is_remote_connection
 
 
@@ -171,11 +223,10 @@ def running_and_lost_nodes(rsc: Resource) -> tuple[tuple[str, ...], tuple[str, .
     )
 
 
-# The following functions find out from the status why a service is down, and since when.
+# The following functions find out from the status why a service is down.
 
-INCIDENT_GAP_S = 120  # failures and stops this close together count as one incident
 NO_NODE_REASONS = ("cluster.no-node", "cluster.all-standby")  # a service is down because no node accepts services
-_OP_STATUS_TIMED_OUT = "2"
+_OP_STATUS_PENDING, _OP_STATUS_TIMED_OUT = "-1", "2"
 _EXIT_CODE_MESSAGES = {
     "2": say("cluster.bad-parameter"),
     "4": say("cluster.no-privileges"),
@@ -185,13 +236,13 @@ _EXIT_CODE_MESSAGES = {
 }
 
 
-def down_reason(cluster: ClusterStates, rsc: Resource) -> LocalizedText:
-    """Return why a service is down, or "" if only the scheduler's reasons can explain it."""
-    failures = [
-        operation for primitive in primitives_of(rsc) for operation in primitive.failures if operation.node.online
-    ]
-    if failures:
-        return _failure_message(failures)
+def failures_of(rsc: Resource) -> list[Operation]:
+    """Return the failed operations of a resource on the online nodes."""
+    return [operation for part in primitives_of(rsc) for operation in part.failures if operation.node.online]
+
+
+def placement_obstacle(cluster: ClusterStates, rsc: Resource) -> LocalizedText:
+    """Return why a service is not started, or "" if only the scheduler's reasons can explain it."""
     if obstacle := obstacle_reason(cluster.addresses, rsc):
         return obstacle
     if not any(is_node_available(node) for node in cluster.ws.nodes):
@@ -204,7 +255,7 @@ def down_reason(cluster: ClusterStates, rsc: Resource) -> LocalizedText:
         for primitive in primitives_of(rsc)
     ]
     if any(can_run):
-        return _pending_start_message(cluster, rsc)
+        return format_planned_start(cluster, rsc)
     reasons = [reason for primitive in primitives_of(rsc) for reason in primitive.reasons]
     bans = [reason for reason in reasons if reason.cause is Cause.LOCATION and reason.score <= -INFINITY]
     if {node.index for node in cluster.ws.nodes if is_node_available(node)} <= {reason.node for reason in bans}:
@@ -212,7 +263,7 @@ def down_reason(cluster: ClusterStates, rsc: Resource) -> LocalizedText:
     return say("cluster.forbidden")
 
 
-def _failure_message(failures: Collection[Operation]) -> Sentence:
+def format_failures(failures: Collection[Operation]) -> Sentence:
     """Describe the last failure, and name all nodes on which the same operation failed.
 
     Naming only one node would suggest that the others can still run the service.
@@ -263,10 +314,10 @@ def _unpromoted_reason(cluster: ClusterStates, rsc: Resource) -> LocalizedText:
     )
 
 
-def _pending_start_message(cluster: ClusterStates, rsc: Resource) -> LocalizedText:
-    """Return a message if the cluster is about to start this service, or else "". The caller has checked that some node
-    may run it.
-    """
+def format_planned_start(cluster: ClusterStates, rsc: Resource) -> LocalizedText:
+    """Return a message if the cluster is about to start this service, or else ""."""
+    if any(wait.blocks_all_starts for wait in cluster.reply.wait_reasons) and not cluster.needs.exempt_ids:
+        return ""
     if cluster.needs.exempt_ids and any(wait.code == "takeover" for wait in cluster.reply.wait_reasons):
         return ""  # The failover is postponed. The status does not show that, so the plan would be wrong.
     if cluster.ws.fencing_enabled and any(node.is_remote and node.unclean for node in cluster.ws.ordered_nodes):
@@ -287,7 +338,7 @@ def _pending_start_message(cluster: ClusterStates, rsc: Resource) -> LocalizedTe
 
 def timeout_advice(rsc: Resource) -> LocalizedText:
     """Return the advice for a service whose starts have all timed out, or else ""."""
-    failures = [operation for part in primitives_of(rsc) for operation in part.failures if operation.node.online]
+    failures = failures_of(rsc)
     is_slow = bool(failures) and all(
         operation.task == "start" and operation.xml.get("op-status") == _OP_STATUS_TIMED_OUT for operation in failures
     )
@@ -311,37 +362,6 @@ def untried_nodes(cluster: ClusterStates, rsc: Resource) -> tuple[str, ...]:
         if all(part.allowed_node_scores.get(node.index, -1) >= 0 for part in primitives_of(rsc))
     ]
     return tuple(allowed_nodes) if failed_nodes else ()
-
-
-def incident_start(rsc: Resource) -> int | None:
-    """Return when the service's last incident began, or None if that is unknown.
-
-    The history keeps only the last stop and the last failure on each node, so the beginning is lost when a start is
-    retried repeatedly.
-    """
-    parts = list(primitives_of(rsc))
-    if any(_is_retried(part) for part in parts):
-        return None
-    stops_and_failures = [
-        operation
-        for part in parts
-        for operation in part.operations
-        if operation.failed or (operation.task == "stop" and operation.rc == 0)
-    ]
-    times = sorted((operation.last_change for operation in stops_and_failures if operation.last_change), reverse=True)
-    start = times[0] if times else None
-    for earlier_time in times[1:]:
-        if start is None or start - earlier_time > INCIDENT_GAP_S:
-            break
-        start = earlier_time
-    return start
-
-
-def _is_retried(rsc: Resource) -> bool:
-    counts = {
-        operation.node.fail_counts.get(f"fail-count-{operation.history_id}#start_0", 0) for operation in rsc.failures
-    }
-    return any(1 < count < INFINITY for count in counts)
 
 
 # The following functions report services that run, or may be running, on two nodes at once, which can damage their

@@ -21,7 +21,14 @@ from quorate.model.arbiters import Nature
 from quorate.model.cib import Cib, effective_option_name
 from quorate.model.fencing.advice import UnfenceableNode, option_findings, unfenceable_nodes, ways_to_fence
 from quorate.model.fencing.agents import can_stop_node
-from quorate.model.fencing.configuration import is_device_starting, node_attributes, nodes_running_device, read_devices
+from quorate.model.fencing.configuration import (
+    disabled_devices,
+    disabled_devices_for,
+    is_device_starting,
+    node_attributes,
+    nodes_running_device,
+    read_devices,
+)
 from quorate.model.fencing.devices import FenceDevice
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings import Settings
@@ -30,10 +37,19 @@ from quorate.model.values import is_true
 
 from .facts import DoctorFacts, SplitBrainProtection
 from .fencing_delay import fencing_delay_findings
-from .findings import CONFIGURATION_LOCATION, Finding, Severity, as_sentence, location_in_configuration
+from .findings import (
+    CONFIGURATION_LOCATION,
+    Condition,
+    Finding,
+    Severity,
+    as_sentence,
+    location_in_configuration,
+    on_nodes,
+)
 from .harmless import unfenced_ids
 from .primitives import agent_spec_of, all_primitives
-from .quorum import LOCK_ARBITER_EXAMPLE_LINES, SET_POLICY_STOP_COMMAND
+from .quorum import SET_POLICY_STOP_COMMAND
+from .settings_remedies import ADD_LOCK_ARBITER_COMMAND, lock_arbiter_lines
 
 FENCING_TEST_AGE_DAYS_MAX = 180
 # Names in the fencing history that stand for no real fence device.
@@ -42,10 +58,7 @@ _PSEUDO_DEVICES = (MANUAL_DEVICE, WATCHDOG_DEVICE, SELF_FENCING_DEVICE, NEW_BOOT
 # most this far apart are the same event.
 _SAME_EVENT_S = 60
 WATCHDOG_SETTINGS_LINES = ("[watchdog]", 'device = "/dev/watchdog"')
-_ADD_LOCK_ARBITER_COMMAND = (
-    "quorate arbiter add office lock url=https://HOST:5480 server_ca=/etc/quorate/arbiter.crt "
-    "token_file=/etc/quorate/lock-token"
-)
+_EDIT_AND_RESTART_COMMENT = "# in quorate.toml, then restart each node"
 _DAY_S = 86_400
 _SHOW_FAILURES_COMMAND = "crm_mon -1"
 _SHOWN_NODES_MAX = 4  # commands are shown for this many nodes; those for the others are similar
@@ -96,7 +109,7 @@ def fencing_findings(facts: DoctorFacts, protection: SplitBrainProtection) -> It
         return
     assert facts.cib is not None
     unfenceable = unfenceable_nodes(facts.cib, facts.now, has_watchdogs=protection.watchdog_wait_ms > 0)
-    yield from _nodes_without_device(unfenceable, protection)
+    yield from _nodes_without_device(facts.cib, unfenceable, protection)
     yield from _check_bmcs(facts, protection)
     for text in option_findings(facts.cib, facts.now):
         yield Finding(
@@ -126,6 +139,18 @@ def _check_no_device(facts: DoctorFacts, protection: SplitBrainProtection) -> It
         return  # the watchdogs are the fence device; the module `promises` reports nodes that have none
     if protection.has_watchdogs and facts.options.stonith_watchdog_timeout_ms <= 0:
         return  # likewise; the cluster sets have-watchdog itself
+    if facts.cib is not None and (disabled_ids := tuple(device.id for device in disabled_devices(facts.cib))):
+        targets = [node.name for node in facts.settings.nodes if disabled_devices_for(facts.cib, node.name)]
+        yield Finding(
+            code="no-fencing",
+            severity=Severity.UNSAFE,
+            problem=say("remedies.all-devices-disabled", devices=disabled_ids),
+            location=CONFIGURATION_LOCATION,
+            remedy=say("remedies.enable-devices", devices=disabled_ids),
+            remedy_lines=(_start_command(disabled_ids),),
+            explains=on_nodes(Condition.DEVICE_DISABLED, targets),
+        )
+        return
     remedy = say(
         "doctor.configure-devices" if facts.running_cluster is not None else "doctor.configure-devices-later",
         instead="",
@@ -149,6 +174,7 @@ def _check_no_device(facts: DoctorFacts, protection: SplitBrainProtection) -> It
         code="no-fencing",
         severity=Severity.UNSAFE,
         problem=problem,
+        explains=() if facts.options.have_watchdog else on_nodes(Condition.STARTS_NOTHING, [facts.settings.node]),
         location=CONFIGURATION_LOCATION,
         remedy=remedy,
         remedy_lines=lines,
@@ -174,10 +200,19 @@ def _lines_without_device(facts: DoctorFacts) -> tuple[str, ...]:
         "# or, for a service without data (add `meta overlap=harmless` when you create one):",
         "crm resource meta SERVICE set overlap harmless",
         "# or, for data:",
-        *(() if settings.watchdog.device else ("# in quorate.toml, then restart each node", *WATCHDOG_SETTINGS_LINES)),
-        *((_ADD_LOCK_ARBITER_COMMAND,) if needs_arbiter else ()),
+        *(() if settings.watchdog.device else (_EDIT_AND_RESTART_COMMENT, *WATCHDOG_SETTINGS_LINES)),
+        *((ADD_LOCK_ARBITER_COMMAND,) if needs_arbiter else ()),
         *(() if facts.options.stonith_enabled else (_use_watchdogs_command(facts),)),
     )
+
+
+def _watchdog_lines(facts: DoctorFacts) -> tuple[str, ...]:
+    """Return the lines that configure a watchdog. It is a setting of each machine, so no command changes it."""
+    return (*(() if facts.running_cluster is None else (_EDIT_AND_RESTART_COMMENT,)), *WATCHDOG_SETTINGS_LINES)
+
+
+def _start_command(devices: Sequence[str]) -> str:
+    return f"crm resource start {' '.join(devices)}"
 
 
 def _use_watchdogs_command(facts: DoctorFacts) -> str:
@@ -233,6 +268,13 @@ def _check_disabled(facts: DoctorFacts, protection: SplitBrainProtection) -> Ite
                 say("doctor.switch-on-later", command=_SHOW_FAILURES_COMMAND),
                 (_SHOW_FAILURES_COMMAND, enable_command),
             )
+    elif (
+        cib is not None
+        and not _has_failed_stop(cib)
+        and (disabled_ids := tuple(device.id for device in disabled_devices(cib)))
+    ):
+        remedy = say("remedies.enable-devices-and-fencing", devices=disabled_ids)
+        lines = (_start_command(disabled_ids), enable_command)
     else:
         remedy, lines = (
             say("harmless.or-without-device", remedy=say("doctor.configure-and-switch-on", accept=accept_hint)),
@@ -244,6 +286,7 @@ def _check_disabled(facts: DoctorFacts, protection: SplitBrainProtection) -> Ite
         code="fencing-disabled",
         severity=Severity.UNSAFE,
         problem=description,
+        explains=on_nodes(Condition.STARTS_NOTHING, [facts.settings.node] if accept_hint else ()),
         location=CONFIGURATION_LOCATION,
         remedy=remedy,
         remedy_lines=lines,
@@ -283,20 +326,24 @@ def example_device_commands(settings: Settings) -> tuple[str, ...]:
 
 
 def _nodes_without_device(
-    unfenceable: Sequence[UnfenceableNode], protection: SplitBrainProtection
+    cib: Cib, unfenceable: Sequence[UnfenceableNode], protection: SplitBrainProtection
 ) -> Iterator[Finding]:
     for unfenceable_node in unfenceable:
+        disabled_ids = disabled_devices_for(cib, unfenceable_node.node)
         yield Finding(
             code="node-without-device",
             severity=Severity.WARNING if protection.has_promises else Severity.UNSAFE,
             problem=say(
                 "doctor.node-only-self-fences" if protection.has_promises else "doctor.node-without-device",
                 node=unfenceable_node.node,
-                why=unfenceable_node.reason,
+                why=say("remedies.devices-disabled", devices=disabled_ids) if disabled_ids else unfenceable_node.reason,
             ),
             location=CONFIGURATION_LOCATION,
-            remedy=as_sentence(unfenceable_node.remedy),
-            remedy_lines=unfenceable_node.commands,
+            remedy=say("remedies.enable-devices", devices=disabled_ids)
+            if disabled_ids
+            else as_sentence(unfenceable_node.remedy),
+            remedy_lines=(_start_command(disabled_ids),) if disabled_ids else unfenceable_node.commands,
+            explains=on_nodes(Condition.DEVICE_DISABLED, [unfenceable_node.node] if disabled_ids else ()),
         )
 
 
@@ -337,8 +384,8 @@ def _check_bmcs(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterato
                 other=say("doctor.add-second-way"),
             ),
             remedy_lines=(
-                *(() if facts.settings.watchdog.device else WATCHDOG_SETTINGS_LINES),
-                *(LOCK_ARBITER_EXAMPLE_LINES if needs_arbiter else ()),
+                *(() if facts.settings.watchdog.device else _watchdog_lines(facts)),
+                *(lock_arbiter_lines(facts) if needs_arbiter else ()),
                 *(() if protection.no_quorum_policy in ("stop", "suicide") else (SET_POLICY_STOP_COMMAND,)),
             ),
         )
@@ -447,6 +494,7 @@ def _check_fence_history(
             location=node,
             remedy=say("doctor.mend-device-later" if is_degraded else "doctor.mend-device", node=node),
             remedy_lines=_query_commands(facts, node),
+            results_from=on_nodes(Condition.UNFENCED, [node]),
         )
     if untested_nodes:
         yield Finding(

@@ -8,7 +8,7 @@ and `Sentence` are localized messages, and `say` builds one from its code.
 from __future__ import annotations
 
 import enum
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from typing import Literal
 
 import msgspec
@@ -25,6 +25,25 @@ class Severity(enum.IntEnum):
     BROKEN = 4  # this node cannot run
 
 
+class Condition(enum.Enum):
+    """A state of a node by which one finding leads to another."""
+
+    UNPLUGGED = enum.auto()  # It cannot send on its links.
+    FILTERED = enum.auto()  # A firewall drops the heartbeats between it and this node.
+    DEVICE_DISABLED = enum.auto()  # Its fence device is disabled.
+    UNFENCED = enum.auto()  # The cluster waits for its fencing.
+    ABSENT = enum.auto()
+    UNHEALTHY = enum.auto()
+    STARTS_NOTHING = enum.auto()  # Its partition may not start services.
+
+
+NodeConditions = tuple[tuple[Condition, str], ...]
+
+
+def on_nodes(condition: Condition, nodes: Iterable[str]) -> NodeConditions:
+    return tuple((condition, node) for node in nodes)
+
+
 class Finding(msgspec.Struct, frozen=True, kw_only=True):
     """A problem that a rule of the doctor has found. The texts of `problem` and `remedy` are in `quorate.model.words`."""
 
@@ -38,6 +57,9 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True):
     is_transient: bool = False  # it will clear soon without intervention
     is_intended: bool = False  # it is intended, and reported only to avoid confusion
     is_suggestion: bool = False  # it is an offer for an intended state, and the one-line summary does not count it
+    explains: NodeConditions = ()  # what this finding's remedy deals with
+    results_from: NodeConditions = ()  # what can lead to this finding (see `root_causes`)
+    caused_by: str = ""  # the code of the finding under which this one is folded
 
 
 CONFIGURATION_LOCATION = say("doctor.configuration")  # a value for `Finding.location`
@@ -73,6 +95,7 @@ def split_remedy(text: str, names: Collection[str] = (), separators: str = ";:")
 
 # The message codes of a `VerdictPoint.next_step` that says when or where to run the point's commands.
 _CONDITIONAL_STEP_CODES = ("cluster.if-over", "cluster.if-unwanted", "cluster.on-other-site", "cluster.stock-stays")
+UNDO_STEP = say("cluster.if-over")  # introduces a command that undoes an operator's setting
 NO_QUORUM_CODES = ("no-quorum", "no-quorum-harmless")  # the codes of the points about a partition without quorum
 Level = Literal["ok", "notice", "warning", "error"]
 
@@ -83,6 +106,16 @@ class VerdictRank(enum.IntEnum):
     OUTAGE = 1
     RISK = 2  # the next node failure causes an outage
     OTHER = 3
+
+
+class PendingAction(msgspec.Struct, frozen=True, kw_only=True):
+    """An action that is in flight."""
+
+    resource: str
+    operation: str
+    node: str
+    began_at: int | None  # wall-clock seconds
+    timeout_ms: int
 
 
 class VerdictPoint(msgspec.Struct, frozen=True, kw_only=True):
@@ -97,6 +130,19 @@ class VerdictPoint(msgspec.Struct, frozen=True, kw_only=True):
     commands: tuple[str, ...] = ()  # commands that fix the problem or show more
     # advice for the operator, in cases where running a command blindly could do harm
     next_step: LocalizedText = msgspec.field(default="", name="step")
+    cause: LocalizedText = ""  # what began the outage, according to the incident record
+    pending_action: PendingAction | None = None  # what the services are waiting for
+    needs_cleanup: bool = False  # failures keep the services down until they are cleaned up
+
+    @property
+    def is_service_down(self) -> bool:
+        """Whether the point says that services which should run are not known to serve."""
+        return (
+            self.rank is VerdictRank.OUTAGE
+            and self.level == "error"
+            and self.code != "found-twice"
+            and (bool(self.services) or self.code == "stopped-all")
+        )
 
     @property
     def command_line(self) -> str:
@@ -117,28 +163,3 @@ class VerdictPoint(msgspec.Struct, frozen=True, kw_only=True):
 def make_point(level: Level, name: str, /, **fields: Field) -> VerdictPoint:
     """Return a point with the message `name` of `quorate.model.words.english.cluster`."""
     return VerdictPoint(level=level, message=say(f"cluster.{name}", **fields))
-
-
-def format_point(point: VerdictPoint, now: int) -> Sentence:
-    """Return a point as a message with its reason, its age and the step to take."""
-    message = _with_age(
-        say("cluster.because", problem=point.message, why=point.reason) if point.reason else point.message, point, now
-    )
-    return say("cluster.because", problem=message, why=point.next_step) if point.next_step else message
-
-
-def _with_age(message: Sentence, point: VerdictPoint, now: int) -> Sentence:
-    minutes = (now - point.since) // 60 if point.since else 0
-    if minutes >= 2 * 24 * 60:
-        return say("cluster.since-days", problem=message, days=minutes // (24 * 60))
-    if minutes >= 2 * 60:
-        return say("cluster.since-hours", problem=message, hours=minutes // 60)
-    return say("cluster.since-minutes", problem=message, minutes=minutes) if minutes > 0 else message
-
-
-def format_point_with_command(point: VerdictPoint, now: int) -> Sentence:
-    """Return the message of `format_point`, followed by the point's command."""
-    message = format_point(point, now)
-    if not point.commands:
-        return message
-    return say("cluster.then-do" if point.has_condition else "cluster.see", said=message, command=point.command_line)

@@ -22,15 +22,25 @@ from quorate.model.cib.remotes import remote_names
 from quorate.model.cib.resolved import resolved
 from quorate.model.cib.status import get_attribute
 from quorate.model.messages import protocol
-from quorate.model.sentences import LocalizedText, say, unpack_remedy, with_remedy
+from quorate.model.sentences import LocalizedText, Sentence, say, unpack_remedy, with_remedy
 from quorate.model.state import left_running
 from quorate.model.state.history import LOST_FORKS_ATTRIBUTE
 from quorate.model.state.run_directory import is_nearly_full
 from quorate.model.words import LANGUAGES, can_localize, in_words, problem_and_remedy
 
-from .cluster_states import pending_fencings
+from .cluster_states import nodes_being_fenced
 from .facts import DoctorFacts, MachineProblem, RunningClusterFacts
-from .findings import NO_QUORUM_CODES, Finding, Severity, VerdictPoint, as_sentence, split_remedy
+from .findings import (
+    NO_QUORUM_CODES,
+    Condition,
+    Finding,
+    NodeConditions,
+    Severity,
+    VerdictPoint,
+    as_sentence,
+    on_nodes,
+    split_remedy,
+)
 
 # the tolerated clock difference between nodes, in addition to the error of the measurement
 CLOCK_SKEW_MS_MAX = 2_000
@@ -50,6 +60,8 @@ _FILE_ERRORS = ("No such file or directory", "Permission denied", "Is a director
 _SEND_ERROR_CODE = "wire-send-error"
 _ONE_WAY_CODE = "wire-one-way"  # traffic passes in one direction only, although this node sees the link as up
 _ONE_WAY_CAUSES = ("cause-one-way-blocked", "cause-one-way-loss")
+_FIREWALL_SYMPTOMS = ("cause-blocked", "cause-one-way-blocked", _ONE_WAY_CODE)
+_UNPLUGGED_SYMPTOMS = (_SEND_ERROR_CODE, "cause-own-port", "cause-network-dead")
 _LINK_NOT_OPEN_CODE = "wire-not-open"  # this link could not be opened
 _LARGE_PACKETS_LOST_CODE = "wire-large-lost"  # large packets are lost on a link
 _LINK_FAULT_CODES = {
@@ -77,12 +89,21 @@ def machine_findings(facts: DoctorFacts, points: Sequence[VerdictPoint] = ()) ->
         for name in point.message.fields["names"]  # type: ignore[union-attr]
     }
     for problem in facts.machine.problems:
-        finding = _problem_finding(problem, "")
+        peers = [node.name for node in facts.settings.nodes]
+        finding = replace(_problem_finding(problem, ""), explains=_filtered_peers(problem, peers))
         risk = next((risk for location, risk in risks.items() if in_words(problem.place).endswith(location)), "")
         yield replace(finding, problem=say("doctor.with-risk", what=finding.problem, risk=risk)) if risk else finding
     for name, peer in sorted(facts.running_cluster.peers.items()) if facts.running_cluster is not None else ():
         for problem in peer.problems:
-            yield _problem_finding(problem, name)
+            yield replace(_problem_finding(problem, name), explains=_filtered_peers(problem, [name]))
+
+
+def _filtered_peers(problem: MachineProblem, peers: Sequence[str]) -> NodeConditions:
+    """Return the condition of these peers if the problem is a firewall that drops heartbeats."""
+    description, _ = unpack_remedy(problem.localized_message)
+    purpose = description.fields.get("purpose") if isinstance(description, Sentence) else None
+    is_link_closed = isinstance(purpose, Sentence) and purpose.code == "confinement.for-link"
+    return on_nodes(Condition.FILTERED, peers) if is_link_closed else ()
 
 
 def _problem_finding(problem: MachineProblem, node: str) -> Finding:
@@ -151,6 +172,7 @@ def waiting_findings(facts: DoctorFacts, points: Sequence[VerdictPoint] = ()) ->
             problem=say("doctor.own-cables", node=status.node, links=cut_links),
             location=status.node,
             remedy=say("doctor.mend-own-cables"),
+            explains=on_nodes(Condition.UNPLUGGED, [status.node]),
             remedy_lines=("quorate links",),
         )
     for wait in status.wait_reasons:
@@ -169,7 +191,46 @@ def waiting_findings(facts: DoctorFacts, points: Sequence[VerdictPoint] = ()) ->
             if cut_links
             else remedy or say("doctor.decide" if wait.command else "doctor.wait"),
             remedy_lines=(wait.command,) if wait.command and not cut_links else (),
+            explains=_effects_of_wait(wait, status),
+            results_from=_causes_of_wait(wait, status),
         )
+
+
+def _effects_of_wait(wait: protocol.WaitReason, status: protocol.StatusReply) -> NodeConditions:
+    nodes = _awaited_nodes(wait, status)
+    return (
+        *on_nodes(Condition.ABSENT, nodes),
+        *on_nodes(Condition.UNFENCED, nodes if wait.code == "fencing" else ()),
+        *on_nodes(Condition.STARTS_NOTHING, [status.node] if wait.blocks_all_starts else ()),
+    )
+
+
+def _causes_of_wait(wait: protocol.WaitReason, status: protocol.StatusReply) -> NodeConditions:
+    """Return what can lead to a wait. A firewall explains only the absence of nodes that show a sign of life."""
+    nodes = _awaited_nodes(wait, status)
+    return (
+        *on_nodes(Condition.UNPLUGGED, [status.node] if nodes else ()),
+        *on_nodes(Condition.FILTERED, nodes if {*nodes} <= _living_nodes(status) else ()),
+        *on_nodes(Condition.DEVICE_DISABLED, nodes if wait.code == "fencing" and wait.command else ()),
+    )
+
+
+def _awaited_nodes(wait: protocol.WaitReason, status: protocol.StatusReply) -> list[str]:
+    """Return the nodes whose return or fencing ends a wait."""
+    if wait.code in ("scheduler", "files"):
+        return []
+    if name := _awaited_node(wait):
+        return [name]
+    return [node.name for node in status.nodes if not node.in_view and wait.code in ("votes", "nodes")]
+
+
+def _living_nodes(status: protocol.StatusReply) -> set[str]:
+    """Return the absent nodes that show a sign of life."""
+    return {
+        _awaited_node(wait)
+        for wait in status.wait_reasons
+        if wait.localized_text is not None and "sign" in wait.localized_text.fields
+    }
 
 
 def _awaited_node(wait: protocol.WaitReason) -> str:
@@ -262,6 +323,7 @@ def _absent_nodes(
         node.presence == "lost" for node in status.nodes
     )
     description, remedy = say("doctor.node-absent", nodes=absent_nodes), say("doctor.power-node", nodes=absent_nodes)
+    are_alive = {*absent_nodes} <= _living_nodes(status)
     if is_outvoted:
         names = tuple(str(name) for point in points if point.code == "down-unseen" for name in point.services)
         services_note: LocalizedText = say("doctor.perhaps-held", names=names) if names else ""
@@ -269,11 +331,13 @@ def _absent_nodes(
             say("doctor.nodes-unseen", node=status.node, nodes=absent_nodes, held=services_note),
             say("doctor.look-there", node=status.node),
         )
+    elif are_alive:
+        remedy = say("remedies.let-join", nodes=absent_nodes)
     elif any(point.code == "quorum-ignored" for point in points):
         remedy = say("doctor.network-first", node=status.node, nodes=absent_nodes)
     elif all(node.presence in _LEFT_PRESENCES for node in status.nodes if node.name in absent_nodes):
         remedy = say("doctor.start-node", nodes=absent_nodes)
-    elif {*absent_nodes} <= pending_fencings(status).keys():
+    elif {*absent_nodes} <= {*nodes_being_fenced(status)}:
         remedy = say("doctor.after-fencing")
     yield Finding(
         code="node-absent",
@@ -281,7 +345,13 @@ def _absent_nodes(
         problem=description,
         location=say("doctor.nodes", nodes=absent_nodes),
         remedy=say("doctor.cables-first") if is_cut_off else remedy,
-        remedy_lines=() if is_cut_off else ("quorate links",) if is_outvoted else ("systemctl enable --now quorate",),
+        remedy_lines=()
+        if is_cut_off
+        else ("quorate links",)
+        if is_outvoted or are_alive
+        else ("systemctl enable --now quorate",),
+        explains=on_nodes(Condition.ABSENT, absent_nodes),
+        results_from=(*on_nodes(Condition.UNPLUGGED, [status.node]), *on_nodes(Condition.ABSENT, absent_nodes)),
     )
 
 
@@ -374,6 +444,10 @@ def _network_problems(running: RunningClusterFacts, names: list[str]) -> Iterato
             problem=description,
             location=say("doctor.link", link=problem.link) if problem.link else say("doctor.network"),
             remedy=remedy or say("doctor.look-at-path"),
+            results_from=(
+                *on_nodes(Condition.UNPLUGGED, [status.node] if problem.code in _UNPLUGGED_SYMPTOMS else ()),
+                *on_nodes(Condition.FILTERED, [problem.peer] if problem.code in _FIREWALL_SYMPTOMS else ()),
+            ),
         )
     for link in status.links:
         if not link.up and (link.peer, link.link) not in explained_paths and link.peer in members:
@@ -462,6 +536,7 @@ def unhealthy_node_findings(facts: DoctorFacts) -> Iterator[Finding]:
                 location=node.name,
                 remedy=say("doctor.mend-or-leave" if strategy == "none" else "doctor.mend-node"),
                 remedy_lines=(HEALTH_STRATEGY_COMMAND,) if strategy == "none" else (),
+                explains=on_nodes(Condition.UNHEALTHY, [node.name]),
             )
 
 

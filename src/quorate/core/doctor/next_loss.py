@@ -32,7 +32,7 @@ from quorate.core.scheduler.working_set.parts import current_role, is_colocated
 from quorate.core.scheduler.working_set.reasons import Cause
 from quorate.model.cib import Cib, options_at
 from quorate.model.fencing.advice import ways_to_fence
-from quorate.model.fencing.configuration import is_device_starting, nodes_running_device, read_devices
+from quorate.model.fencing.configuration import disabled_devices, is_device_starting, nodes_running_device, read_devices
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.usage import NodeUsage
@@ -272,11 +272,14 @@ def find_unfenceable_service_nodes(cib: Cib, ws: WorkingSet, reply: StatusReply)
     A configuration that has no device for a node is reported by the doctor's fencing rules instead.
     """
     options = options_at(cib, ws.now)
-    devices = read_devices(cib)
+    enabled_devices = read_devices(cib)
+    devices = (*enabled_devices, *disabled_devices(cib))
     if not options.stonith_enabled or not devices:
         return
     working_devices = {
-        device.id for device in devices if nodes_running_device(cib, device.id) or is_device_starting(cib, device.id)
+        device.id
+        for device in enabled_devices
+        if nodes_running_device(cib, device.id) or is_device_starting(cib, device.id)
     }
     # the nodes that guarantee to self-fence within `off_ms`, enforced by a watchdog
     self_fencing = {entry.node for entry in reply.promises if entry.promise.off_ms and entry.promise.has_watchdog}

@@ -18,9 +18,10 @@ from quorate.model.cib.copies import multiple_active_findings as copies_of
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.time import clamp_to_calendar
 
-from .cluster_states import NO_NODE_REASONS, pending_fencings
+from .cluster_states import NO_NODE_REASONS, nodes_being_fenced
 from .facts import DoctorFacts
-from .findings import Finding, Severity, VerdictPoint, VerdictRank, format_point
+from .findings import Condition, Finding, NodeConditions, Severity, VerdictPoint, VerdictRank, on_nodes
+from .point_text import UNKNOWN_STATE_CODES, format_point
 from .summary import summarize_health
 
 # Finding codes, by the code of the summary's point. Codes that begin with "next-" say what the next node failure would
@@ -83,6 +84,13 @@ _REMEDIES_BY_POINT: Mapping[str, str] = {
 }
 # The findings whose remedy is the next step of their point.
 _CODES_WITH_OWN_STEP = ("service-twice", "address-unreachable", "address-no-standby", "address-conflict", "overlap-now")
+_CLUSTER_WIDE_REASONS = (
+    "",
+    "cluster.no-quorum",
+    "cluster.no-quorum-harmless",
+    "cluster.stands-still",
+    "cluster.waits-harmless",
+)
 _INCIDENT_COMMAND = "quorate explain --incident"
 CODES = tuple(dict.fromkeys(_FINDING_CODE_BY_POINT.values()))
 _SEVERITIES: Mapping[str, Severity] = {"notice": Severity.ADVICE, "warning": Severity.WARNING, "error": Severity.UNSAFE}
@@ -95,10 +103,13 @@ def verdict_points(facts: DoctorFacts) -> tuple[VerdictPoint, ...]:
     return summarize_health(facts.cib, facts.now, facts.running_cluster.status)
 
 
-def outage_findings(facts: DoctorFacts, points: Sequence[VerdictPoint]) -> Iterator[Finding]:
-    fence_targets = pending_fencings(facts.running_cluster.status) if facts.running_cluster is not None else {}
+def outage_findings(facts: DoctorFacts, points: Sequence[VerdictPoint], waits: Sequence[Finding]) -> Iterator[Finding]:
+    """Yield the findings for the points. The services of a lost node get one only if none of `waits` reports them."""
+    is_loss_reported = any(wait.is_down for wait in waits)
+    fence_targets = nodes_being_fenced(facts.running_cluster.status) if facts.running_cluster is not None else ()
     for point in points:
-        if (code := _FINDING_CODE_BY_POINT.get(point.code)) is not None:
+        is_unreported = point.code in UNKNOWN_STATE_CODES and not is_loss_reported
+        if (code := "service-down" if is_unreported else _FINDING_CODE_BY_POINT.get(point.code)) is not None:
             yield Finding(
                 code=code,
                 severity=_SEVERITIES[point.level],
@@ -115,7 +126,17 @@ def outage_findings(facts: DoctorFacts, points: Sequence[VerdictPoint]) -> Itera
                 if _is_pinned_by_leader(point, facts)
                 else _remedy(code, point),
                 remedy_lines=_commands(code, point),
+                results_from=_possible_causes(point, facts.settings.node),
             )
+
+
+def _possible_causes(point: VerdictPoint, own_node: str) -> NodeConditions:
+    if point.code == "next-quorum":
+        return on_nodes(Condition.ABSENT, point.message.fields["nodes"])  # type: ignore[arg-type]  # names
+    if point.code == "next-unhealthy":
+        return on_nodes(Condition.UNHEALTHY, point.message.fields["others"])  # type: ignore[arg-type]  # names
+    has_own_reason = point.needs_cleanup or point.next_step or _reason_code(point) not in _CLUSTER_WIDE_REASONS
+    return on_nodes(Condition.STARTS_NOTHING, [own_node]) if point.is_service_down and not has_own_reason else ()
 
 
 def multiple_active_findings(facts: DoctorFacts, points: Sequence[VerdictPoint]) -> Iterator[Finding]:
@@ -158,7 +179,7 @@ def _is_pinned_by_leader(point: VerdictPoint, facts: DoctorFacts) -> bool:
 
 
 def _remedy(code: str, point: VerdictPoint) -> LocalizedText:
-    if code in _CODES_WITH_OWN_STEP:
+    if code in _CODES_WITH_OWN_STEP or point.next_step == say("outage.let-recover"):
         return point.next_step
     if point.code == "next-failed":
         return say("doctor.mend-there", command=point.command_line)
@@ -170,17 +191,13 @@ def _remedy(code: str, point: VerdictPoint) -> LocalizedText:
 
 
 def _remedy_code(code: str, point: VerdictPoint) -> str:
-    if code != "service-down" or _has_failed(point):
+    if code != "service-down" or point.needs_cleanup:
         return _REMEDIES_BY_POINT.get(point.code) or _REMEDIES_BY_FINDING[code]
     if point.code == "down-here":
         return "doctor.starts-with-quorum"
     if _reason_code(point) == "cluster.starts-soon":
         return "doctor.wait-for-start"
     return "doctor.bring-nodes-back" if _reason_code(point) in NO_NODE_REASONS else "doctor.see-reasons"
-
-
-def _has_failed(point: VerdictPoint) -> bool:
-    return _reason_code(point) == "cluster.failed-there"
 
 
 def _reason_code(point: VerdictPoint) -> str:
@@ -206,7 +223,7 @@ def _commands(code: str, point: VerdictPoint) -> tuple[str, ...]:
         return (f"crm resource stop {point.services[0]}",) if is_resolved else point.commands
     if code == "service-blocked":
         return (f"crm resource cleanup {point.services[0]}",)
-    if code == "instance-failed" or point.code == "next-failed" or (code == "service-down" and _has_failed(point)):
+    if code == "instance-failed" or point.code == "next-failed" or (code == "service-down" and point.needs_cleanup):
         explain_commands = point.commands or (f"quorate explain {point.services[0]}",)
         return (*explain_commands, f"crm resource cleanup {point.services[0]}")
     return point.commands

@@ -19,39 +19,32 @@ from quorate.model.settings import Advice, NetworkLink, SerialLink, Settings
 
 from .facts import DoctorFacts, NetworkInterface, SplitBrainProtection
 from .findings import Finding, Severity, as_sentence
+from .settings_remedies import SET_TWO_NODE_COMMAND, lock_arbiter_lines, remedy_for_advice
 
 _SEVERITIES = {"even-votes": Severity.ADVICE, "one-node": Severity.ADVICE}
 SET_POLICY_STOP_COMMAND = "crm configure property no-quorum-policy=stop"
-LOCK_ARBITER_EXAMPLE_LINES = (
-    "[[arbiters]]",
-    'name = "office"',
-    'kind = "lock"',
-    "[arbiters.options]",
-    'url = "https://HOST:5480"',
-    'server_ca = "/etc/quorate/arbiter.crt"',
-    'token_file = "/etc/quorate/lock-token"',
-)
 
 
 def findings(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
     for advice in facts.settings.advice():
         if not (advice.code == "no-majority-of-two" and protection.no_quorum_policy in ("ignore", "freeze")):
-            yield _settings_finding(advice, facts.settings.source)
+            yield _settings_finding(advice, facts)
     if len(facts.settings.nodes) < 2 or not facts.is_cib_readable:
         return
     yield from _check_policy(facts, protection)
     yield from _check_arbiters(facts, protection)
 
 
-def _settings_finding(advice: Advice, source: str) -> Finding:
+def _settings_finding(advice: Advice, facts: DoctorFacts) -> Finding:
     """Return the finding for a setting that quorate.toml allows but that is unwise."""
+    remedy, lines = remedy_for_advice(facts, advice)
     return Finding(
         code=advice.code,
         severity=_SEVERITIES.get(advice.code, Severity.WARNING),
         problem=as_sentence(advice.problem),
-        location=source,
-        remedy=as_sentence(advice.remedy),
-        remedy_lines=advice.toml_lines,
+        location=facts.settings.source,
+        remedy=remedy,
+        remedy_lines=lines,
     )
 
 
@@ -83,7 +76,9 @@ def _check_policy(facts: DoctorFacts, protection: SplitBrainProtection) -> Itera
         severity, description = Severity.WARNING, say("doctor.policy-ignore-many")
     lines: tuple[str, ...] = (SET_POLICY_STOP_COMMAND,)
     remedy = say("doctor.stop-part")
-    if is_two_node:
+    if is_two_node and facts.running_cluster is not None:
+        remedy, lines = say("remedies.two-node-then-policy"), (SET_TWO_NODE_COMMAND, SET_POLICY_STOP_COMMAND)
+    elif is_two_node:
         remedy = say("doctor.write-two-node")
         lines = ("[quorum]", "two_node = true", SET_POLICY_STOP_COMMAND)
     if not is_quorate:
@@ -116,7 +111,7 @@ def _check_arbiters(facts: DoctorFacts, protection: SplitBrainProtection) -> Ite
         problem=say("doctor.arbiter-objects-only" if veto_names else "doctor.arbiter-delays-only", names=names),
         location="quorate.toml",
         remedy=say("doctor.add-defence"),
-        remedy_lines=LOCK_ARBITER_EXAMPLE_LINES,
+        remedy_lines=lock_arbiter_lines(facts),
     )
 
 

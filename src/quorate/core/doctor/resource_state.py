@@ -138,7 +138,7 @@ def is_serving(rsc: Resource) -> bool:
             return (
                 is_active
                 and (rsc.failure_ignored or not rsc.failed)
-                and rsc.pending_task not in ("Starting", "Stopping")
+                and rsc.pending_task not in ("Starting", "Stopping", "Promoting")
             )
         case ResourceVariant.GROUP:
             parts = enabled_members(rsc)
@@ -165,13 +165,4 @@ def lacks_promoted_instance(rsc: Resource) -> bool:
     """Return whether an instance of the resource should be promoted and none is."""
     return _needs_promoted_instance(rsc) and all(
         current_role(part) is not Role.PROMOTED for part in direct_children_of(rsc)
-    )
-
-
-def first_non_serving_member(rsc: Resource) -> Resource | None:
-    """Return the first member that keeps a group from serving, or None if it is not a group or all members are serving."""
-    return (
-        next((part for part in enabled_members(rsc) if not is_serving(part)), None)
-        if rsc.kind is ResourceVariant.GROUP
-        else None
     )

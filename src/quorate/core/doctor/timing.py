@@ -19,12 +19,12 @@ from quorate.model.cib.overlap import has_services_with_data
 from quorate.model.fencing.devices import FenceDevice
 from quorate.model.options import ClusterOptions
 from quorate.model.sentences import say
-from quorate.model.settings import Settings
 from quorate.model.settings.short_token import format_longer_token_command, short_token_advice
 from quorate.model.values import parse_digits
 
 from .facts import DoctorFacts, SplitBrainProtection
 from .findings import Finding, Severity, as_sentence
+from .settings_remedies import lease_line
 
 LEASE_MS_MAX = 30_000  # a failover may wait this long for a lease without causing a finding
 
@@ -33,7 +33,7 @@ def findings(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[F
     if len(facts.settings.nodes) < 2:
         return
     yield from _check_token(facts)
-    yield from _check_leases(facts.settings)
+    yield from _check_leases(facts)
     yield from _check_disk_times(facts, protection)
 
 
@@ -51,7 +51,8 @@ def _check_token(facts: DoctorFacts) -> Iterator[Finding]:
         )
 
 
-def _check_leases(settings: Settings) -> Iterator[Finding]:
+def _check_leases(facts: DoctorFacts) -> Iterator[Finding]:
+    settings = facts.settings
     delay = next((arbiter for arbiter in settings.arbiters if arbiter.kind == "delay"), None)
     for arbiter in settings.arbiters:
         if arbiter.nature is not Nature.VOTE:
@@ -83,7 +84,7 @@ def _check_leases(settings: Settings) -> Iterator[Finding]:
             remedy=say(
                 "doctor.shorten-token" if is_set_by_token_timeout else "doctor.shorten-lease", arbiter=arbiter.name
             ),
-            remedy_lines=() if is_set_by_token_timeout else (f"lease_ms = {advised_ms}",),
+            remedy_lines=() if is_set_by_token_timeout else (lease_line(facts, arbiter.name, advised_ms),),
         )
 
 

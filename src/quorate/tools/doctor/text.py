@@ -6,7 +6,9 @@ import json
 from collections import Counter
 from typing import Any
 
-from quorate.core.doctor import DoctorDiagnosis, Finding, Severity, format_unmeasured
+from msgspec.structs import replace
+
+from quorate.core.doctor import UNKNOWN_STATE_CODES, DoctorDiagnosis, Finding, Severity, format_point, format_unmeasured
 from quorate.model.words import in_words
 from quorate.model.words.english import format_short_list
 
@@ -26,7 +28,7 @@ COLOURS = (
     make_colour_rule(r"^(?:CANNOT RUN|DOWN|UNSAFE)(?=  )", BOLD_RED),
     make_colour_rule(r"^warning(?=  )", YELLOW),
     make_colour_rule(r"^advice(?=  )", BOLD),
-    make_colour_rule(r"^(?:NOT SAFE|UNKNOWN):.*", BOLD_RED),
+    make_colour_rule(r"^(?:NOT SAFE:|UNKNOWN:|!! ).*", BOLD_RED),
     make_colour_rule(r"^USABLE:.*", YELLOW),
     make_colour_rule(r"^SOUND:.*", GREEN),
     make_colour_rule(r"^ {4}(\S.*)", BOLD),  # a command to copy
@@ -56,12 +58,24 @@ def format_verdict(diagnosis: DoctorDiagnosis, gathered: GatheredFacts) -> str:
         if not (finding.is_down or finding.is_transient or finding.is_intended)
     )
     parts = []
-    if down_count := sum(finding.is_down for finding in diagnosis.findings):
-        parts.append(f"{_format_count(down_count, 'thing is', 'things are')} down")
+    if names := tuple(dict.fromkeys(name for point in diagnosis.outages for name in point.services)):
+        is_certain = all(point.code not in (*UNKNOWN_STATE_CODES, "down-here") for point in diagnosis.outages)
+        state = "down" if is_certain else "down or unreachable"
+        parts.append(f"{format_short_list(names)} {'is' if len(names) == 1 else 'are'} {state}")
+    elif diagnosis.outages:
+        parts.append("all services are stopped")
+    down_findings = [finding for finding in diagnosis.findings if finding.is_down]
+    parts += [
+        f"{in_words(finding.location)} runs twice" for finding in down_findings if finding.code == "service-twice"
+    ]
+    if down_findings and not parts:
+        parts.append("the cluster cannot start services")
     if counts[Severity.BROKEN]:
         parts.append(f"{_format_count(counts[Severity.BROKEN], 'thing keeps', 'things keep')} this node from running")
     if counts[Severity.UNSAFE]:
         parts.append(f"{_format_count(counts[Severity.UNSAFE], 'thing is', 'things are')} unsafe")
+    if down_findings:  # Lesser findings would only distract from an outage.
+        return f"NOT SAFE: {', '.join(parts)}"
     if counts[Severity.WARNING]:
         parts.append(_format_count(counts[Severity.WARNING], "warning", "warnings"))
     if counts[Severity.ADVICE]:
@@ -91,15 +105,22 @@ def format_verdict(diagnosis: DoctorDiagnosis, gathered: GatheredFacts) -> str:
     return verdict
 
 
+def format_outages(diagnosis: DoctorDiagnosis, gathered: GatheredFacts) -> list[str]:
+    """Return a line for each outage, with its age and cause. The next step is left to the findings."""
+    return [in_words(format_point(replace(point, next_step=""), gathered.facts.now)) for point in diagnosis.outages]
+
+
 def _format_count(count: int, singular: str, plural: str) -> str:
     return f"{count} {singular if count == 1 else plural}"
 
 
 def format_report(diagnosis: DoctorDiagnosis, gathered: GatheredFacts, width: int = REPORT_WIDTH) -> str:
     settings = gathered.facts.settings
-    lines = [f"{settings.node} of cluster {settings.cluster}. Looked at: {gathered.sources}.", ""]
+    lines = [f"!! {line}" for line in format_outages(diagnosis, gathered)]
+    lines.append(f"{settings.node} of cluster {settings.cluster}. Looked at: {gathered.sources}.")
     for finding in diagnosis.findings:
-        lines += [*_format_finding(finding, width), ""]
+        lines += _format_consequence(finding, width) if finding.caused_by else ["", *_format_finding(finding, width)]
+    lines.append("")
     for finding, reason in diagnosis.accepted_findings:
         lines.append(f"accepted  {finding.code} ({in_words(finding.location)}): {reason}")
     lines += [f"not seen  {item}" for item in gathered.uninspected]
@@ -129,6 +150,11 @@ def _format_finding(finding: Finding, width: int) -> list[str]:
         *wrap_paragraph("To do: " + _punctuate(remedy, ":" if lines else "."), width, "  ", finding.remedy_lines),
         *(f"    {line}" for line in lines),  # never wrapped, so that they can be copied
     ]
+
+
+def _format_consequence(finding: Finding, width: int) -> list[str]:
+    """Return a finding that is folded under its root cause. Its own remedy would lead the wrong way."""
+    return wrap_paragraph(f"As a result ({finding.code}): {_punctuate(in_words(finding.problem))}", width, "  ")
 
 
 def _punctuate(sentence: str, end: str = ".") -> str:
@@ -161,4 +187,5 @@ def _finding_as_dict(finding: Finding) -> dict[str, Any]:
         "where": in_words(finding.location),
         "remedy": in_words(finding.remedy),
         "lines": list(finding.remedy_lines),
+        "caused_by": finding.caused_by or None,
     }

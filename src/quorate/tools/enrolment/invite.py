@@ -274,6 +274,9 @@ def run_invitation(
                 click.echo(f"    quorate join {join_arguments}\n\nand this code when it asks:\n\n    {code}\n")
             else:  # scripts parse this line
                 click.echo(f"    quorate join {join_arguments} {code}\n")
+                click.echo(
+                    "The last word is the code. Leave it out, and enter it when asked, so that no other user sees it.\n"
+                )
         click.echo(
             "Each code gives the cluster's key to its node, once and at the node's own address. Ctrl-C ends the invitation."
         )

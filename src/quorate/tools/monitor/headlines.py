@@ -8,15 +8,16 @@ The lines have two sources:
 - Headlines show the findings of the health check, called *points* (`VerdictPoint`, from `summarize_health`). Each has a
   rank: `OUTAGE` for a current outage, `RISK` for one that the next node failure would cause, and `OTHER` for the rest.
 
-A point gets no headline if a banner covers it in more detail.
+A point gets no headline if a banner covers it in more detail. A service that is down always gets one.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from lxml import etree
+from msgspec.structs import replace
 
 from quorate.model.cib import Cib
 from quorate.model.messages.protocol import StatusReply
@@ -30,9 +31,6 @@ _COVERED_BY_MANAGER = (
     "arbiter",  # the quorum tie-breaker
     "at-work",  # services are being started, stopped or the like
     "being-fenced",
-    "down-asked",  # services of a lost node wait for the operator's decision
-    "down-fencing",  # services of a lost node wait for its fencing
-    "down-unseen",  # it is unknown whether services still run on a lost node
     "lost",
     "no-quorum",
     "no-quorum-harmless",
@@ -61,16 +59,22 @@ def top_lines(cib: etree._Element, now: int, reply: StatusReply, extra_lines: It
     They say what is down, what the manager waits for, and what the next loss would take down. The manager's other
     warnings follow, and then `extra_lines`.
     """
-    from quorate.core.doctor import VerdictRank, summarize_health
+    from quorate.core.doctor import summarize_health
 
-    points = summarize_health(Cib(cib), now, reply)
+    return (*format_top_lines(summarize_health(Cib(cib), now, reply), now, reply), *extra_lines)
+
+
+def format_top_lines(points: Sequence[VerdictPoint], now: int, reply: StatusReply) -> tuple[str, ...]:
+    """Return the lines of `top_lines` for a health summary that the caller already has."""
+    from quorate.core.doctor import VerdictRank
+
     outage_lines, main_lines = (
         format_points(points, now, outages_only=True),
         format_points([point for point in points if point.rank is not VerdictRank.OTHER], now),
     )
     minor_lines = format_points([point for point in points if point.rank is VerdictRank.OTHER], now)
     wait_lines = tuple(wait.text for wait in reply.wait_reasons)
-    # these come first, because they block everything else
+    # these come before the other waits, because they block everything else
     blocking_lines = tuple(wait.text for wait in reply.wait_reasons if wait.blocks_all_starts)
     # The "thin-quorum" banner warns that one more lost node costs the quorum. It is dropped if there is a headline
     # about the next loss, which says the same.
@@ -84,33 +88,28 @@ def top_lines(cib: etree._Element, now: int, reply: StatusReply, extra_lines: It
     )
     other_wait_lines = tuple(text for text in wait_lines if text not in blocking_lines)
     return (
-        *blocking_lines,
         *outage_lines,
+        *blocking_lines,
         *other_wait_lines,
         *(line for line in main_lines if line not in outage_lines),
         *other_banners,
         *minor_lines,
-        *extra_lines,
     )
 
 
 def format_points(points: Iterable[VerdictPoint], now: int, *, outages_only: bool = False) -> tuple[str, ...]:
     """Return a line for each warning or error among `points` that the manager does not report itself."""
-    from quorate.core.doctor import NO_QUORUM_CODES, VerdictRank, format_point_with_command
+    from quorate.core.doctor import UNKNOWN_STATE_CODES, VerdictRank, format_point_with_command
 
-    points = tuple(points)
     lines, ranks = [], (VerdictRank.OUTAGE,) if outages_only else tuple(VerdictRank)
-    # A banner normally reports the services that ran on a lost node ("down-unseen"). Without quorum the manager does
-    # not report them, so they need a headline.
-    lacks_quorum = any(point.code in NO_QUORUM_CODES for point in points)
     for point in points:
         # The manager's banner says only that the arbiter (the quorum tie-breaker) does not answer. The point is
         # therefore kept if it also names a risk.
         adds_detail = point.code == "arbiter" and bool(point.message.fields["risk"])
-        is_covered = (
-            point.code in _COVERED_BY_MANAGER and not (lacks_quorum and point.code == "down-unseen") and not adds_detail
-        )
+        is_covered = point.code in _COVERED_BY_MANAGER and not adds_detail
         is_important = point.level in ("warning", "error") or point.code in _SHOWN_NOTICES
         if point.rank in ranks and is_important and not is_covered:
-            lines.append(in_words(format_point_with_command(point, now)))
+            # The advice about a lost node is in the manager's line, which follows.
+            shown_point = replace(point, next_step="", commands=()) if point.code in UNKNOWN_STATE_CODES else point
+            lines.append(in_words(format_point_with_command(shown_point, now)))
     return tuple(lines)

@@ -40,7 +40,7 @@ from quorate.model.settings import BroadcastLink, Link, MulticastLink, SerialLin
 from quorate.model.state.console import USER as CONSOLE
 from quorate.model.store.requests import ETCD_USER as ETCD
 from quorate.model.untrusted import decode_json
-from quorate.tools.node_files import is_manager_running, read_keys
+from quorate.tools.node_files import is_local_address, is_manager_running, read_keys
 
 from ..installation import accounts
 from . import corosync, networkd
@@ -80,7 +80,7 @@ def examine_machine(settings: Settings) -> Iterator[MachineProblem]:
         yield from run_check(settings)
     yield from networkd.examine_networkd()
     uname = os.uname().nodename
-    if uname != settings.node:
+    if uname != settings.node and uname != _actual_node(settings)[0]:
         problem = with_remedy(say("machine.other-name", here=uname, node=settings.node), say("machine.make-equal"))
         yield MachineProblem(is_fatal=False, place=f"{settings.source}: node", localized_message=problem)
 
@@ -170,7 +170,29 @@ def _examine_key(settings: Settings) -> Iterator[MachineProblem]:
         )
 
 
+def _actual_node(settings: Settings) -> tuple[str, str]:
+    """Return the name and an address of the node that this machine really is, if the file names another one.
+
+    That is so if the machine has addresses of exactly one node. Otherwise both strings are empty.
+    """
+    links = [link for link in settings.my_links if not isinstance(link, SerialLink)]
+    if any(is_local_address(link.addresses[settings.node]) for link in links):
+        return "", ""
+    owners = {node: address for link in links for node, address in link.addresses.items() if is_local_address(address)}
+    return owners.popitem() if len(owners) == 1 else ("", "")
+
+
 def _examine_links(settings: Settings) -> Iterator[MachineProblem]:
+    actual_node, actual_address = _actual_node(settings)
+    if actual_node:
+        problem = say("remedies.other-node", node=settings.node, other=actual_node, address=actual_address)
+        yield MachineProblem(
+            is_fatal=True,
+            place=f"{settings.source}: node",
+            localized_message=with_remedy(problem, say("remedies.correct-node", directory=settings.state_dir)),
+            lines=(f'node = "{actual_node}"',),
+        )
+        return
     is_stack_running = is_manager_running(settings) or (
         settings.engine == "corosync" and locations.is_corosync_running()
     )

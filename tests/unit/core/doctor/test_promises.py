@@ -9,7 +9,7 @@ import pytest
 from quorate.arbiter_servers.lock_service.config import PORT_DEFAULT
 from quorate.core.doctor import DoctorFacts, Finding, MachineFacts, PeerFacts, RunningClusterFacts, Severity, promises
 from quorate.core.doctor.facts import planned_promises, timing_of
-from quorate.core.doctor.quorum import LOCK_ARBITER_EXAMPLE_LINES
+from quorate.core.doctor.settings_remedies import LOCK_ARBITER_EXAMPLE_LINES
 from quorate.core.manager.configuration import ManagerConfiguration
 from quorate.model.messages.protocol import NodePromise
 from quorate.model.promises import Promise, wait_ms

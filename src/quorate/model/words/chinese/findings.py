@@ -40,7 +40,7 @@ SENTENCES: Mapping[str, str] = {
     "no-service-groups": "节点无法创建控制组，因此只知道每个服务的第一个进程",
     "watchdog-missing": "quorate.toml 中写明的看门狗设备不存在，或者是设置了 soft_noboot 的 softdog",
     "watchdog-unfit": "看门狗驱动的等待时间达不到 quorate.toml 的要求，因此看门狗没有启用",
-    "no-fencing": "没有配置隔离设备",
+    "no-fencing": "没有配置隔离设备，或所有隔离设备都已停用",
     "fencing-disabled": "隔离已关闭（stonith-enabled=false），而且没有其他方式停止失联的节点",
     "watchdog-not-fencing": "看门狗保护着集群，但隔离已关闭，因此停止失败后永远不会恢复",
     "no-watchdog": "由仲裁器代替隔离，但没有看门狗来停止挂起的机器",

@@ -53,7 +53,7 @@ SENTENCES: Mapping[str, str] = {
     "no-service-groups": "a node cannot create control groups, so it knows only the main process of each service",
     "watchdog-missing": "the watchdog device that quorate.toml names does not exist, or is a softdog with soft_noboot",
     "watchdog-unfit": "the watchdog's driver cannot wait as long as quorate.toml says, so the watchdog is not armed",
-    "no-fencing": "no fence device is configured",
+    "no-fencing": "no fence device is configured, or all are disabled",
     "fencing-disabled": "fencing is disabled (stonith-enabled=false), and nothing else stops a lost node",
     "watchdog-not-fencing": "watchdogs protect the cluster, but fencing is disabled, so a failed stop is never recovered",
     "no-watchdog": "an arbiter replaces fencing, but there is no watchdog to stop a machine that hangs",

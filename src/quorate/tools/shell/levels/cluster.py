@@ -17,7 +17,7 @@ from pathlib import Path
 
 from quorate.base.locations import config_file
 from quorate.base.manual import with_installed_pages
-from quorate.core.doctor import Severity, examine_cluster, impact_of_leaving
+from quorate.core.doctor import Finding, Severity, examine_cluster, impact_of_leaving
 from quorate.core.prediction.text import format_services
 from quorate.model import python
 from quorate.model.messages import protocol
@@ -44,14 +44,14 @@ POLL_SECONDS = 0.5
 _READY_STATES = ("S_IDLE", "S_NOT_DC", "S_POLICY_ENGINE", "S_TRANSITION_ENGINE")
 
 
-def _query_status(session: Session) -> protocol.StatusReply:
+def _query_status(session: Session, *, cib: bool = False) -> protocol.StatusReply:
     if not session.is_live:
         raise CommandFailed(Exit.DISCONNECT, "this needs a running cluster; CIB_file or CIB_shadow is set")
-    return session.backend.status(cib=False)
+    return session.backend.status(cib=cib)
 
 
 def _status(session: Session, args: list[str]) -> int:
-    status = _query_status(session)
+    status = _query_status(session, cib=True)
     session.print_text(overview.format_status(status).rstrip())
     return 0 if status.quorate else 1
 
@@ -86,6 +86,10 @@ def _health(session: Session, args: list[str]) -> int:
     return 0 if all(is_ok for _, is_ok, _ in checks) and not status.banners else 1
 
 
+def _format_remedy(finding: Finding) -> str:
+    return f"this results from the finding {finding.caused_by}" if finding.caused_by else in_words(finding.remedy)
+
+
 def _check_safety(session: Session) -> list[tuple[str, bool, str]]:
     """Return a failed check for each finding that `quorate doctor` rates as unsafe.
 
@@ -99,7 +103,7 @@ def _check_safety(session: Session) -> list[tuple[str, bool, str]]:
     unsafe_findings = [finding for finding in diagnosis.findings if finding.severity >= Severity.UNSAFE]
     if unsafe_findings:
         return [
-            ("safety", False, f"{in_words(finding.problem)}; {in_words(finding.remedy)} (quorate doctor)")
+            ("safety", False, f"{in_words(finding.problem)}; {_format_remedy(finding)} (quorate doctor)")
             for finding in unsafe_findings
         ]
     return [
@@ -413,7 +417,7 @@ LEVEL = Level(
     name="cluster",
     summary="The cluster as a whole: membership, health, start and stop",
     commands=(
-        Command(name="status", summary="Membership, quorum, rights and links", example="cluster status", run=_status),
+        Command(name="status", summary="Services, membership, quorum and links", example="cluster status", run=_status),
         Command(
             name="health",
             summary="Check quorum, nodes, links, configuration, resources and safety",

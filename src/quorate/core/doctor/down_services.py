@@ -1,0 +1,240 @@
+"""Decides whether a service that does not serve is down or only being moved, and builds the points about it.
+
+The CIB status says whether a service serves, and what keeps it from starting. The incident record says whether the
+interruption was planned, when it began, and why. An unplanned outage lasts until the service runs again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from msgspec.structs import replace
+
+from quorate.core.scheduler.working_set import Operation, Resource, ResourceVariant
+from quorate.model.ids import SECOND
+from quorate.model.incidents import Fact, FactKind, Incident, primitive_name
+from quorate.model.sentences import Sentence, say
+from quorate.model.values import parse_digits
+
+from .cluster_states import (
+    NO_NODE_REASONS,
+    ClusterStates,
+    failure_reason,
+    failures_of,
+    format_failures,
+    format_planned_start,
+    placement_obstacle,
+    primitives_of,
+    timeout_advice,
+    untried_nodes,
+)
+from .findings import UNDO_STEP, VerdictPoint, make_point
+from .recorded_outages import format_cause
+from .resource_state import TRANSITIONAL_STATES, enabled_members, is_serving, lacks_promoted_instance
+
+_PLANNED_PAUSE_S_MAX = 60  # A planned move that takes no step for this long is an outage.
+_CLOCK_SKEW_S = 2
+
+
+def is_planned_gap(cluster: ClusterStates, rsc: Resource) -> bool:
+    """Return whether a service that does not serve is being started or moved without any failure."""
+    outage = cluster.outages.get(rsc.id)
+    if outage is None:
+        return not _may_follow_failure(cluster, rsc) and _is_under_way(cluster, rsc)
+    if not outage.incident.is_planned:
+        return False
+    last_step_at = max((fact.at // SECOND for fact in outage.incident.facts), default=outage.since)
+    is_recent = cluster.ws.now - last_step_at <= _PLANNED_PAUSE_S_MAX
+    return _is_under_way(cluster, rsc) or (is_recent and _will_start(cluster, rsc))
+
+
+def down_points(cluster: ClusterStates, services: Sequence[Resource]) -> Iterator[VerdictPoint]:
+    """Yield the points about services that are down. Those in the same state and incident share a point."""
+    groups: dict[tuple[str, str], list[Resource]] = {}
+    for rsc in services:
+        outage = cluster.outages.get(rsc.id)
+        groups.setdefault((_outage_kind(cluster, rsc), outage.incident.id if outage else ""), []).append(rsc)
+    for (kind, _), group in groups.items():
+        names = tuple(rsc.id for rsc in group)
+        if kind == "recovering":
+            yield _recovery_point(cluster, group)
+        elif kind == "stuck":
+            point = with_details(cluster, group, make_point("error", "stuck", names=names))
+            yield replace(point, next_step=say("cluster.end-it", name=names[0]))
+        elif kind == "unpromoted":
+            yield with_details(cluster, group, make_point("error", "unpromoted", names=names))
+        elif cluster.may_start:
+            yield with_details(cluster, group, _stopped_point(cluster, group))
+        else:
+            yield _with_incident(cluster, group, _stopped_point(cluster, group), ())
+
+
+def held_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
+    """Yield a point for each service that this node has found down, but whose failure it does not report yet."""
+    messages = {name: message for name, message in cluster.reply.slow_actions if message.code == "services.held"}
+    for rsc, _ in cluster.services if messages else ():
+        parts = [part for part in primitives_of(rsc) if part.id in messages]
+        if parts and is_serving(rsc) and rsc.kind in (ResourceVariant.PRIMITIVE, ResourceVariant.GROUP):
+            yield replace(
+                make_point("error", "down", names=(rsc.id,)),
+                services=(rsc.id,),
+                cause=messages[parts[0].id],
+                commands=(f"quorate explain {parts[0].id}",),
+            )
+
+
+def with_details(cluster: ClusterStates, services: Sequence[Resource], point: VerdictPoint) -> VerdictPoint:
+    """Return the point with what keeps the services from running, and with the next step.
+
+    The reason is that of the first service that has failed, or else of the first one for which a reason is known.
+    """
+    members = sorted((_responsible_member(rsc) for rsc in services), key=lambda member: not failures_of(member))
+    member, incident = members[0], _incident_of(cluster, services)
+    # A failed recurring monitor of an earlier incident says nothing about this one.
+    failures = [failure for failure in failures_of(member) if not failure.interval_ms or _is_during(failure, incident)]
+    if failures:
+        point = replace(point, reason=format_failures(failures), needs_cleanup=True)
+    else:
+        obstacles = ((rsc, obstacle) for rsc in members if (obstacle := placement_obstacle(cluster, rsc)))
+        member, reason = next(obstacles, (member, ""))
+        point = replace(point, reason=reason)
+    point = _with_incident(cluster, services, point, failures)
+    if isinstance(point.reason, Sentence) and point.reason.code in NO_NODE_REASONS:
+        if cluster.standby_or_maintenance_nodes:
+            return replace(point, next_step=UNDO_STEP, commands=cluster.resume_commands())
+    elif point.reason and len(services) > 1:
+        point = replace(point, reason=say("cluster.of-one", name=member.id, why=point.reason))
+    if failures and not is_serving(member.top) and (nodes := untried_nodes(cluster, member)):
+        point = replace(point, next_step=say("cluster.not-tried", nodes=nodes))
+    elif failures and not point.cause and (advice := timeout_advice(member)):
+        point = replace(point, next_step=advice)
+    elif failures and not cluster.reply.wait_reasons and not cluster.nodes_being_fenced:
+        point = replace(point, next_step=say("outage.fix-and-clean-up", name=member.history_id))
+    return replace(point, commands=(f"quorate explain {member.history_id}",))
+
+
+def _outage_kind(cluster: ClusterStates, rsc: Resource) -> str:
+    if cluster.service_states[rsc.id] == "blocked":
+        return "stuck"
+    if cluster.may_start and _is_under_way(cluster, rsc):
+        return "recovering"
+    is_unpromoted = lacks_promoted_instance(rsc) and any(part.running_on for part in primitives_of(rsc))
+    return "unpromoted" if is_unpromoted else "stopped"
+
+
+def _is_under_way(cluster: ClusterStates, rsc: Resource) -> bool:
+    """Return whether an action of the service is in flight, or its start comes after another service's action."""
+    if rsc.id in cluster.pending_actions or cluster.service_states[rsc.id] in TRANSITIONAL_STATES:
+        return True
+    return bool(cluster.pending_actions) and _will_start(cluster, rsc)
+
+
+def _will_start(cluster: ClusterStates, rsc: Resource) -> bool:
+    return not cluster.lost_nodes and bool(format_planned_start(cluster, _responsible_member(rsc)))
+
+
+def _may_follow_failure(cluster: ClusterStates, rsc: Resource) -> bool:
+    """Return whether a failure may have interrupted a service for which no incident is known.
+
+    Without the record, a start counts as a recovery unless the status rules that out.
+    """
+    if any(part.failed and not part.failure_ignored for part in primitives_of(rsc)):
+        return True
+    if cluster.reply.incidents is not None:
+        return False
+    action = cluster.pending_actions.get(rsc.id)
+    began_at = action.began_at if action is not None and action.began_at else cluster.ws.now
+    return (
+        bool(failures_of(rsc))
+        or any(node.presence in ("lost", "down", "lapsed") for node in cluster.reply.nodes)
+        or any(loss.returned_at >= began_at and not loss.is_reload for loss in cluster.reply.losses)
+    )
+
+
+def _recovery_point(cluster: ClusterStates, services: Sequence[Resource]) -> VerdictPoint:
+    """Return the point for services on which the cluster is still working."""
+    names, incident = tuple(rsc.id for rsc in services), _incident_of(cluster, services)
+    actions = [cluster.pending_actions[name] for name in names if name in cluster.pending_actions]
+    point = replace(
+        make_point("error", "down", names=names),
+        pending_action=next(iter(actions or cluster.pending_actions.values()), None),
+        next_step=say("outage.let-recover"),
+        commands=(f"quorate explain {names[0]} --incident",),
+    )
+    failures = [failure for rsc in services for failure in failures_of(rsc) if _is_during(failure, incident)]
+    if failures:
+        name = max(failures, key=lambda failure: failure.last_change or 0).history_id
+        failures = [failure for failure in failures if failure.history_id == name]
+        reason = format_failures(failures)
+        point = replace(point, reason=reason if names == (name,) else say("cluster.of-one", name=name, why=reason))
+    return _with_incident(cluster, services, point, failures)
+
+
+def _stopped_point(cluster: ClusterStates, services: Sequence[Resource]) -> VerdictPoint:
+    names = tuple(rsc.id for rsc in services)
+    if cluster.lost_nodes and not cluster.may_start:
+        return make_point("error", "down-here", names=names)
+    if cluster.lost_nodes:
+        return make_point("error", "down-lost", names=names, nodes=cluster.lost_nodes)
+    if len(services) == 1 and (member := _responsible_member(services[0])) is not services[0]:
+        return make_point("error", "down-part", name=names[0], part=member.id)
+    return make_point("error", "down", names=names)
+
+
+def _with_incident(
+    cluster: ClusterStates, services: Sequence[Resource], point: VerdictPoint, failures: Sequence[Operation]
+) -> VerdictPoint:
+    """Return the point with its services, its age and its first cause.
+
+    `failures` are those that the point's reason describes. No failure is reported twice.
+    """
+    point = replace(point, services=tuple(rsc.id for rsc in services))
+    outage = cluster.outages.get(services[0].id)
+    if outage is None or point.level != "error":
+        return point
+    first_failure = outage.incident.first_failure
+    repeats = [failure for failure in failures if _is_same_failure(failure, first_failure)]
+    if repeats and len(repeats) == len(failures):
+        return replace(point, since=outage.since, cause=format_cause(outage.incident), reason="")
+    is_named = bool(repeats) and all(
+        (failure.task, failure_reason(failure)) == (repeats[0].task, failure_reason(repeats[0])) for failure in failures
+    )
+    if point.code == "down-lost" and first_failure is not None and first_failure.kind is FactKind.NODE_LOST:
+        is_named = first_failure.node in cluster.lost_nodes
+    return replace(point, since=outage.since, cause=format_cause(outage.incident, with_failure=not is_named))
+
+
+def _incident_of(cluster: ClusterStates, services: Sequence[Resource]) -> Incident | None:
+    outage = cluster.outages.get(services[0].id)
+    return None if outage is None else outage.incident
+
+
+def _is_during(failure: Operation, incident: Incident | None) -> bool:
+    """Return whether a failure ended after the incident had begun, or that is unknown."""
+    return incident is None or _end_time(failure) + _CLOCK_SKEW_S >= incident.started_at // SECOND
+
+
+def _is_same_failure(failure: Operation, fact: Fact | None) -> bool:
+    return (
+        fact is not None
+        and (fact.operation, fact.node) == (failure.task, failure.node.name)
+        and primitive_name(fact.resource) == primitive_name(failure.history_id)
+        and (failure.last_change or 0) <= fact.at // SECOND + _CLOCK_SKEW_S
+    )
+
+
+def _end_time(operation: Operation) -> int:
+    duration_ms = operation.xml.get("exec-time", "")
+    return (operation.last_change or 0) + (parse_digits(duration_ms) // 1000 if duration_ms.isdecimal() else 0)
+
+
+def _responsible_member(rsc: Resource) -> Resource:
+    """Return the member that keeps a group from serving, preferably the one that failed last. Any other resource is
+    returned itself.
+    """
+    members = enabled_members(rsc) if rsc.kind is ResourceVariant.GROUP else []
+    return max(
+        (member for member in members if not is_serving(member)),
+        key=lambda member: max(map(_end_time, failures_of(member)), default=-1),
+        default=rsc,
+    )

@@ -1,0 +1,224 @@
+"""The last points of the health summary: lesser problems, or the statement that all is well."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from msgspec.structs import replace
+
+from quorate.core.scheduler.working_set import ResourceVariant
+from quorate.model.arbiters import POWER_BY_KIND, Nature, Verdict
+from quorate.model.cib import options_at
+from quorate.model.fencing.configuration import read_devices
+from quorate.model.messages.protocol import LinkState, StatusReply
+from quorate.model.sentences import LocalizedText, Sentence, say
+
+from . import address_states
+from .cluster_states import (
+    ClusterStates,
+    overlap_points,
+    primitives_of,
+    running_and_lost_nodes,
+)
+from .down_services import with_details
+from .findings import UNDO_STEP, VerdictPoint, make_point
+from .next_loss import nodes_barred_by_failures
+from .outage_points import incomplete_unique_clones, transition_point
+from .resource_state import (
+    TRANSITIONAL_STATES,
+    is_disabled,
+    is_serving,
+)
+from .risk_points import absent_nodes_risking_quorum, bring_back_step
+
+_DELIBERATE_WARNINGS = (  # warnings about settings that the operator chose
+    "manager.fencing-off",
+    "promise.fencing-off",
+    "manager.quorum-ignored",
+    "manager.two-accepted",
+    "manager.nodes-accepted",
+)
+
+
+def other_points(cluster: ClusterStates, earlier_points: Sequence[VerdictPoint]) -> Iterator[VerdictPoint]:
+    """Yield the remaining points, or an overall statement if there are none at all."""
+    reply = cluster.reply
+    points = list(address_states.awaited_points(cluster.addresses))
+    all_run_note: LocalizedText = (
+        "" if earlier_points or points or incomplete_unique_clones(cluster) else say("cluster.all-run")
+    )
+    online_nodes = cluster.nodes_in_states("online")
+    points += (*address_states.conflict_points(cluster.addresses), *overlap_points(cluster))
+    partly_running_services = []
+    for rsc in (rsc for rsc, state in cluster.services if state == "partly" and is_serving(rsc)):
+        running_nodes, lost_nodes = running_and_lost_nodes(rsc)
+        if running_nodes and lost_nodes:
+            point = make_point("warning", "may-still-run", name=rsc.id, nodes=running_nodes, lost=lost_nodes)
+            points.append(replace(point, services=(rsc.id,)))
+        else:
+            partly_running_services.append(rsc)
+    if partly_running_services:
+        points.append(
+            with_details(
+                cluster,
+                partly_running_services,
+                make_point("warning", "partly", names=tuple(rsc.id for rsc in partly_running_services)),
+            )
+        )
+    if transitioning_names := tuple(
+        rsc.id for rsc, state in cluster.services if state in TRANSITIONAL_STATES and is_serving(rsc)
+    ):
+        points.append(transition_point(cluster, transitioning_names))
+    if silent_arbiters := [arbiter for arbiter in reply.arbiters if arbiter.last_verdict == Verdict.SILENT.value]:
+        can_veto = any(POWER_BY_KIND.get(arbiter.kind) is Nature.VETO for arbiter in silent_arbiters)
+        risk: LocalizedText = say("cluster.arbiter-needed") if _needs_arbiter(cluster, can_veto=can_veto) else ""
+        point = make_point(
+            "warning", "arbiter", names=tuple(arbiter.name for arbiter in silent_arbiters), runs=all_run_note, risk=risk
+        )
+        points.append(replace(point, commands=("quorate arbiters",)))
+    if dead_links := [link for link in reply.links if link.peer in online_nodes and not link.up]:
+        point = make_point(
+            "warning",
+            "links-down",
+            count=len(dead_links),
+            runs=all_run_note,
+            where=_dead_links_message(reply, dead_links),
+        )
+        points.append(replace(point, commands=("quorate links",)))
+    quorum_risk_nodes = (
+        absent_nodes_risking_quorum(reply) if any(point.code == "next-quorum" for point in earlier_points) else ()
+    )
+    if (off_nodes := tuple(name for name in cluster.nodes_in_states("off") if name not in quorum_risk_nodes)) and all(
+        point.code != "next-alone" for point in earlier_points
+    ):
+        points.append(
+            replace(
+                make_point("notice", "off", nodes=off_nodes, runs=all_run_note),
+                next_step=bring_back_step(cluster, off_nodes),
+            )
+        )
+    if doubtful_nodes := tuple(entry.node for entry in cluster.unfenceable_nodes if entry.has_booted):
+        points.append(
+            replace(
+                make_point("notice", "fencing-doubtful", nodes=doubtful_nodes, runs=all_run_note),
+                commands=("quorate doctor",),
+            )
+        )
+    points += _partly_stopped_points(cluster)
+    points += _past_failure_points(cluster, earlier_points, all_run_note)
+    yield from points
+    if earlier_points or points:
+        return
+    if warnings := [message for message in reply.banner_messages if message.code not in _DELIBERATE_WARNINGS]:
+        yield make_point("warning", "warned", count=len(warnings), first=warnings[0])
+    elif cluster.services:
+        yield make_point("ok", "well", services=len(cluster.services), nodes=len(online_nodes))
+    elif cluster.services_without_ticket:
+        names = tuple(rsc.id for rsc in cluster.services_without_ticket)
+        tickets = tuple(
+            dict.fromkeys(dependency.ticket.id for rsc in cluster.services_without_ticket for dependency in rsc.tickets)
+        )
+        point = make_point("notice", "no-ticket", names=names, tickets=tickets)
+        yield replace(point, services=names, next_step=say("cluster.on-other-site"), commands=("crm_ticket --info",))
+    elif cluster.disabled_service_ids:
+        point = make_point("notice", "none-wanted", names=cluster.disabled_service_ids)
+        yield replace(
+            point,
+            services=cluster.disabled_service_ids,
+            next_step=UNDO_STEP,
+            commands=(f"crm resource start {cluster.disabled_service_ids[0]}",),
+        )
+    else:
+        is_fencing_ok = not cluster.ws.fencing_enabled or bool(read_devices(cluster.cib))
+        yield (
+            make_point("ok", "nothing")
+            if is_fencing_ok
+            else replace(make_point("notice", "nothing-unfenced"), commands=("quorate doctor",))
+        )
+
+
+def _needs_arbiter(cluster: ClusterStates, *, can_veto: bool) -> bool:
+    """Return whether the cluster needs an arbiter (an external tie-breaker) to survive one more node failure.
+
+    If the arbiter `can_veto`, its silence counts as a veto as soon as a node is lost. The partition then may no longer
+    run services or fence, regardless of votes and policy.
+    """
+    reply = cluster.reply
+    if not reply.quorate or absent_nodes_risking_quorum(reply):
+        return False
+    if cluster.needs.are_all_exempt:
+        return False
+    if can_veto or not reply.expected_votes:
+        return can_veto
+    max_votes = max((node.votes for node in reply.nodes if node.in_view), default=0)
+    stops_without_quorum = options_at(cluster.cib, cluster.ws.now).effective_no_quorum_policy not in (
+        "ignore",
+        "freeze",
+    )
+    return stops_without_quorum and reply.votes - max_votes < reply.expected_votes // 2 + 1
+
+
+def _dead_links_message(reply: StatusReply, dead_links: Sequence[LinkState]) -> Sentence:
+    """Return the message that says which peers are not heard on which link, and which links remain."""
+    peers, names = tuple(dict.fromkeys(link.peer for link in dead_links)), {link.link for link in dead_links}
+    if len(names) > 1:
+        return say(
+            "cluster.links-silent",
+            count=len(dead_links),
+            paths=tuple(f"{link.peer} ({link.link})" for link in dead_links),
+        )
+    remaining_links = tuple(dict.fromkeys(link.link for link in reply.links if link.up and link.peer in peers))
+    risk: LocalizedText = (
+        say("cluster.link-needed", links=remaining_links, node=reply.node, nodes=peers) if remaining_links else ""
+    )
+    return say("cluster.link-silent", nodes=peers, link=dead_links[0].link, risk=risk)
+
+
+def _partly_stopped_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
+    """Yield a point for each group in which the operator has stopped a member while the rest runs."""
+    for rsc, _ in cluster.services:
+        stopped_members = (
+            [part.id for part in rsc.children if is_disabled(part) and not part.running_on]
+            if rsc.kind is ResourceVariant.GROUP
+            else []
+        )
+        if stopped_members and is_serving(rsc):
+            point = make_point("notice", "in-part", name=rsc.id, parts=tuple(stopped_members))
+            yield replace(
+                point, services=(rsc.id,), next_step=UNDO_STEP, commands=(f"crm resource start {stopped_members[0]}",)
+            )
+
+
+def _past_failure_points(
+    cluster: ClusterStates, earlier_points: Sequence[VerdictPoint], all_run_note: LocalizedText
+) -> Iterator[VerdictPoint]:
+    """Yield a point for the running services whose failures have not been cleaned up."""
+    mentioned_services = {name for point in earlier_points for name in point.services}
+    failed_nodes = {
+        rsc.id: tuple(
+            dict.fromkeys(
+                failure.node.name for part in primitives_of(rsc) for failure in part.failures if failure.node.online
+            )
+        )
+        for rsc, state in cluster.services
+        if state == "running" and is_serving(rsc) and rsc.id not in mentioned_services
+    }
+    if names := tuple(name for name, nodes in failed_nodes.items() if nodes):
+        nodes = tuple(dict.fromkeys(node for name in names for node in failed_nodes[name]))
+        barred_nodes = tuple(
+            dict.fromkeys(
+                node
+                for rsc, _ in cluster.services
+                if rsc.id in names
+                for node in nodes_barred_by_failures(cluster.ws, rsc)
+            )
+        )
+        point = make_point(
+            "notice",
+            "failed-before",
+            names=names,
+            nodes=nodes,
+            runs=all_run_note,
+            barred=say("cluster.barred", nodes=barred_nodes) if barred_nodes else "",
+        )
+        yield replace(point, services=names, commands=(f"quorate explain {names[0]}",))
