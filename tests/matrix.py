@@ -79,6 +79,9 @@ def _beside(name: str, value: object) -> Iterator[str]:
     elif name == "arbiter":
         kind = {"manual": "a person is asked before a lost node's services are taken over; nobody has answered yet"}
         yield kind.get(value.kind, f"an arbiter of kind {value.kind} has a vote")  # type: ignore[attr-defined]
+    elif name == "incidents":
+        for fact in (fact for incident in value for fact in incident.facts):  # type: ignore[attr-defined]
+            yield f"earlier on {fact.node}: {fact.operation} of {fact.resource} {fact.kind.value}: {fact.reason_text}"
     elif name == "silent":
         yield "that arbiter does not answer"
     elif name == "links":

@@ -23,7 +23,7 @@ def cluster() -> Iterator[Daily]:
 def alone(cluster: Daily, node: str, name: str) -> None:
     """Add a resource on `node` while it runs without the other node."""
     cluster.viewer = node
-    cluster.until("it may write", lambda: "write" in cluster.run("sh", "-c", "quorate status || true"))
+    cluster.until("it may write", lambda: '"write"' in cluster.run("sh", "-c", "quorate status --json || true"))
     cluster.crm("configure", "primitive", name, "ocf:heartbeat:Dummy")
 
 

@@ -13,7 +13,7 @@ from quorate.model.zones import UTC, LocalTime
 from quorate.tools.monitor.headlines import headlines
 from quorate.tools.monitor.status import build_status
 from quorate.tools.monitor.text import format_simple_status
-from tests.unit.core.doctor.states import AT, NOW
+from tests.unit.core.doctor.states import NOW
 from tests.unit.core.doctor.verdict_helpers import MATRIX
 from tests.unit.tools.monitor.monitor_helpers import run
 
@@ -27,8 +27,8 @@ from .fake_manager import CIB, FakeManager
         (
             "the server of a group starts nowhere",
             (
-                "web is down: server does not run on any node. Start failed on n1, n2 and n3: exit code 1. This began 10 minutes ago "
-                "(`quorate explain server`)",
+                "web is down: server does not run on any node. Start failed on n1, n2 and n3: exit code 1. Fix the cause, then run "
+                "`crm resource cleanup server` (`quorate explain server`)",
             ),
         ),
         (
@@ -47,12 +47,19 @@ from .fake_manager import CIB, FakeManager
         ("it is configured for one node", ()),
         (
             "a node is lost with its services",
-            ("n2 is lost. If one more node is lost, the cluster loses quorum and stops all services",),
+            (
+                "web has been down or unreachable for 1 min. n2 is lost, and fencing is failing. It is unknown whether "
+                "web still runs there, so it is not started elsewhere",
+                "n2 is lost. If one more node is lost, the cluster loses quorum and stops all services",
+            ),
         ),
         # the manager reports what it is waiting for
         (
             "this partition has no quorum",
-            ("n2 is lost. It is unknown whether web still runs there. This began 1 minute ago",),
+            (
+                "web has been down or unreachable for 1 min. n2 is lost. It is unknown whether web still runs there. "
+                "This partition has no quorum and starts nothing",
+            ),
         ),
         (
             "a link is down",
@@ -65,8 +72,7 @@ from .fake_manager import CIB, FakeManager
 )
 def test_the_headlines_match_each_cluster_state(name: str, told: tuple[str, ...]) -> None:
     state, more, _ = MATRIX[name]
-    at = AT + 605 if "10 minutes" in "".join(told) else NOW
-    assert headlines(state.cib.root, at, state.reply(**more)) == told
+    assert headlines(state.cib.root, NOW, state.reply(**more)) == told
 
 
 def test_monitoring_is_warned_of_what_is_down_and_not_of_a_node_in_standby() -> None:
@@ -85,13 +91,15 @@ def test_both_commands_begin_with_it(tmp_path: Path) -> None:
         manager.banners = ("FENCING IS DISABLED",)
         first = "!! web is down (`quorate explain web`)\n!! FENCING IS DISABLED\n"
         assert run(tmp_path, "-1").startswith(first)
-        assert CliRunner(env={"QUORATE_RUN": str(tmp_path)}).invoke(status_command).output.startswith(first)
+        result = CliRunner(env={"QUORATE_RUN": str(tmp_path)}).invoke(status_command)
+        assert result.output.startswith(first) and result.exit_code == 1
+        assert "Services:\n  web  DOWN, stopped\n" in result.output
         assert run(tmp_path, "--simple-status") == "CLUSTER WARN: web is down (`quorate explain web`)\n"
 
 
 def test_a_current_wait_is_listed_above_the_cost_of_the_next_loss() -> None:
     state, more, _ = MATRIX["a node is lost with its services"]
-    first, second = build_status(state.cib.root, LocalTime(NOW, UTC), reply=state.reply(**more)).top_lines
+    _, first, second = build_status(state.cib.root, LocalTime(NOW, UTC), reply=state.reply(**more)).top_lines
     assert first.startswith("n2 was lost and is not fenced") and second.startswith(
         "n2 is lost. If one more node is lost"
     )

@@ -29,6 +29,7 @@ from quorate.model.cib.status_marks import exit_reason
 from quorate.model.messages.protocol import FenceRecord, NodeInfo, StatusReply
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.values import INFINITY
+from quorate.model.words import message_or_fallback
 
 from .address_states import address_states, obstacle_reason
 from .findings import PendingAction, VerdictPoint, make_point
@@ -124,6 +125,7 @@ class ClusterStates:
                 node=operation.node.name,
                 began_at=operation.last_change,
                 timeout_ms=operation_settings(self.ws, part, operation.node, operation.task, 0).timeout_ms,
+                delay_cause=_delay_cause(self.reply, part) if operation.node.name == self.reply.node else "",
             )
             for rsc, _ in self.services
             for part in primitives_of(rsc)
@@ -189,6 +191,11 @@ class ClusterStates:
 
     def nodes_in_states(self, *states: NodeState) -> tuple[str, ...]:
         return tuple(name for name, state in self.nodes.items() if state in states)
+
+
+def _delay_cause(reply: StatusReply, primitive: Resource) -> LocalizedText:
+    causes = (message.fields.get("why") for name, message in reply.slow_actions if name == primitive.history_id)
+    return message_or_fallback(next(causes, None), "")
 
 
 def is_service(rsc: Resource) -> bool:

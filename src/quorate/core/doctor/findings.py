@@ -116,6 +116,7 @@ class PendingAction(msgspec.Struct, frozen=True, kw_only=True):
     node: str
     began_at: int | None  # wall-clock seconds
     timeout_ms: int
+    delay_cause: LocalizedText = ""  # why it is slow; only the node that executes it knows that
 
 
 class VerdictPoint(msgspec.Struct, frozen=True, kw_only=True):

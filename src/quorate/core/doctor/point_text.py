@@ -79,9 +79,16 @@ def _format_progress(action: PendingAction | None, now: int | None) -> Localized
     if action is None:
         return ""
     subject = say("outage.action", operation=action.operation, name=action.resource, node=action.node)
+    detail = say("outage.detail", text=action.delay_cause) if action.delay_cause else ""
     if now is None or not action.began_at:
-        return say("outage.in-progress", action=subject, timeout_ms=action.timeout_ms)
-    return say("outage.has-used", action=subject, used=max(0, now - action.began_at), timeout_ms=action.timeout_ms)
+        return say("outage.in-progress", action=subject, timeout_ms=action.timeout_ms, detail=detail)
+    return say(
+        "outage.has-used",
+        action=subject,
+        used=max(0, now - action.began_at),
+        timeout_ms=action.timeout_ms,
+        detail=detail,
+    )
 
 
 def _with_age(message: Sentence, point: VerdictPoint, now: int) -> Sentence:

@@ -18,6 +18,8 @@ from .gathering import GatheredFacts
 REPORT_WIDTH = 100
 EXIT_SOUND, EXIT_WARNING, EXIT_UNSAFE, EXIT_UNKNOWN = 0, 1, 2, 3  # exit codes, by the convention of monitoring plugins
 _DOWN = "DOWN"
+# How the summary words an outage, by the code of its point. Any other service is "down".
+_OUTAGE_STATES = {"stuck": "blocked", **dict.fromkeys((*UNKNOWN_STATE_CODES, "down-here"), "down or unreachable")}
 _HEADINGS = {
     Severity.BROKEN: "CANNOT RUN",
     Severity.UNSAFE: "UNSAFE",
@@ -58,12 +60,12 @@ def format_verdict(diagnosis: DoctorDiagnosis, gathered: GatheredFacts) -> str:
         if not (finding.is_down or finding.is_transient or finding.is_intended)
     )
     parts = []
-    if names := tuple(dict.fromkeys(name for point in diagnosis.outages for name in point.services)):
-        is_certain = all(point.code not in (*UNKNOWN_STATE_CODES, "down-here") for point in diagnosis.outages)
-        state = "down" if is_certain else "down or unreachable"
-        parts.append(f"{format_short_list(names)} {'is' if len(names) == 1 else 'are'} {state}")
-    elif diagnosis.outages:
-        parts.append("all services are stopped")
+    names_by_state: dict[str, dict[str, None]] = {}
+    for point in diagnosis.outages:
+        names_by_state.setdefault(_OUTAGE_STATES.get(point.code, "down"), {}).update(dict.fromkeys(point.services))
+    for state, names in names_by_state.items():
+        subject = format_short_list(tuple(names)) if names else "all services"
+        parts.append(f"{subject} {'is' if len(names) == 1 else 'are'} {state}")
     down_findings = [finding for finding in diagnosis.findings if finding.is_down]
     parts += [
         f"{in_words(finding.location)} runs twice" for finding in down_findings if finding.code == "service-twice"
@@ -154,7 +156,7 @@ def _format_finding(finding: Finding, width: int) -> list[str]:
 
 def _format_consequence(finding: Finding, width: int) -> list[str]:
     """Return a finding that is folded under its root cause. Its own remedy would lead the wrong way."""
-    return wrap_paragraph(f"As a result ({finding.code}): {_punctuate(in_words(finding.problem))}", width, "  ")
+    return wrap_paragraph(f"Related ({finding.code}): {_punctuate(in_words(finding.problem))}", width, "  ")
 
 
 def _punctuate(sentence: str, end: str = ".") -> str:

@@ -17,6 +17,7 @@ from __future__ import annotations
 
 import errno
 import grp
+import ipaddress
 import os
 import pwd
 import shlex
@@ -178,7 +179,12 @@ def _actual_node(settings: Settings) -> tuple[str, str]:
     links = [link for link in settings.my_links if not isinstance(link, SerialLink)]
     if any(is_local_address(link.addresses[settings.node]) for link in links):
         return "", ""
-    owners = {node: address for link in links for node, address in link.addresses.items() if is_local_address(address)}
+    owners = {
+        node: address
+        for link in links
+        for node, address in link.addresses.items()
+        if not ipaddress.ip_address(address).is_loopback and is_local_address(address)
+    }
     return owners.popitem() if len(owners) == 1 else ("", "")
 
 
@@ -189,7 +195,9 @@ def _examine_links(settings: Settings) -> Iterator[MachineProblem]:
         yield MachineProblem(
             is_fatal=True,
             place=f"{settings.source}: node",
-            localized_message=with_remedy(problem, say("remedies.correct-node", directory=settings.state_dir)),
+            localized_message=with_remedy(
+                problem, say("remedies.correct-node", other=actual_node, directory=settings.state_dir)
+            ),
             lines=(f'node = "{actual_node}"',),
         )
         return

@@ -9,6 +9,8 @@ import msgspec
 
 from quorate.model.arbiters import Arbiter
 from quorate.model.cib import Cib
+from quorate.model.ids import SECOND
+from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, Interruption
 from quorate.model.messages import protocol
 from tests import build
 
@@ -37,6 +39,14 @@ WEB = f'<group id="web">{resource("ip")}{resource("server")}</group>'
 DB = build.clone("db-clone", resource("db"), promotable="true")
 PING = build.clone("ping-clone", resource("ping"))
 POWER = resource("power", "stonith:fence_test")
+CRASH = Fact(
+    at=AT * SECOND,
+    kind=FactKind.ACTION_FAILED,
+    node="n2",
+    resource="app",
+    operation="monitor",
+    reason_text="/data is full",
+)
 
 
 def ran(
@@ -156,3 +166,16 @@ def fence(target: str, state: str = "pending", *, boot_id: str = "") -> protocol
         ended_at=0 if state == "pending" else AT + 5,
         boot_id=boot_id or f"b-{target}",
     )
+
+
+def recorded(fact: Fact, service: str = "app", **fields: Any) -> dict[str, Any]:
+    """Return the argument of `State.reply` for an open incident that this fact began, and that interrupts a service."""
+    interruption = Interruption(resource=fact.resource or service, service=service, since=fact.at, detected_at=fact.at)
+    incident = Incident(
+        cause=IncidentCause.SERVICE_FAILED,
+        facts=(fact,),
+        started_at=fact.at,
+        ended_at=None,
+        interruptions=(interruption,),
+    )
+    return {"incidents": (msgspec.structs.replace(incident, **fields),)}

@@ -639,14 +639,24 @@ def test_a_fencing_method_offered_by_an_arbiter_is_proposed_in_full() -> None:
     assert "stonith:fence_quorate_disk" in next(f for f in disk.findings if f.code == "no-fencing").remedy_lines[0]
 
 
+@pytest.mark.parametrize(
+    ("text", "command"),
+    [(ONE_PATH, "quorate link add net1 n1=ADDRESS n2=ADDRESS"), (NO_ARBITER, "quorate set two_node=true")],
+    ids=["one-path", "no-majority-of-two"],
+)
+def test_a_running_cluster_gets_commands_because_it_ignores_edits(text: str, command: str) -> None:
+    (finding,) = diagnosed(facts(text)).findings
+    assert finding.remedy_lines == (command,) and "[" not in in_words(finding.remedy)
+
+
 def test_proposed_lines_are_valid_in_the_settings_file() -> None:
     """The settings parser accepts the lines that the doctor proposes."""
-    (one_path,) = diagnosed(facts(ONE_PATH)).findings
+    (one_path,) = diagnosed(facts(ONE_PATH, running_cluster=None)).findings
     written = "\n".join(one_path.remedy_lines).replace("ADDRESS", "10.9.0.1", 1).replace("ADDRESS", "10.9.0.2")
     fixed = ONE_PATH + written
     assert codes(facts(fixed)) == []
     assert Settings.parse(fixed, "f").links[1].name == "net1"
-    (majority,) = diagnosed(facts(NO_ARBITER.replace("[quorum]\n", ""))).findings
+    (majority,) = diagnosed(facts(NO_ARBITER.replace("[quorum]\n", ""), running_cluster=None)).findings
     assert codes(facts(NO_ARBITER.replace("[quorum]\n", "") + "\n".join(majority.remedy_lines))) == []
 
 

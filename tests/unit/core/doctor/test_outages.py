@@ -13,6 +13,7 @@ from quorate.core.doctor import (
     Severity,
     VerdictRank,
     examine_cluster,
+    format_point,
     summarize_health,
 )
 from quorate.model.messages.peer_requests import MachineProblem
@@ -257,10 +258,9 @@ def test_nobody_is_sent_to_the_wrong_machine(name: str, code: str, what: str, re
 
 
 def test_the_reason_and_its_age_are_reported() -> None:
-    findings = examine_cluster(replace(of("a service has failed on every node"), now=AT + 601)).findings[0]
-    assert (
-        in_words(findings.problem)
-        == "app is down. Start failed on n1, n2 and n3: exit code 1. This began 10 minutes ago"
+    findings = examine_cluster(replace(of("it has crashed, and starts nowhere"), now=AT + 601)).findings[0]
+    assert in_words(findings.problem) == (
+        "app has been down for 10 min. app failed on n2: /data is full. Start failed on n1, n2 and n3: exit code 1"
     )
     assert findings.remedy_lines == ("quorate explain app", "crm resource cleanup app")
 
@@ -290,6 +290,7 @@ def test_the_doctor_begins_with_the_first_point_of_the_health_summary(name: str)
     by_manager = (
         "no-quorum",
         "quorum-ignored",
+        "down-here",
         "down-unseen",
         "down-asked",
         "down-fencing",
@@ -299,7 +300,7 @@ def test_the_doctor_begins_with_the_first_point_of_the_health_summary(name: str)
         "at-work",
     )
     if point.rank is VerdictRank.OUTAGE and point.code not in by_manager:
-        assert findings[0].is_down and in_words(point.message) in in_words(findings[0].problem)
+        assert findings[0].is_down and in_words(format_point(point, NOW)).startswith(in_words(findings[0].problem))
     elif "wait_reasons" not in more:
         assert codes.split()[0] in by_manager or not any(finding.is_down for finding in findings)
 

@@ -89,7 +89,10 @@ def test_with_several_services_the_first_gives_the_reason() -> None:
 def test_the_message_of_an_agent_ends_with_one_full_stop() -> None:
     state = cluster(up("power") + failed("app", reason="address already assigned."), standby=(2, 3), **ONE)
     text = in_words(format_point(summarize_health(state.cib, AT + 120, state.reply())[0], AT + 120))
-    assert text == "app is down. Start failed on n1: address already assigned. This began 2 minutes ago"
+    assert (
+        text
+        == "app is down. Start failed on n1: address already assigned. Fix the cause, then run `crm resource cleanup app`"
+    )
 
 
 def test_a_node_in_maintenance_keeps_serving() -> None:
@@ -300,7 +303,7 @@ def test_the_node_whose_loss_would_hurt_is_named() -> None:
 
 
 def test_a_node_that_lost_all_others_advises_checking_them_first() -> None:
-    first = points("this partition has no quorum")[0]
+    first = next(point for point in points("this partition has no quorum") if point.next_step)
     assert in_words(first.message) == "This partition has no quorum and starts nothing"
     assert in_words(first.next_step).startswith("n2 and n3 may be up and running services: check there first")
 
@@ -344,18 +347,6 @@ def test_a_silent_arbiter_that_may_object_costs_all_services_when_a_node_is_lost
     assert not compute_rights(electorate, known).may_keep_services
 
 
-def test_an_outage_dates_from_the_first_of_the_recent_failures() -> None:
-    assert points("a service has failed on every node")[0].since == AT + 1
-    long_ago = history(
-        "app", ran("app", "start"), ran("app", "stop", at=AT + 5)
-    )  # it was moved away, and failed elsewhere much later
-    elsewhere = history(
-        "app", ran("app", "monitor", 7, at=AT + 5000, interval_ms=9000), ran("app", "stop", at=AT + 5001)
-    )
-    state = cluster(long_ago, elsewhere, standby=EVERYWHERE, **ONE)
-    assert summarize_health(state.cib, AT + 6000, state.reply())[0].since == AT + 5000
-
-
 @pytest.mark.parametrize(
     ("seconds", "told"),
     [
@@ -370,12 +361,6 @@ def test_an_outage_dates_from_the_first_of_the_recent_failures() -> None:
 def test_the_age_of_an_outage_is_shown_in_a_fitting_unit(seconds: int, told: str) -> None:
     point = replace(make_point("error", "down", names=("web",)), since=AT)
     assert in_words(format_point(point, AT + seconds)).endswith(told)
-
-
-def test_an_outage_with_repeated_retries_has_no_known_beginning() -> None:
-    state = cluster(fails={"app": EVERYWHERE}, **ONE)
-    again = Cib.parse(state.cib.serialize().replace(b'value="INFINITY"', b'value="7"'))
-    assert summarize_health(again, NOW, state.reply())[0].since is None
 
 
 def test_a_failure_that_bans_a_service_from_a_node_says_so() -> None:

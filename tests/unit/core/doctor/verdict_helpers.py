@@ -13,6 +13,7 @@ from tests.unit.core.manager.arbitration_inputs_helpers import LOCK, PERSON
 from .pairs import ADDRESS_UP, ANSWERS, CANNOT_ASK, CONFLICT, FOREIGN, MIXED, NO_CARRIER, STOCK, STOCK_UP, pair
 from .states import (
     APP,
+    CRASH,
     DB,
     NOW,
     PING,
@@ -24,6 +25,7 @@ from .states import (
     history,
     promoted,
     ran,
+    recorded,
     resource,
     up,
 )
@@ -62,6 +64,8 @@ APART = '<rsc_colocation id="c" rsc="app" with-rsc="web" score="-INFINITY"/>'
 
 MARKED = '<lrm_rsc_op never-seen="served-elsewhere" never-begun="true"'
 FAILS_THERE = history("app", ran("app", "monitor", 1)).replace("<lrm_rsc_op", MARKED)
+
+STARTING = history("app", ran("app", "start", 193, at=NOW - 15, status=-1))
 
 # The cluster state, the other arguments of `State.reply`, and the expected codes in order.
 Row = tuple[State, dict[str, Any], str]
@@ -114,6 +118,12 @@ MATRIX: dict[str, Row] = {
         {},
         "at-work",
     ),
+    "it has crashed, and its restart hangs": (cluster(up("power") + STARTING, **ONE), recorded(CRASH), "down"),
+    "it has crashed, and starts nowhere": (
+        cluster(up("power"), fails={"app": EVERYWHERE}, **ONE),
+        recorded(CRASH),
+        "down",
+    ),
     "a new service, which is looked for first": (
         cluster(up("power") + history("app", ran("app", "monitor", 193, status=-1)), **ONE),
         {},
@@ -146,12 +156,12 @@ MATRIX: dict[str, Row] = {
     "this partition has no quorum": (
         cluster(up("power"), up("ip", "server"), away={2: "lost", 3: "lost"}),
         {},
-        "no-quorum down-unseen lost",
+        "down-unseen no-quorum lost",
     ),
     "no quorum, and the service ran here": (
         cluster(history("app", ran("app", "stop")), away={2: "lost", 3: "lost"}, **ONE),
         {},
-        "no-quorum down-here lost",
+        "down-here no-quorum lost",
     ),
     "no quorum, and the policy is to go on": (
         cluster(ALL_UP, away={2: "down", 3: "down"}, no_quorum_policy="ignore"),

@@ -37,7 +37,8 @@ def said(name: str) -> list[str]:
         (
             "the server of a group starts nowhere",
             [
-                "web is down: server does not run on any node. Start failed on n1, n2 and n3: exit code 1",
+                "web is down: server does not run on any node. Start failed on n1, n2 and n3: exit code 1. "
+                "Fix the cause, then run `crm resource cleanup server`",
                 "    quorate explain server",
                 "",
                 "web    has failed: server_start_0 failed on n3: rc=1",
@@ -57,9 +58,10 @@ def said(name: str) -> list[str]:
         (
             "a node is lost with its services",
             [
+                "web has been down or unreachable for 1 min. "
                 "n2 is lost, and fencing is failing. It is unknown whether web still runs there, so it is "
-                "not started elsewhere. This began 1 "
-                "minute ago. Fencing is failing (no answer). Query the device now: `stonith_admin --query "
+                "not started elsewhere. "
+                "Fencing is failing (no answer). Query the device now: `stonith_admin --query "
                 "power`. When the device works again, the "
                 "cluster fences the node automatically. Only if the machine n2 itself is definitely off: stonith_admin --confirm n2",
                 "n2 is lost. If one more node is lost, the cluster loses quorum and stops all services",

@@ -183,6 +183,18 @@ def test_check_of_the_key(home: Path, capsys: pytest.CaptureFixture[str]) -> Non
     assert has_message(findings(home, capsys), "keys.not-regular")
 
 
+def test_a_cloned_machine_is_not_told_to_take_the_address_of_its_peer(
+    home: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    init(home, n1="192.0.2.77")
+    path = home / "quorate.toml"
+    path.write_text(path.read_text().replace("127.0.0.2", "192.0.2.78"))
+    capsys.readouterr()
+    monkeypatch.setattr("quorate.tools.setup.check.is_local_address", lambda address: address == "192.0.2.78")
+    output = findings(home, capsys)
+    assert 'node = "n2"' in output and not has_message(output, "machine.configure-address")
+
+
 def test_check_of_addresses_and_ports(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
     init(home, n1="192.0.2.77")
     quorate("keygen")

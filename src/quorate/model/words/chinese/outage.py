@@ -28,8 +28,8 @@ SENTENCES: Mapping[str, str] = {
     "property": "集群属性发生了变化{detail}",
     "changed": "此前 {by} 做了修改{detail}",
     "and-device-disabled": "，而且隔离设备 {devices:several} 已被停用",
-    "in-progress": "{action}正在进行，超时时间为 {timeout_ms:seconds}",
-    "has-used": "{action}已用 {used} 秒，超时时间为 {timeout_ms:seconds}",
+    "in-progress": "{action}正在进行，超时时间为 {timeout_ms:seconds}{detail}",
+    "has-used": "{action}已用 {used} 秒，超时时间为 {timeout_ms:seconds}{detail}",
     "let-recover": "如果故障原因仍然存在，请将其排除，但不要手动启动服务：集群仍在尝试恢复",
     "fix-and-clean-up": "请排除故障原因，然后运行 `crm resource cleanup {name}`",
 }

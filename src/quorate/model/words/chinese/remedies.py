@@ -17,5 +17,5 @@ SENTENCES: Mapping[str, str] = {
     "set-wait-for-all": "请让刚启动的节点等待其他节点",
     "break-ties": "请添加一个节点或有投票权的仲裁者，或让其中一半在平票时获胜",
     "other-node": "文件中写的是 {node}，但这台机器的地址属于 {other}（{address}）",
-    "correct-node": "如果它是克隆出来的，请移走复制来的 {directory}。请更正文件中的节点名",
+    "correct-node": "如果这台机器不是 {other}，请更正地址。如果是，请移走克隆来的 {directory}（如有），并写入",
 }

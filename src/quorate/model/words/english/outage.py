@@ -28,8 +28,8 @@ SENTENCES: Mapping[str, str] = {
     "property": "A cluster property changed{detail}",
     "changed": "It began after a change by {by}{detail}",
     "and-device-disabled": ", and the fence {devices:device|devices} {devices:several} {devices:is|are} disabled",
-    "in-progress": "{action} is in progress, with a timeout of {timeout_ms:seconds}",
-    "has-used": "{action} has used {used} of {timeout_ms:seconds}",
+    "in-progress": "{action} is in progress, with a timeout of {timeout_ms:seconds}{detail}",
+    "has-used": "{action} has used {used} of {timeout_ms:seconds}{detail}",
     "let-recover": "Fix the cause if it persists, but start nothing by hand: the cluster is still trying",
     "fix-and-clean-up": "Fix the cause, then run `crm resource cleanup {name}`",
 }

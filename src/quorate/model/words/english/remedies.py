@@ -17,5 +17,5 @@ SENTENCES: Mapping[str, str] = {
     "set-wait-for-all": "Let a node that boots wait for the others",
     "break-ties": "Add a node or an arbiter that votes, or let one half win a tie",
     "other-node": "the file says that this is {node}, but this machine has the address of {other} ({address})",
-    "correct-node": "if it was cloned, move the copied {directory} away. Correct the name in the file",
+    "correct-node": "if this is not {other}, correct the addresses. If it is, move {directory} away if it was cloned, and write",
 }
