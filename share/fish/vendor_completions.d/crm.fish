@@ -117,7 +117,7 @@ complete -c crm -n '__fish_seen_subcommand_from ra' -f -a providers -d 'Provider
 complete -c crm -n '__fish_seen_subcommand_from ra' -f -a info -d 'What an agent does, its parameters and operations'
 complete -c crm -n '__fish_seen_subcommand_from ra' -f -a meta -d 'The agents metadata, as XML'
 complete -c crm -n '__fish_seen_subcommand_from ra' -f -a validate -d 'Ask an agent whether it accepts these parameters'
-complete -c crm -n '__fish_seen_subcommand_from cluster' -f -a status -d 'Membership, quorum, rights and links'
+complete -c crm -n '__fish_seen_subcommand_from cluster' -f -a status -d 'Services, membership, quorum and links'
 complete -c crm -n '__fish_seen_subcommand_from cluster' -f -a health -d 'Check quorum, nodes, links, configuration, resources and safety'
 complete -c crm -n '__fish_seen_subcommand_from cluster' -f -a start -d 'Start this node'
 complete -c crm -n '__fish_seen_subcommand_from cluster' -f -a stop -d 'Move resources off nodes and stop the cluster on them'

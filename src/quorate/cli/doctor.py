@@ -13,7 +13,7 @@ import click
 from quorate.base.locations import config_path
 from quorate.core.doctor import FINDING_CODES, examine_cluster, explanation_of
 from quorate.model.cib import Cib, CibError
-from quorate.model.masked_urls import mask_urls
+from quorate.model.masks import mask_commands
 from quorate.model.settings import SettingsError
 from quorate.model.words import in_words
 from quorate.tools.doctor import text
@@ -65,13 +65,13 @@ def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, cod
         return text.EXIT_UNKNOWN
     diagnosis = examine_cluster(collected_data.facts)
     if as_json:
-        click.echo(mask_urls(text.format_json(diagnosis, collected_data)))
+        click.echo(text.format_json(diagnosis, collected_data))
     elif brief:
         codes_found = " ".join(dict.fromkeys(finding.code for finding in diagnosis.findings))
         verdict = ". ".join(
             [text.format_verdict(diagnosis, collected_data), *text.format_outages(diagnosis, collected_data)[:1]]
         )
-        click.echo(mask_urls(verdict) + (f" ({codes_found})" if codes_found else ""))
+        click.echo(mask_commands(verdict) + (f" ({codes_found})" if codes_found else ""))
     else:
         invocation = invocation_from_process("quorate", [])
         width = (
@@ -80,7 +80,7 @@ def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, cod
             else text.REPORT_WIDTH
         )
         report = text.format_report(diagnosis, collected_data, width)
-        report = mask_urls(report)
+        report = mask_commands(report)
         click.echo(colourize(report, text.COLOURS) if invocation.uses_colour else report)
     return text.exit_code(diagnosis, collected_data)
 

@@ -168,7 +168,7 @@ def format_json(reply: protocol.StatusReply, health: Health | None = None) -> st
 
     health = health or assess_health(reply)
     value = msgspec.to_builtins(reply)
-    for key in ("type", "serial", "rc", "message", "cib", "fences"):
+    for key in ("type", "serial", "rc", "message", "cib", "fences", "incidents"):
         value.pop(key, None)
     value["headlines"] = health.headlines
     value["services"] = msgspec.to_builtins(health.services)

@@ -34,7 +34,7 @@ from quorate.model.words import message_or_fallback
 from .address_states import address_states, obstacle_reason
 from .findings import PendingAction, VerdictPoint, make_point
 from .next_loss import UnfenceableServiceNode, constrained_working_set, find_unfenceable_service_nodes
-from .recorded_outages import RecordedOutage, recorded_outages
+from .recorded_outages import RecordedOutage, action_start, recorded_outages
 from .resource_state import (
     OverallState,
     direct_children_of,
@@ -123,7 +123,7 @@ class ClusterStates:
                 resource=part.history_id,
                 operation=operation.task,
                 node=operation.node.name,
-                began_at=operation.last_change,
+                began_at=operation.last_change or action_start(self.reply.incidents or (), operation),
                 timeout_ms=operation_settings(self.ws, part, operation.node, operation.task, 0).timeout_ms,
                 delay_cause=_delay_cause(self.reply, part) if operation.node.name == self.reply.node else "",
             )

@@ -32,7 +32,6 @@ from .findings import UNDO_STEP, VerdictPoint, make_point
 from .recorded_outages import format_cause
 from .resource_state import TRANSITIONAL_STATES, enabled_members, is_serving, lacks_promoted_instance
 
-_PLANNED_PAUSE_S_MAX = 60  # A planned move that takes no step for this long is an outage.
 _CLOCK_SKEW_S = 2
 
 
@@ -41,11 +40,7 @@ def is_planned_gap(cluster: ClusterStates, rsc: Resource) -> bool:
     outage = cluster.outages.get(rsc.id)
     if outage is None:
         return not _may_follow_failure(cluster, rsc) and _is_under_way(cluster, rsc)
-    if not outage.incident.is_planned:
-        return False
-    last_step_at = max((fact.at // SECOND for fact in outage.incident.facts), default=outage.since)
-    is_recent = cluster.ws.now - last_step_at <= _PLANNED_PAUSE_S_MAX
-    return _is_under_way(cluster, rsc) or (is_recent and _will_start(cluster, rsc))
+    return outage.incident.is_planned and (_is_under_way(cluster, rsc) or _will_start(cluster, rsc))
 
 
 def down_points(cluster: ClusterStates, services: Sequence[Resource]) -> Iterator[VerdictPoint]:
@@ -108,7 +103,7 @@ def with_details(cluster: ClusterStates, services: Sequence[Resource], point: Ve
         point = replace(point, next_step=say("cluster.not-tried", nodes=nodes))
     elif failures and not point.cause and (advice := timeout_advice(member)):
         point = replace(point, next_step=advice)
-    elif failures and not cluster.reply.wait_reasons and not cluster.nodes_being_fenced:
+    elif failures and _has_given_up(cluster, member):
         point = replace(point, next_step=say("outage.fix-and-clean-up", name=member.history_id))
     return replace(point, commands=(f"quorate explain {member.history_id}",))
 
@@ -133,6 +128,12 @@ def _will_start(cluster: ClusterStates, rsc: Resource) -> bool:
     return not cluster.lost_nodes and bool(format_planned_start(cluster, _responsible_member(rsc)))
 
 
+def _has_given_up(cluster: ClusterStates, rsc: Resource) -> bool:
+    """Return whether the cluster plans no further step for a failed resource."""
+    awaits_stop = any(part.failed and part.managed and part.running_on for part in primitives_of(rsc))
+    return not (awaits_stop or cluster.reply.wait_reasons or _will_start(cluster, rsc))
+
+
 def _may_follow_failure(cluster: ClusterStates, rsc: Resource) -> bool:
     """Return whether a failure may have interrupted a service for which no incident is known.
 
@@ -143,11 +144,11 @@ def _may_follow_failure(cluster: ClusterStates, rsc: Resource) -> bool:
     if cluster.reply.incidents is not None:
         return False
     action = cluster.pending_actions.get(rsc.id)
-    began_at = action.began_at if action is not None and action.began_at else cluster.ws.now
+    earliest_start = cluster.ws.now - (action.timeout_ms // 1000 if action is not None else 0)
     return (
         bool(failures_of(rsc))
         or any(node.presence in ("lost", "down", "lapsed") for node in cluster.reply.nodes)
-        or any(loss.returned_at >= began_at and not loss.is_reload for loss in cluster.reply.losses)
+        or any(loss.returned_at >= earliest_start and not loss.is_reload for loss in cluster.reply.losses)
     )
 
 
@@ -176,7 +177,7 @@ def _stopped_point(cluster: ClusterStates, services: Sequence[Resource]) -> Verd
         return make_point("error", "down-here", names=names)
     if cluster.lost_nodes:
         return make_point("error", "down-lost", names=names, nodes=cluster.lost_nodes)
-    if len(services) == 1 and (member := _responsible_member(services[0])) is not services[0]:
+    if len(services) == 1 and (member := _responsible_member(services[0])) is not services[0] and not member.running_on:
         return make_point("error", "down-part", name=names[0], part=member.id)
     return make_point("error", "down", names=names)
 

@@ -6,6 +6,7 @@ from collections.abc import Collection, Sequence
 
 import msgspec
 
+from quorate.core.scheduler.working_set import Operation
 from quorate.model.ids import SECOND
 from quorate.model.incidents import Fact, FactKind, Incident, primitive_name
 from quorate.model.sentences import LocalizedText, Sentence, say
@@ -42,6 +43,13 @@ def recorded_outages(incidents: Sequence[Incident], services: Collection[str]) -
         for service in services if incident.omitted_interruptions else ():
             outages.setdefault(service, RecordedOutage(incident=incident, since=incident.started_at // SECOND))
     return outages
+
+
+def action_start(incidents: Sequence[Incident], operation: Operation) -> int | None:
+    """Return when a pending operation was requested, in wall-clock seconds, or None if no incident has it."""
+    key = operation.xml.get("transition-key")
+    facts = (fact for incident in incidents for fact in incident.facts if fact.kind is FactKind.ACTION_STARTED)
+    return next((fact.at // SECOND for fact in facts if fact.key == key), None)
 
 
 def format_cause(incident: Incident, *, with_failure: bool = True) -> LocalizedText:

@@ -9,6 +9,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from quorate.core.doctor import UNKNOWN_STATE_CODES, DoctorDiagnosis, Finding, Severity, format_point, format_unmeasured
+from quorate.model.masks import mask_commands
 from quorate.model.words import in_words
 from quorate.model.words.english import format_short_list
 
@@ -173,9 +174,10 @@ def format_json(diagnosis: DoctorDiagnosis, gathered: GatheredFacts) -> str:
         "running": gathered.facts.running_cluster is not None,
         "findings": [_finding_as_dict(finding) for finding in diagnosis.findings],
         "accepted": [
-            {**_finding_as_dict(finding), "reason": reason} for finding, reason in diagnosis.accepted_findings
+            {**_finding_as_dict(finding), "reason": mask_commands(reason)}
+            for finding, reason in diagnosis.accepted_findings
         ],
-        "unseen": list(gathered.uninspected),
+        "unseen": list(map(mask_commands, gathered.uninspected)),
         "not_measured": gathered.unmeasured.to_dict(),
     }
     return json.dumps(report, indent=2)
@@ -185,9 +187,9 @@ def _finding_as_dict(finding: Finding) -> dict[str, Any]:
     return {
         "code": finding.code,
         "severity": finding.severity.name.lower(),
-        "what": in_words(finding.problem),
-        "where": in_words(finding.location),
-        "remedy": in_words(finding.remedy),
-        "lines": list(finding.remedy_lines),
+        "what": mask_commands(in_words(finding.problem)),
+        "where": mask_commands(in_words(finding.location)),
+        "remedy": mask_commands(in_words(finding.remedy)),
+        "lines": list(map(mask_commands, finding.remedy_lines)),
         "caused_by": finding.caused_by or None,
     }

@@ -87,10 +87,10 @@ def test_a_planned_start_is_no_outage(state: State, more: dict[str, Any]) -> Non
     assert lines(state, more) == ["app is being started"]
 
 
-def test_a_planned_move_that_stalls_becomes_an_outage() -> None:
-    state, more = cluster(up("power"), **ONE), recorded(MOVE, is_planned=True)
-    assert lines(state, more, AT + 5) == ["app is being started"]
-    assert lines(state, more, AT + 120)[0].startswith("app has been down for 2 min")
+def test_the_pause_between_a_stop_and_a_start_is_an_outage_unless_it_is_planned() -> None:
+    state = cluster(up("power"), **ONE)
+    assert lines(state, recorded(MOVE, is_planned=True)) == ["app is being started"]
+    assert lines(state, recorded(MOVE), AT + 120)[0].startswith("app has been down for 2 min")
 
 
 def test_a_stopped_group_names_the_member_that_failed() -> None:
