@@ -18,7 +18,7 @@ from quorate.model import alerts, entries
 from quorate.model.agents.waits import WaitSample
 from quorate.model.arbiters import ArbiterAnswer
 from quorate.model.engine import group
-from quorate.model.graph import Graph
+from quorate.model.graph import Graph, PlacementProblem
 from quorate.model.messages import protocol, remote
 from quorate.model.promises import FeederReport
 from quorate.model.sentences import LocalizedText, Sentence
@@ -124,6 +124,7 @@ class AgentExited(msgspec.Struct, frozen=True, kw_only=True):
     localized_reason: Sentence | None = msgspec.field(default=None, name="said")
     # The driver did not run the agent, for the reason in `localized_reason`, or a fence device was busy with its monitor.
     is_refused: bool = False
+    facts: tuple[Sentence, ...] = ()  # what the node has found out about a failure, such as a signal or a full disk
     is_recovering: bool = False  # the service's own supervisor is restarting it
 
 
@@ -151,11 +152,12 @@ class AgentSlow(msgspec.Struct, frozen=True, kw_only=True):
     """A resource agent's action has used most of its timeout.
 
     This comes at most twice for a `RunAgent`, before its `AgentExited`, and not at all if the processes could not be
-    inspected.
+    inspected. A start may cause one more, with `facts`.
     """
 
     key: str
     sample: WaitSample = msgspec.field(name="look")  # what its processes were doing
+    facts: tuple[Sentence, ...] = ()  # as in `AgentExited`; the sample is then empty
 
 
 class AlertExited(msgspec.Struct, frozen=True, kw_only=True):
@@ -183,6 +185,7 @@ class SchedulerFinished(msgspec.Struct, frozen=True, kw_only=True):
     error: str = ""
     messages: tuple[str, ...] = ()  # warnings for the operator
     input_name: str = ""  # where the driver saved the input, for the operator
+    problems: tuple[PlacementProblem, ...] = ()  # for the log
 
 
 class Asked(msgspec.Struct, frozen=True, kw_only=True):

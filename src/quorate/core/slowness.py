@@ -24,6 +24,9 @@ from quorate.model.cib import Cib
 from quorate.model.cib.meta import find_meta
 from quorate.model.sentences import Field, LocalizedText, Sentence, say
 
+# The first texts of these causes are stored by earlier releases, so their present ones have other keys.
+_REWORDED = {"sleeps": "asleep", "repeats": "polls"}
+
 
 def _format_process(name: str, pid: int) -> Sentence:
     return say("slowness.process", name=name, pid=pid)
@@ -41,7 +44,9 @@ class WaitCause(msgspec.Struct, frozen=True):
         """Create the cause with this code for a process. `subject` names what it waits for, or is "" if only the
         process is involved.
         """
-        message = say(f"slowness.{code}", process=_format_process(process.name, process.pid), **fields)
+        message = say(
+            f"slowness.{_REWORDED.get(code, code)}", process=_format_process(process.name, process.pid), **fields
+        )
         return cls(code, (code, subject or str(process.pid)), message)
 
     def as_cause_of(self, dependent_wait: WaitCause | None) -> WaitCause:

@@ -22,9 +22,10 @@ from quorate.base.shortages import is_shortage
 from quorate.base.timestamps import timestamp
 from quorate.checks.links import open_file
 from quorate.host.disk_threads import WriteQueue
+from quorate.host.journal import Journal
 from quorate.model.masked_urls import mask_urls
 from quorate.model.sentences import LocalizedText
-from quorate.model.words.reports import format_report
+from quorate.model.words.reports import format_log_entry
 
 
 def is_read_by_journal(descriptor: int = 2) -> bool:
@@ -62,7 +63,8 @@ class Log:
 
     def __init__(self, node: str, process: str, path: str = "", threshold: str = "info") -> None:
         self._source = f"{node} {process}"
-        self._path = path
+        self._node, self._path = node, path
+        self._journal: Journal | None = None
         self._threshold = _SYSLOG_PRIORITIES[threshold]
         self._descriptor = STANDARD_ERROR
         self._dropped_lines = 0
@@ -72,6 +74,11 @@ class Log:
         if path:
             self._queue.put(self._open)
             self._queue.finish()  # The process may be about to drop the privileges that this needs.
+
+    def use_journal_fields(self) -> None:
+        """If the log goes to the journal, add fields to its entries. A confined process may not open that socket."""
+        if self._is_journal:
+            self._journal = Journal(self._node)
 
     def reopen(self, on_reopened: Callable[[], None] | None = None) -> None:
         """Reopen the file after it has been rotated (SIGHUP). `on_reopened` is called in another thread."""
@@ -108,7 +115,10 @@ class Log:
         priority = _SYSLOG_PRIORITIES.get(severity, 4)
         if priority > self._threshold:
             return
-        text = mask_urls(format_report(code, fields))
+        text = mask_urls(format_log_entry(code, fields))
+        if self._journal is not None and not self._dropped_lines:
+            if self._journal.send(priority, code, f"{self._source} {code}: {text}", fields):
+                return
         if self._is_journal:
             line = f"<{priority}>{self._source} {code}: {text}\n"
         else:

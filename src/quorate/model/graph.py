@@ -64,6 +64,14 @@ class Synapse(msgspec.Struct, frozen=True, kw_only=True):
     priority: int = 0
 
 
+class PlacementProblem(msgspec.Struct, frozen=True, kw_only=True):
+    """Why failures exclude a node for a resource, or why the resource runs nowhere if `node` is empty."""
+
+    resource: str
+    node: str = ""
+    why: str
+
+
 class Graph(msgspec.Struct, frozen=True, kw_only=True):
     """A transition graph, with the options as the scheduler computed them."""
 

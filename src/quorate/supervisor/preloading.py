@@ -49,6 +49,7 @@ _SHARED_MODULES = (
     "quorate.model.words.english.conf",
     "quorate.model.words.english.configuration",
     "quorate.model.words.english.errands",
+    "quorate.model.words.english.failures",
     "quorate.model.words.english.flaws",
     "quorate.model.words.english.keys",
     "quorate.model.words.english.machine",

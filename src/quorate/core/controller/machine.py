@@ -51,12 +51,12 @@ from quorate.model.cib.private import is_private_on
 from quorate.model.cib.remotes import remote_nodes
 from quorate.model.cib.start_requirements import has_harmless_services, has_relaxed_start_requirement
 from quorate.model.cib.status_marks import RESOLVES_NEVER_SEEN_META
-from quorate.model.graph import Action, Graph
+from quorate.model.graph import Action, Graph, PlacementProblem
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.options import ClusterOptions
 from quorate.model.sentences import Sentence
 
-from . import firing, overlaps, requests, tickets
+from . import entry_reports, firing, overlaps, plan_reports, requests, tickets
 from .absence import DEADTIME_TIMER, AbsentNodeWaits, ManagerGrace, RejoinWait
 from .backoff import ActionBackoff
 from .firing import PAUSE_TIMER, ActionDispatcher, executor_lookup, fence_key, lapse_key
@@ -120,6 +120,8 @@ class Controller(ManagerPart):
         self._is_run_outdated = False  # the membership changed since the scheduler started, so its result is useless
         self._discarded_results = 0  # consecutive scheduler results that were discarded as stale
         self._last_warnings: tuple[str, ...] = ()  # the warnings of the last scheduler run
+        self._last_problems: tuple[PlacementProblem, ...] = ()  # those of the last graph that was used
+        self._causes: list[str] = []  # what has happened since the last transition began, for the log
         self._transition_count = 0
         self._now = 0
         # since when an aborted transition has waited for operations in flight, in ns; 0 if not aborted
@@ -214,7 +216,7 @@ class Controller(ManagerPart):
         if previous is None or self._affects_scheduling(previous, situation):
             self._next_run_not_before = 0
             self._backoff.forget_refusals()
-            self._request_schedule("the members or their rights have changed", ABORT_AT_ONCE)
+            self._request_schedule(plan_reports.format_situation_change(previous, situation), ABORT_AT_ONCE)
 
     @staticmethod
     def _affects_scheduling(before: ev.ClusterSituation, after: ev.ClusterSituation) -> bool:
@@ -250,12 +252,12 @@ class Controller(ManagerPart):
         self._dispatcher.forget()
         self._manager_grace.on_became_dc()
         self._discarded_results = 0
-        self._last_warnings = ()
+        self._last_warnings, self._last_problems, self._causes = (), (), []
         self._next_run_not_before = 0
         self._backoff.forget_refusals()
         for key in sorted(state.pending_actions):
             self._timeouts.watch(state.pending_actions[key], now, self.options(state).cluster_delay_ms)
-        self._request_schedule("this node has become DC", ABORT_AT_ONCE)
+        self._request_schedule(plan_reports.format_members(situation), ABORT_AT_ONCE)
         self._effects.report(
             "notice", "dc-active", transition_uuid=self._transition_uuid(), members=" ".join(situation.online)
         )
@@ -284,16 +286,20 @@ class Controller(ManagerPart):
     def _on_applied(self, event: ev.EntryApplied, now: int, state: ReplicatedState) -> None:
         entry = event.entry
         self._update_backoff(event, now, state)
+        match entry:
+            case entries.ActionResult() if event.rc == 0:
+                is_involved = self._is_dc or entry.executor == self.node
+                self._effects += entry_reports.report_result(entry, state.cib, is_involved=is_involved)
+            case entries.Change() if event.rc == 0 and event.changed:
+                self._effects += entry_reports.report_change(entry)
+            case _:
+                pass
         if not self._is_dc:
             return
         match entry:
             case entries.Change():
                 if event.rc == 0 and event.changed:  # agents write the same attribute at each monitor
-                    self._request_schedule(
-                        f"{entry.kind} by {entry.client or entry.user or entry.origin}",
-                        ABORT_AFTER_WAIT,
-                        batchable=True,
-                    )
+                    self._request_schedule(entry_reports.format_change(entry), ABORT_AFTER_WAIT, batchable=True)
             case entries.AttributeUpdate():
                 if (
                     not self._confirm_action_by_key(entry.request_id)
@@ -302,7 +308,7 @@ class Controller(ManagerPart):
                     and not overlaps.is_advisory_attribute(entry.name)
                 ):
                     self._append_report(overlaps.trouble_report(entry))
-                    self._request_schedule(f"attribute {entry.name} of {entry.node}", ABORT_AFTER_WAIT)
+                    self._request_schedule(entry_reports.format_attribute(entry), ABORT_AFTER_WAIT)
             case entries.ActionRequest():
                 self._dispatcher.unapplied_request_keys.discard(entry.key)
                 self._append_report(overlaps.overlap_report(entry))
@@ -321,7 +327,7 @@ class Controller(ManagerPart):
             case entries.HistoryCleared():
                 # probe the cleared resources at once, whatever is in flight
                 if not self._confirm_action_by_key(entry.request_id):
-                    self._request_schedule("history was cleared", ABORT_AT_ONCE)
+                    self._request_schedule(f"cleanup of {entry.resource or 'all resources'}", ABORT_AT_ONCE)
                     self._clear_multiple_active(entry, state)
                 elif entry.failcounts and event.changed:
                     # The graph was computed with the failure, which may have kept the resource from starting.
@@ -333,13 +339,15 @@ class Controller(ManagerPart):
             case entries.FenceResult():
                 if event.rc == 0:
                     self._on_fence_result(entry, state)
-            case entries.ManagerLapsed() | entries.ShutdownAsked():
-                self._request_schedule(f"{type(entry).__name__} of {entry.node}", ABORT_AFTER_WAIT)
+            case entries.ManagerLapsed():
+                self._request_schedule(f"the manager of {entry.node} has not come back", ABORT_AFTER_WAIT)
+            case entries.ShutdownAsked():
+                self._request_schedule(f"{entry.node} is shutting down", ABORT_AFTER_WAIT)
             case entries.PeerLeaseExpired() if self._confirm_action_by_key(lapse_key(entry.node)):
                 pass  # a guest node, as the graph expects
             case entries.PeerLeaseExpired():
                 self._absent_node_waits.on_lapse_entry_done(entry)
-                self._request_schedule(f"{entry.node} is taken for off ({entry.cause})", ABORT_AT_ONCE)
+                self._request_schedule(f"{entry.node} counts as stopped", ABORT_AT_ONCE)
             # An arbiter (a quorum tie-breaker) may have lent its votes to the absent nodes in `no_longer_known_stopped`. They may
             # have started resources, so they count as lost again.
             case entries.ArbiterGrant() if entry.no_longer_known_stopped:
@@ -411,9 +419,7 @@ class Controller(ManagerPart):
                 self._completed_keys.add(entry.key)  # the graph being computed has it as in flight
                 self._check_remote_connection(entry)
             elif entry.status != status.CANCELLED:
-                self._request_schedule(
-                    f"{entry.resource} {entry.operation} on {entry.node}: {entry.rc}", ABORT_AFTER_WAIT
-                )
+                self._request_schedule(entry_reports.format_result(entry), ABORT_AFTER_WAIT)
             return
         if is_expected or entry.status == status.CANCELLED:
             self.transition.confirm(in_flight_action.action)
@@ -426,22 +432,11 @@ class Controller(ManagerPart):
                     f"{entry.resource} {entry.operation} ran with former parameters", ABORT_AFTER_WAIT
                 )
             return
-        is_probe = entry.operation == "monitor" and not entry.interval_ms
-        # An address that a holder still answers for is refused, and `overlaps.trouble_report` has already said so.
-        is_awaited = entry.rc == status.RC_REFUSED and requests.is_harmless_start(in_flight_action.action)
-        self._effects.report(
-            "info" if is_awaited or (is_probe and entry.status == status.COMPLETE) else "warning",
-            "action-failed",
-            resource=entry.resource,
-            operation=entry.operation,
-            node=entry.node,
-            rc=str(entry.rc),
-            status=str(entry.status),
-            expected=str(expected_rc),
-            reason=entry.reason,
-            key=entry.key,
-        )
-        reason = f"{entry.resource} {entry.operation} on {entry.node}: {entry.rc} instead of {expected_rc}"
+        if entry.rc == status.RC_REFUSED:
+            # An address that a holder still answers for is refused, and `overlaps.trouble_report` has already said so.
+            severity = "info" if requests.is_harmless_start(in_flight_action.action) else "warning"
+            self._effects.append(entry_reports.report_refusal(entry, severity))
+        reason = entry_reports.format_result(entry)
         self.transition.fail(in_flight_action.action, reason)
         self._schedule_reason = self._schedule_reason or reason
 
@@ -486,9 +481,7 @@ class Controller(ManagerPart):
         may have to be started again.
         """
         if is_connect_result(entry) and entry.operation != "migrate_from":
-            self._request_schedule(
-                f"{entry.resource} is connected, and what runs there is looked for", ABORT_AFTER_WAIT
-            )
+            self._request_schedule(f"{entry.resource} is connected and must be probed", ABORT_AFTER_WAIT)
         elif is_disconnect_result(entry):
             # Do not abort, because the current graph may start it again.
             self._schedule_reason = self._schedule_reason or f"the connection to {entry.resource} was stopped"
@@ -499,7 +492,8 @@ class Controller(ManagerPart):
         )
         if in_flight_action is None or self.transition is None:
             if entry.confirmed:
-                self._request_schedule(f"{entry.target} is fenced", ABORT_AFTER_WAIT)
+                outcome = "unfenced" if entry.action == "on" else "fenced"
+                self._request_schedule(f"{entry.target} is {outcome}", ABORT_AFTER_WAIT)
             return
         # `stop_evidence` is not None if the node is known to be stopped
         if entry.confirmed and (entry.action == "on" or stop_evidence(state.presence(entry.target)) is not None):
@@ -511,8 +505,9 @@ class Controller(ManagerPart):
                 self._schedule_reason = self._schedule_reason or f"{entry.target} is fenced"
             self.transition.confirm(in_flight_action.action)
             return
-        # there is no known outcome
-        if entry.is_obsolete or entry.unknown:
+        if entry.is_obsolete:
+            reason = f"fencing of {entry.target} was cancelled: {entry.reason}"
+        elif entry.unknown:
             reason = f"fencing of {entry.target} has no known outcome: {entry.reason}"
         else:
             reason = f"fencing of {entry.target} failed: {entry.reason}"
@@ -574,7 +569,7 @@ class Controller(ManagerPart):
             return
         if name == RECHECK_TIMER:
             if self._recheck.is_due(now, self._wall.seconds(now)):
-                self._request_schedule("time has passed", ABORT_AFTER_WAIT)
+                self._request_schedule("a timed recheck is due", ABORT_AFTER_WAIT)
             else:
                 self._set_recheck_timer(now)
         elif name == PAUSE_TIMER:
@@ -597,6 +592,7 @@ class Controller(ManagerPart):
         """
         self._is_batchable = batchable and (self._is_batchable or not self._schedule_reason)
         self._schedule_reason = self._schedule_reason or reason
+        plan_reports.add_causes(self._causes, self._schedule_reason, reason)
         if self._is_scheduler_running and urgency == ABORT_AT_ONCE:
             self._is_run_outdated = True
         if self.transition is None:
@@ -645,7 +641,7 @@ class Controller(ManagerPart):
                         state.owed_notices, state.pending_actions, (), executor_lookup(situation, state), ""
                     )
                 ):
-                    self._request_schedule("instances are to be told what has become of others", ABORT_AFTER_WAIT)
+                    self._request_schedule("clone notifications are due", ABORT_AFTER_WAIT)
         if (
             not self._schedule_reason
             or self._is_scheduler_running
@@ -674,6 +670,7 @@ class Controller(ManagerPart):
         self._completed_keys.clear()
         self._unreported_arrivals = unreported_arrivals(state.cib)
         self._effects.report("debug", "scheduling", reason=self._schedule_reason, run=str(self._run_key))
+        plan_reports.add_causes(self._causes, self._schedule_reason)
         self._schedule_reason = ""
         spared = self._absent_node_waits.update_spared(situation, now, state)
         cib = self._rejoin_wait.scheduler_input(state.cib, now, spared, situation.postponed_nodes)
@@ -767,6 +764,8 @@ class Controller(ManagerPart):
             self._set_rejoin_timer(now)
             self._request_schedule(f"{' '.join(awaited_nodes)} may be on the way back", ABORT_AT_ONCE)
             return
+        self._effects += plan_reports.report_problems(event.problems, self._last_problems)
+        self._last_problems = event.problems
         self._begin_transition(event.graph, event.input_name, now, state)
 
     def _set_rejoin_timer(self, now: int) -> None:
@@ -784,16 +783,11 @@ class Controller(ManagerPart):
             self.transition, situation, state, frozenset(self._completed_keys)
         )
         if not is_graph_current:
-            self._schedule_reason = self._schedule_reason or "something has ended that the graph does not know of"
+            self._schedule_reason = self._schedule_reason or "an operation finished during scheduling"
         self._set_recheck(graph, now, state)
+        causes, self._causes = self._causes, []
         if graph.synapses:
-            self._effects.report(
-                "info",
-                "transition-begun",
-                number=str(self._transition_count),
-                input=input_name,
-                actions=str(self.transition.unfired_count),
-            )
+            self._effects.append(plan_reports.report_transition(self.transition, causes, input_name))
         if self._schedule_reason:
             # Too many results in a row were stale, so this stale graph is used: starting its first actions is better
             # than starting none. They are not started if an operation has finished that the graph does not know of,
@@ -818,7 +812,7 @@ class Controller(ManagerPart):
         if transition is None or not transition.graph.synapses:
             return
         self._effects.report(
-            "info",
+            "info" if plan_reports.has_work(transition.graph) else "debug",
             "transition-ended",
             number=str(transition.number),
             confirmed=str(transition.confirmed_count),

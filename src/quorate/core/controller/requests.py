@@ -202,7 +202,7 @@ def fence_cause(action: Action, state: ReplicatedState) -> LocalizedText:
 
 
 _REASON_BY_PRESENCE = {
-    "lost": "reasons.gone",
+    "lost": "reasons.lost",
     "unseen": "reasons.unseen",
     "graced": "reasons.manager-gone",  # the node is up, but its main cluster process is gone
     "joining": "reasons.not-joined",

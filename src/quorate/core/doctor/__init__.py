@@ -191,6 +191,7 @@ FINDING_CODES = (
     "node-degraded",
     "changes-lost",
     "left-running",
+    "file-system-full",
     "path-down",
     "settings-differ",
     "versions-differ",

@@ -30,6 +30,7 @@ from quorate.model.words import LANGUAGES, can_localize, in_words, problem_and_r
 
 from .cluster_states import pending_fencings
 from .facts import DoctorFacts, MachineProblem, RunningClusterFacts
+from .file_systems import find_full_file_systems
 from .findings import NO_QUORUM_CODES, Finding, Severity, VerdictPoint, as_sentence, split_remedy
 
 # the tolerated clock difference between nodes, in addition to the error of the measurement
@@ -130,6 +131,7 @@ def running_cluster_findings(facts: DoctorFacts) -> Iterator[Finding]:
         return
     yield from _lost_change_findings(facts)
     yield from _left_running_findings(facts.running_cluster.status)
+    yield from find_full_file_systems(facts.running_cluster.status)
     yield from _degraded_nodes(facts.running_cluster.status)
     yield from _link_faults(facts.running_cluster.status)
     yield from _network_problems(facts.running_cluster, [node.name for node in facts.settings.nodes])

@@ -468,7 +468,10 @@ class Executor(ManagerPart):
         job = resource_queue.current_job if resource_queue is not None else None
         if job is None or job.run_key != event.key or job.is_abandoned:
             return
-        diagnosis = queue.diagnose(event.sample, job.diagnosis, now - job.begun_at)
+        if event.facts:
+            diagnosis = queue.diagnose_from_facts(event.facts, now - job.begun_at)
+        else:
+            diagnosis = queue.diagnose(event.sample, job.diagnosis, now - job.begun_at)
         is_new_cause = job.diagnosis is None or diagnosis.cause_key != job.diagnosis.cause_key
         job.diagnosis = diagnosis
         if is_new_cause:
@@ -635,16 +638,16 @@ class Executor(ManagerPart):
         self._advance_waiting_queues(now)
 
     def _report_stderr(self, job: AgentJob, event: ev.AgentExited, outcome: results.ActionOutcome) -> None:
-        """Write the agent's standard error to this node's log, unless a monitor repeats its previous output."""
+        """Write the agent's standard error to this node's log, unless a monitor repeats its output or its success."""
+        failed = is_failed_result(outcome[0], outcome[1], job.request.key)
         monitor, stderr_hash = job.recurring_monitor, hash(event.errors) if event.errors else 0
         if monitor is not None:
-            if monitor.stderr_hash == stderr_hash:
+            previous_hash, monitor.stderr_hash = monitor.stderr_hash, stderr_hash
+            if previous_hash == stderr_hash or (not failed and monitor.last_result is not None):
                 return
-            monitor.stderr_hash = stderr_hash
         if job.is_own_probe or job.failed_tries:
             # Probes and retries would repeat the same output, and a final failure puts it into the history anyway.
             return
-        failed = is_failed_result(outcome[0], outcome[1], job.request.key)
         fields = {"resource": job.request.resource, "operation": job.request.operation}
         self._effects += fx.agent_reports(event.errors, failed=failed, **fields)
 
@@ -757,6 +760,8 @@ class Executor(ManagerPart):
         monitor.has_job = False
         started_at = event.started_at if event else 0
         if monitor.last_result != outcome[:2]:
+            if monitor.last_result is not None and not is_failed_result(outcome[0], outcome[1], job.request.key):
+                self._effects.report("notice", "monitor-recovered", resource=job.request.resource, node=self.node)
             monitor.last_result, monitor.changed_at = outcome[:2], started_at or self._wall_seconds(now)
         if monitor.reported_outcome != outcome:
             monitor.reported_outcome = outcome
@@ -781,9 +786,7 @@ class Executor(ManagerPart):
             request=job.request,
             call_id=job.call_id,
             queue_ms=results.queue_ms(job),
-            outcome=results.with_failure_details(
-                outcome, event, job.request, job.diagnosis.message if job.diagnosis is not None else ""
-            ),
+            outcome=results.with_failure_details(outcome, event, job.request, job.diagnosis),
             started_at=started_at,
             changed_at=changed_at or started_at,
             execution_ms=event.execution_ms if event else 0,

@@ -105,6 +105,8 @@ class ResourceQueue(msgspec.Struct, kw_only=True):
 
 TIMEOUT_TOLERANCE_NS = 3600 * SECOND  # how long a monitor that keeps timing out is only reported, not failed
 _LISTED_PROCESSES_MAX = 5
+_FACTS = "facts"
+_VAGUE_CAUSES = ("sleeps", "repeats", "full")  # The agent only waited for its service.
 
 
 class SlowDiagnosis(msgspec.Struct, frozen=True):
@@ -121,13 +123,23 @@ class SlowDiagnosis(msgspec.Struct, frozen=True):
     def message(self) -> LocalizedText:
         return self.cause or ""
 
+    @property
+    def yields_to_facts(self) -> bool:
+        """Whether this says nothing that the facts of the failure do not say better."""
+        return bool(self.cause_key) and self.cause_key[0] in (_FACTS, *_VAGUE_CAUSES)
+
+
+def diagnose_from_facts(facts: tuple[Sentence, ...], elapsed_ns: int) -> SlowDiagnosis:
+    return SlowDiagnosis(say("reasons.several", reasons=facts), (_FACTS,), elapsed_ns, is_service_alive=False)
+
 
 def diagnose(sample: WaitSample, previous: SlowDiagnosis | None, elapsed_ns: int) -> SlowDiagnosis:
     """Return the diagnosis for a sample. A sample that shows no cause keeps the previous cause; one that shows another
     replaces it.
     """
     finding = diagnose_wait(sample)
-    if finding is None:
+    has_facts = previous is not None and previous.cause_key == (_FACTS,)
+    if finding is None or (has_facts and finding.code in _VAGUE_CAUSES):
         return (
             msgspec.structs.replace(previous, is_service_alive=False)
             if previous is not None

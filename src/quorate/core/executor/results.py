@@ -16,7 +16,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.events import AgentExited
 from quorate.model.agents import AgentError, parse_metadata
-from quorate.model.agents.error_output import full_reason, shorten
+from quorate.model.agents.error_output import EXCERPT_CHARACTERS_MIN, full_reason, shorten
 from quorate.model.bounded import put_bounded
 from quorate.model.cib.digests import restart_digest
 from quorate.model.cib.status import (
@@ -32,11 +32,11 @@ from quorate.model.cib.status import (
 from quorate.model.entries import ActionRequest, ActionResult, ServiceEvent, localized_field
 from quorate.model.fencing.devices import failure_reason
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.sentences import LocalizedText, say
+from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import in_words
 
 from .devices import monitor_timeout_ms
-from .queue import AgentJob
+from .queue import AgentJob, SlowDiagnosis
 
 # The executor needs to know from an agent's metadata which parameters cannot be reloaded and which are secret. The
 # history records them as `op-force-restart` and `op-secure-params`. Source: Pacemaker Administration, "Agents"; OCF
@@ -156,12 +156,12 @@ def degraded_outcome(request: ActionRequest, *, is_promoted: bool) -> ActionOutc
 
 
 def with_failure_details(
-    outcome: ActionOutcome, event: AgentExited | None, request: ActionRequest, wait_cause: LocalizedText = ""
+    outcome: ActionOutcome, event: AgentExited | None, request: ActionRequest, diagnosis: SlowDiagnosis | None = None
 ) -> ActionOutcome:
     """Return the outcome for the history, with details added to the reason if it is a failure.
 
-    The details are the agent's last output, its exit code if the recorded rc does not show it, and, after a timeout,
-    what it was waiting for if that is known.
+    The node's facts come first. The other details are the agent's last output, its exit code if the recorded rc does
+    not show it, and, after a timeout, what it was waiting for if that is known.
 
     Use the plain outcome to decide whether a monitor's result has changed, because the agent's output may contain a
     different timestamp on each run.
@@ -169,6 +169,7 @@ def with_failure_details(
     rc, status, reason = outcome
     if event is None or rc == RC_REFUSED or not is_failed_result(rc, status, request.key):
         return outcome
+    wait_cause = "" if diagnosis is None or (event.facts and diagnosis.yields_to_facts) else diagnosis.message
     if event.timed_out and wait_cause:
         reason = say("slowness.behind" if event.reason else "reasons.with-why", what=reason, why=wait_cause)
     exit_code = event.rc if event.exit_code is None else event.exit_code
@@ -183,7 +184,17 @@ def with_failure_details(
     errors = "" if request.agent_class == "stonith" and not event.timed_out else event.errors
     if request.agent_class in _SCRIPT_CLASSES and not errors.strip():
         errors = event.output[-OUTPUT_CHARACTERS_MAX:]  # init scripts print their errors to standard output
-    return rc, status, full_reason(reason, None if is_code_evident else exit_code, errors)
+    return rc, status, _prepend_facts(event.facts, full_reason(reason, None if is_code_evident else exit_code, errors))
+
+
+def _prepend_facts(facts: tuple[Sentence, ...], reason: LocalizedText) -> LocalizedText:
+    """Return the facts, followed by as much of the reason as fits into the history."""
+    if not facts:
+        return reason
+    width = max(EXCERPT_CHARACTERS_MIN, REASON_CHARACTERS_MAX - sum(len(f"{in_words(fact)}; ") for fact in facts))
+    if len(text := in_words(reason)) > width:
+        reason = shorten(text, width)
+    return say("reasons.several", reasons=(*facts, reason) if reason else facts)
 
 
 def _can_fall_back_to_restart(operation: str, rc: int) -> bool:

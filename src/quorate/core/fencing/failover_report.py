@@ -5,7 +5,7 @@ This module decides which resources belong to the failover of a lost node (those
 there), when the failover is complete, and the text of the report. Every node records the times, and the node that is DC
 at the end reports them. No cluster decision depends on them.
 
-The steps are: heartbeats lost on every path; reset sent; power is off; no access by the old node; resources start;
+The steps are: heartbeats lost on every path; fencing requested; fenced; no access by the old node; resources start;
 gratuitous ARP. They follow scenario S2 of docs/dev/scenarios.md.
 """
 
@@ -21,6 +21,7 @@ from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.fencing.configuration import started_resources
 from quorate.model.ids import SECOND, SELF_FENCING_DEVICE
+from quorate.model.state.fencings import NEW_BOOT_DEVICE
 
 FAILOVER_TIMER = "fencing-takeover:"
 # Counted from power-off. After it, the report is sent and lists the resources that are missing.
@@ -190,6 +191,14 @@ class FailoverReporter:
             self._effects.append(fx.Report(severity="notice", code="takeover", fields=format_report(timeline)))
 
 
+def _format_confirmation(result: entries.FenceResult) -> str:
+    if result.by_hand:
+        return f"an operator confirmed that it is off ({result.reason})"
+    if result.device == SELF_FENCING_DEVICE:
+        return "its promise to self-fence has expired"
+    return "it has rebooted" if result.device == NEW_BOOT_DEVICE else f"fenced by device {result.device}"
+
+
 def format_report(timeline: FailoverTimeline) -> dict[str, str]:
     """Return the fields of the report: each step with the seconds since the loss."""
 
@@ -202,18 +211,13 @@ def format_report(timeline: FailoverTimeline) -> dict[str, str]:
         "lost": "heartbeats lost on every path"
         + (f" ({', '.join(timeline.failed_links)})" if timeline.failed_links else ""),
         "sent": "no device was asked",
-        "off": f"{format_offset(timeline.off_at)} the power is off (device {timeline.result.device})"
-        if timeline.result.device != SELF_FENCING_DEVICE
-        else f"{format_offset(timeline.off_at)} its promise to self-fence has expired",
+        "off": f"{format_offset(timeline.off_at)} {_format_confirmation(timeline.result)}",
         "started": ", ".join(f"{format_offset(at)} {operation} on {node}" for operation, node, at in timeline.starts)
-        or "nothing ran there alone",
-        "announced": ", ".join(f"{format_offset(at)} {address}" for address, at in timeline.announcements)
-        or "no address",
+        or ("nothing yet" if timeline.unstarted_resources else "no service had to move"),
+        "announced": ", ".join(f"{format_offset(at)} {address}" for address, at in timeline.announcements) or "none",
     }
     if timeline.is_member:
         fields["lost"] = "a member that must be fenced"
-    if timeline.result.by_hand:
-        fields["off"] = f"{format_offset(timeline.off_at)} a person says that it is off ({timeline.result.reason})"
     if timeline.request is not None:
         attempt_note = f", attempt {timeline.attempts}" if timeline.attempts > 1 else ""
         fields["sent"] = (

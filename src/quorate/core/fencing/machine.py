@@ -435,9 +435,7 @@ class Fencer(ManagerPart):
             if request.boot_id == state.boot_ids.get(self.node, ""):
                 self._report("critical", "self-fencing", cause=request.cause, by=request.executor)
                 stop_mode = "off" if request.action == "off" else "reboot"
-                self._effects.append(
-                    fx.StopNode(mode=stop_mode, cause=f"to be fenced, by its own end: {request.cause}")
-                )
+                self._effects.append(fx.StopNode(mode=stop_mode, cause=f"ordered to self-fence: {request.cause}"))
 
     def _self_fence_if_declared_fenced(self, result: entries.FenceResult, state: ReplicatedState) -> None:
         """Self-fence if a result says that this node has been fenced: the device, or the operator who confirmed it, was
@@ -463,6 +461,7 @@ class Fencer(ManagerPart):
         """
         device_ms = self._execution.device_ms_by_request.pop(result.id, None)
         self._effects += self._execution.on_result_applied(result, now)
+        was_open = result.id in self._open_since
         began_at = self._open_since.pop(result.id, now)
         if (
             result.confirmed
@@ -492,6 +491,8 @@ class Fencer(ManagerPart):
         if result.is_obsolete:
             severity, code = "notice", "fencing-void"
         fence = state.fences.get(result.id)
+        if fence is not None and fence.result is not None and fence.result is not result and not was_open:
+            severity = "debug"  # The request already had a result, and only that one counts.
         took_s = _duration_s(fence.request, result) if fence is not None else 0
         if device_ms is not None and result.confirmed and not result.by_hand:
             took_s = round(device_ms / 1000)

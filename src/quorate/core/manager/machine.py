@@ -210,6 +210,7 @@ class Manager:
             cluster, departure=self.departure, executor=self.executor, restart_facts=self.restart_facts
         )
         self._marks_survivor = True  # for the replica, which a recording may begin without
+        self._reported_dc = ""
         self._reported_quorate = False  # the quorum state that was last reported
         self._last_situation_inputs: tuple[object, ...] = ()  # the inputs from which the situation was last computed
 
@@ -565,7 +566,8 @@ class Manager:
 
     def _report_situation(self, previous: ev.ClusterSituation, situation: ev.ClusterSituation) -> None:
         """Report a new DC, and the gain or loss of quorum."""
-        if situation.dc != previous.dc and situation.dc is not None:
+        if situation.dc is not None and situation.dc not in (previous.dc, self._reported_dc):
+            self._reported_dc = situation.dc
             self._outputs.report("notice", "dc", node=situation.dc)
         is_decided = situation.synced and not situation.rights.is_decision_pending
         if is_decided and situation.rights.quorate != self._reported_quorate:

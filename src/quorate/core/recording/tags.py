@@ -382,6 +382,7 @@ CLASSES: dict[str, type] = {
     "peer-off": group.PeerOffRequest,
     "pending-event": executor_onset.PendingEvent,
     "pending-question": arbiter_state.PendingArbiterRequest,
+    "placement-problem": graph.PlacementProblem,
     "planned": alerts_content.PlannedOutages,
     "poke": remote.Poke,
     "position": entries.Position,

@@ -153,6 +153,11 @@ class RunningProcess:
     ) -> tuple[int, tuple[int, int]]:
         return spawn(argv, environment, directory, stdin)
 
+    @property
+    def output(self) -> bytes:
+        """The standard output that has been read so far."""
+        return bytes(self._output.data)
+
     def kill(self) -> None:
         """Kill the whole process group. `on_exit` follows with `killed` set."""
         if not self._is_reported and not self._timed_out:

@@ -44,6 +44,7 @@ from quorate.host.timers import Loop
 from quorate.model.agents import AgentError, parse_metadata
 from quorate.model.agents.error_output import REASON_CHARACTERS_MAX, likeliest_cause
 from quorate.model.agents.programs import NoSuchAgent, is_valid_name
+from quorate.model.masks import mask_known_values, mask_secrets
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import LocalizedError, in_words
 
@@ -51,6 +52,9 @@ from . import agents_log, bundle_keys
 from .agents_log import AgentsLog
 from .blocked_recoveries import BlockedRecoveries
 from .environment import shared_environment
+from .failures.collector import FailureFactCollector
+from .failures.inspections import Inspections
+from .failures.process_exits import describe_unit_exit
 from .fence_sessions import FenceSessions
 from .ledger import ACTION_MARK_VARIABLE, ActionLedger, OrphanedAction
 from .loaded_keeper import ForkedKeeper, ForkedKeeperRun, LoadedKeeper
@@ -86,7 +90,6 @@ METADATA_CACHE_ENTRIES_MAX = 1000
 AGENT_STATE_DIRECTORY = Path("/run/resource-agents")  # where stock agents keep their state files (HA_RSCTMP)
 
 RELOAD_ACTIONS = ("reload-agent", "reload")
-SECRET_MASK = "******"
 _DEVICE_CHECKS = ("monitor", "status", "list")  # the actions of a fence agent that fence nothing
 _SUCCESS_CODES = (OCF_OK, OCF_PROMOTED)
 _DESCRIPTORS_PER_ACTION = 8  # Three pipes, and the files that are opened beside them.
@@ -120,9 +123,8 @@ class AgentRunner:
         self.settings = msgspec.structs.replace(settings, searches_in_thread=True)
         self._postponed = PostponedActions(loop)
         self.ledger = ActionLedger(settings.run_directory / "ledger")
-        self.services = ServiceTracker(
-            loop, settings.run_directory, self._on_service_event, service_event_guard or OptionalPartGuard("events")
-        )
+        guard = service_event_guard or OptionalPartGuard("events")
+        self.services = ServiceTracker(loop, settings.run_directory, self._on_service_event, guard)
         self._blocked_recoveries = BlockedRecoveries(self.services.has_died, settings.can_fail_over)
         self._shutdown_detector = SystemShutdownDetector(loop)
         self._loop = loop
@@ -137,6 +139,16 @@ class AgentRunner:
         self._is_killed_by_forking_key: dict[str, bool] = {}
         self._samplers = SlowActionSampler(
             loop, self._shared_environment, lambda key, sample: deliver(ev.AgentSlow(key=key, sample=sample))
+        )
+        self._failure_facts = FailureFactCollector(
+            loop,
+            self.services,
+            Inspections(loop, self._shared_environment),
+            guard,
+            find_defaults=self._find_defaults,
+            find_directories=settings.needed_directories,
+            deliver=self._fence_sessions.on_exit,
+            report_slow=deliver,
         )
         self._running_processes: dict[str, RunningProcess] = {}
         self._unit_tasks: dict[str, asyncio.Task[ev.AgentExited]] = {}
@@ -216,7 +228,7 @@ class AgentRunner:
     def running_count(self) -> int:
         """The number of actions in flight."""
         waiting_count = len(self._pending_reload_keys) + len(self._is_killed_by_forking_key)
-        waiting_count += self._fence_sessions.waiting_count + len(self._postponed)
+        waiting_count += self._fence_sessions.waiting_count + len(self._postponed) + self._failure_facts.held_count
         return len(self._running_processes) + len(self._unit_tasks) + waiting_count + self._secret_values.waiting_count
 
     def _run_agent(self, effect: fx.RunAgent, is_reload_resolved: bool = False, has_waited: bool = False) -> None:
@@ -236,6 +248,7 @@ class AgentRunner:
                 effect, self.settings.bundle_key_provider, run_directory=self.settings.run_directory
             )
             if agent_class == "systemd":
+                self._failure_facts.on_action_started(requested_effect, ())
                 self._run_unit(effect)
                 return
             if agent_class == "lsb":
@@ -269,7 +282,15 @@ class AgentRunner:
             return
         log_reader = partial(self._logged_errors, effect, self._log.end_offset())
         secrets = secret_values(configured_parameters, effect.parameters)
+        self._failure_facts.on_action_started(requested_effect, secrets)
         self._start_agent_process(effect.key, command, effect.operation, effect.timeout_ms, secrets, log_reader, effect)
+
+    def _find_defaults(self, effect: fx.RunAgent) -> dict[str, str]:
+        """Return the default values of an agent's parameters, if its metadata has been read."""
+        if cached := self._metadata_cache.get(f"{effect.agent_class}:{effect.provider}:{effect.agent}"):
+            with contextlib.suppress(AgentError):  # The executor reports invalid metadata.
+                return {parameter.name: parameter.default or "" for parameter in parse_metadata(cached[1]).parameters}
+        return {}
 
     def _retry_later(
         self, effect: _Action, attempted_at: int, cause: TryAgain, retry: Callable[[_Action], None]
@@ -377,7 +398,16 @@ class AgentRunner:
             )
             if is_failed_start and not journal_text:
                 reason = f"{reason}: see `journalctl -u {operation.unit}`"
-            return ev.AgentExited(key=effect.key, rc=rc, is_not_installed=missing, reason=reason, errors=journal_text)
+            has_failed = is_failed_start or (effect.interval_ms and rc == OCF_NOT_RUNNING and reason)
+            facts = describe_unit_exit(operation.unit, await operation.query_service_properties()) if has_failed else ()
+            return ev.AgentExited(
+                key=effect.key,
+                rc=rc,
+                is_not_installed=missing,
+                reason=reason,
+                errors=mask_secrets(journal_text),
+                facts=facts,
+            )
 
         def on_task_done(task: asyncio.Task[ev.AgentExited]) -> None:
             """Report the task's result. This also covers a task that was cancelled before `run` began."""
@@ -654,7 +684,7 @@ class AgentRunner:
 
     def _deliver(self, event: ev.AgentExited | ev.MetadataLoaded | ev.ServiceStopHint) -> None:
         if isinstance(event, ev.AgentExited):
-            self._fence_sessions.on_exit(event)
+            self._failure_facts.on_exit(event)
         else:
             self._deliver_to_core(event)
 
@@ -749,6 +779,7 @@ class AgentRunner:
         self._postponed.close()
         self._secret_values.close()
         self._samplers.close()
+        self._failure_facts.close()
         self._residents.close()
         self._loaded_keeper.close()
         self._systemd.close()
@@ -770,12 +801,6 @@ def secret_values(configured_parameters: Mapping[str, str], resolved_parameters:
     )
 
 
-def _mask_secrets(secrets: Sequence[str], text: str) -> str:
-    for secret in secrets:
-        text = text.replace(secret, SECRET_MASK)
-    return text
-
-
 def _exit_event(
     key: str, command: AgentCommand, exit: Exit, started_at: int, secrets: Sequence[str], logged_errors: str
 ) -> ev.AgentExited:
@@ -792,12 +817,12 @@ def _exit_event(
         timed_out=exit.timed_out,
         killed=exit.killed,
         is_still_alive=exit.survives,
-        reason=_mask_secrets(secrets, reason),
+        reason=mask_secrets(mask_known_values(reason, secrets)),
         output=output
         if command.stdin is not None
         # A fence agent's output is a list that gets parsed, so it is not masked.
-        else _mask_secrets(secrets, output),
-        errors=_mask_secrets(secrets, errors),
+        else mask_known_values(output, secrets),
+        errors=mask_secrets(mask_known_values(errors, secrets)),
         started_at=started_at,
         execution_ms=exit.execution_ms,
     )

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 
 import msgspec
@@ -61,6 +61,8 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
     peers: Callable[[], Collection[str]] = tuple  # Returns the other members, which send their secrets to this node.
     dc: Callable[[], str | None] = lambda: None  # Returns the name of the DC.
     can_fail_over: Callable[[], bool] = lambda: False  # Returns whether the others could fence this node and go on.
+    # Returns where the cluster mounts the file systems that a resource depends on.
+    needed_directories: Callable[[str], Sequence[str]] = lambda resource: ()
     bundle_key_provider: KeyProvider | None = None  # Returns the key for the connection to a bundle's container.
     # Agents are searched for in a thread, as an event loop needs it. The search may then raise TryAgain.
     searches_in_thread: bool = False

@@ -42,6 +42,7 @@ POLL_S_FIRST, POLL_S_MAX = 0.02, 2.0
 RETRY_PAUSE_S_MAX = 1.0  # The longest pause before an unanswered call is repeated.
 CALL_TIMEOUT_S = 5.0  # The timeout of a call's first attempt. It doubles with each retry.
 RELOAD_TIMEOUT_S = 60.0  # The timeout of a daemon reload, during which systemd answers nothing.
+EXIT_QUERY_TIMEOUT_S = 0.2  # The question how a unit has failed delays its recovery.
 RESTART_WINDOW_S = 10.0  # A failed unit's start is expected within this time after its stop.
 METADATA_TIMEOUT_S = 30.0
 CGROUP_TIMEOUT_S = 1.0  # The timeout for reading a unit's cgroup. No decision depends on it.
@@ -404,6 +405,19 @@ class UnitOperation:
         except (SystemdError, TimeoutError):
             return ""
         return str(reply.value)
+
+    async def query_service_properties(self) -> dict[str, object]:
+        """Return the properties of a service, or none for other unit types or if systemd does not answer promptly."""
+        if not self.unit.endswith(SERVICE_SUFFIX):
+            return {}
+        try:
+            async with asyncio.timeout(EXIT_QUERY_TIMEOUT_S):
+                reply = await self._systemd.bus.call(
+                    self.path, PROPERTIES_INTERFACE, "GetAll", "s", [SERVICE_INTERFACE]
+                )
+        except (SystemdError, TimeoutError):
+            return {}
+        return {name: variant.value for name, variant in reply.items()}
 
     async def _wait_until_settled(self) -> UnitState:
         state = await self.query_state()

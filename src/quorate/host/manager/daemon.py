@@ -64,6 +64,7 @@ from quorate.host.stamp import LIVENESS_INTERVAL_NS, BusyHeartbeat, StampWriter
 from quorate.host.stop_signals import REPLACEMENT_SIGNAL, STOP_SIGNALS, StopSignals
 from quorate.host.timers import Timers
 from quorate.model import settings
+from quorate.model.cib.file_systems import find_needed_directories
 from quorate.model.cib.remotes import remote_names
 from quorate.model.engine import group
 from quorate.model.entries import StopSignal
@@ -79,6 +80,7 @@ from .address_driver import AddressDriver, ManagerPlans
 from .agent_times import AgentDurationRecorder
 from .disabled_parts import DisabledPartsReporter
 from .disk_health import DiskChecker, DiskHealthMonitor
+from .disk_space import DiskSpaceReporter
 from .engine_client import EngineClient
 from .feeder_client import FeederClient
 from .fencing_record import RECORDED_CODES, FencingRecordFile
@@ -708,6 +710,9 @@ def _agent_runner_factory(
         peers=list_peers,
         can_fail_over=lambda: manager is not None and manager.can_fail_over(),
         dc=lambda: manager.situation.dc if manager is not None else None,
+        needed_directories=lambda resource: (
+            find_needed_directories(manager.state.cib, resource, local_settings.node) if manager is not None else ()
+        ),
         bundle_key_provider=lambda container, node: remote_key.render(remote_key_of(local_settings, node)),
     )
 
@@ -724,13 +729,16 @@ def _agent_runner_factory(
         if reason := runner.services.groups.unavailable_reason:
             log.write("notice", "no-service-groups", {"why": reason})
         usage_monitor = UsageMonitor(loop, runner.services.locations, post, guard=guards["usage"])
+        list_active = manager.executor.activating_requests if manager is not None else tuple
+        disk_space = DiskSpaceReporter(local_settings.node, list_active, post, log.write)
         disk_health_monitor = DiskHealthMonitor(
-            loop, DiskChecker((str(paths.state_dir),)), lambda: runner.services.mounts, post, log.write
+            loop, DiskChecker((str(paths.state_dir),)), lambda: runner.services.mounts, post, log.write, disk_space
         )
         usage_monitor.start()
         disk_health_monitor.start()
         checks.append(usage_monitor)
         checks.append(disk_health_monitor)
+        checks.append(disk_space)
         checks.append(LeftoverProcessPublisher(loop, runner.services.left_running, post))
         return agent_times.wrap(runner if addresses is None else addresses.wrap(runner, agent_times.on_event))
 
@@ -791,6 +799,7 @@ def run(local_settings: settings.Settings) -> int:
     """Run the manager process, and return its exit code."""
     paths = places.places(local_settings)
     log = Log(local_settings.node, "manager", local_settings.log_file)
+    log.use_journal_fields()
     try:
         places.make_places(paths)
     except places.PlaceError as error:

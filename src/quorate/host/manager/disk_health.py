@@ -27,7 +27,9 @@ from quorate.host.timers import Loop
 from quorate.model.ids import SECOND
 from quorate.model.mounts import Mount, disk_mounts, mount_of
 from quorate.model.state import failed_disks
+from quorate.model.state.full_file_systems import FileSystemUsage
 
+from .disk_space import DiskSpaceReporter, measure_file_systems
 from .own_attributes import AttributePublisher
 
 CHECK_INTERVAL_S = 10.0
@@ -170,7 +172,9 @@ class DiskHealthMonitor:
         service_mounts: Callable[[], Mapping[str, tuple[str, ...]]],
         post: Callable[[events.Event], None],
         report: LogCallback,
+        disk_space: DiskSpaceReporter | None = None,
     ) -> None:
+        self._disk_space = disk_space
         self._loop, self._disk_checker, self._service_mounts, self._report = loop, disk_checker, service_mounts, report
         self._attribute = AttributePublisher(failed_disks.COLOUR_ATTRIBUTE, post)
         self._mounts_attribute = AttributePublisher(failed_disks.MOUNTS_ATTRIBUTE, post)
@@ -190,12 +194,13 @@ class DiskHealthMonitor:
         service_paths = tuple(
             mount_point for mount_points in self._service_mounts().values() for mount_point in mount_points
         )
-        start_thread_when_possible(self._loop, "disks", self._check_in_thread, service_paths)
+        directories = self._disk_space.list_directories() if self._disk_space is not None else {}
+        start_thread_when_possible(self._loop, "disks", self._check_in_thread, service_paths, directories)
 
-    def _check_in_thread(self, service_paths: tuple[str, ...]) -> None:
+    def _check_in_thread(self, service_paths: tuple[str, ...], directories: Mapping[str, str]) -> None:
         problems = self._disk_checker.check(service_paths, clock.now())
         try:
-            self._loop.call_soon_threadsafe(self.on_result, problems)
+            self._loop.call_soon_threadsafe(self.on_result, problems, measure_file_systems(directories))
         except RuntimeError:
             return  # the event loop is closed
 
@@ -212,7 +217,7 @@ class DiskHealthMonitor:
             self._attribute.publish(None)
             self._mounts_attribute.publish(None)
 
-    def on_result(self, problems: list[DiskProblem]) -> None:
+    def on_result(self, problems: list[DiskProblem], usages: Iterable[FileSystemUsage] = ()) -> None:
         """Report the problems that a check has found, and schedule the next check. This runs in the event loop."""
         current_problems = {problem.mount_point: problem.condition for problem in problems}
         for mount_point, condition in current_problems.items():
@@ -222,6 +227,8 @@ class DiskHealthMonitor:
             self._report("notice", "disk-well", {"place": mount_point})
         self._reported_problems = current_problems
         self._publish(problems)
+        if self._disk_space is not None:
+            self._disk_space.on_measured(usages)
         self._loop.call_later(CHECK_INTERVAL_S, self._start_check)
 
 

@@ -158,6 +158,7 @@ class SchedulerClient:
                 error=outcome.error,
                 messages=outcome.messages,
                 input_name=outcome.input_name,
+                problems=outcome.problems,
             )
         )
 

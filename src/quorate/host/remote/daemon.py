@@ -415,6 +415,7 @@ def run_remote_node(key_file: str, address: str | None, port: int, run_dir: str,
         click.echo(f"error: {run_path}: cannot be created: {error.strerror}; choose another --run-dir", err=True)
         return 78
     log = Log(key.node, "remote", log_file)
+    log.use_journal_fields()
     if not bundle_key_file and (warning := builds.pin_to_copy()):  # nobody upgrades a running container
         log.write("warning", "settings", {"advice": warning})
 

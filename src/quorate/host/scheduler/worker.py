@@ -32,6 +32,7 @@ import msgspec
 from quorate.base import atomic_file, directories, frames
 from quorate.base.shortages import RETRY_SECONDS, is_shortage, try_start_thread
 from quorate.core.scheduler import schedule_bytes
+from quorate.core.scheduler.problems import find_placement_problems
 from quorate.host import clock, disk_threads, memory, places, recycling
 from quorate.host.log import Log
 from quorate.host.sockets import listen
@@ -39,9 +40,10 @@ from quorate.host.sockets.admission import is_allowed
 from quorate.host.sockets.half_sent import REQUEST_TIMEOUT_NS
 from quorate.model import settings
 from quorate.model.access.table import SCHEDULER
-from quorate.model.graph import Graph
+from quorate.model.graph import Graph, PlacementProblem
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
+from quorate.model.state.optional_parts import format_error
 from quorate.model.untrusted import decode_msgpack
 from quorate.model.zones import LocalTime
 
@@ -71,6 +73,7 @@ class SchedulerResult(msgspec.Struct, frozen=True, array_like=True):
     messages: tuple[str, ...] = ()
     input_name: str = ""
     took_ms: int = 0
+    problems: tuple[PlacementProblem, ...] = ()
 
 
 class WorkerHello(msgspec.Struct, frozen=True, array_like=True):
@@ -79,7 +82,7 @@ class WorkerHello(msgspec.Struct, frozen=True, array_like=True):
     pid: int = msgspec.field(name="process")
 
 
-ScheduleFunction = Callable[[bytes, int], tuple[Graph, tuple[str, ...]]]
+ScheduleFunction = Callable[[bytes, int], tuple[Graph, tuple[str | PlacementProblem, ...]]]
 
 
 class InputArchive:
@@ -239,7 +242,7 @@ def _serve_job(
 def _run_job(job: SchedulerJob, schedule: ScheduleFunction, input_archive: InputArchive) -> SchedulerResult:
     started_at = clock.now()
     graph: Graph | None = None
-    messages: tuple[str, ...] = ()
+    messages: tuple[str | PlacementProblem, ...] = ()
     error = ""
     try:
         graph, messages = schedule(job.cib, job.wall_seconds)
@@ -251,22 +254,28 @@ def _run_job(job: SchedulerJob, schedule: ScheduleFunction, input_archive: Input
         key=job.key,
         graph=graph,
         error=error,
-        messages=messages,
+        messages=tuple(message for message in messages if isinstance(message, str)),
+        problems=tuple(message for message in messages if isinstance(message, PlacementProblem)),
         input_name=input_archive.next_file_name(job.series_max),
         took_ms=(clock.now() - started_at) // 1_000_000,
     )
 
 
-def schedule(cib: bytes, wall_seconds: int) -> tuple[Graph, tuple[str, ...]]:
-    """Run the scheduler, and return the transition graph with the warnings and errors.
+def schedule(cib: bytes, wall_seconds: int) -> tuple[Graph, tuple[str | PlacementProblem, ...]]:
+    """Run the scheduler, and return the transition graph with the warnings, errors and placement problems.
 
     Exceptions from the CIB or the scheduler propagate, and the worker turns them into an error result.
     """
     result = schedule_bytes(cib, LocalTime(wall_seconds, clock.local_zone()))
     problems = (message for message in result.messages if message.level in ("error", "warning"))
-    return result.graph, tuple(
+    warnings = tuple(
         f"{message.text} ({message.object_id})" if message.object_id else message.text for message in problems
     )
+    assert result.working_set is not None
+    try:
+        return result.graph, (*warnings, *find_placement_problems(result.working_set))
+    except Exception as error:  # A line for the log must not cost a recovery.
+        return result.graph, (*warnings, f"the placement cannot be explained: {format_error(error)}")
 
 
 def limit_memory() -> None:

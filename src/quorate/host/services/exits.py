@@ -39,6 +39,7 @@ class ProcessExit(msgspec.Struct, frozen=True, kw_only=True):
     noticed_at: int  # when the exit was noticed, in clock ticks since boot
     supervisors: tuple[Process, ...]  # its living ancestors among the watched processes
     has_crashed: bool
+    wait_status: int | None = None
 
 
 class ServiceExitWatcher:
@@ -120,6 +121,18 @@ class ServiceExitWatcher:
             for process in exit.supervisors
         ]
 
+    def watched_processes(self, service: str) -> list[Process]:
+        return [process for chain in self._chains.get(service, ()) for process in chain]
+
+    def find_fatal_exit(self, service: str) -> tuple[Process, int | None] | None:
+        """Return the process whose exit has brought the service down, and its wait status if that is known.
+
+        This is the first that crashed. If none did, it is the first that exited, provided that all main processes have.
+        """
+        exits = [(process, exit.wait_status) for process, exit in self._exits.get(service, {}).items()]
+        crashes = [(process, status) for process, status in exits if is_crash(status)]
+        return crashes[0] if crashes else exits[0] if self.has_died(service) else None
+
     def clear_exits(self, service: str) -> None:
         self._exits.pop(service, None)
 
@@ -147,7 +160,12 @@ class ServiceExitWatcher:
         self._changed_services.add(service)
         supervisors = tuple(process for chain in ancestors for process in chain if process.is_alive())
         if process is not None:
-            exit = ProcessExit(noticed_at=boot_ticks_before_now(0), supervisors=supervisors, has_crashed=has_crashed)
+            exit = ProcessExit(
+                noticed_at=boot_ticks_before_now(0),
+                supervisors=supervisors,
+                has_crashed=has_crashed,
+                wait_status=status,
+            )
             self._exits.setdefault(service, {})[process] = exit
         event = ServiceStopHint(
             subject_kind="service",

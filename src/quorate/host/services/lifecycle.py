@@ -273,6 +273,13 @@ class ServiceTracker:
         """Return whether all watched main processes of the service have exited. This needs no free descriptor."""
         return self._exits.has_died(service)
 
+    def watched_processes(self, service: str) -> list[Process]:
+        return self._exits.watched_processes(service)
+
+    def find_fatal_exit(self, service: str) -> tuple[Process, int | None] | None:
+        """Return the process whose exit has brought the service down, and its wait status if that is known."""
+        return self._exits.find_fatal_exit(service)
+
     def has_unit(self, service: str) -> bool:
         """Return whether the service runs as a systemd unit whose cgroup is known."""
         return service in self._unit_cgroups

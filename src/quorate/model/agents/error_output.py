@@ -26,6 +26,8 @@ _LEVEL = lazy_pattern(r"^(CRIT|CRITICAL|ERROR|WARN|WARNING|NOTICE|INFO|DEBUG):(?
 _ERROR_LEVELS = ("CRIT", "CRITICAL", "ERROR")
 # The heading of a Python warning or traceback. The indented lines after it are source code.
 _HEADING = lazy_pattern(r"^(?:\S.*:\d+: \w*Warning: |Traceback \(most recent call last\):)")
+# A warning for the agent's developers, with its line of source code.
+_DEPRECATION = lazy_pattern(r"(?m)^\S+:\d+: (?:\w*Deprecation|Syntax|Future|Resource)Warning: .*(?:\n  .*)?")
 # Lines that never explain a failure. A fence agent writes the first on every run, because the cluster passes options
 # that it does not know (`nodeid`). The second is the last line of its usage text.
 _NOISE = ("Parse error: Ignoring unknown option ", "Please use '-h' for usage")
@@ -48,10 +50,14 @@ def printable_lines(error_output: str) -> list[str]:
 
 def log_lines(error_output: str) -> list[str]:
     """Return the last lines of one run for the log. If earlier lines are omitted, a first line says how many."""
-    all_lines = printable_lines(error_output)
+    all_lines = printable_lines(_DEPRECATION.sub("", error_output))
     omitted_count = len(all_lines) - LOG_LINES_MAX
     shown_lines = [shorten(line, LOG_CHARACTERS_MAX) for line in all_lines[-LOG_LINES_MAX:]]
     return [f"({omitted_count} earlier lines are left out)", *shown_lines] if omitted_count > 0 else shown_lines
+
+
+def without_timestamp(line: str) -> str:
+    return _TIMESTAMP.sub("", line)
 
 
 def candidate_lines(error_output: str) -> tuple[list[str], list[str]]:

@@ -59,7 +59,7 @@ def predict_recovery(cib: Cib, monitor: ActionRequest) -> RecoveryKind:
         return "polled"
     if monitor.target_rc == _PROMOTED_RC or not restarts_on_failure(monitor):
         return "lasting"
-    if _count_failures(cib, monitor) + 1 < _migration_threshold(cib, resource):
+    if count_failures(cib, monitor.node, resource) + 1 < _migration_threshold(cib, resource):
         return "restart"
     stays_down = any(
         value.lower() in _STAY_DOWN_MULTIPLE_ACTIVE_VALUES
@@ -74,8 +74,8 @@ def read_recovery(monitor: ActionRequest) -> RecoveryKind:
     return cast("RecoveryKind", value) if value in get_args(RecoveryKind) else "lasting"
 
 
-def _count_failures(cib: Cib, monitor: ActionRequest) -> int:
-    pairs = find_failcounts(cib, HistoryCleared(request_id="", node=monitor.node, resource=monitor.resource))
+def count_failures(cib: Cib, node: str, resource: str) -> int:
+    pairs = find_failcounts(cib, HistoryCleared(request_id="", node=node, resource=resource))
     return sum(parse_score(pair.get("value")) or 0 for pair in pairs if pair.get("name", "").startswith("fail-count-"))
 
 

@@ -7,13 +7,22 @@ shown.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from quorate.model.escaping import escape_one_line
 from quorate.model.ids import SELF_FENCING_DEVICE
 from quorate.model.sentences import LocalizedText
-from quorate.model.words import in_words
-from quorate.model.words.english.reports import SENTENCES
+from quorate.model.words import in_words, template_fields
+from quorate.model.words.english.reports import LOG_VARIANTS, SENTENCES
+
+
+def format_log_entry(code: str, fields: Mapping[str, LocalizedText]) -> str:
+    """Return the text of a report for the log, which may differ from the fixed text that alert agents receive."""
+    for condition, template in LOG_VARIANTS.get(code, ()):
+        if condition.items() <= fields.items() and all(map(fields.get, template_fields(template))):
+            other_fields = {name: value for name, value in fields.items() if name not in condition}
+            return _fill_template((template,), other_fields, with_unused_fields=True)
+    return format_report(code, fields)
 
 
 def format_report(code: str, fields: Mapping[str, LocalizedText], *, with_unused_fields: bool = True) -> str:
@@ -22,19 +31,23 @@ def format_report(code: str, fields: Mapping[str, LocalizedText], *, with_unused
     An empty field counts as absent when a template is chosen, unless no template fits otherwise. If
     `with_unused_fields` is set, the fields that the template does not use are appended.
     """
+    return _fill_template(SENTENCES.get(code, ()), fields, with_unused_fields=with_unused_fields) or code
+
+
+def _fill_template(templates: Sequence[str], fields: Mapping[str, LocalizedText], *, with_unused_fields: bool) -> str:
     texts = {name: in_words(value) for name, value in fields.items()}
     for name in texts.keys() & {"device", "devices"}:
         texts[name] = texts[name].replace(SELF_FENCING_DEVICE, "self-fencing")
     non_empty_texts = {name: value for name, value in texts.items() if value}
     for candidate_fields in (non_empty_texts, texts):
-        for template in SENTENCES.get(code, ()):
+        for template in templates:
             try:
                 text = _one_line(template.format_map(candidate_fields)).rstrip(" :;")
             except (KeyError, IndexError, ValueError):
                 continue
             unused_fields = {name: value for name, value in non_empty_texts.items() if f"{{{name}}}" not in template}
             return f"{text} ({_format_fields(unused_fields)})" if unused_fields and with_unused_fields else text
-    return _format_fields(texts) or code
+    return _format_fields(texts)
 
 
 def _format_fields(fields: Mapping[str, str]) -> str:

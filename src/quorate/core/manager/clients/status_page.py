@@ -38,7 +38,7 @@ from quorate.model.fencing.configuration import read_devices
 from quorate.model.messages import protocol
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.settings import Link, SerialLink
-from quorate.model.state import left_running, link_faults, optional_parts, usage
+from quorate.model.state import full_file_systems, left_running, link_faults, optional_parts, usage
 from quorate.model.state.history import LOST_FORKS_ATTRIBUTE
 from quorate.model.state.run_directory import RUN_DIRECTORY_FULL
 from quorate.model.store import won
@@ -415,6 +415,10 @@ class StatusReplyBuilder:
             yield from left_running.status_messages(
                 name, get_any_attribute(cluster.state.cib, name, left_running.ATTRIBUTE)
             )
+        for name in situation.online:
+            yield from full_file_systems.status_messages(
+                name, get_any_attribute(cluster.state.cib, name, full_file_systems.ATTRIBUTE)
+            )
         published_faults = {
             name: get_any_attribute(cluster.state.cib, name, link_faults.ATTRIBUTE) for name in situation.online
         }
@@ -464,6 +468,8 @@ def fence_records(state: ReplicatedState) -> list[protocol.FenceRecord]:
     records = []
     for fence in state.fences.values():
         request, result = fence.request, fence.result
+        if result is not None and result.is_obsolete and result.why == say("reasons.replanned"):
+            continue  # Nothing was tried, and another request takes its place.
         outcome = (
             # a success is refuted if the target was seen to keep running
             "pending" if result is None else "success" if result.confirmed and not is_refuted(result) else "failed"

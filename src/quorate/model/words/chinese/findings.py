@@ -121,6 +121,7 @@ SENTENCES: Mapping[str, str] = {
     "waiting": "集群在等待节点、仲裁器、投票、隔离或租约到期；该发现会说明如何结束等待",
     "node-unhealthy": "节点的某个健康属性为红色，例如磁盘已冻结或变为只读",
     "node-absent": "某个节点不在集群中",
+    "file-system-full": "集群挂载的文件系统已使用 90% 的空间或 inode",
     "left-running": "停止资源后，仍有可能在为其他服务工作的进程在运行",
     "last-start": "quorate 没有在本节点运行，因为上次启动失败或仍在等待，或者它已自行退出",
     "node-degraded": "某个成员无法写入状态磁盘，或者故障转移需要该磁盘",

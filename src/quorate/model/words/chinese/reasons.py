@@ -31,6 +31,7 @@ SENTENCES: Mapping[str, str] = {
     "asked": "应 {user} 的要求",
     "confirmed": "操作员已确认",
     "confirmed-by": "{user} 已确认",
+    "lost": "节点意外失联",
     "gone": "节点突然失联",
     "unseen": "自集群启动以来从未见到该节点",
     "manager-gone": "该节点的管理进程已消失",

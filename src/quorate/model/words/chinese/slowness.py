@@ -19,6 +19,8 @@ SENTENCES: Mapping[str, str] = {
     "lock": "{process} 在等待 {file} 上的锁，该锁由 {holders:and} 持有",
     "lock-of-unknown": "{process} 在等待 {file} 上的锁",
     "database-lock": "{process} 在等待数据库中的锁",
+    "asleep": "{process} 正在休眠，时长 {time}",
+    "polls": "{process} 每隔 {time} 轮询一次，始终没有成功",
     "sleeps": "{process} 在睡眠，这是它自己要求的，时长 {time}",
     "repeats": "{process} 在反复尝试，每次间隔睡眠 {time}",
     "output": "{process} 在等待 {of} 写出内容或关闭其输出",

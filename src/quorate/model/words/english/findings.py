@@ -150,6 +150,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "node-unhealthy": "a health attribute of a node is red, for example because a disk is frozen or has become read-only",
     "node-absent": "a node is not in the cluster",
+    "file-system-full": "a file system that the cluster mounts has used 90% of its space or inodes",
     "left-running": "the stop of a resource has left processes running that may serve others",
     "last-start": "quorate does not run on this node, because its last start has failed or waits, or because it has exited by itself",
     "node-degraded": "a member cannot write to its state disk, or a failover would need that disk",

@@ -39,7 +39,8 @@ SENTENCES: Mapping[str, str] = {
     "asked": "asked for by {user}",
     "confirmed": "confirmed by the operator",
     "confirmed-by": "confirmed by {user}",
-    "gone": "the node is gone without a word",  # the node was lost unexpectedly
+    "gone": "the node is gone without a word",  # Earlier releases store this instead of the next.
+    "lost": "the node was lost unexpectedly",
     "unseen": "the node was never seen since the cluster started",
     "manager-gone": "the node's manager is gone",
     "not-joined": "the node did not finish joining",

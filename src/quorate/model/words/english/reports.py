@@ -417,11 +417,33 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "electorate-changes": ("The voting nodes are now {voters}: {why}",),
     "scheduler": ("The scheduler warns: {text}",),
     "scheduling-failed": ("Scheduling failed: {error}; its input is kept as {input}",),
-    "transition-begun": ("Transition {number} begins, {actions} actions (input {input})",),
+    "transition-begun": (
+        "Transition {number}: {plan}. Cause: {cause}",
+        "Transition {number} begins, {actions} actions (input {input})",
+    ),
+    "configuration-changed": (
+        "{user} on {node} changed the configuration ({changes}) with: {command}",
+        "{user} on {node} changed the configuration with: {command}",
+    ),
+    "node-excluded": ("{resource} may no longer run on {node}: {why}",),
+    "runs-nowhere": ("{resource} cannot run on any node: {why}",),
+    "action-done": ("{operation} of {resource} on {node} succeeded after {time}",),
+    "resource-found": ("A probe found {resource} {state} on {node}",),
+    "resource-degraded": ("{resource} is degraded on {node}: {reason}",),
+    "monitor-recovered": ("monitor of {resource} on {node} succeeds again",),
+    "file-system-full": ("{text}; free some space, or enlarge it",),
+    "file-system-freed": ("{text}, which is below the warning level again",),
     "transition-ended": (
         "Transition {number} ended: {confirmed} actions done, {failed} failed, {left} left; {reason}",
     ),
-    "action-failed": ("{operation} of {resource} on {node} returned {rc} instead of {expected}: {reason}",),
+    "action-failed": (
+        "{operation} of {resource} on {node} failed ({result}; fail count {fail_count}): {reason}",
+        "{operation} of {resource} on {node} failed ({result}; fail count {fail_count})",
+        "{operation} of {resource} on {node} failed ({result}): {reason}",
+        "{operation} of {resource} on {node} failed ({result})",
+        "{operation} of {resource} on {node} was {refusal}",
+        "{operation} of {resource} on {node} returned {rc} instead of {expected}: {reason}",
+    ),
     "action-lost": ("The result of {operation} of {resource} on {node} did not arrive in time: it counts as failed",),
     "action-repeats": (
         "{operation} of {resource} on {node} keeps repeating ({times} times): it is throttled, and other actions "
@@ -467,10 +489,10 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "{target} is fenced {delay_ms} ms from now: this fencing delay lets it win a fence race if it is alive",
     ),
     "fencing-at-once": ("{target} is already powered off: the rest of its fencing delay is skipped",),
-    "fencing-void": ("The fencing of {target} ({action}, by {executor}) is void: {reason}",),
+    "fencing-void": ("The fencing of {target} ({action}, by {executor}) is cancelled: {reason}",),
     "takeover": (  # The timeline of one failover. "Takeover" means failover throughout.
-        "Failover from {node}: [1] {lost}; [2] reset sent {sent}; [3] {off}; [4] no access by {node} from here on; "
-        "[5] started: {started}; [6] neighbours notified (ARP): {announced}",
+        "Failover from {node}: [1] {lost}; [2] fencing requested: {sent}; [3] {off}; [4] no access by {node} from here on; "
+        "[5] started: {started}; [6] virtual IPs announced (ARP): {announced}",
     ),
     "fencing-step": ("Device {device} has completed {step} of {target}",),
     "fencing-list-failed": (
@@ -500,7 +522,12 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "until it has really fenced {target}",
     ),
     "fenced": ("{target} is fenced ({action}, device {device}, by {executor}): {reason}",),
-    "fencing-failed": ("Fencing {target} ({action}, device {device}, by {executor}) failed: {reason}",),
+    "fencing-failed": (
+        "Fencing {target} ({action}, device {device}, by {executor}) failed: {reason}",
+        "Fencing {target} ({action}, by {executor}) failed: {reason}",
+        "Fencing {target} ({action}) failed: {reason}",
+        "Fencing {target} ({action}) failed",
+    ),
     "alert-again": ("Alert {alert} to {recipient} could not be delivered and is retried in {delay_s} s: {reason}",),
     "alert-failed": ("Alert {alert} to {recipient} failed with code {rc}: {reason}",),
     "alert-timeout": ("Alert {alert} to {recipient} was killed at its timeout: {reason}",),
@@ -533,4 +560,32 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "Device {devices} can neither reboot nor unfence, because the metadata of {agent} cannot be used: {error}",
         "The metadata of fence agent {agent} cannot be used: {error}",
     ),
+}
+
+# The log prefers these templates. Each applies if the report's fields have the given values. Those without a condition
+# replace a text that alert agents receive, and that therefore cannot change.
+LOG_VARIANTS: Mapping[str, tuple[tuple[Mapping[str, str], str], ...]] = {
+    "link-down": (
+        (
+            {"cause": "no heartbeat within the token time-out"},
+            "Link {link} to {peer} is down: its heartbeats have stopped arriving",
+        ),
+        ({"cause": "not heard any more"}, "Link {link} to {peer} is down"),
+        ({}, "Link {link} to {peer} is down: {cause}"),
+    ),
+    "link-up": (({}, "Link {link} to {peer} is up ({cause})"),),
+    "fencing-requested": (({"action": "on"}, "{target} is to be unfenced by {executor}: {cause}"),),
+    "fencing-begun": (({"action": "on"}, "Unfencing {target} with {devices}: {cause}"),),
+    "fencing-void": (({"action": "on"}, "The unfencing of {target} is cancelled: {reason}"),),
+    "fencing-failed": (({"action": "on"}, "Unfencing {target} failed: {reason}"),),
+    "fenced": (
+        ({"action": "on"}, "{target} is unfenced"),
+        ({"device": "self-reset"}, "{target} has rebooted, which completes its fencing"),
+    ),
+    "takeover-postponed": (
+        ({}, "{target} was lost. The failover waits until Unix time {until} ({arbiter})"),
+        ({}, "{target} was lost. The failover waits for an operator's decision ({arbiter})"),
+    ),
+    "takeover-ended": (({}, "No decision about {target} is needed any more: it {how}"),),
+    "replica-differs": (({}, "This node's state differs from that of {from}, and is fetched again"),),
 }

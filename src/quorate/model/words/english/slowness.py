@@ -28,6 +28,9 @@ SENTENCES: Mapping[str, str] = {
     "lock": "{process} waited for a lock on {file}, which {holders:and} held",
     "lock-of-unknown": "{process} waited for a lock on {file}",
     "database-lock": "{process} waited for a lock in the database",
+    "asleep": "{process} was in a sleep of {time}",
+    "polls": "{process} kept polling every {time} without success",
+    # Earlier releases store the next two instead.
     "sleeps": "{process} slept, by its own wish for {time}",  # it called sleep() or the like
     "repeats": "{process} tried something again and again, and slept for {time} in between",  # a retry loop
     "output": "{process} waited until {of} wrote something or closed its output",  # {of} is the writing process

@@ -1,0 +1,67 @@
+"""Describes how a process of a service has exited. It reads only the kernel's memory.
+
+Source: syslog(2); `__oom_kill_process` in mm/oom_kill.c of Linux; org.freedesktop.systemd1(5).
+"""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import signal
+from collections.abc import Collection, Mapping
+
+from quorate.host.services.processes import Process
+from quorate.model.patterns import lazy_pattern
+from quorate.model.sentences import LocalizedText, Sentence, say
+
+_READ_ALL = 3  # SYSLOG_ACTION_READ_ALL returns the end of the kernel's log, and consumes nothing.
+_KERNEL_LOG_BYTES = 64 * 1024
+_NAME_CHARACTERS = 15
+_OOM_KILL = lazy_pattern(r"(?m)^<\d>(?:\[ *(\d+\.\d+)\])?.{0,80}Killed process (\d+) \((.{1,15}?)\) total-vm")
+_SIGNAL_NAMES = {number.value: number.name for number in signal.Signals}
+_LIBC = ctypes.CDLL(None)
+
+
+def fetch_kernel_log() -> str:
+    """Return the last messages of the kernel, or "" if this process may not read them."""
+    buffer = ctypes.create_string_buffer(_KERNEL_LOG_BYTES)
+    length = _LIBC.klogctl(_READ_ALL, buffer, _KERNEL_LOG_BYTES)
+    return buffer.raw[: max(0, length)].decode(errors="replace")
+
+
+def find_oom_kill(kernel_log: str, pids: Collection[int], names: Collection[str], since_s: float) -> Sentence | None:
+    """Return the OOM kill of a process of the service. `since_s` is a time of the monotonic clock.
+
+    Two of PID, name and time must fit: a container has other PIDs, a script another name, and the log's clock drifts.
+    """
+    short_names = {name[:_NAME_CHARACTERS] for name in names}
+    for kill in reversed(list(_OOM_KILL.finditer(kernel_log))):
+        if (int(kill[2]) in pids) + (kill[3] in short_names) + (float(kill[1] or "-inf") >= since_s) >= 2:
+            return say("failures.out-of-memory", process=kill[3])
+    return None
+
+
+def describe_exit(process: Process, wait_status: int | None) -> Sentence:
+    name = say("slowness.process", name=process.name or "?", pid=process.pid)
+    if wait_status is None:
+        return say("failures.gone", process=name)
+    if os.WIFSIGNALED(wait_status):
+        return _describe_signal(name, os.WTERMSIG(wait_status))
+    return say("failures.exited", process=name, status=os.WEXITSTATUS(wait_status))
+
+
+def describe_unit_exit(unit: str, properties: Mapping[str, object]) -> tuple[Sentence, ...]:
+    """Return how the main process of a failed unit has exited, given the properties of its Service interface."""
+    match properties.get("Result"), properties.get("ExecMainCode"), properties.get("ExecMainStatus"):
+        case "oom-kill", _, _:
+            return (say("failures.out-of-memory", process=unit),)
+        case "signal" | "core-dump", os.CLD_KILLED | os.CLD_DUMPED, int(number):
+            return (_describe_signal(unit, number),)
+        case "exit-code", os.CLD_EXITED, int(status) if status:
+            return (say("failures.exited", process=unit, status=status),)
+        case _:
+            return ()
+
+
+def _describe_signal(process: LocalizedText, number: int) -> Sentence:
+    return say("failures.killed", process=process, number=number, signal=_SIGNAL_NAMES.get(number, "SIGRT"))
