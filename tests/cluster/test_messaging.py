@@ -37,10 +37,10 @@ def test_two_nodes_find_each_other_by_multicast_and_by_broadcast() -> None:
         for network in ("net0", "net1"):
             marks = {node: len(stack.logs(lab, node)) for node in NODES}
             lab.cut("n2", network)
-            _both_say(stack, lab, marks, f"link-down: {{peer}} is not heard on link {network} any more")
+            _both_say(stack, lab, marks, f"link-down: Link {network} to {{peer}} is down")
             assert stack.online_nodes(lab, "n1") == stack.online_nodes(lab, "n2") == set(NODES)
             lab.heal("n2", network)
-            _both_say(stack, lab, marks, f"link-up: {{peer}} is heard on link {network}")
+            _both_say(stack, lab, marks, f"link-up: Link {network} to {{peer}} is up")
             assert all("view-changed" not in stack.logs(lab, node)[mark:] for node, mark in marks.items())
 
 

@@ -214,8 +214,8 @@ def test_s2_the_lost_node_is_switched_off_before_anything_is_taken_over(pair: Pa
         steps = [float(text) for text in re.findall(r"\+([0-9.]+) s", summary)]
         assert "heartbeats lost on every path (" in summary and "net0" in summary and "net1" in summary
         assert re.search(
-            r"\[2\] reset sent .* by n1.*\[3\] .*the power is off.*\[4\].*\[5\] started: .*address.*server.*"
-            r"\[6\] neighbours notified \(ARP\): .*address",
+            r"\[2\] fencing requested: .* by n1.*\[3\] .*fenced by device.*\[4\].*\[5\] started: .*address.*server.*"
+            r"\[6\] virtual IPs announced \(ARP\): .*address",
             summary,
         ), summary
         assert steps[0] <= steps[1] <= steps[2]

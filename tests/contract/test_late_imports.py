@@ -28,6 +28,7 @@ LATE = {
 STARTED = (  # these are started by module name in a new process, so they can move if quorate._former_names lists them
     "quorate.command",
     "quorate.console.proving.worker",
+    "quorate.host.inspector.program",
     "quorate.host.disk.service",
     "quorate.host.engine.corosync",
     "quorate.host.engine.heartbeat",

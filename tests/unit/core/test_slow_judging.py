@@ -156,7 +156,7 @@ CLIENT_WAITS = "psql (PID 2) waited for an answer from nslcd (PID 9)"
 @pytest.mark.parametrize(
     ("server", "rest"),
     [
-        (SERVER, "; nslcd (PID 9) slept, by its own wish for 60s"),
+        (SERVER, "; nslcd (PID 9) was in a sleep of 60s"),
         (changed(SERVER, threads=6, active_threads=5), ""),
         (changed(SERVER, threads=6), ""),
         (changed(SERVER, threads=6, active_threads=1, requested_sleep_s=0, call="poll", sockets=CURL.sockets), ""),

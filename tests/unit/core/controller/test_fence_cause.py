@@ -82,5 +82,5 @@ def test_the_scheduler_gives_the_cause_for_a_remote_node() -> None:
 
 def test_no_resource_failure_is_the_cause_for_a_lost_node() -> None:
     reason = cause(with_failed(("stop", 0, 1)), Presence.LOST)
-    assert in_words(reason) == "the node is gone without a word"
+    assert in_words(reason) == "the node was lost unexpectedly"
     assert failed_resource(reason) == failed_resource(in_words(reason)) == ""

@@ -35,6 +35,7 @@ from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings
 from quorate.model.state import left_running
 from quorate.model.state.fencings import FencingAttempts
+from quorate.model.state.full_file_systems import FileSystemUsage
 from quorate.model.words import in_words
 from tests.build import device, meta, monitored, parameters, primitive
 from tests.messages import has_message
@@ -332,6 +333,15 @@ BITES: list[tuple[str, Severity, DoctorFacts]] = [
         ),
     ),
     ("waiting", W, facts(running_cluster=running(wait_reasons=(WaitReason(code="engine", text="n2 answers"),)))),
+    (
+        "file-system-full",
+        W,
+        facts(
+            running_cluster=running(
+                banner_messages=(FileSystemUsage(resource="data", mount_point="/data", percent=95).describe("n2"),)
+            )
+        ),
+    ),
     (
         "left-running",
         W,

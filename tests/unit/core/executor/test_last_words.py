@@ -19,7 +19,9 @@ from quorate.model.agents.error_output import (
     log_lines,
     shorten,
 )
+from quorate.model.agents.waits import WaitSample
 from quorate.model.fencing.devices import failure_reason, timeout_message
+from quorate.model.sentences import say
 from quorate.model.words import in_words
 from tests.rig import all_of, only
 
@@ -239,3 +241,35 @@ def test_an_excerpt_fits_its_limit_wherever_the_error_is(room: int) -> None:
     for before, after, ends in itertools.product(range(0, 300, 7), range(0, 300, 11), ("", "error ")):
         excerpt = shorten(f"{ends}{'x' * before} denied {'y' * after} {ends}", room)
         assert len(excerpt) <= room and "denied" in excerpt, (before, after, ends)
+
+
+FULL = say("failures.full", point="/data", mib=0)
+
+
+def test_facts_come_first_and_outlast_a_long_reason() -> None:
+    outcome = result(ExecutorRig().done(request("start"), 1, reason="x" * 900, facts=(FULL,)))
+    assert outcome.reason.startswith(f"{in_words(FULL)}; xxx") and in_words(outcome.localized_reason) == outcome.reason
+
+
+@pytest.mark.parametrize("final_facts", [(), (FULL,)])
+def test_the_facts_of_a_hanging_start_are_shown_meanwhile_and_once_in_its_result(final_facts) -> None:
+    rig = ExecutorRig()
+    run = only(rig.commit(request("start")), fx.RunAgent)
+    report = only(rig.give(ev.AgentSlow(key=run.key, sample=WaitSample(0, 0), facts=(FULL,))), fx.Report)
+    assert report.fields["why"] == in_words(FULL) in in_words(rig.executor.describe_delays()[0][1])
+    assert result(rig.exit(run, 1, timed_out=True, facts=final_facts)).reason.count(in_words(FULL)) == 1
+
+
+def test_a_monitor_that_keeps_succeeding_logs_only_its_first_output() -> None:
+    rig, codes = ExecutorRig(), []
+    run = only(rig.commit(request("monitor", 10_000)), fx.RunAgent)
+    for number, rc in enumerate((0, 0, 1, 0, 0)):
+        effects = rig.exit(run, rc, errors=f"run {number}")
+        codes.append([report.code for report in all_of(effects, fx.Report)])
+        rig.now = only(effects, fx.SetTimer).at
+        run = only(rig.give(fired(only(effects, fx.SetTimer))), fx.RunAgent)
+    assert codes == [["agent-says"], [], ["agent-says"], ["monitor-recovered"], []]
+
+
+def test_a_deprecation_warning_is_not_logged() -> None:
+    assert log_lines(IPMILAN) == [IPMILAN.splitlines()[2]]

@@ -65,9 +65,9 @@ def test_the_steps_are_one_sequence_with_their_times() -> None:
     starts(rig, "web", "nginx")
     (timeline,) = stories(rig)
     assert format_report("takeover", timeline) == (
-        "Failover from n3: [1] heartbeats lost on every path (net1, net0); [2] reset sent +0.100 s reboot by n1: lost; "
-        "[3] +1.000 s the power is off (device f); [4] no access by n3 from here on; "
-        "[5] started: +1.100 s address (start) on n2, +1.600 s web (start) on n2; [6] neighbours notified (ARP): +1.100 s address"
+        "Failover from n3: [1] heartbeats lost on every path (net1, net0); [2] fencing requested: +0.100 s reboot by n1: lost; "
+        "[3] +1.000 s fenced by device f; [4] no access by n3 from here on; "
+        "[5] started: +1.100 s address (start) on n2, +1.600 s web (start) on n2; [6] virtual IPs announced (ARP): +1.100 s address"
     )
 
 

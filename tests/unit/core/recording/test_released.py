@@ -47,6 +47,16 @@ CHANGED = {
 }
 
 
+def _without_revised_reports(decisions: list[str]) -> list[str]:
+    """Return the decisions without the log lines that have been revised, and with a transition's former priority."""
+    revised_codes = (" action-done", " action-failed", " resource-found", " configuration-changed", " dc")
+    return [
+        decision.replace("notice transition-begun", "info transition-begun")
+        for decision in decisions
+        if not (decision.startswith("report ") and decision.endswith(revised_codes))
+    ]
+
+
 def test_a_released_manager_with_an_arbiter_is_restored_and_continues() -> None:
     arbitration = restore_manager(gzip.decompress(WITH_ARBITER.read_bytes())).arbitration_inputs.arbitration
     (line,) = arbitration.states
@@ -60,6 +70,7 @@ def test_a_released_manager_continues_from_within_a_wait_with_equal_decisions(wa
     assert sum(map(len, released)) >= 20
     for number, (present, former) in enumerate(zip(decided, released, strict=True)):
         expected = CHANGED.get((wait, number), [decision for decision in former if decision != RENEWAL])
+        present, expected = _without_revised_reports(present), _without_revised_reports(expected)
         assert [decision for decision in present if decision not in (NEW_REPORT, RENEWAL)] == expected, (
             f"event {number}"
         )

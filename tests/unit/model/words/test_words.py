@@ -44,6 +44,7 @@ PARTS = {
     ),
     "enrolment": ("model/messages/enrolment.py",),
     "errands": ("peer_requests", "model/messages/peer_requests.py"),
+    "failures": ("host/agents/failures", "model/state/full_file_systems.py", "core/doctor/file_systems.py"),
     "flaws": ("model/reports.py", "model/sentences.py", "model/cib", "model/settings", "core/arbitration"),
     "forms": ("console", "peer_requests/visitors"),
     "harmless": ("core/doctor", "core/manager", "model/addresses"),

@@ -1,4 +1,4 @@
 """Finds the facts that explain a failed operation: how a process exited, a full disk, a port in use, a logged error.
 
-`collector` runs in the manager, and starts the program `inspector` for whatever needs a disk.
+`collector` runs in the manager, and starts `host/inspector` for whatever needs a disk.
 """

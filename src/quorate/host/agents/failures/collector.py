@@ -19,6 +19,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor.results import ACTIVE_CODES, OCF_DEGRADED, OCF_NOT_RUNNING
 from quorate.host import clock
+from quorate.host.inspector.program import IN_USE
 from quorate.host.optional_parts import OptionalPartGuard, guarded
 from quorate.host.services.definition import ServiceDefinition
 from quorate.host.services.lifecycle import ServiceTracker
@@ -32,7 +33,6 @@ from quorate.model.sentences import Sentence, say
 
 from . import findings, process_exits
 from .inspections import Inspections
-from .inspector import IN_USE
 from .routine_output import PROBE, RoutineOutput
 from .targets import InspectionTargets, select_targets
 

@@ -7,11 +7,11 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 
 import msgspec
 
+from quorate.host.inspector.program import IN_USE
 from quorate.model.agents.error_output import printable_lines, shorten
 from quorate.model.decoding import decoded
 from quorate.model.sentences import Sentence, say
 
-from .inspector import IN_USE
 from .targets import InspectionTargets
 
 _MIB = 1024 * 1024

@@ -19,7 +19,7 @@ from .targets import InspectionTargets
 
 DEADLINE_S = 1.0  # Only a disk that hangs, or a machine that is badly overloaded, needs a noticeable part of it.
 INSPECTORS_MAX = 4  # This includes those that hang on a dead disk.
-_PROGRAM = "import sys; sys.path.append(sys.argv[1]); from quorate.host.agents.failures.inspector import main; main()"
+_PROGRAM = "import sys; sys.path.append(sys.argv[1]); from quorate.host.inspector.program import main; main()"
 
 
 class Inspections:

@@ -13,7 +13,7 @@ from quorate.model.patterns import lazy_pattern
 
 PATHS_MAX = 16
 _ERROR_CHARACTERS_MAX = 2000
-_FILE = lazy_pattern(r"/(?!(?:dev|proc|sys)/)[^\0\n]{0,500}")
+_FILE = lazy_pattern(r"/(?!dev/(?!shm)|proc/|sys/)[^\0\n]{0,500}")
 # The names of parameters for what a service only reads.
 _INPUT = lazy_pattern(r"(?i)conf|cnf|cfg|bin|lib|ctl|cert|key|ssl|device|script|cmd|command|url|env|exec|httpd|psql")
 _LOG = lazy_pattern(r"(?i)(?:err(?:or)?_?)?log_?(?:file)?")
