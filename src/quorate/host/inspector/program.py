@@ -1,8 +1,8 @@
 """Inspects the file systems, log files and ports of a service that has failed, and prints one line of JSON for each.
 
 This is a separate program, because it may hang on a dead disk, and because the Filesystem agent kills whatever has a
-file open on its mount. It uses only the standard library. Its input is a `targets.InspectionTargets`, and `findings`
-describes and judges its output.
+file open on its mount. It uses only the standard library. In `host/agents/failures`, `targets` describes its input,
+and `findings` its output.
 """
 
 from __future__ import annotations

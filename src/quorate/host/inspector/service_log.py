@@ -14,7 +14,7 @@ from quorate.checks.links import open_file
 
 TAIL_BYTES = 64 * 1024
 _LINE_CHARACTERS_MAX = 1000
-_TIME = re.compile(r"\[?(\d{4})[-/](\d\d)[-/](\d\d)[ T]+(\d\d?):(\d\d):(\d\d)\S*(?: [A-Z]{3,5}(?= \[))? *")
+_TIME = re.compile(r"\[?(\d{4})[-/](\d\d)[-/](\d\d)[ T]+(\d\d?):(\d\d):(\d\d)(\.\d+)?\S*(?: [A-Z]{3,5}(?= \[))? *")
 _PROCESS = re.compile(r"^\[?\d+\]? ")
 _CRASH = re.compile(r"\bPANIC:|\[FATAL\]|terminated by signal|got signal")
 _ERROR = re.compile(
@@ -54,7 +54,7 @@ def select_errors(text: str, since: float, written_at: float) -> list[str]:
     first_index = len(lines) - 1
     for index in reversed(range(len(lines))):
         if timestamp := _TIME.match(lines[index]):
-            if not _is_between(timestamp, since - 1, written_at + 1):
+            if not _is_between(timestamp, since, written_at + 1):
                 break
             first_index = index
             lines[index] = _PROCESS.sub("", lines[index][timestamp.end() :])
@@ -64,8 +64,11 @@ def select_errors(text: str, since: float, written_at: float) -> list[str]:
 
 def _is_between(timestamp: re.Match[str], earliest: float, latest: float) -> bool:
     """Return whether a timestamp lies in a period, either as local time or as UTC."""
-    year, month, day, hour, minute, second = map(int, timestamp.groups())
+    fields = (
+        *map(int, timestamp.groups()[:6]),
+        float(timestamp[7] or 1),
+    )  # Without a fraction, the whole second counts.
     return any(
-        convert(earliest)[:6] < (year, month, day, hour, minute, second) <= convert(latest)[:6]
+        (*convert(earliest)[:6], earliest % 1) <= fields <= (*convert(latest)[:6], 1)
         for convert in (time.localtime, time.gmtime)
     )

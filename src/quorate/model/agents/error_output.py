@@ -29,8 +29,13 @@ _HEADING = lazy_pattern(r"^(?:\S.*:\d+: \w*Warning: |Traceback \(most recent cal
 # A warning for the agent's developers, with its line of source code.
 _DEPRECATION = lazy_pattern(r"(?m)^\S+:\d+: (?:\w*Deprecation|Syntax|Future|Resource)Warning: .*(?:\n  .*)?")
 # Lines that never explain a failure. A fence agent writes the first on every run, because the cluster passes options
-# that it does not know (`nodeid`). The second is the last line of its usage text.
-_NOISE = ("Parse error: Ignoring unknown option ", "Please use '-h' for usage")
+# that it does not know (`nodeid`). The second is the last line of its usage text. The third is about a system
+# user without a home directory.
+_NOISE = (
+    "Parse error: Ignoring unknown option ",
+    "Please use '-h' for usage",
+    "runuser: warning: cannot change directory to /nonexistent",
+)
 # The words with which programs and strerror(3) report an error. They do not count within a path or an option, such as
 # `error.log`.
 _ERROR_WORDS = lazy_pattern(
@@ -49,8 +54,8 @@ def printable_lines(error_output: str) -> list[str]:
 
 
 def log_lines(error_output: str) -> list[str]:
-    """Return the last lines of one run for the log. If earlier lines are omitted, a first line says how many."""
-    all_lines = printable_lines(_DEPRECATION.sub("", error_output))
+    """Return the last distinct lines of one run for the log. If some are omitted, a first line says how many."""
+    all_lines = list(dict.fromkeys(printable_lines(_DEPRECATION.sub("", error_output))))
     omitted_count = len(all_lines) - LOG_LINES_MAX
     shown_lines = [shorten(line, LOG_CHARACTERS_MAX) for line in all_lines[-LOG_LINES_MAX:]]
     return [f"({omitted_count} earlier lines are left out)", *shown_lines] if omitted_count > 0 else shown_lines

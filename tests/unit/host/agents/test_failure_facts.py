@@ -102,7 +102,7 @@ def test_a_service_needs_the_writable_mounts_that_precede_it() -> None:
 @pytest.mark.parametrize(
     ("text", "errors"),
     [
-        ("2026-01-02 11:59:58.1 UTC [7] FATAL:  old\n2026-01-02 12:00:01.1 UTC [8] FATAL:  new", ["FATAL: new"]),
+        ("2026-01-02 12:00:00.4 UTC [7] FATAL:  old\n2026-01-02 12:00:01.1 UTC [8] FATAL:  new", ["FATAL: new"]),
         ("2026-01-02 12:00:01 0 [ERROR] bad option\n2026-01-02 12:00:01 0 [ERROR] Aborting", ["[ERROR] bad option"]),
         ("2026-01-02 12:00:01 UTC [8] FATAL:  one\n2026-01-02 12:00:01 UTC [8] PANIC:  two", ["PANIC: two"]),
         ("postgres: could not read old\npostgres: could not read new", ["postgres: could not read new"]),

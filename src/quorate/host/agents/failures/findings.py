@@ -17,7 +17,7 @@ from .targets import InspectionTargets
 _MIB = 1024 * 1024
 # A database deletes the file that did not fit, such as a WAL segment of 16 MiB, so a full disk may have this much left.
 _FULL_BYTES, _FULL_FRACTION = 20 * _MIB, 0.1
-_QUOTED_LINES_MAX, _QUOTED_CHARACTERS_MAX = 3, 220
+_QUOTED_LINES_MAX, _QUOTED_CHARACTERS_MAX = 3, 260
 _WILDCARDS, _LOOPBACKS = ("0.0.0.0", "::"), ("127.0.0.1", "::1")
 
 
@@ -84,7 +84,9 @@ def select_facts(
             and (finding.address in (*_WILDCARDS, *_LOOPBACKS) or _is_refused_address(finding, errors))
         ][:1]
     for log in logs[:1]:
-        text = "; ".join(printable_lines("\n".join(map(mask, log.lines[: 1 if facts else _QUOTED_LINES_MAX]))))
+        lines = printable_lines("\n".join(map(mask, log.lines[: 1 if facts else _QUOTED_LINES_MAX])))
+        while len(text := "; ".join(lines)) > _QUOTED_CHARACTERS_MAX and len(lines) > 1:
+            lines.pop()
         facts.append(say("failures.logged", file=log.path, text=shorten(text, _QUOTED_CHARACTERS_MAX)))
     return list(dict.fromkeys(facts))
 
