@@ -27,6 +27,7 @@ EXCEPTIONS: dict[str, dict[str, str]] = {
     "decoder": {
         "model/decoding.py": "the way",
         "host/agents/resident_program.py": "runs with the standard library alone, and reads only its manager's orders",
+        "host/inspector/program.py": "runs with the standard library alone, and reads only its manager's request",
         "checks/sandbox_init.py": "runs with the standard library alone, and reads only its caller's task",
         "tools/apply/document.py": "the caller's own file; it needs line numbers and duplicate keys, and catches all errors itself",
     },
