@@ -12,14 +12,16 @@ import re
 import shlex
 from collections import Counter
 from collections.abc import Sequence
-
-from lxml import etree
+from typing import TYPE_CHECKING
 
 from quorate.model.masked_options import find_option_passwords
 from quorate.model.masked_urls import mask_urls
 from quorate.model.patterns import lazy_pattern
 from quorate.model.secrets import MARK, MASKED, VALUE_BYTES_MAX, names_a_secret
 from quorate.model.sentences import LocalizedText, Sentence, map_texts
+
+if TYPE_CHECKING:  # Every process masks its log, and the small ones must not load lxml for that.
+    from lxml import etree
 
 HIDDEN = MASKED  # the text that replaces a masked value
 NAME_PATTERN_CHARACTERS_MAX = 200
@@ -94,6 +96,8 @@ class SecretMasker:
 
     def mask_xml(self, data: bytes) -> bytes:
         """Return an XML document with its secrets masked. Data that is not XML is treated as text."""
+        from lxml import etree
+
         parser = etree.XMLParser(resolve_entities=False, no_network=True, load_dtd=False, huge_tree=True)
         try:
             root = etree.fromstring(data, parser)
@@ -214,6 +218,8 @@ def mask_known_values(text: str, values: Sequence[str]) -> str:
 
 def masked_copy(element: etree._Element) -> etree._Element:
     """Return a copy of an element with its secrets masked."""
+    from lxml import etree
+
     xml = SecretMasker().mask_xml(etree.tostring(element, with_tail=False))
     return etree.fromstring(xml, etree.XMLParser(remove_blank_text=True, resolve_entities=False, huge_tree=True))
 

@@ -15,19 +15,19 @@ from quorate.tools.pacemaker_commands import execute
 from tests.build import cib
 
 COMMANDS = (
-    "/opt/check --user=m --password=SECRET ping",
-    "check '--password=SECRET' ping",
-    "influx -password SECRET",
-    "/usr/bin/mysqladmin -u m -pSECRET ping",
-    "mariadb -e 'select 1; select 2' '-pSECRET'",
-    "sh -c 'redis-cli -p 6379 -a SECRET ping' && ls -a /x",
-    "ipmitool -p 623 -P SECRET power status",
-    "sshpass -p SECRET ssh -p 22 db mysql -pSECRET",
-    "curl -fsu 'anna:SECRET' http://localhost/",
-    "smbclient -U anna%SECRET -L localhost",
-    "sqlplus -s anna/SECRET",
-    "REDISCLI_AUTH=SECRET redis-cli ping",
-    "psql postgres://anna:SECRET@localhost/shop",
+    "/opt/check --user=m --password=Tr0ub4dor ping",
+    "check '--password=Tr0ub4dor' ping",
+    "influx -password Tr0ub4dor",
+    "/usr/bin/mysqladmin -u m -pTr0ub4dor ping",
+    "mariadb -e 'select 1; select 2' '-pTr0ub4dor'",
+    "sh -c 'redis-cli -p 6379 -a Tr0ub4dor ping' && ls -a /x",
+    "ipmitool -p 623 -P Tr0ub4dor power status",
+    "sshpass -p Tr0ub4dor ssh -p 22 db mysql -pTr0ub4dor",
+    "curl -fsu 'anna:Tr0ub4dor' http://localhost/",
+    "smbclient -U anna%Tr0ub4dor -L localhost",
+    "sqlplus -s anna/Tr0ub4dor",
+    "REDISCLI_AUTH=Tr0ub4dor redis-cli ping",
+    "psql postgres://anna:Tr0ub4dor@localhost/shop",
 )
 HARMLESS = (
     "mkdir -p /run/mysql",
@@ -39,8 +39,8 @@ HARMLESS = (
 )
 CONFIGURATION = """
 property stonith-enabled=false enable-acl=true
-primitive db ocf:heartbeat:Dummy params fake="mysqladmin -pSECRET ping"
-bundle box podman image=db options="-e MYSQL_ROOT_PASSWORD=SECRET --rm"
+primitive db ocf:heartbeat:Dummy params fake="mysqladmin -pTr0ub4dor ping"
+bundle box podman image=db options="-e MYSQL_ROOT_PASSWORD=Tr0ub4dor --rm"
 role reader read cib deny secrets
 acl_target anna reader
 """
@@ -48,7 +48,7 @@ acl_target anna reader
 
 @pytest.mark.parametrize("command", COMMANDS)
 def test_only_the_password_is_masked(command: str) -> None:
-    masked = command.replace("SECRET", "******")
+    masked = command.replace("Tr0ub4dor", "******")
     assert mask_secrets(command) == mask_commands(command) == mask_secrets(masked) == masked
     assert has_mask(masked)
 
@@ -81,16 +81,16 @@ def path(tmp_path: Path) -> Path:
 
 def test_what_is_shown_loads_again_unless_the_command_was_edited(path: Path) -> None:
     shown = configure(path, "show db box")[1]
-    assert "SECRET" not in shown + configure(path, "show xml")[1]
+    assert "Tr0ub4dor" not in shown + configure(path, "show xml")[1]
     assert configure(path, "load update -", shown.replace("image=db", "image=new"))[0] == 0
     for word in ("mysqladmin", "--rm"):
         assert configure(path, "load update -", shown.replace(word, "other"))[0] != 0
-    assert path.read_text().count("SECRET") == 2 and 'image="new"' in path.read_text()
+    assert path.read_text().count("Tr0ub4dor") == 2 and 'image="new"' in path.read_text()
 
 
 def test_a_reader_without_secrets_sees_masks(path: Path) -> None:
     document = Cib.parse(path.read_bytes())
     stored = document.serialize()
     with readable_view(document, "anna") as view:
-        assert view is not None and b"SECRET" not in view.serialize() and b"-p****** ping" in view.serialize()
+        assert view is not None and b"Tr0ub4dor" not in view.serialize() and b"-p****** ping" in view.serialize()
     assert document.serialize() == stored
