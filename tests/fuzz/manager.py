@@ -24,7 +24,7 @@ from quorate.core import events as ev
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.recording import moments
 from quorate.core.remotes import rights
-from quorate.host.log import format_report
+from quorate.host.log import format_log_entry
 from quorate.host.remote.calls import Calls
 from quorate.model import entries, update
 from quorate.model.cib import Cib
@@ -319,7 +319,7 @@ def check_effects(now: int, event: ev.Outer, effects: list[fx.Effect]) -> None:
             case fx.Report():
                 if effect.code == PART_DISABLED:
                     raise Finding(f"{PART_DISABLED} ({effect.fields.get('part')})", str(effect.fields))
-                format_report(effect.code, effect.fields)
+                format_log_entry(effect.code, effect.fields)
             case fx.AnswerClient():
                 protocol.decode_answer(protocol.encode(effect.answer))
             case fx.ToRemote():

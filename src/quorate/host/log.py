@@ -23,7 +23,7 @@ from quorate.base.timestamps import timestamp
 from quorate.checks.links import open_file
 from quorate.host.disk_threads import WriteQueue
 from quorate.host.journal import Journal
-from quorate.model.masked_urls import mask_urls
+from quorate.model.masks import mask_commands
 from quorate.model.sentences import LocalizedText
 from quorate.model.words.reports import format_log_entry
 
@@ -115,7 +115,7 @@ class Log:
         priority = _SYSLOG_PRIORITIES.get(severity, 4)
         if priority > self._threshold:
             return
-        text = mask_urls(format_log_entry(code, fields))
+        text = mask_commands(format_log_entry(code, fields))
         if self._journal is not None and not self._dropped_lines:
             if self._journal.send(priority, code, f"{self._source} {code}: {text}", fields):
                 return

@@ -43,7 +43,7 @@ def nothing_held() -> list[Any]:
 
 @bug("earlier failures are not counted towards the threshold", "restart")
 def failcount_ignored() -> list[Any]:
-    return [mock.patch.object(recovery, "_count_failures", lambda *_: 0)]
+    return [mock.patch.object(recovery, "count_failures", lambda *_: 0)]
 
 
 @bug("a crash is mistaken for an intended gap", "crash")
