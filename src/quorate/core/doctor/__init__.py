@@ -196,6 +196,7 @@ FINDING_CODES = (
     live.NODE_UNHEALTHY_CODE,
     "node-degraded",
     "changes-lost",
+    "file-system-full",
     "left-running",
     "path-down",
     "settings-differ",
