@@ -79,18 +79,26 @@ def check_story(story: Story, evidence: Evidence) -> Iterator[Finding]:
         # A node that is still cut off cannot know that the service has returned elsewhere.
         account = max(story.accounts, key=lambda account: (account.node == evidence.last_server, len(account.members)))
         yield from _check_causes(story, account, evidence)
-        yield from _check_downtimes(story, account, evidence, waits)
+        for other in story.accounts:
+            if other.members == account.members:
+                yield from _check_downtimes(story, other, evidence, waits)
 
 
 def find_disagreements(accounts: Sequence[Account]) -> list[tuple[str, str]]:
     """Return the pairs of nodes that are in one partition, but list different incidents."""
 
     def summarize(account: Account) -> list[object]:
-        # The downtime of an open incident grows between two questions.
-        return [
-            incident if incident.ended_at is not None else msgspec.structs.replace(incident, services=())
+        # Each node measures the times itself, so they are compared with the client's instead.
+        return sorted(
+            (
+                incident.id,
+                incident.cause,
+                incident.ended_at is None,
+                {*incident.nodes},
+                {s.resource for s in incident.services},
+            )
             for incident in account.incidents
-        ]
+        )
 
     return [
         (first.node, second.node)

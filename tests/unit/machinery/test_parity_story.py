@@ -57,9 +57,12 @@ def test_a_power_cut_needs_an_incident_and_a_survived_pause_does_not():
 
 
 def test_the_members_of_a_partition_must_agree():
-    other = Account("n3", MEMBERS, 60 * SECOND, (make_incident(least=9),))
+    other = Account("n3", MEMBERS, 60 * SECOND, (replace(make_incident(), id="b"),))
     assert find_harms(make_incident(), others=[other]) == [Harm.WRONG_STORY]
     assert find_harms(make_incident(), others=[replace(other, members=frozenset({"n3"}))]) == []
+    assert find_harms(make_incident(), others=[replace(other, incidents=(make_incident(1, 2),))]) == [
+        Harm.WRONG_DOWNTIME
+    ]
 
 
 def test_health_is_wrong_only_while_the_client_waits():
