@@ -38,6 +38,7 @@ from .watch import TimelineSpan
 
 TIMELINE_ENTRIES_MAX = 200
 _IGNORED_SEVERITIES = ("debug", "info")
+_IGNORED_CODES = ("action-done", "transition-begun", "resource-found")  # The timeline has its own lines for actions.
 _COMPLETION_TEXTS = {"start": "runs", "stop": "is stopped", "promote": "is promoted", "demote": "is demoted"}
 
 
@@ -73,7 +74,7 @@ class TimelineRecorder(Observer):
         )
 
     def on_report(self, node: str, report: fx.Report) -> None:
-        if report.severity not in _IGNORED_SEVERITIES:
+        if report.severity not in _IGNORED_SEVERITIES and report.code not in _IGNORED_CODES:
             self._record(node, format_report(report.code, report.fields, with_unused_fields=False), allow_repeat=False)
 
     def on_action_started(self, node: str, effect: fx.RunAgent) -> None:

@@ -284,7 +284,7 @@ class Fencer(ManagerPart):
                     self._confirmations.pop(event.entry.id, None)
                 # A rejected confirmation changes nothing.
                 if not (event.rc and isinstance(event.entry, entries.FenceResult)):
-                    self._on_entry_applied(event.entry, now, state)
+                    self._on_entry_applied(event, now, state)
             case ev.EntryCommitted():
                 if isinstance(event.entry, entries.FenceRequest):
                     self._on_request_committed(event.entry, now, state)
@@ -379,7 +379,8 @@ class Fencer(ManagerPart):
             )
             self._effects.append(fx.SubmitEntry(entry=change))
 
-    def _on_entry_applied(self, entry: entries.Entry, now: int, state: ReplicatedState) -> None:
+    def _on_entry_applied(self, event: ev.EntryApplied, now: int, state: ReplicatedState) -> None:
+        entry = event.entry
         match entry:
             case entries.Change():
                 if state.cib.configuration_changes != self._configuration_changes:
@@ -398,7 +399,7 @@ class Fencer(ManagerPart):
                 self._open_since[entry.id] = now
                 self._set_expiry_timer(now, state)
             case entries.FenceResult():
-                self._on_result(entry, now, state)
+                self._on_result(entry, now, state, is_repeat=event.message == say("refusals.settled"))
                 self._store_fence_times(now, state)
                 self._self_fence_if_declared_fenced(entry, state)
             case entries.AttributeUpdate():
@@ -453,7 +454,7 @@ class Fencer(ManagerPart):
         self._effects.append(own_fencing_report(state.cib, result.device, result.executor))
         self._effects.append(fx.StopNode(mode=stop_mode, cause=f"fenced according to {result.device}, and still alive"))
 
-    def _on_result(self, result: entries.FenceResult, now: int, state: ReplicatedState) -> None:
+    def _on_result(self, result: entries.FenceResult, now: int, state: ReplicatedState, *, is_repeat: bool) -> None:
         """Handle a fencing result from the replicated log: update the failure count for the backoff, and log the
         outcome.
 
@@ -461,7 +462,6 @@ class Fencer(ManagerPart):
         """
         device_ms = self._execution.device_ms_by_request.pop(result.id, None)
         self._effects += self._execution.on_result_applied(result, now)
-        was_open = result.id in self._open_since
         began_at = self._open_since.pop(result.id, now)
         if (
             result.confirmed
@@ -491,7 +491,7 @@ class Fencer(ManagerPart):
         if result.is_obsolete:
             severity, code = "notice", "fencing-void"
         fence = state.fences.get(result.id)
-        if fence is not None and fence.result is not None and fence.result is not result and not was_open:
+        if is_repeat:
             severity = "debug"  # The request already had a result, and only that one counts.
         took_s = _duration_s(fence.request, result) if fence is not None else 0
         if device_ms is not None and result.confirmed and not result.by_hand:
