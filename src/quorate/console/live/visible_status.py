@@ -53,7 +53,10 @@ class StatusCache:
     credential of one of the users who share this cache. An empty credential means the console's own view.
     """
 
-    def __init__(self, connection: ManagerConnection, scheduler_queue: FairQueue) -> None:
+    def __init__(
+        self, connection: ManagerConnection, scheduler_queue: FairQueue, *, is_restricted: bool = False
+    ) -> None:
+        self._is_restricted = is_restricted
         self._connection = connection
         self.user, self.credential = CONSOLE_USER, ""
         self.last_credential = ""  # The credential that was sent with the last query.
@@ -90,7 +93,7 @@ class StatusCache:
         is_old = monotonic_seconds() - self._cached_at > MAX_AGE_SECONDS
         if self._reply is None or brief_reply != self._brief_reply or is_old:
             # The whole incident record is too large for each poll.
-            has_record = brief_reply.incidents is not None
+            has_record = brief_reply.incidents or self._is_restricted  # ACLs may hide just the latest incidents.
             detailed = await self._ask(user, credential, all_incidents=True) if has_record else brief_reply
             self._reply = msgspec.structs.replace(brief_reply, incidents=detailed.incidents)
             self._brief_reply, self._cached_at = brief_reply, monotonic_seconds()
@@ -247,7 +250,7 @@ class StatusViewer:
             cache = (
                 self._restricted_caches.pop(identity)
                 if identity in self._restricted_caches
-                else StatusCache(self._connection, self._scheduler_queue)
+                else StatusCache(self._connection, self._scheduler_queue, is_restricted=True)
             )
             self._restricted_caches[identity] = cache  # Move it to the end, as the most recently used.
             while len(self._restricted_caches) > RESTRICTED_CACHES_MAX:
