@@ -85,5 +85,5 @@ def test_a_node_that_boots_alone_says_that_other_services_wait() -> None:
     boot_alone(day)
     assert (day.cluster.owners("front"), day.cluster.owners("data")) == (["n1"], [])
     codes, lines = status(day)
-    assert codes[:2] == ["no-quorum-harmless", "down-here"]
-    assert "only services with overlap=harmless are started here" in lines[0] and lines[1].startswith("data does not")
+    assert codes[:2] == ["down-here", "no-quorum-harmless"]
+    assert "only services with overlap=harmless are started here" in lines[1] and lines[0].startswith("data does not")

@@ -35,7 +35,7 @@ complete -c quorate -n '__quorate_at "quorate" 0 0' -a demo -d 'Show a failover 
 complete -c quorate -n '__quorate_at "quorate" 0 0' -a init -d 'Write the first quorate.toml of a cluster.'
 complete -c quorate -n '__quorate_at "quorate" 0 0' -a invite -d 'Give quorate.toml and the key to new nodes.'
 complete -c quorate -n '__quorate_at "quorate" 0 0' -a join -d 'Get quorate.toml and the key from a node where `quorate invite` runs.'
-complete -c quorate -n '__quorate_at "quorate" 0 0' -a status -d 'Show the members of the cluster, the quorum, and what this node may do.'
+complete -c quorate -n '__quorate_at "quorate" 0 0' -a status -d 'Show the services, the members of the cluster, and the quorum.'
 complete -c quorate -n '__quorate_at "quorate" 0 0' -a doctor -d 'Show what this cluster needs to be safe, and what to do.'
 complete -c quorate -n '__quorate_at "quorate" 0 0' -a console -d 'Open the console in a browser, or end a user\'s sessions.'
 complete -c quorate -n '__quorate_at "quorate" 0 0' -a help -d 'Explain a command.'

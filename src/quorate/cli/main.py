@@ -32,7 +32,7 @@ COMMAND_GROUPS: dict[str, dict[str, tuple[str, str, str]]] = {
         "status": (
             "quorate.cli.status",
             "status",
-            "Show the members of the cluster, the quorum, and what this node may do.",
+            "Show the services, the members of the cluster, and the quorum.",
         ),
         "doctor": ("quorate.cli.doctor", "doctor", "Show what this cluster needs to be safe, and what to do."),
         "console": ("quorate.cli.console", "console", "Open the console in a browser, or end a user's sessions."),

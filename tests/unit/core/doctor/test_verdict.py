@@ -87,7 +87,12 @@ def test_with_several_services_the_first_gives_the_reason() -> None:
 
 
 def test_the_message_of_an_agent_ends_with_one_full_stop() -> None:
-    state = cluster(up("power") + failed("app", reason="address already assigned."), standby=(2, 3), **ONE)
+    state = cluster(
+        up("power") + failed("app", reason="address already assigned."),
+        standby=(2, 3),
+        attributes={1: {"fail-count-app#start_0": "INFINITY"}},
+        **ONE,
+    )
     text = in_words(format_point(summarize_health(state.cib, AT + 120, state.reply())[0], AT + 120))
     assert (
         text
