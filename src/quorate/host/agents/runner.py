@@ -113,8 +113,9 @@ class AgentRunner:
         settings: AgentSettings,
         service_event_guard: OptionalPartGuard | None = None,
         check_start: StartCheck = lambda _: None,
+        failure_fact_guard: OptionalPartGuard | None = None,
     ) -> None:
-        """Set up the runner. The guard disables the watching of service events if that code has an internal error.
+        """Set up the runner. Each guard disables its feature, and only that, if its code has an internal error.
 
         `check_start` is called right before an action that has waited for its keeper begins, because the node may have
         lost its right to start services in that time.
@@ -144,7 +145,7 @@ class AgentRunner:
             loop,
             self.services,
             Inspections(loop, self._shared_environment),
-            guard,
+            failure_fact_guard or OptionalPartGuard("incidents"),
             find_defaults=self._find_defaults,
             find_directories=settings.needed_directories,
             deliver=self._fence_sessions.on_exit,
@@ -671,6 +672,7 @@ class AgentRunner:
 
     def _kill(self, key: str) -> None:
         self._postponed.kill(key)
+        self._failure_facts.release(key)
         if key in self._pending_reload_keys or self._secret_values.cancel(key):
             self._pending_reload_keys.discard(key)
             self._deliver_soon(ev.AgentExited(key=key, rc=OCF_ERROR, killed=True))

@@ -24,9 +24,10 @@ _ERROR = re.compile(
 )
 # These concern one client, may quote its data, or only follow from an earlier error.
 _UNRELATED = re.compile(
-    r"^\s|\b(?:ERROR|STATEMENT|DETAIL|CONTEXT|QUERY):  |LOG:  (?:statement|duration|execute)|authentication failed"
+    r"^\s|\b(?:ERROR|NOTICE|STATEMENT|DETAIL|CONTEXT|QUERY):  |LOG:  (?:statement|duration|execute)|authentication failed"
     r"|(?:from|to) client|client[: ]|the database system is|terminating connection|startup packet|no pg_hba.conf entry"
     r'|(?:role|database) "[^"]*" does not exist|invalid record length|\] Aborting'
+    r"|\bQuery(?::| \()|Duplicate entry|unsupported frontend protocol"
 )
 
 
@@ -48,10 +49,11 @@ def find_errors(path: str, since: float) -> list[str]:
 def select_errors(text: str, since: float, written_at: float) -> list[str]:
     """Return the errors in the end of a log that was last written at `written_at`, or only its crashes if it has any.
 
-    The last line is known to be recent. Any other is if it has a recent timestamp, or follows a line that has one.
+    A line is recent if it has a recent timestamp, or follows a line that has one. So is a last line without a
+    timestamp. One with an old timestamp is not, because agents touch the file before a start.
     """
     lines = [line[:_LINE_CHARACTERS_MAX] for line in text.rstrip().split("\n")]
-    first_index = len(lines) - 1
+    first_index = len(lines) if _TIME.match(lines[-1]) else len(lines) - 1
     for index in reversed(range(len(lines))):
         if timestamp := _TIME.match(lines[index]):
             if not _is_between(timestamp, since, written_at + 1):

@@ -730,7 +730,9 @@ def _agent_runner_factory(
         loop: asyncio.AbstractEventLoop, post: Callable[[events.Event], None], check_start: StartCheck
     ) -> AgentExecutor:
         agent_times = AgentDurationRecorder(loop, paths.state_dir, post, lambda: manager.state.cib if manager else None)
-        runner = AgentRunner(loop, agent_times.on_event, agent_settings, guards["events"], check_start)
+        runner = AgentRunner(
+            loop, agent_times.on_event, agent_settings, guards["events"], check_start, guards["incidents"]
+        )
         for orphan in runner.prepare():
             severity = "error" if orphan.outcome == "survives" else "notice"
             log.write(

@@ -27,9 +27,8 @@ from quorate.host.timers import Loop
 from quorate.model.ids import SECOND
 from quorate.model.mounts import Mount, disk_mounts, mount_of
 from quorate.model.state import failed_disks
-from quorate.model.state.full_file_systems import FileSystemUsage
 
-from .disk_space import DiskSpaceReporter, measure_file_systems
+from .disk_space import DiskSpaceReporter
 from .own_attributes import AttributePublisher
 
 CHECK_INTERVAL_S = 10.0
@@ -194,13 +193,14 @@ class DiskHealthMonitor:
         service_paths = tuple(
             mount_point for mount_points in self._service_mounts().values() for mount_point in mount_points
         )
-        directories = self._disk_space.list_directories() if self._disk_space is not None else {}
-        start_thread_when_possible(self._loop, "disks", self._check_in_thread, service_paths, directories)
+        start_thread_when_possible(self._loop, "disks", self._check_in_thread, service_paths)
+        if self._disk_space is not None:
+            self._disk_space.start_measurement(self._loop)
 
-    def _check_in_thread(self, service_paths: tuple[str, ...], directories: Mapping[str, str]) -> None:
+    def _check_in_thread(self, service_paths: tuple[str, ...]) -> None:
         problems = self._disk_checker.check(service_paths, clock.now())
         try:
-            self._loop.call_soon_threadsafe(self.on_result, problems, measure_file_systems(directories))
+            self._loop.call_soon_threadsafe(self.on_result, problems)
         except RuntimeError:
             return  # the event loop is closed
 
@@ -217,7 +217,7 @@ class DiskHealthMonitor:
             self._attribute.publish(None)
             self._mounts_attribute.publish(None)
 
-    def on_result(self, problems: list[DiskProblem], usages: Iterable[FileSystemUsage] = ()) -> None:
+    def on_result(self, problems: list[DiskProblem]) -> None:
         """Report the problems that a check has found, and schedule the next check. This runs in the event loop."""
         current_problems = {problem.mount_point: problem.condition for problem in problems}
         for mount_point, condition in current_problems.items():
@@ -227,8 +227,6 @@ class DiskHealthMonitor:
             self._report("notice", "disk-well", {"place": mount_point})
         self._reported_problems = current_problems
         self._publish(problems)
-        if self._disk_space is not None:
-            self._disk_space.on_measured(usages)
         self._loop.call_later(CHECK_INTERVAL_S, self._start_check)
 
 

@@ -1,6 +1,6 @@
 """Warns before a file system that the cluster has mounted on this node is full.
 
-The measurement is part of the periodic check in `disk_health`, and its result is a private attribute, so it causes
+The measurement starts with the periodic check in `disk_health`, and its result is a private attribute, so it causes
 neither a wake-up nor a transition. Only file systems that answer `statvfs` from memory are measured: a call that hangs
 on a file server would keep the mount busy, and its stop would fail.
 """
@@ -10,10 +10,13 @@ from __future__ import annotations
 import contextlib
 import math
 import os
+import threading
 from collections.abc import Callable, Iterable, Mapping
 
+from quorate.base.shortages import try_start_thread
 from quorate.core import events
 from quorate.host.slowness.files import read_mounts
+from quorate.host.timers import Loop
 from quorate.model.cib.file_systems import writable_directory
 from quorate.model.entries import ActionRequest
 from quorate.model.state import full_file_systems
@@ -62,8 +65,22 @@ class DiskSpaceReporter:
         self._attribute = AttributePublisher(full_file_systems.ATTRIBUTE, post, private=True)
         self._warnings: dict[str, FileSystemUsage] = {}  # by resource
         self._has_warned = False
+        self._thread: threading.Thread | None = None
 
-    def list_directories(self) -> dict[str, str]:
+    def start_measurement(self, loop: Loop) -> None:
+        """Measure in a thread of its own, so that a file system that hangs does not hide a failed disk."""
+
+        def measure() -> None:
+            usages = measure_file_systems(directories)
+            with contextlib.suppress(RuntimeError):  # The event loop is closed.
+                loop.call_soon_threadsafe(self.on_measured, usages)
+
+        if not (directories := self._list_directories()):
+            self.on_measured(())
+        elif self._thread is None or not self._thread.is_alive():
+            self._thread = try_start_thread("disk-space", measure)
+
+    def _list_directories(self) -> dict[str, str]:
         return {
             request.resource: directory
             for request in self._list_active()

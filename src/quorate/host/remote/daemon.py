@@ -128,7 +128,13 @@ class RemoteNodeDaemon:
         self._guards.on_fault = lambda part, error, _: log.write(
             "error", optional_parts.LOG_CODE, {"part": part, "error": error}
         )
-        self._agent_runner = AgentRunner(asyncio.get_running_loop(), self._handle, settings, self._guards["events"])
+        self._agent_runner = AgentRunner(
+            asyncio.get_running_loop(),
+            self._handle,
+            settings,
+            self._guards["events"],
+            failure_fact_guard=self._guards["incidents"],
+        )
         self._session: RemoteLink | None = None  # the connection to the current host
         # All connections, oldest first. The value is the peer's address until it has authenticated, and then "".
         self._connection_tasks: dict[asyncio.Task[None], str] = {}

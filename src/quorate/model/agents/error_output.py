@@ -50,7 +50,11 @@ _CONTEXT_CHARACTERS = 40  # The characters around such a word that show what it 
 def printable_lines(error_output: str) -> list[str]:
     """Return the non-empty lines of an agent's error output, with control characters replaced by question marks."""
     collapsed_lines = (" ".join(line.split()) for line in error_output.splitlines())
-    return ["".join(c if c.isprintable() else "?" for c in line) for line in collapsed_lines if line]
+    return [replace_unprintable(line) for line in collapsed_lines if line]
+
+
+def replace_unprintable(text: str) -> str:
+    return "".join(character if character.isprintable() else "?" for character in text)
 
 
 def log_lines(error_output: str) -> list[str]:

@@ -8,17 +8,22 @@ import os
 import signal
 import socket
 from pathlib import Path
+from unittest import mock
 
 import msgspec
 import pytest
 
+from quorate.core import effects as fx
+from quorate.core import events as ev
 from quorate.host import disk_threads
+from quorate.host.agents import AgentRunner
 from quorate.host.agents.failures import collector, inspections, process_exits
 from quorate.host.agents.failures.findings import FileSystem, Listener, LoggedErrors, load_findings, select_facts
 from quorate.host.agents.failures.routine_output import PROBE, RoutineOutput
 from quorate.host.agents.failures.targets import InspectionTargets, select_targets
 from quorate.host.inspector import service_log
 from quorate.host.inspector.listeners import find_listeners
+from quorate.host.optional_parts import OptionalPartGuard
 from quorate.host.services.processes import Process
 from quorate.model.cib import Cib
 from quorate.model.cib.file_systems import find_needed_directories
@@ -109,6 +114,9 @@ def test_a_service_needs_the_writable_mounts_that_precede_it() -> None:
         ("2026-01-02 12:00:01 UTC [8] FATAL:  the database system is starting up", []),
         ("2026-01-02 12:00:01 UTC [8] STATEMENT:  select 'FATAL',\n\t'Permission denied'", []),
         ("", []),
+        ("2026-01-01 09:00:00 0 [ERROR] of yesterday, in a file that was touched today", []),
+        ("2026-01-02 12:00:01 5 [ERROR] Slave SQL: Error on query. Query: 'CREATE USER a IDENTIFIED BY 'b''", []),
+        ("2026-01-02 12:00:01 UTC [8] FATAL:  unsupported frontend protocol 0.0", []),
     ],
 )
 def test_only_recent_errors_of_the_server_are_quoted(text: str, errors: list[str]) -> None:
@@ -171,6 +179,7 @@ def test_a_failed_start_quotes_the_log_without_secrets(rig: AgentRig, monkeypatc
 def test_inspectors_that_never_exit_are_bounded_and_hold_back_no_result(monkeypatch: pytest.MonkeyPatch) -> None:
     class HungProcess:
         output = msgspec.json.encode(DATA) + b'\n{"type": "lo'
+        kill = mock.Mock()
 
     monkeypatch.setattr(inspections, "RunningProcess", lambda *_, **__: HungProcess())
     monkeypatch.setattr(inspections, "DEADLINE_S", 0)
@@ -182,3 +191,73 @@ def test_inspectors_that_never_exit_are_bounded_and_hold_back_no_result(monkeypa
         return [await outputs.get() for _ in range(10)]
 
     assert list(map(load_findings, asyncio.run(inspect_many()))).count([DATA]) == inspections.INSPECTORS_MAX
+
+
+START = agent("start", parameters={"data": "/data", "port": "80"})
+
+
+@pytest.fixture
+def inspector(monkeypatch: pytest.MonkeyPatch) -> mock.Mock:
+    """Return the constructor of inspectors that never answer."""
+    constructor = mock.Mock(return_value=mock.Mock(output=b""))
+    monkeypatch.setattr(inspections, "RunningProcess", constructor)
+    monkeypatch.setattr(inspections, "DEADLINE_S", 3600)
+    return constructor
+
+
+def fail_action(rig: AgentRig, action: fx.RunAgent, *effects, guards=None, **result) -> list[ev.AgentExited]:
+    """Let an action fail, perform the effects, and return the results that are delivered without any wait."""
+
+    async def run() -> list[ev.AgentExited]:
+        results = []
+        runner = AgentRunner(asyncio.get_running_loop(), results.append, rig.settings, **guards or {})
+        runner._failure_facts.on_action_started(action, ())
+        runner._deliver(ev.AgentExited(key=action.key, **{"rc": 1} | result))
+        for effect in effects:
+            runner.perform(effect)
+            assert not results
+        await asyncio.sleep(0)
+        with mock.patch.object(inspections.Inspections, "close"):
+            runner.close()
+        return list(results)
+
+    return asyncio.run(run())
+
+
+def test_a_cancelled_action_does_not_wait_for_its_inspector(rig: AgentRig, inspector: mock.Mock) -> None:
+    assert not fail_action(rig, START)
+    assert len(fail_action(rig, START, fx.KillAgent(key=START.key))) == 1
+    inspector.return_value.kill.assert_called_once()
+
+
+@pytest.mark.parametrize(
+    ("action", "result"),
+    [
+        (START, {"timed_out": True, "is_still_alive": True}),
+        (START, {"is_system_shutdown": True}),
+        (agent(name="Filesystem", parameters={"directory": "/data"}), {"timed_out": True}),
+    ],
+)
+def test_a_hung_mount_and_a_shutdown_are_not_inspected(rig: AgentRig, inspector: mock.Mock, action, result) -> None:
+    assert len(fail_action(rig, action, **result)) == 1 and not inspector.called
+
+
+@pytest.mark.parametrize(("rc", "ports"), [(1, [80]), (5, []), (6, [])])
+def test_a_port_is_no_cause_of_an_invalid_configuration(rig: AgentRig, inspector: mock.Mock, rc, ports) -> None:
+    fail_action(rig, START, rc=rc)
+    assert msgspec.json.decode(inspector.call_args.kwargs["stdin"])["ports"] == ports
+
+
+def test_an_internal_error_costs_neither_the_result_nor_the_detection_of_crashes(rig: AgentRig) -> None:
+    events, facts = OptionalPartGuard("events", mock.Mock()), OptionalPartGuard("incidents", mock.Mock())
+    with mock.patch.object(collector, "select_targets", side_effect=ValueError):
+        assert fail_action(rig, START, guards={"service_event_guard": events, "failure_fact_guard": facts})
+    assert facts.is_disabled and not events.is_disabled
+
+
+def test_the_name_of_a_process_cannot_forge_a_line() -> None:
+    name = "a\n\x1b[2J"
+    listener = Listener(address="::", port=80, pid=9, name=name, start_ticks=1)
+    (port_fact,) = select_facts([listener], InspectionTargets(), (), lambda _: False, str)
+    assert in_words(port_fact).isprintable()
+    assert in_words(process_exits.describe_exit(Process(7, 1, name), 9)).isprintable()

@@ -1,7 +1,9 @@
 """Tests the warning about a managed file system that fills up."""
 
 import os
+from unittest import mock
 
+from quorate.host.manager import disk_health, disk_space
 from quorate.host.manager.disk_space import DiskSpaceReporter, compute_usage, measure_file_systems
 from quorate.model.state.full_file_systems import FileSystemUsage, status_messages
 
@@ -26,3 +28,15 @@ def test_reserved_blocks_and_inodes_count() -> None:
 
 def test_a_directory_that_is_not_mounted_is_not_measured(tmp_path) -> None:
     assert measure_file_systems({"data": str(tmp_path)}) == []
+
+
+def test_a_measurement_that_hangs_stops_no_disk_check_and_is_not_repeated(monkeypatch) -> None:
+    loop, start_hung_thread = mock.Mock(), mock.Mock()
+    monkeypatch.setattr(disk_space, "try_start_thread", start_hung_thread)
+    monkeypatch.setattr(disk_health, "start_thread_when_possible", lambda _loop, _name, check, paths: check(paths))
+    mount = mock.Mock(resource="data", agent="Filesystem", parameters={"directory": "/data"})
+    reporter = DiskSpaceReporter("n1", lambda: [mount], mock.Mock(), mock.Mock())
+    monitor = disk_health.DiskHealthMonitor(loop, mock.Mock(), dict, mock.Mock(), mock.Mock(), reporter)
+    for _ in range(3):
+        monitor._start_check()
+    assert (loop.call_soon_threadsafe.call_count, start_hung_thread.call_count) == (3, 1)

@@ -1,7 +1,8 @@
 """Adds the node's own facts to the result of a failed operation, and removes the agent's routine output from it.
 
 A stop is never held back, because a fencing or the node's promise to stop in time may depend on it. Nor is the failure
-of a process that was killed from outside, which needs no further explanation.
+of a process that was killed from outside, which needs no further explanation. Nor is that of an agent that cannot be
+killed, because the event of its late exit must not overtake it.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ import msgspec
 from quorate.base import kernel
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.executor.results import ACTIVE_CODES, OCF_DEGRADED, OCF_NOT_RUNNING
+from quorate.core.executor.results import ACTIVE_CODES, OCF_DEGRADED, OCF_ERROR, OCF_NOT_RUNNING
 from quorate.host import clock
 from quorate.host.inspector.program import IN_USE
 from quorate.host.optional_parts import OptionalPartGuard, guarded
@@ -26,6 +27,7 @@ from quorate.host.services.lifecycle import ServiceTracker
 from quorate.host.services.processes import boot_ticks_before_now
 from quorate.host.timers import Loop, Timer
 from quorate.model.agents.waits import WaitSample
+from quorate.model.cib.file_systems import FILE_SYSTEM_AGENT
 from quorate.model.ids import SECOND
 from quorate.model.masks import mask_known_values, mask_secrets
 from quorate.model.mounts import disk_mounts
@@ -70,13 +72,22 @@ class FailureFactCollector:
         report_slow: Callable[[ev.AgentSlow], None],
     ) -> None:
         self.guard = guard
-        self.held_count = 0  # The results that wait for an inspection.
+        self._aborts: dict[str, Callable[[], None]] = {}  # by the key of a result that waits for its inspection
         self._loop, self._services, self._inspections = loop, services, inspections
         self._find_defaults, self._find_directories = find_defaults, find_directories
         self._deliver, self._report_slow = deliver, report_slow
         self._runs: dict[str, _Run] = {}
         self._routine_output = RoutineOutput()
         self._healthy_at: dict[str, int] = {}  # When each running resource was last known to work.
+
+    @property
+    def held_count(self) -> int:
+        return len(self._aborts)
+
+    def release(self, key: str) -> None:
+        """Deliver a result without waiting for its inspection, because another action is waiting for it."""
+        if key in self._aborts:
+            self._aborts[key]()
 
     def on_action_started(self, action: fx.RunAgent, secrets: Sequence[str]) -> None:
         run = self._runs[action.key] = _Run(action, secrets, clock.now())
@@ -90,11 +101,10 @@ class FailureFactCollector:
         targets = None
         if run is not None and not (event.killed or event.is_refused or event.is_not_installed):
             event, targets = self._examine_result(run, event) or (event, None)
-        if run is None or targets is None:
+        if run is None or targets is None or event.is_still_alive or event.is_system_shutdown:
             self._deliver(event)
         else:
-            self.held_count += 1
-            self._inspections.run(targets, partial(self._on_inspected, run, event, targets))
+            self._aborts[event.key] = self._inspections.run(targets, partial(self._on_inspected, run, event, targets))
 
     def close(self) -> None:
         for run in self._runs.values():
@@ -125,7 +135,11 @@ class FailureFactCollector:
         if action.operation not in _INSPECTED_OPERATIONS or event.localized_reason is not None:
             return event, None
         facts, was_killed = self._describe_exit(run)
-        targets = None if was_killed else self._select_targets(run, f"{errors}\n{event.reason}")
+        # The inspector would hang on the same mount, right before it is unmounted.
+        is_hung_mount = event.timed_out and action.agent == FILE_SYSTEM_AGENT
+        targets = None if was_killed or is_hung_mount else self._select_targets(run, f"{errors}\n{event.reason}")
+        if targets is not None and event.rc not in (OCF_ERROR, OCF_NOT_RUNNING):
+            targets = msgspec.structs.replace(targets, ports=())  # The agent has not tried to start the service.
         return msgspec.structs.replace(event, facts=event.facts or facts), targets
 
     def _describe_exit(self, run: _Run) -> tuple[tuple[Sentence, ...], bool]:
@@ -159,7 +173,7 @@ class FailureFactCollector:
         return targets if targets.paths or targets.ports or IN_USE.search(targets.agent_errors) else None
 
     def _on_inspected(self, run: _Run, event: ev.AgentExited, targets: InspectionTargets, output: bytes) -> None:
-        self.held_count -= 1
+        self._aborts.pop(event.key, None)
         facts = self._select_facts(run, targets, output)
         if output and not facts and event.timed_out and targets.discarding_parameter:
             facts = (say("failures.log-discarded", parameter=targets.discarding_parameter),)

@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 import msgspec
 
 from quorate.host.inspector.program import IN_USE
-from quorate.model.agents.error_output import printable_lines, shorten
+from quorate.model.agents.error_output import printable_lines, replace_unprintable, shorten
 from quorate.model.decoding import decoded
 from quorate.model.sentences import Sentence, say
 
@@ -77,7 +77,7 @@ def select_facts(
     ]
     if IN_USE.search(errors) or not logs:  # Otherwise the service has named another cause.
         facts += [
-            say("failures.port-in-use", port=finding.port, name=finding.name, pid=finding.pid)
+            say("failures.port-in-use", port=finding.port, name=replace_unprintable(finding.name), pid=finding.pid)
             for finding in findings
             if isinstance(finding, Listener)
             and not is_own(finding)
@@ -99,11 +99,11 @@ def _is_refused_address(listener: Listener, errors: str) -> bool:
 def _describe_file_system(
     file_system: FileSystem, targets: InspectionTargets, failed_mount_points: Collection[str], errors: str
 ) -> Iterator[Sentence]:
-    point, is_managed = file_system.mount_point, file_system.path in targets.managed_paths
+    point, is_managed = replace_unprintable(file_system.mount_point), file_system.path in targets.managed_paths
     if is_managed and not file_system.is_mount_point:
         return  # It is not mounted here, so this is the file system below it.
     is_low = file_system.free_bytes < _FULL_FRACTION * file_system.total_bytes or "No space left" in errors
-    if point in failed_mount_points:
+    if file_system.mount_point in failed_mount_points:
         yield say("failures.file-system-failed", point=point)
     elif file_system.is_read_only:
         if is_managed or "Read-only file system" in errors:  # Any other may be read-only by design.

@@ -29,8 +29,11 @@ class Inspections:
         self._loop, self._environment = loop, python.without_python_variables(environment)
         self._processes: dict[object, RunningProcess] = {}
 
-    def run(self, targets: InspectionTargets, on_output: Callable[[bytes], None]) -> None:
-        """Inspect the targets, and call `on_output` once, within `DEADLINE_S`."""
+    def run(self, targets: InspectionTargets, on_output: Callable[[bytes], None]) -> Callable[[], None]:
+        """Inspect the targets, and call `on_output` once, within `DEADLINE_S`, but not from inside this call.
+
+        Return a function that brings the deadline forward to now.
+        """
         key, is_finished = object(), False
 
         def finish() -> None:
@@ -39,6 +42,11 @@ class Inspections:
                 is_finished = True
                 timer.cancel()
                 on_output(self._processes[key].output if key in self._processes else b"")
+
+        def abort() -> None:
+            if key in self._processes:
+                self._processes[key].kill()  # A stop may follow, and the inspector would keep its mount busy.
+            self._loop.call_soon(finish)
 
         def forget() -> None:
             self._processes.pop(key, None)
@@ -58,10 +66,11 @@ class Inspections:
                     if may_retry:
                         self._loop.call_later(RETRY_SECONDS, start, False)
                         return
-            finish()
+            abort()
 
-        timer = self._loop.call_later(DEADLINE_S, finish)
+        timer = self._loop.call_later(DEADLINE_S, abort)
         start(may_retry=True)
+        return abort
 
     def _spawn(
         self, targets: InspectionTargets, on_exit: Callable[[Exit], None], on_gone: Callable[[], None]

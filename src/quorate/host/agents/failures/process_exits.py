@@ -11,6 +11,7 @@ import signal
 from collections.abc import Collection, Mapping
 
 from quorate.host.services.processes import Process
+from quorate.model.agents.error_output import replace_unprintable
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import LocalizedText, Sentence, say
 
@@ -37,12 +38,12 @@ def find_oom_kill(kernel_log: str, pids: Collection[int], names: Collection[str]
     short_names = {name[:_NAME_CHARACTERS] for name in names}
     for kill in reversed(list(_OOM_KILL.finditer(kernel_log))):
         if (int(kill[2]) in pids) + (kill[3] in short_names) + (float(kill[1] or "-inf") >= since_s) >= 2:
-            return say("failures.out-of-memory", process=kill[3])
+            return say("failures.out-of-memory", process=replace_unprintable(kill[3]))
     return None
 
 
 def describe_exit(process: Process, wait_status: int | None) -> Sentence:
-    name = say("slowness.process", name=process.name or "?", pid=process.pid)
+    name = say("slowness.process", name=replace_unprintable(process.name) or "?", pid=process.pid)
     if wait_status is None:
         return say("failures.gone", process=name)
     if os.WIFSIGNALED(wait_status):
