@@ -44,3 +44,20 @@ def test_a_crash_is_logged_and_health_is_not():
     assert_catches(
         mock.patch.object(entry_reports, "report_result", lambda *_, **__: []), check_the_log_of_a_crash, "no failure"
     )
+
+
+def test_the_role_of_dc_is_logged_once_and_the_loss_of_quorum_in_words():
+    cluster, logs = form_cluster("remote", "watchdog", "three"), Logs()
+    cluster.observers.append(logs)
+    assert cluster.crm("configure op_defaults timeout=30s")
+    cluster.wait(SECOND)
+    assert logs.list_nodes("(created op_defaults)"), logs.lines
+    dc = cluster.nodes["n1"].manager.situation.dc
+    first, second = sorted({"n1", "n2", "n3"} - {dc})
+    cluster.allow_fencing("n1", "n2", "n3")
+    cluster.nodes[first].power_off()
+    cluster.wait(3 * SECOND)
+    assert logs.list_nodes("The membership is now") and not logs.list_nodes("This node is the DC")
+    cluster.nodes[dc].power_off()
+    cluster.wait(3 * SECOND)
+    assert logs.list_nodes("This node is the DC") == logs.list_nodes("has no quorum: too few votes") == [second]

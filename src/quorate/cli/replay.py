@@ -28,6 +28,7 @@ from quorate.analysis.replay.terminal import format_time_of_day, print_lines
 from quorate.base.locations import config_file
 from quorate.core import effects as fx
 from quorate.core.events import ClusterSituation
+from quorate.core.quorum.denials import format_denial_reason
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.state.recording import DIRECTORY
@@ -59,21 +60,6 @@ _DENIED_PERMISSIONS = {  # What a node may not do, by the name of the permission
     "write": "may not change the configuration",
     "take-over": "may not take over services",
 }
-_DENIAL_REASONS = {  # Why a node lacks a permission, by the manager's reason code. "It" is the node.
-    "no-view": "it is in no group",  # it has no membership yet
-    "not-synced": "it has not agreed with the others on a state yet",
-    "votes": "too few votes",
-    "vetoed": "the engine has no quorum",
-    "wait-for-all": "it has not seen all nodes since it started",
-    # The engine is the membership layer: the built-in one, or Corosync. The peers may have switched to the other
-    # engine, so the node must first look for them there.
-    "engine": "the others may have another engine, and it has not looked there yet",
-    "files": "the files of the nodes differ in who votes",  # their quorate.toml files
-    "epoch-not-durable": "not enough nodes have the state on their disks yet",
-}
-# Reason codes of the form "KIND:NAME,NAME". The names of the nodes or arbiters (external tie-breakers) are appended to
-# the text.
-_DENIAL_REASONS_WITH_NAMES = {"unsettled": "services may still run on", "unheard": "no answer yet from the arbiter"}
 
 
 class ReplayConnection:
@@ -158,13 +144,7 @@ def _format_node_state(player: SegmentPlayer, recent_events: Sequence[ReplayedEv
 def _format_denied_permissions(situation: ClusterSituation) -> Iterator[str]:
     # the permissions that the node lacks, each with its reason code
     for permission, reason in situation.rights.denial_reasons:
-        kind, _, names = reason.partition(":")
-        explanation = (
-            f"{_DENIAL_REASONS_WITH_NAMES[kind]} {names.replace(',', ', ')}"
-            if kind in _DENIAL_REASONS_WITH_NAMES
-            else _DENIAL_REASONS.get(reason, f"the arbiter objects: {reason}")
-        )
-        yield f"It {_DENIED_PERMISSIONS.get(permission, permission)}: {explanation}"
+        yield f"It {_DENIED_PERMISSIONS.get(permission, permission)}: {format_denial_reason(reason)}"
 
 
 def _format_pending_fencings(fences: Sequence[protocol.FenceRecord]) -> Iterator[str]:

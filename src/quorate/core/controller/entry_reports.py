@@ -25,6 +25,7 @@ _CHANGES_MAX, _PATCH_BYTES_MAX = 6, 16 * 1024
 # One change of a patch set, with the ID of the element that it creates.
 _CHANGE = lazy_pattern(r'<change operation="(create|modify|delete)" path="(/cib/configuration[^"]*)"[^<]*(?=(<[^>]*))')
 _ID = lazy_pattern(r"""\bid=["']([^"']{1,100})""")
+_TAG = lazy_pattern(r"<([\w-]{1,100})")
 _PAST_TENSES = {"create": "created", "modify": "modified", "delete": "deleted"}
 _PLAIN_VALUE = lazy_pattern(r"-?(?:\d{1,5}|INFINITY)|red|yellow|green|true|false|on|off")  # Others may be secrets.
 
@@ -95,7 +96,8 @@ def _format_patch(xml: bytes) -> str:
     """Return the first changes of a patch set. It is not parsed, because it may have megabytes."""
     clauses = []
     for change in islice(_CHANGE.finditer(xml[:_PATCH_BYTES_MAX].decode(errors="replace")), _CHANGES_MAX + 1):
-        names = _ID.findall(change[2] + (change[3] if change[1] == "create" else ""))
+        element = change[3] if change[1] == "create" else ""
+        names = _ID.findall(change[2] + element) or _TAG.findall(element)
         clauses.append(f"{_PAST_TENSES[change[1]]} {names[-1] if names else change[2].rpartition('/')[2]}")
     has_more = len(clauses) > _CHANGES_MAX or (bool(clauses) and len(xml) > _PATCH_BYTES_MAX)
     return ", ".join(clauses[:_CHANGES_MAX] + ["..."] * has_more)

@@ -122,6 +122,7 @@ class Controller(ManagerPart):
         self._last_warnings: tuple[str, ...] = ()  # the warnings of the last scheduler run
         self._last_problems: tuple[PlacementProblem, ...] = ()  # those of the last graph that was used
         self._causes: list[str] = []  # what has happened since the last transition began, for the log
+        self._has_reported_role = False  # `dc-active` has been logged, and no other node has been DC since
         self._transition_count = 0
         self._now = 0
         # since when an aborted transition has waited for operations in flight, in ns; 0 if not aborted
@@ -203,6 +204,8 @@ class Controller(ManagerPart):
         if previous is not None and not set(previous.online) <= set(situation.online):
             self._backoff.skip_next_pauses()  # a failover must not wait because of earlier restarts
         is_dc = situation.synced and situation.dc == self.node
+        if situation.dc not in (None, self.node):
+            self._has_reported_role = False
         if not is_dc:
             if self._is_dc:
                 self._step_down()
@@ -258,8 +261,9 @@ class Controller(ManagerPart):
         for key in sorted(state.pending_actions):
             self._timeouts.watch(state.pending_actions[key], now, self.options(state).cluster_delay_ms)
         self._request_schedule(plan_reports.format_members(situation), ABORT_AT_ONCE)
+        severity, self._has_reported_role = "debug" if self._has_reported_role else "notice", True
         self._effects.report(
-            "notice", "dc-active", transition_uuid=self._transition_uuid(), members=" ".join(situation.online)
+            severity, "dc-active", transition_uuid=self._transition_uuid(), members=" ".join(situation.online)
         )
 
     def _step_down(self) -> None:

@@ -33,6 +33,7 @@ from quorate.core.fencing import Fencer
 from quorate.core.manager.initial_cib import initial_cib
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.promises.table import PromiseTable
+from quorate.core.quorum.denials import format_denial_reason
 from quorate.core.quorum.rights import Electorate
 from quorate.core.quorum.stop_timeouts import stop_timeout_ms
 from quorate.core.remotes import OfflineRemotePoller, RemoteConnections
@@ -580,10 +581,11 @@ class Manager:
         is_decided = situation.synced and not situation.rights.is_decision_pending
         if is_decided and situation.rights.quorate != self._reported_quorate:
             self._reported_quorate = situation.rights.quorate
+            reason = dict(situation.rights.denial_reasons).get("fence")
             self._outputs.report(
                 "notice" if situation.rights.quorate else "warning",
                 "quorum-gained" if situation.rights.quorate else "quorum-lost",
-                why=" ".join(f"{right}:{reason}" for right, reason in situation.rights.denial_reasons),
+                why=format_denial_reason(reason) if reason else "",
             )
 
     def _reconfigure(self, now: int) -> None:

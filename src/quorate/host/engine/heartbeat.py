@@ -663,6 +663,9 @@ class EngineProcess:
         fields = dict(effect.fields)
         if fields.get("peer", "").isdecimal():
             fields["peer"] = self._node_names.get(int(fields["peer"]), fields["peer"])
+        if effect.code == "view":
+            node_ids = fields["nodes"].strip("()").replace(",", " ").split()
+            fields["nodes"] = " ".join(self._node_names.get(int(node_id), node_id) for node_id in node_ids)
         is_logged_by_manager = self._local_socket.has_manager and effect.code in _LOGGED_BY_MANAGER
         self._log.write("debug" if is_logged_by_manager else "notice", effect.code, fields)
 

@@ -48,10 +48,12 @@ CHANGED = {
 
 
 def _without_revised_reports(decisions: list[str]) -> list[str]:
-    """Return the decisions without the log lines that have been revised, and with a transition's former priority."""
+    """Return the decisions without the log lines that have been revised, and with the former priorities."""
     revised_codes = (" action-done", " action-failed", " resource-found", " configuration-changed", " dc")
     return [
-        decision.replace("notice transition-begun", "info transition-begun")
+        decision.replace("notice transition-begun", "info transition-begun").replace(
+            "debug dc-active", "notice dc-active"
+        )
         for decision in decisions
         if not (decision.startswith("report ") and decision.endswith(revised_codes))
     ]
