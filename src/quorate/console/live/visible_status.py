@@ -89,26 +89,26 @@ class StatusCache:
         self.last_credential = credential
         await asyncio.sleep(max(0.0, self._queried_at + POLL_SECONDS - monotonic_seconds()))
         self._queried_at = monotonic_seconds()
-        brief_reply = await self._ask(user, credential, all_incidents=False)
+        # ACLs may hide all incidents of the summary, so it says nothing about what a restricted user can see.
+        brief_reply = await self._ask(user, credential, cib=True, all_incidents=self._is_restricted)
         is_old = monotonic_seconds() - self._cached_at > MAX_AGE_SECONDS
         if self._reply is None or brief_reply != self._brief_reply or is_old:
             # The whole incident record is too large for each poll.
-            has_record = brief_reply.incidents or self._is_restricted  # ACLs may hide just the latest incidents.
-            detailed = await self._ask(user, credential, all_incidents=True) if has_record else brief_reply
-            self._reply = msgspec.structs.replace(brief_reply, incidents=detailed.incidents)
+            incidents = brief_reply.incidents
+            if incidents and not self._is_restricted:
+                incidents = (await self._ask(user, credential, cib=False, all_incidents=True)).incidents
+            self._reply = msgspec.structs.replace(brief_reply, incidents=incidents)
             self._brief_reply, self._cached_at = brief_reply, monotonic_seconds()
             self._derived_values = {}
         self._valid_at = self._queried_at
         return self._reply
 
-    async def _ask(self, user: str, credential: str, *, all_incidents: bool) -> protocol.StatusReply:
-        query = protocol.StatusQuery(
-            serial=0, user=user, client=CLIENT, cib=not all_incidents, all_incidents=all_incidents
-        )
+    async def _ask(self, user: str, credential: str, *, cib: bool, all_incidents: bool) -> protocol.StatusReply:
+        query = protocol.StatusQuery(serial=0, user=user, client=CLIENT, cib=cib, all_incidents=all_incidents)
         answer = await self._connection.ask(query, QUERY_TIMEOUT_SECONDS, credential)
         if not isinstance(answer, protocol.StatusReply):
             raise refusal_for_answer(answer)
-        if query.cib and answer.cib is None:
+        if cib and answer.cib is None:
             raise RequestRefused(503, "no-configuration", say("reasons.no-configuration"), rc=102)
         return msgspec.structs.replace(answer, serial=0)
 
