@@ -25,6 +25,7 @@ Span = tuple[int, int]
 
 class Interruption(msgspec.Struct, frozen=True):
     resource: str
+    down_since: float
     up_at: float | None
     downtime_min_s: float
     downtime_max_s: float
@@ -127,14 +128,15 @@ def _check_causes(story: Story, account: Account, evidence: Evidence) -> Iterato
 
 def _check_downtimes(story: Story, account: Account, evidence: Evidence, waits: Sequence[Span]) -> Iterator[Finding]:
     """Compare the client's waits with the reported range, in each stretch of time in which either has an outage."""
-    certain_spans, possible_spans = [], []
+    certain_spans, possible_spans, extents = [], [], []
     for service in (service for incident in account.incidents for service in incident.services):
         if service.resource not in SIDE_SERVICES:
             end = account.at if service.up_at is None else story.to_boottime(service.up_at)
+            extents.append((story.to_boottime(service.down_since), end))  # Repeated crashes are reported as a sum.
             certain_spans.append((end - int(service.downtime_min_s * SECOND), end))
             possible_spans.append((end - int(service.downtime_max_s * SECOND), end))
     is_client_troubled = any(text.startswith(_CLIENT_TROUBLES) for _, text in evidence.steps)
-    for began, ended in _merge([*waits, *possible_spans]):
+    for began, ended in _merge([*waits, *possible_spans, *extents]):
         stretch = max(began, evidence.began), min(ended, evidence.ended)
         measured, least, most = (_length_within(spans, stretch) for spans in (waits, certain_spans, possible_spans))
         is_overstated = measured < least - max(TOLERANCE_NS, least * TOLERANCE_SHARE)

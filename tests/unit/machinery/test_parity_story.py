@@ -28,7 +28,7 @@ POWER_CUT = replace(
 
 
 def make_incident(least=10, most=10, end=20):
-    return Incident("a", end - most, end, "node-lost", ("n1",), (Interruption("service", end, least, most),))
+    return Incident("a", end - most, end, "node-lost", ("n1",), (Interruption("service", end - most, end, least, most),))
 
 
 def find_harms(*incidents, evidence=POWER_CUT, others=(), reports=()):
