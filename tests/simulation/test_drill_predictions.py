@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from pathlib import Path
 from typing import Any
 
@@ -11,11 +12,14 @@ from quorate.analysis.drill.predicted import with_predictions
 from quorate.analysis.drill.services import drill_targets, find_services, move_objections, primary_successor
 from quorate.analysis.drill.trial import DrillPlan
 from quorate.analysis.prediction import EventSimulation
+from quorate.analysis.proof.times import usual_durations
 from quorate.cli import drill
 from quorate.core.prediction import LiveState
 from quorate.model.cib import Cib
+from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
 from quorate.simulation.node import WALL_EPOCH
+from quorate.tools.history.incidents.entries import Fact, FactKind
 
 from .lived import DATABASE, FOLLOWS, HOME, STORE, TIMES, running
 from .proved import cib, devices, service, settings
@@ -103,3 +107,23 @@ def test_the_report_path_is_checked_before_the_cluster_is_touched(tmp_path: Path
         confirm=lambda: True,
     )
     assert outcome.exit_code == drill.EXIT_REFUSED and "No such file or directory" in outcome.refusals[0]
+
+
+def test_measurements_that_disagree_give_a_range() -> None:
+    live = running(cib(devices(), service("web"), constraints=HOME), {})
+    starts = [
+        Fact(
+            at=0,
+            kind=FactKind.ACTION_COMPLETED,
+            node="db2",
+            resource="web",
+            operation="start",
+            duration_ns=seconds * SECOND,
+        )
+        for seconds in (2, 15)
+    ]
+    (drilled,) = find_services(live, WALL_EPOCH, ("web",))
+    plan = DrillPlan(service=drilled, home="db1", target="db2", is_hard=False, time_limit_s=60)
+    state = LiveState(cib=live, now=WALL_EPOCH, settings=settings())
+    text = "\n".join(format_plan(with_predictions(plan, state, EventSimulation({**TIMES, **usual_durations(starts)}))))
+    assert re.search(r"for 3\.\d s to 16\.\d s on the way there", text) and "from 2 s to 15 s" in text

@@ -201,3 +201,28 @@ def test_the_comparison_is_printed_as_json(reports: dict[str, Path]):
     assert rows == [("20s", "was", ["db1"]), ("40s", "best", []), ("40s", "worst", ["db1"])]
     assert all(0 < outage["min_ms"] <= outage["max_ms"] for outage in document["outcomes"][0]["outages"])
     assert "was cut off by its timeout" in document["assumptions"][0]
+
+
+def test_tickets_and_node_attributes_are_those_of_the_incident(tmp_path: Path):
+    needs = b"""<constraints><rsc_ticket id="t" rsc="g" ticket="site"/><rsc_location id="c" rsc="g">
+    <rule id="r" score="-INFINITY"><expression id="e" attribute="pingd" operation="not_defined"/></rule>
+    </rsc_location></constraints>"""
+    ticket = b'<status><tickets><ticket_state id="site" granted="true"/></tickets></status>'
+
+    def trouble(cluster: SimulatedCluster) -> None:
+        for node in ("db1", "db3"):
+            serial, request = cluster.new_request("pingd")
+            cluster.ask(node, protocol.AttributeSet(serial=serial, request=request, name="pingd", value="1", node=node))
+        for section, xml in (("status", ticket), ("constraints", needs)):
+            serial, request = cluster.new_request(section)
+            cluster.ask(
+                "db2",
+                protocol.CibChange(
+                    serial=serial, request=request, kind="modify", section=section, xml=xml, allow_create=True
+                ),
+            )
+            cluster.world.run_until(cluster.world.now + 20 * SECOND)
+        power(cluster)
+
+    recorded(trouble, tmp_path)
+    assert "vip " in row(answer(tmp_path, "token_ms=2000"), "2000")

@@ -50,6 +50,9 @@ class Sandbox(msgspec.Struct, frozen=True, kw_only=True):
     has_own_network: bool = True
     disks: tuple[str, ...] = ()  # mount points of disks that another node has mounted; they are empty here
     directories: tuple[str, ...] = ()  # the directories that the service expects on these disks
+    # A sandbox has its own copy of each mount. These stay busy while it exists, so that an unmount cannot succeed, and
+    # let another node mount the disk, while the copy is still in use.
+    held_mounts: tuple[str, ...] = ()
 
 
 class ProgramResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -74,6 +77,7 @@ def run(
     stdin: bytes = b"",
     seconds: float = TIMEOUT_SECONDS,
     bytes_max: int | None = OUTPUT_BYTES_MAX,
+    pass_fds: Sequence[int] = (),
 ) -> ProgramResult:
     """Run a program for a check. Raises `NotChecked`.
 
@@ -89,7 +93,7 @@ def run(
     executables = () if program == sys.executable else with_interpreter(program)
     require_trusted(program, (*executables, *loads), sandbox.user if sandbox is not None else "")
     if sandbox is None:
-        return _execute([program, *argv[1:]], variables, stdin, seconds, bytes_max)
+        return _execute([program, *argv[1:]], variables, stdin, seconds, bytes_max, pass_fds)
     task = {"argv": [program, *argv[1:]], "environ": variables, "seconds": seconds, **msgspec.structs.asdict(sandbox)}
     namespaces = [
         "--mount",
@@ -101,7 +105,19 @@ def run(
         *(("--net",) if sandbox.has_own_network else ()),
     ]
     command = ["unshare", *namespaces, "--propagation", "private", "--", sys.executable, "-IBS", sandbox_init.__file__]
-    return _parse_sandbox_reply(run(command, stdin=json.dumps(task).encode(), seconds=_SANDBOX_SETUP_SECONDS + seconds))
+    with contextlib.ExitStack() as stack:
+        held_descriptors = []
+        for mount_point in filter(os.path.isdir, sandbox.held_mounts):
+            held_descriptors.append(os.open(mount_point, os.O_PATH))
+            stack.callback(os.close, held_descriptors[-1])
+        return _parse_sandbox_reply(
+            run(
+                command,
+                stdin=json.dumps(task).encode(),
+                seconds=_SANDBOX_SETUP_SECONDS + seconds,
+                pass_fds=held_descriptors,
+            )
+        )
 
 
 def require_trusted(program: str, paths: Iterable[str], user: str = "") -> None:
@@ -134,7 +150,12 @@ def _parse_sandbox_reply(result: ProgramResult) -> ProgramResult:
 
 
 def _execute(
-    argv: list[str], environ: Mapping[str, str], stdin: bytes, seconds: float, bytes_max: int | None
+    argv: list[str],
+    environ: Mapping[str, str],
+    stdin: bytes,
+    seconds: float,
+    bytes_max: int | None,
+    pass_fds: Sequence[int],
 ) -> ProgramResult:
     try:
         child = subprocess.Popen(
@@ -144,6 +165,7 @@ def _execute(
             stderr=subprocess.PIPE,
             env=environ,
             start_new_session=True,
+            pass_fds=pass_fds,
         )
     except OSError as error:
         return ProgramResult(code=-1, errors=str(error.strerror))

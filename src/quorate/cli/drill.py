@@ -425,7 +425,7 @@ def _execute_drill(
         client.close()
     drills.broadcast_drill_update(cluster.environ, DrillRecord(drills=(result,)), nodes)
     for step in result.steps:
-        _print_line(text.format_step(step))
+        _print_line(text.format_step(step, result))
     place = f"runs on {plan.target}" if plan.is_one_way else f"is back on {plan.home}"
     _print_line(f"Done: {plan.service.id} {place}" if result.is_done else f"NOT DONE: {result.outcome}")
     if report_path is not None:

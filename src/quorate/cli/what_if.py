@@ -30,6 +30,7 @@ from quorate.tools.doctor import stored
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.history.incidents.availability import Interruption, find_interruptions
 from quorate.tools.history.incidents.entries import Fact, FactKind
+from quorate.tools.invocation import invocation_from_process
 from quorate.tools.staging import with_quorate_error_prefix
 
 from .explain import LAST, select_incident
@@ -196,7 +197,7 @@ def compare_outcomes(
         pass
     if player.problem:
         raise CommandFailed(Exit.DATAERR, player.problem)
-    scenario = build_script(incident, player.manager)
+    scenario = build_script(incident, player.manager, invocation_from_process("quorate", []).zone())
     variant = changes.make_variant(change, scenario.configuration, scenario.cib)
     assumed_durations_ns = {
         key: _minimum_duration_ns(scenario, key, past_durations or {}) for key in scenario.timed_out_actions

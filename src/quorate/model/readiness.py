@@ -27,6 +27,29 @@ class ReadinessFact(msgspec.Struct, frozen=True, array_like=True):
     referenced_by: str = msgspec.field(default="", name="by")  # the parameter or file that refers to the thing
 
 
+VALIDATION_SECONDS = 15  # How long the agents of one node may take to validate a change.
+
+
+class AgentVerdict(msgspec.Struct, frozen=True, kw_only=True):
+    """What an agent says about new parameters. If both texts are empty, it has no objection."""
+
+    resource: str
+    node: str
+    rejection: LocalizedText = ""
+    not_checked: LocalizedText = ""  # why the agent's opinion is not known
+
+
+class ParameterProposal(msgspec.Struct, frozen=True, kw_only=True):
+    """New parameters for a primitive that runs on `node`."""
+
+    resource: str
+    node: str
+    changes: dict[str, str | None]  # None deletes a parameter.
+
+    def unchecked(self, reason: LocalizedText) -> AgentVerdict:
+        return AgentVerdict(resource=self.resource, node=self.node, not_checked=reason)
+
+
 class CouldStart(msgspec.Struct, frozen=True, kw_only=True, tag="could-start"):
     """A request for a node's facts about the primitives in `services`. The reply is `Readiness`."""
 
@@ -36,6 +59,8 @@ class CouldStart(msgspec.Struct, frozen=True, kw_only=True, tag="could-start"):
     # The receiver then reports just these facts.
     also: dict[str, tuple[tuple[str, str], ...]] = {}
     with_agents: bool = True
+    # If this is set, the receiver only validates the proposals that name it. An earlier release gives no verdicts.
+    proposals: tuple[ParameterProposal, ...] = ()
 
 
 class PrimitiveReport(msgspec.Struct, frozen=True, kw_only=True):
@@ -56,6 +81,7 @@ class Readiness(msgspec.Struct, frozen=True, kw_only=True):
     services: dict[str, PrimitiveReport] = {}
     took_ms: int = 0
     addresses: tuple[str, ...] = ()  # the node's own IP addresses, without the virtual IPs
+    verdicts: tuple[AgentVerdict, ...] = ()
 
 
 class _ReplyFields(msgspec.Struct, frozen=True):
@@ -98,6 +124,15 @@ class Candidate(msgspec.Struct, frozen=True, kw_only=True):
         return {**self.defaults, **self.parameters}
 
 
+class ParameterTrial(msgspec.Struct, frozen=True, kw_only=True):
+    """A primitive before and after a proposal."""
+
+    proposal: ParameterProposal
+    present: Candidate
+    proposed: Candidate
+    secrets: tuple[str, ...] = ()  # the values that the verdict must not show
+
+
 class Look(msgspec.Struct, frozen=True, kw_only=True):
     """The input of one node's readiness check: what to inspect there.
 
@@ -114,3 +149,4 @@ class Look(msgspec.Struct, frozen=True, kw_only=True):
     # the node's own names and addresses, which are expected to differ between nodes
     marks: tuple[str, ...] = ()
     virtual_ips: tuple[str, ...] = ()  # the addresses that the cluster's resources bring up, in canonical form
+    trials: tuple[ParameterTrial, ...] = ()

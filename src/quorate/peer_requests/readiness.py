@@ -3,6 +3,8 @@
 The question arrives as a `CouldStart` request. For each primitive, this module assembles the parameters and the
 environment that its agent would get (a `Candidate`). It bundles the candidates into a `Look`, the description of what
 to inspect. A separate program (`host/readiness/look`) runs the checks and returns a `Readiness` report.
+
+The same request lets the agents validate new parameters before a commit (`tools/change_check`).
 """
 
 from __future__ import annotations
@@ -13,6 +15,8 @@ import os
 import shutil
 import socket
 import time
+from collections.abc import Callable, Mapping
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -33,7 +37,9 @@ from quorate.model.agents import AgentError, parse_metadata
 from quorate.model.agents.programs import NoSuchAgent
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol
-from quorate.model.readiness import Candidate, CouldStart, Look, Readiness, decode_readiness
+from quorate.model.readiness import Candidate, CouldStart, Look, ParameterTrial, Readiness, decode_readiness
+from quorate.model.secrets import MARK, names_a_secret
+from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.tools.client import Connection
 from quorate.tools.commands.agents import metadata
@@ -85,6 +91,16 @@ def could_start(request: CouldStart, settings: Settings, store: SecretStore) -> 
     )
     cgroups = Groups(run_directory)
     cgroups.prepare()
+    if request.proposals:
+        describe = partial(
+            _describe_primitive,
+            working_set,
+            node_name=settings.node,
+            settings=agent_settings,
+            store=store,
+            cgroups=cgroups,
+        )
+        return _validate_proposals(request, common_plan, working_set, describe)
     candidates = tuple(
         _describe_primitive(working_set, rsc, settings.node, agent_settings, store, cgroups)
         for rsc in resources.values()
@@ -92,11 +108,46 @@ def could_start(request: CouldStart, settings: Settings, store: SecretStore) -> 
     return _run_check(msgspec.structs.replace(common_plan, candidates=candidates, with_agents=request.with_agents))
 
 
+def _validate_proposals(
+    request: CouldStart, plan: Look, working_set: WorkingSet, describe: Callable[..., Candidate]
+) -> Readiness:
+    """Return the verdicts on the proposals for this node. Only the agent of a resource that runs here is asked."""
+    node = working_set.node_by_name.get(plan.node)
+    running = {rsc.id.partition(":")[0]: rsc for rsc in (node.running_resources if node is not None else ())}
+    trials, verdicts = [], []
+    for proposal in request.proposals:
+        if proposal.node != plan.node:
+            continue
+        rsc = running.get(proposal.resource)
+        if rsc is None or rsc.agent_class != "ocf" or not (present := describe(rsc)).program:
+            verdicts.append(proposal.unchecked(say("commit.not-running")))
+        elif (proposed := describe(rsc, changes=proposal.changes)).no_secret:
+            verdicts.append(proposal.unchecked(proposed.no_secret))
+        else:
+            configured = parameters(working_set, rsc, node)
+            secrets = tuple(
+                value
+                for name, value in (*present.parameters.items(), *proposed.parameters.items())
+                if names_a_secret(name) or MARK in (configured.get(name), proposal.changes.get(name))
+            )
+            trials.append(ParameterTrial(proposal=proposal, present=present, proposed=proposed, secrets=secrets))
+    if trials:
+        verdicts += _run_check(msgspec.structs.replace(plan, trials=tuple(trials))).verdicts
+    return Readiness(node=plan.node, verdicts=tuple(verdicts))
+
+
 def _describe_primitive(
-    working_set: WorkingSet, rsc: Resource, node_name: str, settings: AgentSettings, store: SecretStore, cgroups: Groups
+    working_set: WorkingSet,
+    rsc: Resource,
+    node_name: str,
+    settings: AgentSettings,
+    store: SecretStore,
+    cgroups: Groups,
+    changes: Mapping[str, str | None] | None = None,
 ) -> Candidate:
     node = working_set.node_by_name.get(node_name)
-    params, missing_secret_reason = parameters(working_set, rsc, node), ""
+    values = {**parameters(working_set, rsc, node), **(changes or {})}
+    params, missing_secret_reason = {name: value for name, value in values.items() if value is not None}, ""
     try:
         params = with_secrets(store, rsc.history_id, params)
     except SecretError as error:  # The service could not start here either.

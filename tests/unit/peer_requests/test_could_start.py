@@ -17,7 +17,7 @@ from quorate.host.secrets import SecretStore
 from quorate.model.messages import peer_requests
 from quorate.model.messages.peer_requests import PeerAnswers
 from quorate.model.messages.protocol import NodeInfo, StatusReply
-from quorate.model.readiness import CouldStart, Look, Readiness, decode_readiness
+from quorate.model.readiness import CouldStart, Look, ParameterProposal, Readiness, decode_readiness
 from quorate.peer_requests import readiness
 from quorate.peer_requests.work import PeerRequestExecutor
 from quorate.tools.failure import CommandFailed
@@ -154,3 +154,13 @@ def test_services_are_named_by_their_parts() -> None:
     assert (service.id, service.primitive_ids, service.active_nodes) == ("shop", ("goods", "gone"), ("n2",))
     with pytest.raises(CommandFailed, match="There is no service x; there are: shop"):
         find_services(configuration, NOW, ("x",))
+
+
+@pytest.mark.soak
+def test_the_real_agent_judges_new_parameters(worker: PeerRequestExecutor) -> None:
+    proposals = tuple(
+        ParameterProposal(resource="goods", node="n2", changes={"state": path}) for path in ("/run/b", "/no/such/b")
+    )
+    answer = worker.execute_request(CouldStart(services=(), salt=b"", proposals=proposals))
+    good, bad = decode_readiness(answer.data).verdicts
+    assert bad.rejection and not good.rejection and not good.not_checked

@@ -34,7 +34,7 @@ FILES_BY_REASON = {
     """,
     "shows, masks or checks what is written": """
         cli/import_.py console/reading/definitions.py core/access/changes.py core/scheduler/facts/configuration.py
-        core/scheduler/facts/resources.py model/cib/grammar.py model/cib/masks.py model/options/lookup.py
+        core/scheduler/facts/resources.py model/cib/grammar.py model/options/lookup.py
         tools/commands/retired.py tools/pacemaker_commands/crm_verify.py tools/pacemaker_commands/resource_lists.py
         tools/report/recordings.py tools/shell/advice.py tools/shell/agent_checks.py tools/shell/checks.py
         tools/shell/levels/configure.py tools/shell/obscured.py

@@ -41,12 +41,17 @@ def _format_outages(plan: DrillPlan) -> str:
         return "There is no prediction of how long clients will get no answer."
     if plan.failover_ms == plan.failback_ms == 0:
         return f"Predicted: {plan.service.id} migrates live, without stopping."
-    there = f"Predicted: no answer for {_format_predicted(plan.failover_ms)} on the way there"
+    there = f"Predicted: no answer for {_format_range(plan.failover_ms, plan.failover_range_ms)} on the way there"
     if plan.is_one_way:
         return f"{there}."
     if plan.failback_ms < 0:
         return f"{there}. There is no prediction for the way back."
-    return f"{there}, {_format_predicted(plan.failback_ms)} on the way back."
+    return f"{there}, {_format_range(plan.failback_ms, plan.failback_range_ms)} on the way back."
+
+
+def _format_range(usual_ms: int, extremes_ms: tuple[int, ...]) -> str:
+    known_ms = [ms for ms in (usual_ms, *extremes_ms) if ms >= 0]
+    return " to ".join(dict.fromkeys(map(_format_predicted, (min(known_ms), max(known_ms)))))
 
 
 def _format_predicted(ms: int) -> str:

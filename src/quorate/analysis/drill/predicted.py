@@ -19,6 +19,17 @@ _MARKER_ATTRIBUTE = f"{RULE_ID_PREFIX}predicted"
 
 
 def with_predictions(plan: DrillPlan, state: LiveState, simulation: EventSimulation) -> DrillPlan:
+    """Return the plan with its predictions, and with their range if the measured durations disagree."""
+    usual_plan = _predict_both_ways(plan, state, simulation)
+    extremes = [_predict_both_ways(plan, state, extreme) for extreme in simulation.at_extremes()]
+    return replace(
+        usual_plan,
+        failover_range_ms=tuple(extreme.failover_ms for extreme in extremes),
+        failback_range_ms=tuple(extreme.failback_ms for extreme in extremes),
+    )
+
+
+def _predict_both_ways(plan: DrillPlan, state: LiveState, simulation: EventSimulation) -> DrillPlan:
     """Return the plan with its predictions. The way back starts from the simulated state after the way there."""
     service = plan.service
     event: Event = ServiceMoves(resource=service.id, node=plan.target)

@@ -71,7 +71,7 @@ def format_summary(result: ReadinessCheckResult) -> str:
     node_names = " and ".join(result.nodes)
     if result.problems:
         cause = "differ" if result.nodes_differ else "have the same weakness"
-        return f"PERHAPS: {node_names} {cause}, so a failover may fail. Nothing was started or stopped"
+        return f"AT RISK: {node_names} {cause}, so a failover may fail. Nothing was started or stopped"
     return f"READY: nothing was found that would keep {node_names} from starting {len(names)} service{plural} ({result.took_s:.0f} s)"
 
 
@@ -111,9 +111,13 @@ def format_seconds(ms: int) -> str:
     return "not known" if ms < 0 else f"{ms / 1000:.1f} s"
 
 
-def format_row(step: DrillStep) -> tuple[str, ...]:
+def _label_of(step: DrillStep, drill: Drill) -> str:
+    return "return" if step.kind == "return" else "failover" if drill.cuts_power else "switchover"
+
+
+def format_row(step: DrillStep, drill: Drill) -> tuple[str, ...]:
     """Return the cells of one step's table row, in the order of `_COLUMN_TITLES`."""
-    label = "failed" if step.target in ("", step.origin) else "takeover" if step.kind == "take-over" else "return"
+    label = "failed" if step.target in ("", step.origin) else _label_of(step, drill)
     return (
         label,
         step.origin,
@@ -144,12 +148,12 @@ def _format_result(drill: Drill) -> str:
     return "the service failed over and moved back" if has_returned else "the service failed over"
 
 
-def format_step(step: DrillStep) -> str:
+def format_step(step: DrillStep, drill: Drill) -> str:
     """Return the line about one step that the command prints at the end."""
-    label, _, _, predicted_outage, measured_outage, duration = format_row(step)
+    label, _, _, predicted_outage, measured_outage, duration = format_row(step, drill)
     ending = "complete after" if step.target else "given up after"
     return (
-        f"{label + ':':<10} {format_route(step)}: no answer for {measured_outage} (predicted {predicted_outage}), "
+        f"{label + ':':<11} {format_route(step)}: no answer for {measured_outage} (predicted {predicted_outage}), "
         f"{ending} {duration}"
     )
 
@@ -158,14 +162,14 @@ def format_deviations(drill: Drill, result: ReadinessCheckResult) -> Iterator[st
     """Yield a line for each result that was not as expected."""
     for step in drill.steps:
         if step.predicted_ms >= 0 and step.measured_ms > 2 * max(step.predicted_ms, 500):
-            label = "return" if step.kind == "return" else "takeover"
+            label = _label_of(step, drill)
             yield f"The {label} took {format_seconds(step.measured_ms)}; {format_seconds(step.predicted_ms)} was predicted"
     for problem in result.problems:
         yield f"{problem.node}: {in_words(problem.localized_message)}"
 
 
 def format_text_report(drill: Drill, cluster: str, result: ReadinessCheckResult) -> str:
-    table: Sequence[tuple[str, ...]] = (_COLUMN_TITLES, *map(format_row, drill.steps))
+    table: Sequence[tuple[str, ...]] = (_COLUMN_TITLES, *(format_row(step, drill) for step in drill.steps))
     widths = [max(len(line[column]) for line in table) for column in range(len(_COLUMN_TITLES))]
     lines = [
         "Failover drill",
@@ -192,7 +196,7 @@ def format_html_report(drill: Drill, cluster: str, result: ReadinessCheckResult)
         f"<h1>Failover drill</h1>"
         f"<table>{''.join(format_cells('td', field) for field in report_fields(drill, cluster, result))}</table>"
         f"<h2>Steps</h2><table>{format_cells('th', _COLUMN_TITLES)}"
-        f"{''.join(format_cells('td', format_row(step)) for step in drill.steps)}</table>"
+        f"{''.join(format_cells('td', format_row(step, drill)) for step in drill.steps)}</table>"
         + (f"<h2>Not as expected</h2><ul>{deviation_items}</ul>" if deviation_items else "")
         + "</html>\n"
     )

@@ -181,6 +181,9 @@ class DrillPlan(msgspec.Struct, frozen=True, kw_only=True):
     time_limit_s: int  # after this time, the service returns home automatically
     failover_ms: int = -1  # the predicted outage of the failover; -1: unknown
     failback_ms: int = -1  # the predicted outage of the return; -1: unknown
+    # The shortest and the longest prediction, if the measured durations disagree.
+    failover_range_ms: tuple[int, ...] = ()
+    failback_range_ms: tuple[int, ...] = ()
     is_one_way: bool = False  # the service follows a primary that is elected through the store, and stays with it
     is_ruinous: bool = False  # in the simulation, the service stays down or DRBD loses writes
     there: Prediction | None = None

@@ -16,7 +16,7 @@ from quorate.analysis.proof.inputs import NothingToProve, ProofInputs, inputs_fo
 from quorate.analysis.proof.proof import form_cluster
 from quorate.analysis.proof.proved_cluster import BOOT_NS, FORM_TIMEOUT_NS, STEP_NS, SimulatedUserCluster
 from quorate.analysis.proof.runs import OBSERVATION_NS, QUIET_NS
-from quorate.analysis.proof.times import MeasuredDurations, read_recorded_durations
+from quorate.analysis.proof.times import LONGEST, SHORTEST, MeasuredDurations, read_recorded_durations, with_extreme
 from quorate.core.prediction import (
     CibChanges,
     Event,
@@ -85,6 +85,12 @@ class EventSimulation:
         self._formed = None
         return replace(prediction, unknowns=(*prediction.unknowns, reason))
 
+    def at_extremes(self) -> tuple[EventSimulation, ...]:
+        """Return new simulations with the shortest and the longest durations, or none if the measurements agree."""
+        durations = self._recorded_durations or {}
+        shortest, longest = with_extreme(durations, SHORTEST), with_extreme(durations, LONGEST)
+        return () if shortest == longest else (EventSimulation(shortest), EventSimulation(longest))
+
     def simulate_failbacks(self) -> tuple[ServiceImpact, ...]:
         """Let the fenced nodes come back, and return the services that this interrupts."""
         if self._formed is None:
@@ -131,7 +137,9 @@ class EventSimulation:
         inputs = inputs_for_node(state.settings, with_leader_keys(state), "the configuration")
         durations = self._recorded_durations
         if durations is None:
-            durations = read_recorded_durations(state.settings.state_dir, state.settings.node)
+            durations = self._recorded_durations = read_recorded_durations(
+                state.settings.state_dir, state.settings.node
+            )
         cluster, is_idle = form_cluster(inputs.settings, inputs.cib, durations, repeats_timeouts=False)
         if not is_idle:
             raise _NotTimedError(say("timing.not-idle"))
@@ -221,6 +229,11 @@ def _assumptions(cluster: SimulatedUserCluster, event: Event, prediction: Predic
         yield say("timing.differs", names=untimed_names)
     timed_names = [impact.primitive for impact in services if impact.outage_ms is not None]
     yield from assumed_durations(cluster, timed_names)
+    for name, operation in cluster.outage_tracker.executed_actions if timed_names else ():
+        if extremes := cluster.action_durations.extremes_ms.get((name, operation)):
+            yield say(
+                "timing.varies", name=name, operation=operation, shortest_ms=min(extremes), longest_ms=max(extremes)
+            )
     if any(primary.outage_ms is not None for primary in prediction.primaries):
         yield say("timing.election-assumed", ms=ELECTION_MS)
         if isinstance(event, NodesStop):

@@ -57,8 +57,10 @@ ASSUMED_MS_BY_AGENT: dict[str, dict[str, int]] = {
 FENCE_OPERATION = "off"  # the operation under which the duration of a fence device is stored
 MeasuredDurations = Mapping[tuple[str, ...], int]
 """Times in milliseconds: the longest by (primitive or fence device, operation), and the usual one by (primitive or fence
-device, operation, node).
+device, operation, node). If the latest runs disagree, (primitive, operation, node, SHORTEST or LONGEST) has their range.
 """
+SHORTEST, LONGEST = "shortest", "longest"
+DISAGREEMENT_MS = 5_000  # Runs disagree if one took twice as long as another, and at least this much longer.
 LATEST_RUNS = 5  # the usual duration is the median of this many runs
 OVERHEAD_KEY = ("", "overhead", "")  # what the cluster adds to an agent's own time: starting it, and two log entries
 ASSUMED_MIN_MS = 100
@@ -87,6 +89,7 @@ class ActionDurations:
         self.repeats_timeouts = True  # An action that once took longer than its present timeout does so again.
         self._overhead_ms = recorded_durations.get(OVERHEAD_KEY, 0)
         self._longest_ms: dict[tuple[str, ...], int] = {}
+        self.extremes_ms: dict[tuple[str, ...], list[int]] = {}  # by (resource, operation), if its runs disagree
         self._usual_ms: dict[tuple[str, ...], dict[str, int]] = {}  # by (resource, operation), and then by node
         for resource, operation, node, ms, is_timed_out in _durations_in_status(cib):
             if operation in STATE_CHANGING_OPERATIONS:
@@ -96,8 +99,10 @@ class ActionDurations:
         for key, ms in recorded_durations.items():
             if len(key) == 2:
                 _keep_longest(self._longest_ms, key, ms)
-            else:
+            elif len(key) == 3:
                 self._usual_ms.setdefault(key[:2], {})[key[2]] = ms
+            else:
+                self.extremes_ms.setdefault(key[:2], []).append(ms)
         for device in read_devices(cib):
             if stored_ms := longest_stored_ms(cib, device):
                 self._usual_ms.setdefault((device.id, FENCE_OPERATION), {"": stored_ms})
@@ -246,7 +251,26 @@ def usual_durations(facts: Sequence[Fact]) -> MeasuredDurations:
                 samples_ms.setdefault(OVERHEAD_KEY, []).append((took_ns - fact.duration_ns) // MILLISECOND)
             key = (primitive_id(fact.resource), fact.operation, fact.node)
             samples_ms.setdefault(key, []).append(took_ns // MILLISECOND)
-    return {key: median_high(samples[-LATEST_RUNS:]) for key, samples in samples_ms.items()}
+    latest_ms = {key: samples[-LATEST_RUNS:] for key, samples in samples_ms.items()}
+    return {key: median_high(samples) for key, samples in latest_ms.items()} | _ranges(latest_ms)
+
+
+def _ranges(samples_ms: Mapping[tuple[str, ...], list[int]]) -> dict[tuple[str, ...], int]:
+    """Return the shortest and the longest run, on any node, of each action whose runs disagree."""
+    by_action: dict[tuple[str, ...], list[int]] = {}
+    for key, samples in samples_ms.items():
+        by_action.setdefault(key[:2], []).extend(samples)
+    ranges: dict[tuple[str, ...], int] = {}
+    for key in samples_ms:
+        shortest, longest = min(by_action[key[:2]]), max(by_action[key[:2]])
+        if key != OVERHEAD_KEY and longest - shortest >= max(shortest, DISAGREEMENT_MS):
+            ranges |= {(*key, SHORTEST): shortest, (*key, LONGEST): longest}
+    return ranges
+
+
+def with_extreme(durations: MeasuredDurations, extreme: str) -> MeasuredDurations:
+    """Return the durations with the SHORTEST or LONGEST run as the usual one, wherever the runs disagree."""
+    return {**durations, **{key[:3]: ms for key, ms in durations.items() if key[3:] == (extreme,)}}
 
 
 def _fencing_durations(facts: Iterable[Fact]) -> Iterator[tuple[str, int]]:

@@ -34,6 +34,7 @@ from quorate.simulation.world import World
 from quorate.tools.history.incidents.entries import STATE_CHANGING_OPERATIONS, Fact, FactKind, summarize_configuration
 
 from .script import ExternalEvent, ExternalEventKind, IncidentScript, RecordedResult
+from .status import has_status_to_restore, hold_scheduler, release_scheduler, restore_status
 
 FORM_TIMEOUT_NS = 180 * SECOND  # how long the simulated cluster may take to form and become idle
 OVERRUN_NS = 900 * SECOND  # how long the cluster may keep working after the incident's original end
@@ -264,12 +265,17 @@ def _form_cluster(cluster: SimulatedCluster, script: IncidentScript) -> None:
                 is_promoted=running_instance.is_promoted,
             )
             cluster.nodes[running_instance.node].machine.services[running_instance.instance_id] = instance
+    has_status = bool(script.online_nodes) and has_status_to_restore(script.cib, script.online_nodes)
+    if has_status:
+        hold_scheduler(cluster)
     for node in cluster.nodes.values():
         node.boot()
-    while reason := busy_reason(cluster):
-        if cluster.world.now > FORM_TIMEOUT_NS:
-            raise ReenactmentError(f"the simulated cluster does not become idle before the incident begins: {reason}")
-        cluster.world.run_until(cluster.world.now + STEP_NS)
+    _await_idle(cluster)
+    if has_status:
+        restore_status(cluster, script.cib, script.online_nodes)
+        _await_idle(cluster, SECOND)
+        release_scheduler(cluster, script.online_nodes[0])
+        _await_idle(cluster, SECOND)
     for running_instance in script.running_instances:
         if (
             running_instance.node in script.online_nodes
@@ -280,6 +286,14 @@ def _form_cluster(cluster: SimulatedCluster, script: IncidentScript) -> None:
             )
     for node in cluster.nodes.values():
         node.is_unplugged = True  # a node that is switched off comes back only when the recording says so
+
+
+def _await_idle(cluster: SimulatedCluster, least_ns: int = 0) -> None:
+    cluster.world.run_until(cluster.world.now + least_ns)
+    while reason := busy_reason(cluster):
+        if cluster.world.now > FORM_TIMEOUT_NS:
+            raise ReenactmentError(f"the simulated cluster does not become idle before the incident begins: {reason}")
+        cluster.world.run_until(cluster.world.now + STEP_NS)
 
 
 def _apply_event(cluster: SimulatedCluster, agents: _RecordedAgents, event: ExternalEvent) -> None:

@@ -13,13 +13,15 @@ from collections.abc import Iterator
 import msgspec
 
 from quorate.analysis.incidents.facts import fencing_duration_ns
+from quorate.analysis.proof.shifted_status import freeze_at
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.scheduler import unpack
 from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.working_set import Role
 from quorate.model import entries
 from quorate.model.cib import Cib
-from quorate.model.ids import MILLISECOND
+from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.zones import LocalTime, Zone
 from quorate.simulation.services import primitive_id
 from quorate.tools.history.incidents.entries import Fact, FactKind
 from quorate.tools.history.incidents.grouping import Incident
@@ -83,12 +85,13 @@ class IncidentScript(msgspec.Struct, frozen=True, kw_only=True):
         )
 
 
-def build_script(incident: Incident, initial_manager: Manager) -> IncidentScript:
+def build_script(incident: Incident, initial_manager: Manager, zone: Zone) -> IncidentScript:
     """Return the script of an incident.
 
     `initial_manager` is the state of one member's manager (its cluster daemon) at the start of the incident.
+    Date rules are fixed at that time, in `zone`, because the simulator has a date of its own.
     """
-    cib = initial_manager.state.cib.copy()
+    cib = freeze_at(initial_manager.state.cib, LocalTime(incident.started_at // SECOND, zone))
     return IncidentScript(
         configuration=initial_manager.configuration,
         cib=cib,

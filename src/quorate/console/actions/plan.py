@@ -102,6 +102,14 @@ def _text_of_finding(finding: Finding) -> Text:
 
 
 RecordedDurations = Mapping[tuple[str, ...], int]  # See `analysis/proof/times`.
+# These messages say that there is no duration, which is false once an estimate has taken its place.
+_NOT_TIMED_CODES = (
+    "timing.no-settings",
+    "timing.not-idle",
+    "timing.already-down",
+    "timing.misplaced",
+    "timing.differs",
+)
 
 
 class TransitionPrediction(msgspec.Struct, frozen=True, kw_only=True):
@@ -131,19 +139,21 @@ def preview_event(
         for text in _actions_of(transition):
             actions.setdefault(_without_reason(text), text)
     lost_node = event.node if isinstance(event, NodeFails) else ""
+    downtime_s = _downtimes_s(state, prediction, transitions, lost_node)
+    notes = [
+        say("timing.estimated") if downtime_s and not isinstance(note, str) and note.code in _NOT_TIMED_CODES else note
+        for note in prediction.unknowns
+    ]
     return TransitionPrediction(
         actions=tuple(actions.values()),
-        downtime_s=_downtimes_s(state, prediction, transitions, lost_node),
+        downtime_s=downtime_s,
         stopped_resources=tuple(
             service.primitive for service in services if service.fate in (Fate.STOPS, Fate.BLOCKED)
         ),
         started_resources=tuple(service.primitive for service in services if service.fate is Fate.STARTS),
         warnings=(
             *(message_text(message, "warning") for message in format_primaries(prediction)),
-            *(
-                plain_text(note, "notice") if isinstance(note, str) else message_text(note, "notice")
-                for note in prediction.unknowns
-            ),
+            *(plain_text(note, "notice") if isinstance(note, str) else message_text(note, "notice") for note in notes),
         ),
     )
 

@@ -29,6 +29,7 @@ from quorate.model.words import error_message
 from quorate.tools.client import new_request_id
 from quorate.tools.failure import CommandFailed
 
+from ..actions.change_check import check_staged_change
 from ..actions.changes import (
     StagedChange,
     StagedChangeFile,
@@ -403,8 +404,17 @@ class ActionService:
         change = await self._run_in_worker(
             principal, self._workers.upload_queue, stage_configuration, context, configuration
         )
-        self._changes.add(change)
-        return new_change_value(change)
+        return await self._check_and_keep(principal, context, change)
+
+    async def _check_and_keep(self, principal: Principal, context: PlanContext, change: StagedChange) -> Change:
+        """Keep a staged change, unless it has a mistake that would stop a service. Raises RequestRefused."""
+        queue = self._workers.upload_queue
+        result = await self._run_in_worker(principal, queue, check_staged_change, context, change, None)
+        while not isinstance(result, StagedChange):
+            verdicts = await self._node.verdicts(principal, result)
+            result = await self._run_in_worker(principal, queue, check_staged_change, context, change, verdicts)
+        self._changes.add(result)
+        return new_change_value(result)
 
     async def stage_edits(self, principal: Principal, edits: Edits) -> Change:
         """Stage edits. The metadata of agents is fetched when the checks turn out to need it."""
@@ -425,8 +435,7 @@ class ActionService:
             result = await self._run_in_worker(
                 principal, self._workers.upload_queue, stage_edits, context, edits, metadata
             )
-        self._changes.add(result)
-        return new_change_value(result)
+        return await self._check_and_keep(principal, context, result)
 
     async def staged_change(self, principal: Principal, change_id: str) -> Change:
         require_scope(principal, "configure")

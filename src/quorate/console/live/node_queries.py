@@ -11,11 +11,12 @@ import msgspec
 from quorate.model.agents import AgentError, AgentMetadata, parse_metadata
 from quorate.model.messages import protocol
 from quorate.model.messages.visits import HistoryChange, LogExcerpt, NodeQuery
+from quorate.model.readiness import AgentVerdict, ParameterProposal
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import LocalizedText
 from quorate.model.untrusted import decode_json
 
-from ..cluster import Principal
+from ..cluster import Principal, RequestRefused
 from ..values import Incident
 from .connection import ManagerConnection, ManagerUnavailable, refusal_for_answer, refusal_for_code
 from .visible_status import manager_unavailable_error
@@ -44,6 +45,16 @@ class NodeReader:
             return parse_metadata(cast(bytes, xml), agent)
         except AgentError as error:
             raise refusal_for_code(ExitCode.ERROR, error.report.problem) from None
+
+    async def verdicts(
+        self, principal: Principal, proposals: tuple[ParameterProposal, ...]
+    ) -> tuple[AgentVerdict, ...]:
+        """Return what the agents say about new parameters, or why they were not asked."""
+        try:
+            data = await self._ask(NodeQuery(proof=principal.credential, subject="verdicts", proposals=proposals))
+        except RequestRefused as refusal:
+            return tuple(proposal.unchecked(str(refusal)) for proposal in proposals)
+        return msgspec.convert(data, tuple[AgentVerdict, ...])
 
     async def history(self, principal: Principal) -> tuple[HistoryChange, ...]:
         data = await self._ask(NodeQuery(proof=principal.credential, subject="history"))

@@ -25,6 +25,7 @@ _MESSAGE_TABLES = (
     "state",
     "prediction",
     "timing",
+    "commit",
     "cluster",
     "effects",
     "doctor",

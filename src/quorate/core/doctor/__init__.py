@@ -66,6 +66,7 @@ from .resource_state import TRANSITIONAL_STATES, OverallState, failed_resource_i
 from .services import unmonitored_ids
 from .summary import holds_harmless_services, summarize_health
 from .unmeasured import Unmeasured, find_unmeasured, format_unmeasured
+from .wrong_addresses import NODE_ADDRESS_CODE, malformed_addresses, node_address_findings
 
 __all__ = [
     "Unmeasured",
@@ -102,7 +103,9 @@ __all__ = [
     "impact_of_leaving",
     "lost_services_of",
     "is_serving",
+    "malformed_addresses",
     "memory_shortages",
+    "node_address_findings",
     "objection_to_reload",
     "peak_memory_by_service",
     "pending_fencings",
@@ -171,6 +174,7 @@ FINDING_CODES = (
     "odd-value",  # an option or a meta attribute has an invalid value
     "no-monitor",
     *operation_timeouts.CODES,
+    NODE_ADDRESS_CODE,
     "address-twice",
     *addresses.CODES,
     harmless.REFUSED_CODE,
@@ -257,6 +261,7 @@ def examine_cluster(facts: DoctorFacts) -> DoctorDiagnosis:
         *services.findings(facts),
         *harmless.refusal_findings(facts),
         *addresses.findings(facts),
+        *(node_address_findings(facts.cib, facts.settings, facts.now) if facts.cib is not None else ()),
         *operation_timeouts.timeout_findings(facts),
         *dependencies.dependency_findings(facts),
         *dependencies.local_data_findings(facts),

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 
 from quorate.model.cib import Cib
 from quorate.model.cib.remotes import remote_nodes_in
+from quorate.model.fencing.advice import ways_to_fence
 from quorate.model.fencing.agents import agent_limitation
 from quorate.model.fencing.configuration import fencing_levels, node_attributes, read_devices
 from quorate.model.fencing.devices import FenceDevice, device_address
@@ -31,6 +32,7 @@ _STANDARD_PORTS = ("22", "23", "80", "161", "443", "623")  # Any other port may 
 
 def findings(cib: Cib) -> Iterator[Finding]:
     """Yield a finding for each device that would fence a node through the BMC or the plug of another node."""
+    yield from _fixed_plug_findings(cib)
     first_users: dict[tuple[str, ...], tuple[str, str]] = {}
     for node, device in _assignments(cib):
         users = [first_users.setdefault(outlet, (node, device.id)) for outlet in _outlets(device, node)]
@@ -49,11 +51,35 @@ def findings(cib: Cib) -> Iterator[Finding]:
             )
 
 
+def _fixed_plug_findings(cib: Cib) -> Iterator[Finding]:
+    """Yield a finding for each device with a fixed plug and no host list that may be asked to fence several nodes."""
+    devices = read_devices(cib)
+    for device in devices:
+        plug = device.parameters.get("plug") or device.parameters.get("port") or "dynamic"
+        # `fencing` reports a BMC without a host list.
+        if device.hosts or device.agent in SINGLE_HOST_BMC_AGENTS or plug.lower() == "dynamic":
+            continue
+        nodes = [node for node in _node_names(cib) if any(device in way for way in ways_to_fence(cib, node, devices))]
+        if len(nodes) > 1 and is_single_target(device) and agent_limitation(device.agent) is None:
+            yield Finding(
+                code="device-for-anybody",
+                severity=Severity.UNSAFE,
+                problem=say("doctor.device-for-anybody", device=device.id, agent=device.agent),
+                location=location_in_configuration(device.id),
+                remedy=say("doctor.name-its-node"),
+                remedy_lines=(f"crm resource param {device.id} set pcmk_host_list NODE",),
+            )
+
+
+def _node_names(cib: Cib) -> list[str]:
+    names = (element.get("uname", "") for element in cib.configuration.iterfind("nodes/node"))
+    return list(dict.fromkeys((*names, *remote_nodes_in(cib.configuration))))
+
+
 def _assignments(cib: Cib) -> Iterator[tuple[str, FenceDevice]]:
     """Yield each node with each power device that names it, or that its levels name."""
     devices = [device for device in read_devices(cib) if agent_limitation(device.agent) is None]
-    names = (element.get("uname", "") for element in cib.configuration.iterfind("nodes/node"))
-    for node in dict.fromkeys((*names, *remote_nodes_in(cib.configuration))) if devices else ():
+    for node in _node_names(cib) if devices else ():
         level_ids = {id for level in fencing_levels(cib, node, node_attributes(cib, node)) for id in level}
         for device in devices:
             if node in device.hosts or (not device.hosts and device.id in level_ids):

@@ -9,6 +9,8 @@ import msgspec
 from quorate.core.scheduler import WorkingSet
 from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.working_set import Node, Resource, Role
+from quorate.model.cib import status
+from quorate.model.values import parse_integer
 
 from .rehearsal import Rehearsal
 from .results import Fate, ServiceImpact
@@ -21,6 +23,7 @@ class _Instance(msgspec.Struct, frozen=True, kw_only=True):
     node: str
     shown_node: str  # `node`, or for a bundle's replica the host of its container
     is_promoted: bool
+    is_failed: bool
     is_in_doubt: bool  # its stop has failed, or its node awaits fencing
 
 
@@ -52,6 +55,8 @@ def _impact(name: str, before: _Service | None, after: _Service | None, rehearsa
     elif any(instance not in disturbed for instance in origins):
         has_migrated = any(_has_migrated(instance, rehearsal) for instance in origins)
         fate = Fate.SHRINKS if disturbed else Fate.MIGRATES if has_migrated else None
+    elif targets and all(_has_failed_to_start(instance, rehearsal) for instance in origins):
+        fate, origin_nodes = Fate.STARTS, ()
     elif targets:
         fate = Fate.RESTARTS if set(target_nodes) <= set(origin_nodes) else Fate.MOVES
     else:
@@ -66,6 +71,19 @@ def _impact(name: str, before: _Service | None, after: _Service | None, rehearsa
         target_nodes=target_nodes,
         running_nodes=_nodes_of(healthy_instances),
     )
+
+
+def _has_failed_to_start(instance: _Instance, rehearsal: Rehearsal) -> bool:
+    """Return whether an instance counts as active only because no stop has followed its failed start yet."""
+    state = status.find_node_state(rehearsal.state.cib, instance.node) if instance.is_failed else None
+    records = [
+        record
+        for history in (() if state is None else state.iter("lrm_resource"))
+        if history.get("id") == instance.history_id
+        for record in history.iterchildren("lrm_rsc_op")
+    ]
+    latest = max(records, key=lambda record: parse_integer(record.get("call-id", "")) or 0, default=None)
+    return latest is not None and latest.get("operation") == "start" and latest.get("rc-code") != "0"
 
 
 def _is_unavailable(instance: _Instance, rehearsal: Rehearsal) -> bool:
@@ -115,6 +133,7 @@ def _services(ws: WorkingSet) -> dict[str, _Service]:
                     node=node.name,
                     shown_node=_host_of(node).name,
                     is_promoted=primitive.role is Role.PROMOTED,
+                    is_failed=primitive.failed,
                     is_in_doubt=node.unclean or _host_of(node).unclean or (primitive.blocked and primitive.failed),
                 )
                 for node in primitive.running_on

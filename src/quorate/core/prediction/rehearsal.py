@@ -13,9 +13,11 @@ from typing import TYPE_CHECKING
 from quorate.core.scheduler import WorkingSet, schedule
 from quorate.core.scheduler.execution import TransitionSimulator
 from quorate.model.cib import Cib, options_at, status
+from quorate.model.cib.clearing import clear_history
 from quorate.model.cib.remotes import remote_names
 from quorate.model.cib.shutdown_locks import update_lock
 from quorate.model.cib.status_marks import SHUTDOWN_LOCK_META
+from quorate.model.entries import HistoryCleared
 from quorate.model.fencing.advice import ways_to_fence
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.graph import Action, ActionKind
@@ -32,6 +34,7 @@ if TYPE_CHECKING:
 TRANSITIONS_MAX = 12  # A cluster that still acts after so many transitions is reported as not settling.
 # The operations whose results can lead to another transition.
 _STATE_CHANGES = frozenset(("start", "stop", "promote", "demote", "migrate_to", "migrate_from"))
+_CLEANUPS = ("clear_failcount", "delete", "lrm_delete")
 
 
 class Rehearsal:
@@ -127,6 +130,8 @@ class Rehearsal:
                 node = self.final_ws.node_by_id.get(node_id)
                 self.mark_off(node.name if node is not None else node_id)
             return True
+        if action.operation in _CLEANUPS:
+            return True
         if action.kind is not ActionKind.RESOURCE or action.resource is None:
             return False
         if action.operation not in _STATE_CHANGES:
@@ -186,6 +191,10 @@ class _Executor(TransitionSimulator):
         if self.has_failed_stop:  # a failure aborts the transition
             return False
         if self._may_succeed(action):
+            if action.operation in _CLEANUPS:
+                if clear_history(self._cib, _cleanup_of(action)):
+                    self.completed_actions.append(action)
+                return True
             self.completed_actions.append(action)
             is_done = super()._execute_action(action)
             if action.kind is ActionKind.RESOURCE and action.node is not None and action.resource is not None:
@@ -196,6 +205,18 @@ class _Executor(TransitionSimulator):
             self.record_result(action.node, action, OCF_ERR_GENERIC, 0, False, "")
             self.has_failed_stop = True
         return False
+
+
+def _cleanup_of(action: Action) -> HistoryCleared:
+    is_deletion = action.operation != "clear_failcount"
+    return HistoryCleared(
+        request_id="",
+        node=action.node,
+        resource=action.resource,
+        failcounts=not is_deletion,
+        history=is_deletion,
+        exact=True,
+    )
 
 
 def _is_fencing(action: Action) -> bool:

@@ -44,6 +44,7 @@ from .paths import (
     read_text_file,
     service_path_facts,
 )
+from .proposals import judge_trials
 
 _PROGRAMS_MAX = 20
 _REQUIRED_BINARY = re.compile(r"\b(?:check_binary|have_binary)\s+[\"']?(\$?\{?[\w./-]+\}?)")
@@ -59,6 +60,8 @@ def collect_readiness(request: Look) -> Readiness:
     If `request.also` is set, this is a follow-up request. It lists individual (kind, name) items per service, such as
     ("user", "postgres"), and only those are examined.
     """
+    if request.trials:
+        return Readiness(node=request.node, verdicts=judge_trials(request))
     started_at = time.clock_gettime(time.CLOCK_BOOTTIME)
     # `marks` are the node's own names and addresses, which are expected to differ between nodes
     digester = FileDigester(request.salt, request.marks)

@@ -18,9 +18,9 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.checks.programs import NotChecked, Sandbox, run
+from quorate.checks.programs import NotChecked, ProgramResult, Sandbox, run
 from quorate.model.readiness import Candidate, Look, ReadinessFact
-from quorate.model.sentences import LocalizedText
+from quorate.model.sentences import LocalizedText, Sentence
 
 from .loaded import is_program, loaded_paths, parameter_paths
 from .paths import ServicePathFinder
@@ -220,20 +220,9 @@ def validation_facts(
     skipped check.
     """
     test_command = _config_test_command(candidate)
-    sandbox = Sandbox(
-        user=service_user(candidate),
-        has_own_network=candidate.agent not in _AGENTS_NEEDING_NETWORK,
-        disks=tuple(mount_point for mount_point, is_mounted in request.disks.items() if not is_mounted),
-        directories=tuple(
-            path if not os.path.splitext(path)[1] else os.path.dirname(path) for path in path_finder.paths
-        ),
-    )
-    default_files = (
-        *_DEFAULT_CONFIGURATION_FILES.get(candidate.agent, ()),
-        *(word for word in test_command or () if word.startswith("/")),
-    )
+    sandbox = _sandbox_for(request, candidate, path_finder)
     try:
-        loaded_files = (*loaded_paths(candidate.all_parameters, path_finder, default_files), *libraries)
+        loaded_files = (*_loaded_files(candidate, path_finder), *libraries)
     except NotChecked as refusal:
         yield refusal.reason
         return
@@ -252,9 +241,53 @@ def validation_facts(
         yield refusal.reason
 
 
+def validate_parameters(request: Look, candidate: Candidate, seconds: float) -> ProgramResult:
+    """Run only the agent's `validate-all`, with the same precautions. Raises NotChecked."""
+    path_finder = ServicePathFinder()
+    path_finder.follow_parameters(candidate.all_parameters, default_service_files(candidate))
+    loaded_files = _loaded_files(candidate, path_finder)
+    libraries: list[str] = []
+    for fact in library_facts(candidate, filter(is_program, parameter_paths(candidate.parameters)), libraries):
+        if isinstance(fact, Sentence):
+            raise NotChecked(fact)
+    sandbox = _sandbox_for(request, candidate, path_finder)
+    return _run_validate_all(candidate, sandbox, (*loaded_files, *libraries), seconds)
+
+
+def _sandbox_for(request: Look, candidate: Candidate, path_finder: ServicePathFinder) -> Sandbox:
+    return Sandbox(
+        user=service_user(candidate),
+        has_own_network=candidate.agent not in _AGENTS_NEEDING_NETWORK,
+        disks=tuple(mount_point for mount_point, is_mounted in request.disks.items() if not is_mounted),
+        held_mounts=tuple(request.disks),
+        directories=tuple(
+            path if not os.path.splitext(path)[1] else os.path.dirname(path) for path in path_finder.paths
+        ),
+    )
+
+
+def _loaded_files(candidate: Candidate, path_finder: ServicePathFinder) -> tuple[str, ...]:
+    default_files = (
+        *_DEFAULT_CONFIGURATION_FILES.get(candidate.agent, ()),
+        *(word for word in _config_test_command(candidate) or () if word.startswith("/")),
+    )
+    return loaded_paths(candidate.all_parameters, path_finder, default_files)
+
+
 def _validate_all_facts(
     candidate: Candidate, sandbox: Sandbox, loaded_files: tuple[str, ...]
 ) -> Iterator[ReadinessFact]:
+    result = _run_validate_all(candidate, sandbox, loaded_files, CHECK_TIMEOUT_SECONDS)
+    # the result of `validate-all`
+    yield ReadinessFact("agent-says", candidate.agent, _format_result(result.code, result.out))
+    if "mkdir" not in Path(candidate.program).read_text(errors="replace"):
+        # a "made" fact is a directory that the agent created in the sandbox
+        yield from (ReadinessFact("made", path, "made") for path in result.created)
+
+
+def _run_validate_all(
+    candidate: Candidate, sandbox: Sandbox, loaded_files: tuple[str, ...], seconds: float
+) -> ProgramResult:
     """Run `validate-all` as root, like every agent action, unless the agent may load files that another user can write.
 
     In that case it runs as the service's user, and only success counts, because a failure may be due to missing
@@ -278,19 +311,15 @@ def _validate_all_facts(
             loads=files_loaded_as_root,
             sandbox=msgspec.structs.replace(sandbox, user=""),
             environ=environ,
-            seconds=CHECK_TIMEOUT_SECONDS,
+            seconds=seconds,
         )
     except NotChecked:
         if not sandbox.user:
             raise
-        result = run(argv, loads=loaded_files, sandbox=sandbox, environ=environ, seconds=CHECK_TIMEOUT_SECONDS)
+        result = run(argv, loads=loaded_files, sandbox=sandbox, environ=environ, seconds=seconds)
         if result.code != 0:
             raise
-    # the result of `validate-all`
-    yield ReadinessFact("agent-says", candidate.agent, _format_result(result.code, result.out))
-    if "mkdir" not in Path(candidate.program).read_text(errors="replace"):
-        # a "made" fact is a directory that the agent created in the sandbox
-        yield from (ReadinessFact("made", path, "made") for path in result.created)
+    return result
 
 
 def _format_result(code: int | None, text: str) -> str:
@@ -302,6 +331,11 @@ def _format_result(code: int | None, text: str) -> str:
         return "0"
     if code is None:
         return "late"
+    return f"{code} {format_reason(text)}".strip()
+
+
+def format_reason(text: str) -> str:
+    """Return the exit reasons in a program's output, or else its last lines."""
     reasons = _EXIT_REASON.findall(text)
     lines = reasons or [_LOG_PREFIX.sub("", line).strip() for line in text.splitlines() if line.strip()]
-    return f"{code} {'; '.join(dict.fromkeys(lines[-3:]))[:_REASON_CHARACTERS_MAX]}".strip()
+    return "; ".join(dict.fromkeys(lines[-3:]))[:_REASON_CHARACTERS_MAX]

@@ -20,6 +20,7 @@ from typing import Final, Literal, Union
 import msgspec
 
 from quorate.model.decoding import decoded
+from quorate.model.readiness import ParameterProposal
 from quorate.model.state.console import TokenScope
 
 from . import protocol
@@ -102,10 +103,11 @@ class NodeQuery(msgspec.Struct, frozen=True, kw_only=True, tag="node-query"):
 
     serial: int = 0
     proof: str
-    subject: Literal["agents", "metadata", "history", "log", "durations"]
+    subject: Literal["agents", "metadata", "history", "log", "durations", "verdicts"]
     agent: str = ""
     since: int = 0
     until: int = 0
+    proposals: tuple[ParameterProposal, ...] = ()  # For "verdicts", whose data is a list of `AgentVerdict`.
 
 
 class HistoryChange(msgspec.Struct, frozen=True, kw_only=True):

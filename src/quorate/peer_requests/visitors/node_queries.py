@@ -32,6 +32,7 @@ EXCERPT_TIMEOUT_SECONDS = 60
 _SCOPES_BY_SUBJECT = {
     "agents": ("configure",),
     "metadata": ("configure",),
+    "verdicts": ("configure",),
     "history": ("read", "operate", "configure"),
     "log": ("operate", "configure"),
     "durations": ("operate", "configure"),
@@ -48,6 +49,8 @@ def require_permission(principal: AuthenticatedUser, query: NodeQuery) -> None:
     scopes = _SCOPES_BY_SUBJECT[query.subject]
     if principal.scope not in scopes:
         raise ConsoleRequestRefused("scope", say("reasons.needs-scope", scope=scopes[0], own=principal.scope))
+    if principal.is_restricted and query.subject == "verdicts":  # The agent would run as root, with any parameters.
+        raise ConsoleRequestRefused("insufficient-priv", say("commit.needs-root"))
     if principal.is_restricted and query.subject in ("history", "log"):
         raise ConsoleRequestRefused("insufficient-priv", say("forms.restricted", user=principal.user))
 
@@ -55,7 +58,8 @@ def require_permission(principal: AuthenticatedUser, query: NodeQuery) -> None:
 class NodeQueries:
     """Computes the answers, one at a time for agents and one at a time for files, and caches the latest."""
 
-    def __init__(self, state_dir: Path, log_file: str, node: str) -> None:
+    def __init__(self, state_dir: Path, log_file: str, node: str, run_dir: Path) -> None:
+        self._run_dir, self._verdict_lock = run_dir, asyncio.Lock()
         self._state_dir, self._node = state_dir, node
         self._history_dir, self._log_file = state_dir / HISTORY_DIRECTORY, log_file
         self._agent_lock, self._file_lock = asyncio.Lock(), asyncio.Lock()
@@ -77,6 +81,9 @@ class NodeQueries:
             argv = python.module(_EXCERPTS_MODULE, "log", self._log_file, str(query.since), str(query.until))
             async with self._file_lock:
                 return await asyncio.to_thread(_run_program, *argv)
+        if query.subject == "verdicts":
+            async with self._verdict_lock:
+                return await asyncio.to_thread(_ask_agents, self._run_dir, query)
         period = clock.now() // AGENT_CACHE_NS
         if query.subject == "agents":
             return await self._compute_once(self._agent_lock, period, _list_agents)
@@ -99,6 +106,12 @@ class NodeQueries:
             return frozenset((path.name, path.stat().st_size) for path in self._history_dir.iterdir())
         except FileNotFoundError:  # There is no history yet, or a file has just been pruned.
             return "unknown", clock.now()
+
+
+def _ask_agents(run_dir: Path, query: NodeQuery) -> object:
+    from quorate.tools.change_check import ask_agents
+
+    return ask_agents({"QUORATE_RUN": str(run_dir)}, query.proposals)
 
 
 def _list_agents() -> list[str]:

@@ -431,7 +431,7 @@ def _verify_staged_cib(session: _ApplySession, document: Document, force: bool) 
     staged = session.staged
     errors: list[str] = []
     warnings = [_format_with_location(document, note) for note in session.notes]
-    for finding in staged.new_findings():
+    for finding in staged.commit_findings(is_forced=force):
         line = staged.source_lines.get(finding.source_id)
         is_error = finding.is_error or (
             finding.is_misspelt and _is_about_new_attribute(staged, finding.source_id, finding.text)

@@ -12,7 +12,7 @@ The behaviour matches crm_resource of Pacemaker 2.1.5 on a CIB file, with three 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 import msgspec
 from lxml import etree
@@ -20,7 +20,7 @@ from lxml import etree
 from quorate.core.scheduler import WorkingSet
 from quorate.core.scheduler.facts.activity import departed_node_running, format_departed_node_advice
 from quorate.core.scheduler.working_set.parts import primitives_below
-from quorate.model.cib import parse_fragment
+from quorate.model.cib import Operation, parse_fragment
 from quorate.model.cib.nvpairs import pairs_in
 from quorate.model.cib.resolved import resolve_resource
 from quorate.model.escaping import escape_one_line
@@ -32,6 +32,7 @@ from .resources import INSTANCE, META, RESOURCE_TAGS, lookup_resource, resource_
 CLONE_TAGS = ("clone", "master")
 # The meta attributes for which `require_meta_in_effect` checks every member.
 CHECKED_META_ATTRIBUTES = ("target-role", "is-managed", "maintenance")
+ChangeCheck = Callable[[list[Operation]], None]  # It is called before a change, and refuses it with CommandFailed.
 
 
 class ParameterChange(msgspec.Struct, frozen=True, kw_only=True):
@@ -60,6 +61,7 @@ def set_parameter(
     pair_id: str | None = None,
     force: bool = False,
     recursive: bool = False,
+    check: ChangeCheck | None = None,
 ) -> list[ParameterChange]:
     """Set a parameter or a meta attribute of a resource, and return the changes.
 
@@ -77,6 +79,8 @@ def set_parameter(
             _build_update(target, name, value, kind, *ids, note)
             for target, note in _add_duplicates_note(targets, name, kind, only_this_resource)
         ]
+        if check is not None:
+            check([Operation(kind="modify", section="resources", xml=etree.tostring(update)) for update, _ in updates])
         for update, _ in updates:
             backend.change("modify", section="resources", xml=etree.tostring(update))
         changes += [change for _, change in updates]
@@ -92,6 +96,7 @@ def delete_parameter(
     set_id: str | None = None,
     pair_id: str | None = None,
     force: bool = False,
+    check: ChangeCheck | None = None,
 ) -> list[ParameterChange]:
     """Delete a parameter or a meta attribute of a resource, and return the changes (none if there was nothing to
     delete).
@@ -116,8 +121,11 @@ def delete_parameter(
             )
             for pair in pairs
         ]
-    for change in changes:
-        backend.change("delete", section="resources", xml=etree.tostring(etree.Element("nvpair", id=change.pair_id)))
+    deletions = [etree.tostring(etree.Element("nvpair", id=change.pair_id)) for change in changes]
+    if check is not None and deletions:
+        check([Operation(kind="delete", section="resources", xml=xml) for xml in deletions])
+    for xml in deletions:
+        backend.change("delete", section="resources", xml=xml)
     return changes
 
 

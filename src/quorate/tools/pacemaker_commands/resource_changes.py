@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from contextlib import closing
+from functools import partial
 
 from lxml import etree
 
 from quorate.core.scheduler import WorkingSet
+from quorate.model.cib import Operation, apply
 from quorate.model.cib.status import is_failed_result
 from quorate.model.entries import matches_resource
 from quorate.model.options import RESOURCE_OPTIONS_BY_NAME, check_resource_option
@@ -44,6 +46,7 @@ def set_parameter(context: OperationContext) -> int:
         pair_id=context.parsed.get("nvpair"),
         force=force,
         recursive="recursive" in context.parsed,
+        check=partial(_check_parameters, context),
     )
     _report_changes(context, "Set", changes)
     if context.output.is_xml:
@@ -66,6 +69,35 @@ def set_parameter(context: OperationContext) -> int:
     ):
         parameters.require_meta_in_effect(context.load_working_set(), context.resource_id, context.argument, value)
     return 0
+
+
+def _check_parameters(context: OperationContext, operations: list[Operation]) -> None:
+    """Print the warnings about a change of parameters, and raise CommandFailed for a mistake that stops a service.
+
+    An agent that stores its own state is not checked, because the check would use up its timeout.
+    """
+    call, is_forced = context.call, "force" in context.parsed
+    if context.parameter_kind != resources.INSTANCE or "OCF_RESOURCE_INSTANCE" in call.environ:
+        return
+    from quorate.core.doctor import format_dangerous_settings
+
+    from ..change_check import check_change
+
+    current = context.backend.cib()
+    target = current.copy()
+    if any(apply(target, operation, validate=False).rc for operation in operations):
+        return  # The real change reports this.
+    objections = check_change(call, current, target, is_forced=is_forced)
+    if not is_forced and (
+        refusals := [in_words(objection.message) for objection in objections if objection.is_refusal]
+    ):
+        raise CommandFailed(
+            Exit.CONFIG, "\n".join((*refusals, "Nothing was changed. To change it anyway, use --force"))
+        )
+    known_dangers = format_dangerous_settings(current, call.now())
+    warnings = [text for text in format_dangerous_settings(target, call.now()) if text not in known_dangers]
+    for text in (*warnings, *(in_words(objection.message) for objection in objections)):
+        call.print_error(f"warning: {text}")
 
 
 def _report_changes(context: OperationContext, verb: str, changes: list[parameters.ParameterChange]) -> None:
@@ -104,6 +136,7 @@ def delete_parameter(context: OperationContext) -> int:
         set_id=context.parsed.get("set-name"),
         pair_id=context.parsed.get("nvpair"),
         force="force" in context.parsed,
+        check=partial(_check_parameters, context),
     )
     _report_changes(context, "Deleted", changes)
     return 0

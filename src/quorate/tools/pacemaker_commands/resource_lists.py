@@ -396,7 +396,7 @@ def show_state_reasons(output: CommandOutput, ws: WorkingSet, name: str, node: s
             output.print_line(text)
         if rsc.top_with_bundle.id in refused_ids and not is_running:
             output.print_line(
-                f"Cluster does not start '{rsc.id}': two nodes without fencing and without an arbiter would both run it "
+                f"Cluster does not start '{rsc.id}': without fencing and without an arbiter, nodes that lose contact would each run it "
                 # name the cluster option that controls this refusal
                 f"({TWO_NODE_DEFENCE_OPTION}={REFUSED}; `quorate explain {rsc.id}` gives details)"
             )

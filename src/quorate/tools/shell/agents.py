@@ -6,6 +6,7 @@ import os
 from collections.abc import Mapping
 
 from quorate.model.agents import AgentError, AgentMetadata, parse_metadata
+from quorate.model.agents.packages import PACKAGE_BY_PROVIDER, package_of
 from quorate.model.agents.programs import plugin_path
 from quorate.model.fencing.agents import KNOWN_AGENTS as FENCE_AGENTS
 from quorate.model.fencing.agents import suggest_agent
@@ -99,10 +100,14 @@ class AgentRegistry:
                 return f"there is no such agent; did you mean {suggestion}?"
             remedy = f" here; install the package with {agent_type} on all nodes" if agent_type in FENCE_AGENTS else ""
             return f"there is no such agent{remedy}"
+        if package := package_of(spec):
+            return f"there is no such agent here; install {package} on all nodes"
         other_providers = agents.list_providers(self._environ, agent_type) if provider else []
         hint = did_you_mean(
             spec, [f"{standard}:{other_provider}:{agent_type}" for other_provider in other_providers]
         ) or did_you_mean(agent_type, installed_agents)
+        if not hint and provider in PACKAGE_BY_PROVIDER:
+            hint = f"; the agents of ocf:{provider} come with {PACKAGE_BY_PROVIDER[provider]}"
         return f"there is no such agent{hint}"
 
 

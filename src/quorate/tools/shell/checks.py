@@ -249,7 +249,7 @@ def _check_split_brain_protection(cib: Cib, now: float) -> Iterator[ConfigFindin
     names = resources_refused_without_protection(cib.root, int(now))
     if names:
         text = (
-            f"two nodes without fencing and without an arbiter would both run {', '.join(names)} when they lose contact with each other: "
+            f"without fencing and without an arbiter, nodes that lose contact would each run {', '.join(names)}: "
             f"not started until fencing or an arbiter is configured, or {TWO_NODE_DEFENCE_OPTION}={ACCEPTED} is set"
         )
         yield ConfigFinding(is_error=False, text=text, is_note=True)

@@ -22,6 +22,7 @@ from lxml import etree
 from quorate.model.cib import Cib, CibError, create_patchset
 from quorate.model.cib.remotes import remote_and_guest_names
 from quorate.model.secrets import names_a_secret
+from quorate.model.words import in_words
 
 from ..backends import Backend
 from ..failure import CommandFailed, Exit
@@ -337,6 +338,23 @@ class StagedCib:
         old_notes = {finding.text for finding in self._check(self.original, original_objects) if finding.is_note}
         return [finding for finding in all_findings if not finding.is_note or finding.text not in old_notes]
 
+    def commit_findings(self, *, is_forced: bool) -> list[ConfigFinding]:
+        """Return the new findings and, unless these already refuse the commit, the mistakes that would stop a service."""
+        findings = self.new_findings()
+        is_refused = not is_forced and any(finding.is_error for finding in findings)
+        if is_refused or _resource_xml(self.original) == _resource_xml(self.cib):
+            return findings
+        from ..change_check import check_change
+
+        texts = {finding.text for finding in findings}
+        return findings + [
+            ConfigFinding(
+                is_error=objection.is_refusal, text=text, source_id=objection.resource, is_note=not objection.is_refusal
+            )
+            for objection in check_change(self._session.call, self.original, self.cib, is_forced=is_forced)
+            if (text := in_words(objection.message)) not in texts
+        ]
+
     def commit(self, *, replace_all: bool = False, forced: bool = False) -> None:
         """Send the staged changes to the cluster.
 
@@ -471,6 +489,10 @@ def _has_conflict(change: Element, finders: list[PathFinder]) -> bool:
     return current_element.attrib != original_element.attrib and (
         desired_element is None or current_element.attrib != desired_element.attrib
     )
+
+
+def _resource_xml(cib: Cib) -> list[bytes]:
+    return [_serialize(section) for section in cib.configuration.iterchildren("resources")]
 
 
 def _pair_names(element: Element) -> set[str]:

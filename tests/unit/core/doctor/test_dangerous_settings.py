@@ -49,6 +49,10 @@ SAFE = {
     "two systems": two("fence_redfish", {"ip": "bmc", "systems-uri": "/1"}, {"ip": "bmc", "systems-uri": "/2"}),
     "secret addresses": two(IPMI, {"ip": "lrm://"}, {"ip": "lrm://"}),
     "two ways to one node": two(IPMI, {"ip": "bmc"}, {"ip": "bmc", "pcmk_host_list": "N1 n1.example"}),
+    "fixed plugs in levels": cib(
+        device("d1", "fence_xvm", port="a") + device("d2", "fence_xvm", port="b"),
+        sections=f"<fencing-topology>{LEVELS}</fencing-topology>",
+    ),
     "one hypervisor": two("fence_virsh", {"ip": "host"}, {"ip": "host"}),
     "two PDUs": two("fence_apc", {"ip": "pdu1", "plug": 1}, {"ip": "pdu2", "plug": 1}),
     "no data": with_default(primitive("web") + primitive("far", agent="ocf:pacemaker:remote")),
@@ -69,3 +73,8 @@ def test_the_doctor_says_unsafe_and_a_commit_warns(case: str) -> None:
 @pytest.mark.parametrize("case", SAFE)
 def test_a_similar_but_safe_configuration_is_not_named(case: str) -> None:
     assert format_dangerous_settings(SAFE[case], NOW) == []
+
+
+def test_a_fixed_plug_needs_a_host_list() -> None:
+    (text,) = format_dangerous_settings(cib(device("a", "fence_virsh", ip="host", plug="n1")), NOW)
+    assert "does not say which" in text

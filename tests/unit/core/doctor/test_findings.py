@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 from msgspec.structs import replace
 
@@ -207,6 +209,13 @@ BITES: list[tuple[str, Severity, DoctorFacts]] = [
     ),
     ("fencing-untested", W, facts(fencing_attempts=tried(n2=FencingAttempts()))),
     ("fencing-untested", W, facts(fencing_attempts={})),
+    (
+        "address-of-node",
+        U,
+        facts(
+            configuration=pair_cib(POWER, re.sub(r"(\d+\.){3}\d+", "10.0.1.2", ADDRESSES[0]), status=started("power"))
+        ),
+    ),
     ("address-twice", U, facts(configuration=pair_cib(POWER, *ADDRESSES, status=started("power")))),
     ("needs-dlm", U, facts(configuration=pair_cib(POWER, WEB.replace("IPaddr2", "controld"), status=started("power")))),
     ("needs-dlm", W, facts(configuration=pair_cib(POWER, WEB.replace("IPaddr2", "lvmlockd"), status=started("power")))),

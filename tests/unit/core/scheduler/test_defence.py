@@ -142,5 +142,5 @@ def test_a_commit_says_what_will_not_be_started() -> None:
     for value in ("refused", "accepted"):
         cluster = document(WEB, stonith_enabled="false", two_nodes_without_defence=value)
         texts[value] = [finding.text for finding in check_configuration(cluster, (), AgentRegistry({}), NOW)]
-    assert any("would both run web when" in text for text in texts["refused"]), texts
-    assert not any("would both run" in text for text in texts["accepted"])
+    assert any("would each run web:" in text for text in texts["refused"]), texts
+    assert not any("would each run" in text for text in texts["accepted"])

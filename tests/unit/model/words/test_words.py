@@ -25,6 +25,13 @@ PARTS = {
     "agents": ("model/agents",),
     "answers": ("model/alerts", "host/alerts/alert_links.py", "core/manager/clients/liveness_checks.py"),
     "changes": ("model/settings",),
+    "commit": (
+        "core/doctor/wrong_addresses.py",
+        "tools/change_check.py",
+        "host/readiness/proposals.py",
+        "peer_requests/readiness.py",
+        "console/actions/change_check.py",
+    ),
     "conf": ("model/settings/corosync.py", "model/settings/corosync_change.py"),
     "configuration": ("model/cib", "model/secrets.py"),
     "conversion": ("model/migration/keepalived",),

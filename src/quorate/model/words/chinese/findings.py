@@ -101,6 +101,7 @@ SENTENCES: Mapping[str, str] = {
     "dlm-on-fail": "DLM 的监控缺少 on-fail=fence",
     "dlm-links": "集群有多条链路，而 DLM 使用 TCP 而不是 SCTP",
     "dlm-arbiter": "节点多于两个时，DLM 不计算仲裁器的票",
+    "address-of-node": "虚拟 IP 是某个节点的心跳地址",
     "address-twice": "两个资源使用同一个浮动地址",
     "bound-to-device": "一个服务只能与隔离设备一起运行，或在其之后启动，因此设备出现故障时它会停止",
     "starts-before-disk": "一个服务的数据位于集群的文件系统上，而它可能在挂载之前启动",

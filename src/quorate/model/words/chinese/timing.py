@@ -7,10 +7,12 @@ from collections.abc import Mapping
 SENTENCES: Mapping[str, str] = {
     "no-settings": "无法读取 quorate.toml，因此未估算中断时长；请以 root 身份运行该命令",
     "not-idle": "模拟集群未能进入空闲状态，因此未估算中断时长",
-    "failed": "模拟失败，因此未估算中断时长：{why}",
+    "failed": "用于计算中断时长的模拟失败：{why}",
     "already-down": "中断在 {node} 失联时已经开始，因此未估算中断时长",
     "misplaced": "模拟无法重现 {names:several} 的当前状态，因此未估算中断时长",
     "differs": "模拟未能重现 {names:several} 的中断，因此未估算其时长",
+    "estimated": "无法模拟此次中断，其时长是根据以往启动和停止耗时粗略估算的",
+    "varies": "{name} 的 {operation} 曾耗时 {shortest_ms:seconds}至 {longest_ms:seconds}，因此中断时长会有变化",
     "assumed": "{names:several} 的 {operation} 从未测量过，其耗时为假定值",
     "fencing-assumed": "{names:several} 的隔离耗时从未测量过，采用假定值",
     "election-assumed": "假定 leader 键释放 {ms:seconds}后新的主实例开始提供服务",

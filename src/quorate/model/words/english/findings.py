@@ -126,6 +126,7 @@ SENTENCES: Mapping[str, str] = {
     "dlm-on-fail": "the monitor of the DLM lacks on-fail=fence",
     "dlm-links": "the cluster has several links, and the DLM uses TCP instead of SCTP",
     "dlm-arbiter": "with more than two nodes, the DLM does not count an arbiter's vote",
+    "address-of-node": "a virtual IP is the heartbeat address of a node",
     "address-twice": "two resources have the same virtual IP",
     "bound-to-device": "a service runs only where or after a fence device runs, so it stops when the device fails",
     "starts-before-disk": "a service has its data on a file system of the cluster, and may start before that is mounted",

@@ -72,7 +72,7 @@ def _check_and_commit(session: Session, *, is_forced: bool, replace_all: bool) -
     if not staged.has_changes:  # The changes differed only in the agent of a shared address.
         staged.refresh()
         return 0
-    findings = staged.new_findings()
+    findings = staged.commit_findings(is_forced=is_forced)
     if not report_findings(session, findings):
         if not is_forced:
             force_hint = (

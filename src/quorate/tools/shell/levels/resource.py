@@ -101,7 +101,7 @@ def _make_attribute_handler(option: str | None, command_name: str) -> Callable[[
         if len(args) < 3 or args[1] not in ("show", "set", "delete") or (args[1] == "set") != (len(args) == 4):
             raise session.usage_error(usage)
         name, action, attribute = args[:3]
-        argv = [option] if option else []
+        argv = [option] if option else ["--force"] if session.options.force else []
         argv += ["--resource", name]
         if action == "set":
             if option != "--utilization" and MASKED in args[3]:
@@ -115,10 +115,10 @@ def _make_attribute_handler(option: str | None, command_name: str) -> Callable[[
             session.has_pending_change = True
         else:
             argv += ["--get-parameter" if action == "show" else "--delete-parameter", attribute]
-        known_dangers = _dangers(session, args)
+        known_dangers = _dangers(session, args) if option else []  # crm_resource itself warns about parameters.
         code = session.run("crm_resource", *argv)
         session.drop_staged()
-        for text in _dangers(session, args):
+        for text in _dangers(session, args) if option else ():
             if text not in known_dangers:
                 session.warn_stderr(text)
         return code

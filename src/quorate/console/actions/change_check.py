@@ -1,0 +1,45 @@
+"""Applies the check of `quorate.tools.change_check` to a staged change, in a worker process.
+
+The console may not run agents. So the first call may return proposals, and the second takes the verdicts on them.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from quorate.core.replication.stored import apply_stored_change
+from quorate.model.readiness import AgentVerdict, ParameterProposal
+from quorate.model.reports import ExitCode
+from quorate.model.sentences import say
+from quorate.tools.change_check import find_objections, find_proposals
+
+from ..cluster import CommandRefused
+from ..reading.snapshot import parse_cib
+from ..reading.texts import message_text
+from .changes import StagedChange
+from .plan import PlanContext
+from .trial import patch_log_entry
+
+
+def check_staged_change(
+    context: PlanContext, change: StagedChange, verdicts: tuple[AgentVerdict, ...] | None
+) -> StagedChange | tuple[ParameterProposal, ...]:
+    """Return the change with its warnings, or the proposals that need a verdict. Raises CommandRefused."""
+    current = parse_cib(context.full_status)
+    target = current.copy()
+    if refusal := apply_stored_change(target, patch_log_entry(change.patch, context.now), is_new=True):
+        raise CommandRefused(ExitCode.CONFIG, refusal)
+    if verdicts is None and (proposals := find_proposals(current, target, context.now)):
+        return proposals
+    hidden_names, notes = context.hidden_names(), []
+    for objection in find_objections(current, target, context.now, context.settings, verdicts or ()):
+        is_hidden = not hidden_names.isdisjoint((objection.resource, objection.message.fields.get("node")))
+        if objection.is_refusal:
+            problem = say("commit.hidden") if is_hidden else objection.message
+            raise CommandRefused(ExitCode.CONFIG, say("commit.refused-in-console", problem=problem))
+        if not is_hidden:
+            notes.append(message_text(objection.message, "warning"))
+    effects = change.staged_effects
+    assert effects is not None
+    effects = msgspec.structs.replace(effects, findings=(*effects.findings, *notes))
+    return msgspec.structs.replace(change, notes=(*change.notes, *notes), staged_effects=effects)

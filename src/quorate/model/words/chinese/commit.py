@@ -1,0 +1,24 @@
+"""The Chinese messages of `english.commit`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+SENTENCES: Mapping[str, str] = {
+    "address-of-node": "{resource}：{address} 是 {node} 在心跳链路 {link} 上的地址。将其作为虚拟 IP 停止或迁移会使 {node} 失联",
+    "change-without-stop": "请在不停止该资源的情况下改用未被占用的地址",
+    "address-with-prefix": "{resource}：{name}={value} 不是 IP 地址；请将前缀长度写入 cidr_netmask",
+    "no-address": "{resource}：{name}={value} 不是 IP 地址",
+    "invalid": "{resource}：{why}",
+    "rejected": "{resource} 将会失败，因为 {node} 上的代理拒绝了新参数：{why}",
+    "rejected-now": "{resource} 下次启动时可能失败，因为 {node} 上的代理目前拒绝新参数：{why}",
+    "not-validated": "{resource}：未在 {node} 上验证新参数：{why}",
+    "needs-root": "该用户无权运行代理",
+    "older-release": "有节点运行较早的版本",
+    "not-running": "该资源未在该节点上运行",
+    "fails-alike": "使用当前参数时 validate-all 同样失败（{why}）",
+    "too-slow": "validate-all 未在 {seconds} 秒内完成",
+    "exit-code": "validate-all 的退出码为 {code}",
+    "hidden": "此更改会损害您无权查看的节点或资源",
+    "refused-in-console": "{problem}。如仍要更改，请使用 `crm --force configure`",
+}

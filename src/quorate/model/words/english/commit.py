@@ -1,0 +1,30 @@
+"""The mistakes that are found in a change before it is committed. The messages have no final full stop."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+SENTENCES: Mapping[str, str] = {
+    "address-of-node": (
+        "{resource}: {address} is the address of {node} on the heartbeat link {link}. "
+        "Stopping or moving it as a virtual IP would cut {node} off"
+    ),
+    "change-without-stop": "Give it an unused address, without stopping it",
+    "address-with-prefix": "{resource}: {name}={value} is not an IP address; put the prefix length into cidr_netmask",
+    "no-address": "{resource}: {name}={value} is not an IP address",
+    "invalid": "{resource}: {why}",
+    "rejected": "{resource} would fail, because its agent on {node} rejects the new parameters: {why}",
+    "rejected-now": (
+        "{resource} may fail at its next start, because its agent on {node} rejects the new "
+        "parameters at present: {why}"
+    ),
+    "not-validated": "{resource}: the new parameters were not validated on {node}: {why}",
+    "needs-root": "this user may not run agents",
+    "older-release": "a node runs an earlier release",
+    "not-running": "it does not run there",
+    "fails-alike": "validate-all fails with the present parameters too ({why})",
+    "too-slow": "validate-all did not finish within {seconds} s",
+    "exit-code": "validate-all exits with {code}",
+    "hidden": "This change would harm a node or resource that you may not see",
+    "refused-in-console": "{problem}. To make this change anyway, use `crm --force configure`",
+}

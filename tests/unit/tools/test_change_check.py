@@ -1,0 +1,106 @@
+"""A change is refused for a mistake that would stop a service, and for nothing that might work."""
+
+from __future__ import annotations
+
+import msgspec
+import pytest
+
+from quorate.checks.programs import ProgramResult
+from quorate.host.readiness import proposals
+from quorate.model.cib import Cib
+from quorate.model.messages.peer_requests import NodeAnswer, PeerAnswers, encode
+from quorate.model.readiness import AgentVerdict, Candidate, Look, ParameterProposal, ParameterTrial, Readiness
+from quorate.model.settings import Settings
+from quorate.tools import change_check
+from quorate.tools.change_check import find_objections, find_proposals
+from quorate.tools.shell.agents import AgentRegistry
+from tests.build import cib, meta, parameters, primitive, settings_toml
+from tests.unit.core.doctor.states import NOW, POWER, cluster, up
+
+IPV6_LINK = '\n[[links]]\nname = "six"\nkind = "udp"\naddresses = { n1 = "fd00::1", n2 = "fd00::2" }\n'
+PROPOSAL = ParameterProposal(resource="db", node="n1", changes={"port": "x"})
+PORT = parameters("db", port="x")
+
+
+@pytest.mark.parametrize(
+    ("agent", "values", "code"),
+    [
+        ("heartbeat:IPaddr2", {"ip": "10.0.0.2"}, "address-of-node"),
+        ("quorate:address", {"ip": "10.0.0.1"}, "address-of-node"),
+        ("quorate:SharedAddress", {"ip": "10.0.0.1"}, "address-of-node"),
+        ("heartbeat:IPv6addr", {"ipv6addr": "FD00:0::0002"}, "address-of-node"),
+        ("heartbeat:IPaddr2", {"ip": "10.0.0.9/24"}, "address-with-prefix"),
+        ("heartbeat:IPaddr", {"ip": "10.0.0.256"}, "no-address"),
+        ("quorate:address", {"ip": "10.0.0"}, "invalid"),
+        ("heartbeat:IPaddr2", {"ip": "10.0.0.20"}, ""),
+        ("heartbeat:IPaddr2", {"ip": "10.0.0.2", "network_namespace": "blue"}, ""),
+        ("heartbeat:portblock", {"ip": "10.0.0.2"}, ""),
+    ],
+)
+def test_a_wrong_address_is_refused_only_when_it_is_new(agent: str, values: dict[str, str], code: str) -> None:
+    settings = Settings.parse(settings_toml() + IPV6_LINK, "test")
+    target = cib(primitive("vip", parameters("vip", **values), f"ocf:{agent}"))
+    objections = find_objections(cib(), target, NOW, settings, ())
+    assert [(item.message.code, item.is_refusal) for item in objections] == ([(f"commit.{code}", True)] if code else [])
+    assert find_objections(target, target, NOW, settings, ()) == []
+
+
+def running_db(members: str) -> Cib:
+    home = '<rsc_location id="home" rsc="g" node="n1" score="50"/>'
+    state = cluster(up("db"), up("power"), resources=f'<group id="g">{members}</group>{POWER}', constraints=home)
+    for record in state.cib.status.iterfind(".//lrm_resource[@id='db']/lrm_rsc_op"):
+        record.set("op-digest", "of the old parameters")
+    return Cib.parse(state.reply().cib or b"")
+
+
+def test_only_a_running_resource_is_validated() -> None:
+    current = running_db(primitive("db") + primitive("idle"))
+    target = running_db(primitive("db", PORT) + primitive("idle", parameters("idle", port="x")))
+    assert find_proposals(current, target, NOW) == (PROPOSAL,)
+
+
+@pytest.mark.parametrize(
+    ("members", "is_refusal"),
+    [
+        (primitive("db", PORT), True),
+        (primitive("db", PORT) + primitive("later"), True),
+        (primitive("disk") + primitive("db", PORT), False),
+        (primitive("db", PORT + meta("db", target_role="Stopped")), False),
+        (primitive("db", PORT + meta("db", maintenance="true")), False),
+    ],
+)
+def test_a_rejection_refuses_only_what_starts_as_it_was_validated(members: str, is_refusal: bool) -> None:
+    verdict = AgentVerdict(resource="db", node="n1", rejection="no port")
+    (objection,) = find_objections(running_db(primitive("db")), running_db(members), NOW, None, [verdict])
+    assert objection.is_refusal == is_refusal
+
+
+@pytest.mark.parametrize("answer", [NodeAnswer(problem="late"), NodeAnswer(data=encode(Readiness(node="n1")))])
+def test_a_silent_or_older_node_causes_a_warning(answer: NodeAnswer, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(change_check, "ask_peers", lambda *_, **__: PeerAnswers(answers={"n1": answer}))
+    (objection,) = find_objections(cib(), cib(), NOW, None, change_check.ask_agents({}, [PROPOSAL]))
+    assert (objection.message.code, objection.is_refusal) == ("commit.not-validated", False)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "is_rejected", "is_unknown"),
+    [(0, 6, True, False), (5, 0, False, False), (3, 3, False, False), (5, 5, False, True), (0, None, False, True)],
+)
+def test_only_a_difference_to_the_present_parameters_counts(
+    old: int, new: int | None, is_rejected: bool, is_unknown: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    present, proposed = (Candidate(id=name, standard="ocf", agent="a") for name in ("old", "new"))
+
+    def validate(request: Look, candidate: Candidate, seconds: float) -> ProgramResult:
+        return ProgramResult(code=old if candidate is present else new, data=b"ocf-exit-reason:bad Tr0ub4dor")
+
+    monkeypatch.setattr(proposals, "validate_parameters", validate)
+    trial = ParameterTrial(proposal=PROPOSAL, present=present, proposed=proposed, secrets=("Tr0ub4dor",))
+    (verdict,) = proposals.judge_trials(Look(node="n1", candidates=(), salt=b"", trials=(trial,)))
+    assert (bool(verdict.rejection), bool(verdict.not_checked)) == (is_rejected, is_unknown)
+    assert b"Tr0ub4dor" not in msgspec.json.encode(verdict)
+
+
+def test_a_missing_agent_names_its_package() -> None:
+    reason = AgentRegistry({"OCF_ROOT": "/nonexistent"}).explain_missing_metadata("ocf:pacemaker:ping")
+    assert "pacemaker-resource-agents" in reason
