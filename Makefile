@@ -393,6 +393,7 @@ soak-disks: .venv/.ready packages
 
 soak-trouble: .venv/.ready packages
 	@$(BIN)/pytest -m soak tests/cluster/test_machine_trouble.py tests/cluster/test_login_sessions.py tests/cluster/test_frozen_counter.py
+	@$(BIN)/pytest -m soak tests/unit/peer_requests/test_could_start.py
 
 soak-links: .venv/.ready packages
 	@$(BIN)/pytest -m soak tests/cluster/test_links.py

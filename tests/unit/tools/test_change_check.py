@@ -84,7 +84,14 @@ def test_a_silent_or_older_node_causes_a_warning(answer: NodeAnswer, monkeypatch
 
 @pytest.mark.parametrize(
     ("old", "new", "is_rejected", "is_unknown"),
-    [(0, 6, True, False), (5, 0, False, False), (3, 3, False, False), (5, 5, False, True), (0, None, False, True)],
+    [
+        (0, 6, True, False),
+        (5, 0, False, False),
+        (3, 3, False, False),
+        (5, 5, False, True),
+        (0, None, False, True),
+        (2, 6, True, False),
+    ],
 )
 def test_only_a_difference_to_the_present_parameters_counts(
     old: int, new: int | None, is_rejected: bool, is_unknown: bool, monkeypatch: pytest.MonkeyPatch
@@ -92,7 +99,7 @@ def test_only_a_difference_to_the_present_parameters_counts(
     present, proposed = (Candidate(id=name, standard="ocf", agent="a") for name in ("old", "new"))
 
     def validate(request: Look, candidate: Candidate, seconds: float) -> ProgramResult:
-        return ProgramResult(code=old if candidate is present else new, data=b"ocf-exit-reason:bad Tr0ub4dor")
+        return ProgramResult(code=old) if candidate is present else ProgramResult(code=new, data=b"bad [x] Tr0ub4dor")
 
     monkeypatch.setattr(proposals, "validate_parameters", validate)
     trial = ParameterTrial(proposal=PROPOSAL, present=present, proposed=proposed, secrets=("Tr0ub4dor",))

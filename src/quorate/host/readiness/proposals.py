@@ -1,11 +1,13 @@
 """Asks the agents of running resources whether they accept new parameters, with `validate-all` in a sandbox.
 
 A failure counts only if the same call succeeds with the present parameters. Otherwise it is due to the node, the
-sandbox or the agent.
+sandbox or the agent. But some agents always fail, as nginx does without a status URL. So a failure also counts if it has
+another exit code than before, and quotes a new value.
 """
 
 from __future__ import annotations
 
+import re
 import time
 
 from quorate.checks.programs import NotChecked
@@ -15,6 +17,7 @@ from quorate.model.sentences import map_texts, say
 
 from .sandboxed_tests import format_reason, validate_parameters
 
+_WORD = re.compile(r"[\w/.-]*[\w/]")
 _UNIMPLEMENTED = 3
 _REJECTIONS = (1, 2, 4, 5, 6)  # OCF: error, invalid parameter, no permission, not installed, not configured
 
@@ -37,7 +40,9 @@ def _judge(request: Look, trial: ParameterTrial, deadline: float) -> AgentVerdic
         reason = format_reason(mask(output)) or say("commit.exit-code", code=code)
         if code not in _REJECTIONS:
             return proposal.unchecked(reason)
-        if _validate(request, trial.present, deadline)[0] != 0:
+        old_code, old_output = _validate(request, trial.present, deadline)
+        new_words = set(_WORD.findall(format_reason(output))) - set(_WORD.findall(old_output))
+        if old_code != 0 and (old_code == code or new_words.isdisjoint(proposal.changes.values())):
             return proposal.unchecked(say("commit.fails-alike", why=reason))
     except NotChecked as refusal:
         return proposal.unchecked(map_texts(refusal.reason, mask))
