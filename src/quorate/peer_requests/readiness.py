@@ -15,7 +15,7 @@ import os
 import shutil
 import socket
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from functools import partial
 from pathlib import Path
 
@@ -37,9 +37,7 @@ from quorate.model.agents import AgentError, parse_metadata
 from quorate.model.agents.programs import NoSuchAgent
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol
-from quorate.model.readiness import Candidate, CouldStart, Look, ParameterTrial, Readiness, decode_readiness
-from quorate.model.secrets import MARK, names_a_secret
-from quorate.model.sentences import say
+from quorate.model.readiness import Candidate, CouldStart, Look, Readiness, decode_readiness
 from quorate.model.settings import Settings
 from quorate.tools.client import Connection
 from quorate.tools.commands.agents import metadata
@@ -91,7 +89,10 @@ def could_start(request: CouldStart, settings: Settings, store: SecretStore) -> 
     )
     cgroups = Groups(run_directory)
     cgroups.prepare()
-    if request.proposals:
+    # Until its reload, an earlier release runs this file with its own model, which knows no proposals.
+    if getattr(request, "proposals", ()):
+        from .proposals import validate_proposals
+
         describe = partial(
             _describe_primitive,
             working_set,
@@ -100,40 +101,12 @@ def could_start(request: CouldStart, settings: Settings, store: SecretStore) -> 
             store=store,
             cgroups=cgroups,
         )
-        return _validate_proposals(request, common_plan, working_set, describe)
+        return validate_proposals(request, common_plan, working_set, describe, _run_check)
     candidates = tuple(
         _describe_primitive(working_set, rsc, settings.node, agent_settings, store, cgroups)
         for rsc in resources.values()
     )
     return _run_check(msgspec.structs.replace(common_plan, candidates=candidates, with_agents=request.with_agents))
-
-
-def _validate_proposals(
-    request: CouldStart, plan: Look, working_set: WorkingSet, describe: Callable[..., Candidate]
-) -> Readiness:
-    """Return the verdicts on the proposals for this node. Only the agent of a resource that runs here is asked."""
-    node = working_set.node_by_name.get(plan.node)
-    running = {rsc.id.partition(":")[0]: rsc for rsc in (node.running_resources if node is not None else ())}
-    trials, verdicts = [], []
-    for proposal in request.proposals:
-        if proposal.node != plan.node:
-            continue
-        rsc = running.get(proposal.resource)
-        if rsc is None or rsc.agent_class != "ocf" or not (present := describe(rsc)).program:
-            verdicts.append(proposal.unchecked(say("commit.not-running")))
-        elif (proposed := describe(rsc, changes=proposal.changes)).no_secret:
-            verdicts.append(proposal.unchecked(proposed.no_secret))
-        else:
-            configured = parameters(working_set, rsc, node)
-            secrets = tuple(
-                value
-                for name, value in (*present.parameters.items(), *proposed.parameters.items())
-                if names_a_secret(name) or MARK in (configured.get(name), proposal.changes.get(name))
-            )
-            trials.append(ParameterTrial(proposal=proposal, present=present, proposed=proposed, secrets=secrets))
-    if trials:
-        verdicts += _run_check(msgspec.structs.replace(plan, trials=tuple(trials))).verdicts
-    return Readiness(node=plan.node, verdicts=tuple(verdicts))
 
 
 def _describe_primitive(

@@ -16,7 +16,7 @@ from urllib.parse import SplitResult, urlsplit
 import h11
 import msgspec
 
-from quorate.model.masks import mask_commands
+from quorate.model.masked_urls import mask_urls
 
 RESPONSE_BYTES_MAX = 65_536
 IDLE_CONNECTIONS_MAX = 2
@@ -34,7 +34,7 @@ class HttpAnswer(msgspec.Struct, frozen=True, kw_only=True):
 
 def split_url(url: str) -> SplitResult:
     """Validate an HTTP URL and split it into its parts. Raises `ValueError` with a one-sentence message."""
-    masked_url = mask_commands(url)
+    masked_url = mask_urls(url)
     try:
         parts = urlsplit(url)
         port = parts.port

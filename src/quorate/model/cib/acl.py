@@ -30,7 +30,10 @@ from .options import options_at
 
 CODE = "acl-denied"  # The diagnostic code of a change that the ACLs refuse.
 UNRESTRICTED_USERS = frozenset({"root", "hacluster"})
-_COMPOUND_VALUES_XPATH = "configuration//*[contains(@value, ' ') or contains(@value, '=') or contains(@value, ':') or @options or @run-command]"
+_COMPOUND_VALUES_XPATH = (
+    "configuration//*[contains(@value, ' ') or contains(@value, '=') or contains(@value, ':')"
+    " or @options or @run-command]"
+)
 
 
 class Access(enum.IntEnum):

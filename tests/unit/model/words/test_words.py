@@ -29,7 +29,7 @@ PARTS = {
         "core/doctor/wrong_addresses.py",
         "tools/change_check.py",
         "host/readiness/proposals.py",
-        "peer_requests/readiness.py",
+        "peer_requests/proposals.py",
         "console/actions/change_check.py",
     ),
     "conf": ("model/settings/corosync.py", "model/settings/corosync_change.py"),
