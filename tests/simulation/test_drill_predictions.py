@@ -17,9 +17,9 @@ from quorate.cli import drill
 from quorate.core.prediction import LiveState
 from quorate.model.cib import Cib
 from quorate.model.ids import SECOND
+from quorate.model.incidents import Fact, FactKind
 from quorate.model.settings import Settings
 from quorate.simulation.node import WALL_EPOCH
-from quorate.tools.history.incidents.entries import Fact, FactKind
 
 from .lived import DATABASE, FOLLOWS, HOME, STORE, TIMES, running
 from .proved import cib, devices, service, settings
