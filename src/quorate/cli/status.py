@@ -17,7 +17,6 @@ COLOURS = (
     make_colour_rule(r"^!! .*", BOLD_RED),
     make_colour_rule(r"^Quorum: +(NO,.*)", BOLD_RED),
     make_colour_rule(r"^DC: +(none)$", BOLD_RED),
-    make_colour_rule(r"^May not: +(.*)", RED),
     make_colour_rule(r"^  \S+ +(DOWN|unknown)\b", BOLD_RED),
     make_colour_rule(r"^Links: +(.*); see", RED),
     make_colour_rule(r"^ +\d+  \S+ +(absent|up, manager absent)  votes", RED),

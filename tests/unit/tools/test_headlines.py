@@ -10,6 +10,8 @@ from click.testing import CliRunner
 from quorate.cli.status import status as status_command
 from quorate.model.cib import Cib
 from quorate.model.zones import UTC, LocalTime
+from quorate.tools import pacemaker_commands
+from quorate.tools.invocation import capturing_invocation
 from quorate.tools.monitor.headlines import headlines
 from quorate.tools.monitor.status import build_status
 from quorate.tools.monitor.text import format_simple_status
@@ -94,7 +96,9 @@ def test_both_commands_begin_with_it(tmp_path: Path) -> None:
         result = CliRunner(env={"QUORATE_RUN": str(tmp_path)}).invoke(status_command)
         assert result.output.startswith(first) and result.exit_code == 1
         assert "Services:\n  web  DOWN, stopped\n" in result.output
-        assert run(tmp_path, "--simple-status") == "CLUSTER WARN: web is down (`quorate explain web`)\n"
+        call, out, _ = capturing_invocation("crm_mon", "--simple-status", environ={"QUORATE_RUN": str(tmp_path)})
+        assert pacemaker_commands.execute(call) == 1
+        assert out.getvalue() == "CLUSTER WARN: web is down (`quorate explain web`)\n"
 
 
 def test_a_current_wait_is_listed_above_the_cost_of_the_next_loss() -> None:

@@ -64,9 +64,9 @@ def format_verdict(diagnosis: DoctorDiagnosis, gathered: GatheredFacts) -> str:
     names_by_state: dict[str, dict[str, None]] = {}
     for point in diagnosis.outages:
         names_by_state.setdefault(_OUTAGE_STATES.get(point.code, "down"), {}).update(dict.fromkeys(point.services))
-    for state, names in names_by_state.items():
-        subject = format_short_list(tuple(names)) if names else "all services"
-        parts.append(f"{subject} {'is' if len(names) == 1 else 'are'} {state}")
+    for state, services in names_by_state.items():
+        subject = format_short_list(tuple(services)) if services else "all services"
+        parts.append(f"{subject} {'is' if len(services) == 1 else 'are'} {state}")
     down_findings = [finding for finding in diagnosis.findings if finding.is_down]
     parts += [
         f"{in_words(finding.location)} runs twice" for finding in down_findings if finding.code == "service-twice"

@@ -53,6 +53,12 @@ def headlines(cib: etree._Element, now: int, reply: StatusReply, *, outages_only
     return format_points(summarize_health(Cib(cib), now, reply), now, outages_only=outages_only)
 
 
+def is_service_down(cib: etree._Element, now: int, reply: StatusReply) -> bool:
+    from quorate.core.doctor import summarize_health
+
+    return any(point.is_service_down for point in summarize_health(Cib(cib), now, reply))
+
+
 def top_lines(cib: etree._Element, now: int, reply: StatusReply, extra_lines: Iterable[str] = ()) -> tuple[str, ...]:
     """Return all lines at the top of a status.
 

@@ -26,7 +26,7 @@ from quorate.model.values import parse_digits, parse_integer, parse_score
 from quorate.model.words import in_words
 
 from .formatting import newest_first
-from .headlines import headlines, top_lines
+from .headlines import headlines, is_service_down, top_lines
 from .options import DisplayOptions
 from .resources import bundle_parts, display_id, masked_probe_exit_code
 
@@ -78,6 +78,10 @@ class ClusterStatus(msgspec.Struct, kw_only=True):
     def outages(self) -> tuple[str, ...]:
         """The headlines that report what is down."""
         return () if self.reply is None else headlines(self.cib, self.now, self.reply, outages_only=True)
+
+    @property
+    def is_service_down(self) -> bool:
+        return self.reply is not None and is_service_down(self.cib, self.now, self.reply)
 
     @property
     def banners(self) -> tuple[str, ...]:

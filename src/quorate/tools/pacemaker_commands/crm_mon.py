@@ -320,6 +320,8 @@ def _show_once(call: Invocation, parsed: ParsedArgs, output_format: str, display
     else:
         call.out.write(_colorize(call, output, output_format))
     if output_format == "simple" and output.startswith("CLUSTER WARN"):
+        if status.is_service_down:
+            return 1  # This is the warning of a monitoring plugin. Pacemaker's own warnings keep their exit code.
         call.print_error("Error outputting status info from the fencer or CIB")
     return 0
 
