@@ -161,6 +161,7 @@ def _format_consequence(finding: Finding, width: int) -> list[str]:
 
 
 def _punctuate(sentence: str, end: str = ".") -> str:
+    sentence = sentence.rstrip()
     return sentence if sentence.endswith((".", ":")) else sentence + end
 
 
