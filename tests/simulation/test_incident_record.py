@@ -18,6 +18,7 @@ from quorate.core.manager.optional_parts import OptionalParts
 from quorate.core.recording import moments
 from quorate.core.recording.masked import mask_recording
 from quorate.core.recording.restoring import restore_manager
+from quorate.core.replication.refuted import STILL_RUNNING_REASON
 from quorate.model import entries
 from quorate.model.ids import SECOND
 from quorate.model.incidents import Incident, IncidentCause, select_incident
@@ -266,6 +267,7 @@ def test_a_change_is_named_without_secrets_and_a_deliberate_stop_closes_its_inci
 
 def test_a_change_that_leaves_a_service_nowhere_to_run_is_an_outage() -> None:
     story = Story()
+    story.set("mail", "meta_attributes", "note", "This change is innocent.")
     bans = "".join(f'<rsc_location id="ban-{node}" rsc="mail" node="{node}" score="-INFINITY"/>' for node in NODES)
     story.change(f"<constraints>{bans}</constraints>", "constraints")
     story.run(12)
@@ -294,6 +296,15 @@ def test_alerts_name_the_incident_and_acls_hide_it() -> None:
     assert fields[0]["incident_cause"].startswith("monitor of mail failed") and float(fields[-1]["downtime_s"]) > 0
     assert story.ask("n1", "ann") == story.ask("n1")
     assert [incident.id for incident in story.ask("n1", "bob")] == [server.id]
+
+
+def test_a_fencing_is_corrected_when_its_target_returns_without_a_boot() -> None:
+    story = Story()
+    story.cluster.devices[DEVICE] = FenceDevice(lie_probability=1.0)
+    story.cut("n3")
+    story.run(25)
+    story.heal()
+    assert STILL_RUNNING_REASON in [fact.reason_text for fact in story.ask("n1")[0].facts]
 
 
 def test_a_bug_in_the_record_does_not_stop_a_recovery() -> None:

@@ -13,6 +13,7 @@ from collections.abc import Callable, Collection, Sequence
 
 from msgspec.structs import replace
 
+from quorate.core.replication.refuted import STILL_RUNNING_REASON
 from quorate.model.bounded import put_bounded
 from quorate.model.cib.failures import is_fencing_requested
 from quorate.model.ids import SECOND
@@ -97,6 +98,17 @@ class IncidentRecord(IncidentBuilder):
             draft.failed_devices = {name for name in draft.failed_devices if self._configuration.is_wanted(name, False)}
             draft.gaps = bounds.fold_gaps(draft.gaps)
         self._note_stalls(now)
+
+    def refute_fencings(self, is_refuted: Callable[[Fact], bool]) -> None:
+        """Mark the fencings whose target turns out to have kept running."""
+
+        def correct(fact: Fact) -> Fact:
+            is_wrong = fact.kind is FactKind.FENCED and is_refuted(fact)
+            return replace(fact, reason_text=STILL_RUNNING_REASON, reason_message="") if is_wrong else fact
+
+        self._incidents = [replace(incident, facts=tuple(map(correct, incident.facts))) for incident in self._incidents]
+        for draft in self._drafts:
+            draft.facts = list(map(correct, draft.facts))
 
     def list_incidents(self, now: int) -> list[Incident]:
         return bounds.sort_incidents([*self._incidents, *self.list_active(now)])
@@ -214,7 +226,7 @@ class IncidentRecord(IncidentBuilder):
             index, cause = find_first_cause(candidates)
         first = candidates[index]
         change = self._untested_changes.get(primitive_name(last.resource))
-        if change is None or last.at - change.at > CHANGE_WINDOW_NS:
+        if change is None or not is_problem(last) or last.at - change.at > CHANGE_WINDOW_NS:
             change = first if first.kind is FactKind.COMMAND else None
         is_return = cause is IncidentCause.ATTRIBUTE_CHANGED and first.node not in ("", last.node)
         is_requested = cause in (IncidentCause.USER_REQUEST, IncidentCause.NODE_REJOINED)

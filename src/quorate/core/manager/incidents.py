@@ -22,6 +22,7 @@ from quorate.core.incidents.entries import is_operator_request
 from quorate.core.incidents.record import STALL_NS, IncidentRecord
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import stop_evidence
+from quorate.core.replication.refuted import stops_node_immediately
 from quorate.model import entries
 from quorate.model.bounded import put_bounded
 from quorate.model.engine import group
@@ -307,6 +308,12 @@ class IncidentKeeper(ManagerPart):
         for fact in reader.list_returns(at, source, self._record.list_lost_nodes()):
             self._add(fact, f"{self._view_origin} began")
         if has_newcomers:
+            boots = {(name, hello.boot_id) for name, hello in hellos.items()}
+            self._record.refute_fencings(
+                lambda fact: (
+                    (fact.node, fact.boot_id) in boots and stops_node_immediately(cluster.state.cib, fact.actor)
+                )
+            )
             tracker.set_placements(cluster_state.find_placements(cluster.state, tracker.list_placements()))
             tracker.close_unseen_gaps(at)
             tracker.close_unwanted_gaps(at)
