@@ -103,7 +103,7 @@ class IncidentRecord(IncidentBuilder):
         """Mark the fencings whose target turns out to have kept running."""
 
         def correct(fact: Fact) -> Fact:
-            is_wrong = fact.kind is FactKind.FENCED and is_refuted(fact)
+            is_wrong = fact.kind is FactKind.FENCED and not fact.is_self_fencing_wait_over and is_refuted(fact)
             return replace(fact, reason_text=STILL_RUNNING_REASON, reason_message="") if is_wrong else fact
 
         self._incidents = [replace(incident, facts=tuple(map(correct, incident.facts))) for incident in self._incidents]
