@@ -19,6 +19,7 @@ from quorate.console.configuration_values import Definition, Definitions
 from quorate.console.pages.routes import routes
 from quorate.console.values import Change, ConsoleAction, Done, Effects, Fencing, Proof, Status, Text, TimeLine, Why
 from quorate.console.web.page import refusal_response
+from quorate.model.messages.doctor_report import DoctorReport
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.messages.visits import HistoryChange
 
@@ -35,6 +36,7 @@ class StandIn:
         self.done: list[tuple[ConsoleAction | str, str]] = []
         self.refuses: RequestRefused | None = None
         self.is_down = False
+        self.report: DoctorReport | None = DoctorReport(at=status.at)
 
     async def status(self, who: Principal) -> Status:
         if self.is_down:
@@ -60,6 +62,13 @@ class StandIn:
 
     async def definitions(self, who: Principal, resource: str = "") -> Definitions:
         return Definitions(version="0.1", definitions=(Definition(id=resource, kind="primitive", text="primitive"),))
+
+    def known_findings(self, who: Principal, status: Status) -> DoctorReport | None:
+        return self.report
+
+    async def fresh_findings(self, who: Principal, status: Status) -> DoctorReport:
+        assert self.report is not None
+        return self.report
 
     async def history(self, who: Principal) -> tuple[HistoryChange, ...]:
         return ()

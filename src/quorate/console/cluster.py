@@ -12,13 +12,14 @@ from typing import Literal, Protocol
 
 import msgspec
 
+from quorate.model.messages.doctor_report import DoctorReport
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.messages.visits import HistoryChange, LogExcerpt
 from quorate.model.sentences import LocalizedText, Sentence
 from quorate.model.words import in_words
 from quorate.tools.failure import CommandFailed
 
-from .configuration_values import Agent, Definitions, Edits
+from .configuration_values import Agent, Definition, Definitions, Edits, Inheritance
 from .values import Change, ConsoleAction, Done, Effects, Fencing, Incident, Proof, Status, Text, TimeLine, Why
 
 Scope = Literal["read", "operate", "configure"]
@@ -86,14 +87,26 @@ class Cluster(Protocol):
 
     async def configuration(self, principal: Principal) -> bytes: ...
 
-    async def definitions(self, principal: Principal, resource: str = "") -> Definitions:
-        """Return the objects of the configuration, or only one resource and its constraints."""
+    async def definitions(self, principal: Principal, resource: str = "", draft: str = "") -> Definitions:
+        """Return the objects of the configuration, or only one resource and its constraints.
 
+        Here and below, `draft` is the id of one of the user's staged changes, which is then taken as applied.
+        """
+
+    async def inheritance(self, principal: Principal, definition: Definition, draft: str = "") -> Inheritance: ...
+    async def drafts(self, principal: Principal) -> tuple[Change, ...]:
+        """Return the user's staged changes, with the effects that they had when they were staged."""
+
+    def known_findings(self, principal: Principal, status: Status) -> DoctorReport | None:
+        """Return the doctor's report on this status, or None if there is none yet."""
+
+    async def fresh_findings(self, principal: Principal, status: Status) -> DoctorReport: ...
+    async def stage_restore(self, principal: Principal, number: str) -> Change: ...
     async def agents(self, principal: Principal) -> tuple[str, ...]: ...
     async def agent(self, principal: Principal, name: str) -> Agent: ...
     async def history(self, principal: Principal) -> tuple[HistoryChange, ...]: ...
     async def incident_log(self, principal: Principal, name: str) -> LogExcerpt: ...
-    async def stage_edits(self, principal: Principal, edits: Edits) -> Change: ...
+    async def stage_edits(self, principal: Principal, edits: Edits, draft: str = "") -> Change: ...
 
     async def effects(self, principal: Principal, action: ConsoleAction) -> Effects: ...
     async def run_action(

@@ -21,6 +21,18 @@ class Operation(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     on_fail: str = ""
 
 
+class FencingLevel(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """A fencing level. In an edit, a level without `id` is new.
+
+    `target` is a node's name, `pattern:REGEX` or `attr:NAME=VALUE`. `devices` are separated by commas.
+    """
+
+    id: str = ""
+    target: str
+    index: str
+    devices: str
+
+
 class Definition(msgspec.Struct, frozen=True, kw_only=True):
     """An object of the configuration, with its secrets masked.
 
@@ -41,6 +53,7 @@ class Definition(msgspec.Struct, frozen=True, kw_only=True):
     meta: dict[str, str] = {}
     operations: tuple[Operation, ...] = ()
     attributes: dict[str, str] = {}  # The editable XML attributes of a constraint. Unset ones are empty.
+    levels: tuple[FencingLevel, ...] = ()
 
 
 class Definitions(msgspec.Struct, frozen=True, kw_only=True):
@@ -55,6 +68,8 @@ class Edit(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
 
     In `parameters`, `meta` and `attributes`, an empty value removes the name. `operations` and `members` replace the
     whole list. A new primitive is appended to `group`, which is created if necessary.
+
+    To set defaults, update `meta` of `rsc-options` or `op-options`. `levels` of `fencing_topology` replaces all levels.
     """
 
     do: Literal["create", "update", "delete"]
@@ -67,6 +82,7 @@ class Edit(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
     attributes: dict[str, str] = {}
     operations: tuple[Operation, ...] | None = None
     members: tuple[str, ...] | None = None
+    levels: tuple[FencingLevel, ...] | None = None
 
 
 class Edits(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -100,3 +116,20 @@ class Agent(msgspec.Struct, frozen=True, kw_only=True):
     description: str = ""
     parameters: tuple[Parameter, ...] = ()
     operations: tuple[Operation, ...] = ()
+
+
+class InheritedValue(msgspec.Struct, frozen=True):
+    """A value that applies unless a resource sets its own. `source` names a parent, a template or `rsc_defaults`."""
+
+    value: str
+    source: str = ""
+
+
+class Inheritance(msgspec.Struct, frozen=True, kw_only=True):
+    """What a resource inherits."""
+
+    parameters: dict[str, InheritedValue] = {}
+    meta: dict[str, InheritedValue] = {}
+    # The options of each operation, by its name and interval. Both are empty for any other operation.
+    operations: dict[tuple[str, str], dict[str, str]] = {}
+    is_partial: bool = False  # ACLs may hide some of it.

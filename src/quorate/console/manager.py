@@ -17,22 +17,24 @@ import msgspec
 
 from quorate.host import clock
 from quorate.model.masks import SecretMasker
+from quorate.model.messages.doctor_report import DoctorReport
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.messages.visits import HistoryChange, LogExcerpt
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
 
 from .actions.changes import StagedChangeFile
+from .actions.drafts import drafted_definitions, drafted_inheritance
 from .cluster import ALERT_LINK_ANSWERS, Principal, RequestRefused
-from .configuration_values import Agent, Definitions, Edits
+from .configuration_values import Agent, Definition, Definitions, Edits, Inheritance
 from .live.actions import ActionService, RequestSubmitter
 from .live.connection import ManagerConnection
+from .live.doctor import DoctorCache
 from .live.node_queries import NodeReader
 from .live.visible_status import StatusViewer, incident_only_error, monotonic_seconds
 from .live.workers import Workers
 from .reading import status as status_reading
 from .reading.agents import describe_agent
-from .reading.definitions import definitions_of
 from .reading.incidents import incident_records, timeline
 from .reading.resources import explain_placement, top_level_resources
 from .reading.snapshot import ClusterSnapshot
@@ -66,6 +68,7 @@ class LiveCluster:
         self._connection = ManagerConnection(socket, self._on_change)
         self._viewer = StatusViewer(self._connection)
         self._node = NodeReader(self._connection)
+        self._doctor = DoctorCache(self._node.doctor_report)
         self._actions = ActionService(
             self._viewer,
             RequestSubmitter(self._connection),
@@ -76,6 +79,7 @@ class LiveCluster:
         )
 
     async def close(self) -> None:
+        self._doctor.close()
         await self._actions.close()
         await self._connection.close()
 
@@ -123,10 +127,24 @@ class LiveCluster:
             principal, "configuration", lambda snapshot: SecretMasker().mask_xml(snapshot.reply.cib or b"")
         )
 
-    async def definitions(self, principal: Principal, resource: str = "") -> Definitions:
+    async def definitions(self, principal: Principal, resource: str = "", draft: str = "") -> Definitions:
         """Return the objects of the configuration, or only one resource and its constraints."""
-        context = self._actions.plan_context(await self._viewer.visible_status(principal))
-        return await asyncio.to_thread(lambda: definitions_of(context.visible_cib(), resource))
+        return await self._actions.inspect_draft(principal, draft, drafted_definitions, resource)
+
+    async def inheritance(self, principal: Principal, definition: Definition, draft: str = "") -> Inheritance:
+        return await self._actions.inspect_draft(principal, draft, drafted_inheritance, definition)
+
+    async def drafts(self, principal: Principal) -> tuple[Change, ...]:
+        return self._actions.drafts(principal)
+
+    def known_findings(self, principal: Principal, status: Status) -> DoctorReport | None:
+        return self._doctor.known_report(principal, status)
+
+    async def fresh_findings(self, principal: Principal, status: Status) -> DoctorReport:
+        return await self._doctor.fresh_report(principal, status)
+
+    async def stage_restore(self, principal: Principal, number: str) -> Change:
+        return await self._actions.stage_restore(principal, number)
 
     async def agents(self, principal: Principal) -> tuple[str, ...]:
         return await self._node.agents(principal)
@@ -141,8 +159,8 @@ class LiveCluster:
         incident = (await self.incident_timeline(principal, name)).incident
         return await self._node.log(principal, incident, clock.wall())
 
-    async def stage_edits(self, principal: Principal, edits: Edits) -> Change:
-        return await self._actions.stage_edits(principal, edits)
+    async def stage_edits(self, principal: Principal, edits: Edits, draft: str = "") -> Change:
+        return await self._actions.stage_edits(principal, edits, draft)
 
     async def effects(self, principal: Principal, action: ConsoleAction) -> Effects:
         return await self._actions.effects(principal, action)

@@ -379,6 +379,7 @@ class Change(msgspec.Struct, frozen=True, kw_only=True):
     created_at: int
     effects: Effects
     is_stale: bool = False  # The configuration has changed since it was staged.
+    can_rebase: bool = False  # It is stale, and its page offers to prepare it again for the present configuration.
 
 
 class Fault(msgspec.Struct, frozen=True, kw_only=True):

@@ -311,7 +311,7 @@ class PeerRpcService:
                 authenticator,
                 self._paths.manager_socket,
                 report_error,
-                NodeQueries(self._paths.state_dir, self._settings.log_file, self._settings.node),
+                NodeQueries(self._paths.state_dir, self._settings.log_file, self._settings.node, self._config),
             ),
             LoginSocket(authenticator, self._settings, self._paths),
         )

@@ -25,13 +25,15 @@ from quorate.model.cib.agent_state import find_state_changes
 from quorate.model.cib.masks import find_new_masks
 from quorate.model.masks import HIDDEN, SecretMasker
 from quorate.model.reports import ExitCode
-from quorate.model.sentences import say
+from quorate.model.sentences import Sentence, say
 from quorate.model.untrusted import decode_json
+from quorate.model.words import in_words
 from quorate.tools.failure import CommandFailed
 from quorate.tools.shell.obscured import refuse_masked_urls, restore_secrets
 
 from ..cluster import CommandRefused
 from ..reading.texts import message_text
+from ..reading.titles import format_title
 from ..values import Change, Effects, Text
 from .plan import PlanContext, add_sections, effects_of
 from .trial import difference_between, patch_log_entry
@@ -211,6 +213,8 @@ class StagedChanges:
     def __init__(self, store: StagedChangeFile) -> None:
         self._staged_store = store
         self._by_id = store.loaded_changes
+        # For a change from edits: the id of the draft that it extends, and its compressed base. These are not stored.
+        self._origins: dict[str, tuple[str, bytes]] = {}
 
     def add(self, change: StagedChange) -> None:
         """Add a change, after discarding expired ones and evicting others as needed to make room."""
@@ -226,6 +230,27 @@ class StagedChanges:
             self._staged_store.rewrite(self._by_id.values())
         else:
             self._staged_store.add(change)
+
+    def record_origin(self, change_id: str, draft_id: str, base: bytes) -> None:
+        """Note what a change was made from. One earlier state of a draft is kept, for the browser's Back button."""
+        self._drop_one(self._origin_of(draft_id)[0])
+        self._origins = {key: origin for key, origin in self._origins.items() if key in self._by_id}
+        self._origins[change_id] = draft_id, base
+
+    def _origin_of(self, change_id: str) -> tuple[str, bytes]:
+        return self._origins.get(change_id, ("", b""))
+
+    def base_of(self, change_id: str) -> bytes:
+        return self._origin_of(change_id)[1]
+
+    def latest_of(self, user: str, now: int) -> list[StagedChange]:
+        """Return a user's changes, newest first, without those that another one extends."""
+        extended_ids = {self._origin_of(change_id)[0] for change_id in self._by_id}
+        return [
+            change
+            for change in reversed(self._by_id.values())
+            if change.author == user and change.id not in extended_ids and now - change.created_at < STAGED_AGE_MAX_S
+        ]
 
     def _evict_one(self) -> None:
         """Discard the oldest change of the user whose changes take up the most space."""
@@ -248,6 +273,12 @@ class StagedChanges:
         return change_id in self._by_id and (self._by_id[change_id].author == context.user or context.can_read_all)
 
     def drop(self, change_id: str) -> None:
+        """Discard a change, and the draft that it extends."""
+        self._drop_one(self._origin_of(change_id)[0])
+        self._drop_one(change_id)
+
+    def _drop_one(self, change_id: str) -> None:
+        self._origins.pop(change_id, None)
         if self._by_id.pop(change_id, None) is not None:
             self._staged_store.drop(change_id)
 
@@ -261,6 +292,15 @@ def _accounted_bytes(*changes: StagedChange) -> int:
         max(STAGED_BYTES_MAX // STAGED_COUNT_MAX, len(change.patch) + sum(map(len, change.diff_lines)))
         for change in changes
     )
+
+
+def format_command(change: StagedChange) -> str:
+    """Return what the history and the incidents show for a change, in place of a command line."""
+    source = "web console"
+    for note in change.notes:
+        if isinstance(note.localized_text, Sentence) and note.code == "forms.restores":
+            source += f", restore of #{note.localized_text.fields['number']}"
+    return f"{in_words(format_title(change.diff_lines))} ({source})"
 
 
 def epoch_of(cib: Cib) -> tuple[int, int]:

@@ -17,7 +17,16 @@ from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
 from quorate.tools.shell import insertion, structure
 from quorate.tools.shell.agents import AgentRegistry
-from quorate.tools.shell.language.kinds import KIND_BY_KEYWORD, ConfigObject, Element, assign_ids, ids_in_use, members
+from quorate.tools.shell.language.kinds import (
+    KIND_BY_KEYWORD,
+    TOPOLOGY_ID,
+    ConfigObject,
+    Element,
+    assign_ids,
+    ids_in_use,
+    members,
+    unique_id,
+)
 from quorate.tools.shell.language.others import PROPERTY_SET_ID
 from quorate.tools.shell.language.resources import MEMBER_PLACEHOLDER_TAG
 from quorate.tools.shell.language.sets import nvpair, parse_score_attribute
@@ -25,6 +34,7 @@ from quorate.tools.shell.language.sets import nvpair, parse_score_attribute
 from ..cluster import CommandRefused
 from ..configuration_values import Edit, Operation
 from ..reading.definitions import (
+    DEFAULTS_SET_IDS,
     OPERATION_ATTRIBUTES,
     editable_attributes,
     editable_kind,
@@ -32,13 +42,18 @@ from ..reading.definitions import (
     plain_sets,
     plain_values,
 )
+from .fencing_levels import set_levels
 
 _FIELDS_BY_KIND: Mapping[str, tuple[str, ...]] = {
     "primitive": ("parameters", "meta", "operations"),
     "group": ("parameters", "meta", "members"),
     "clone": ("parameters", "meta", "members"),
     "property": ("parameters",),
+    "rsc_defaults": ("meta",),
+    "op_defaults": ("meta",),
+    "fencing_topology": ("levels",),
 }
+_SECTION_KINDS = {TOPOLOGY_ID: "fencing_topology", **{name: kind for kind, name in DEFAULTS_SET_IDS.items()}}
 
 
 def apply_edit(cib: Cib, edit: Edit, registry: AgentRegistry) -> list[str]:
@@ -51,6 +66,9 @@ def apply_edit(cib: Cib, edit: Edit, registry: AgentRegistry) -> list[str]:
     if edit.do == "create":
         return _create(cib, edit, registry)
     obj = next((match for match in insertion.objects_with_id(cib, edit.id) if editable_kind(match)), None)
+    if obj is None and edit.do == "update" and edit.id in _SECTION_KINDS:
+        _update_section(cib, _SECTION_KINDS[edit.id], edit)
+        return []
     if obj is None or obj.keyword == "property":
         raise CommandRefused(ExitCode.NOSUCH, say("forms.no-object", name=edit.id))
     if edit.do == "delete":
@@ -66,12 +84,20 @@ def apply_edit(cib: Cib, edit: Edit, registry: AgentRegistry) -> list[str]:
     return []
 
 
+def _update_section(cib: Cib, kind: str, edit: Edit) -> None:
+    _require_fields(edit, kind)
+    if edit.meta:
+        set_values(cib, structure.ensure_section(cib.configuration, kind), "meta_attributes", edit.meta)
+    if edit.levels is not None and kind == "fencing_topology":
+        set_levels(cib, edit.levels)
+
+
 def _require_fields(edit: Edit, kind: str) -> None:
     """Refuse a field that means nothing for this kind of object, so that it is not silently ignored."""
     allowed = _FIELDS_BY_KIND.get(kind, ("attributes",))
     if edit.do == "create" and kind == "primitive":
         allowed = (*allowed, "agent", "group")
-    for field in ("agent", "group", "parameters", "meta", "attributes", "operations", "members"):
+    for field in ("agent", "group", "parameters", "meta", "attributes", "operations", "members", "levels"):
         if getattr(edit, field) and field not in allowed:
             raise CommandRefused(ExitCode.DATAERR, say("forms.no-field", name=edit.id, field=field))
 
@@ -135,6 +161,8 @@ def set_values(cib: Cib, owner: Element, tag: str, values: Mapping[str, str]) ->
                 structure.detach(pair)
         if value and not pairs:
             pair_set = _set_for_new_pairs(owner, tag)
+            if owner.tag in DEFAULTS_SET_IDS and pair_set.get("id") is None:  # The shell writes into this set too.
+                pair_set.set("id", unique_id(DEFAULTS_SET_IDS[owner.tag], ids_in_use(cib.configuration)))
             pair_set.append(nvpair(name, value))
             assign_ids(owner, ids_in_use(cib.configuration))
 
@@ -145,9 +173,9 @@ def _set_for_new_pairs(owner: Element, tag: str) -> Element:
         if not sets or sets[0].get("id") != PROPERTY_SET_ID:
             return etree.SubElement(owner, tag, id=PROPERTY_SET_ID)
     elif not sets:
-        # The new set follows those with rules, which therefore still override it. Members must come last.
-        pair_set, member_elements = etree.Element(tag), members(owner)
-        owner.insert(owner.index(member_elements[0]) if member_elements else len(owner), pair_set)
+        # The new set precedes those with rules, which therefore still override it. Members must come last.
+        pair_set, successors = etree.Element(tag), [*owner.iterchildren(tag), *members(owner)]
+        owner.insert(owner.index(successors[0]) if successors else len(owner), pair_set)
         return pair_set
     return sets[0]
 

@@ -14,7 +14,7 @@ from lxml import etree
 from quorate.model.agents import AgentMetadata
 from quorate.model.cib import Cib
 from quorate.model.reports import ExitCode
-from quorate.model.sentences import say
+from quorate.model.sentences import Sentence, say
 from quorate.tools.commands.resources import running_nodes
 from quorate.tools.shell.agents import AgentRegistry
 from quorate.tools.shell.language.kinds import objects
@@ -25,7 +25,9 @@ from ..configuration_values import Edits
 from ..reading.definitions import configuration_version
 from ..reading.snapshot import build_snapshot
 from ..reading.texts import mask_secrets, message_text, plain_text
+from ..values import Text
 from .changes import StagedChange, stage_cib
+from .drafts import Draft, drafted_cib, require_bounded
 from .editing import apply_edit
 from .plan import PlanContext
 
@@ -54,13 +56,19 @@ class _SuppliedAgents(AgentRegistry):
         return str(self._supplied.get(spec, ""))
 
 
-def stage_edits(context: PlanContext, edits: Edits, metadata: MetadataByAgent) -> StagedChange | list[str]:
-    """Return the staged change, or the agents whose metadata is still needed. Raises CommandFailed."""
+def stage_edits(
+    context: PlanContext, edits: Edits, metadata: MetadataByAgent, draft: Draft | None = None
+) -> StagedChange | list[str]:
+    """Return the staged change, or the agents whose metadata is still needed. Raises CommandFailed.
+
+    The change includes `draft`, and is checked as a whole.
+    """
     from quorate.tools.shell.cloned_addresses import convert_addresses
 
     current = context.visible_cib()
     _require_current_version(current, edits)
-    target, registry, notes = current.copy(), _SuppliedAgents(metadata), []
+    start = current if draft is None else drafted_cib(context, draft)
+    target, registry, notes = start.copy(), _SuppliedAgents(metadata), []
     for edit in edits.edits:
         try:
             notes += apply_edit(target, edit, registry)
@@ -68,7 +76,7 @@ def stage_edits(context: PlanContext, edits: Edits, metadata: MetadataByAgent) -
             raise CommandRefused(ExitCode.DATAERR, f"{edit.id}: {error}") from None
         target.invalidate_caches()
     notes += convert_addresses(current, target, {})
-    _refuse_deleting_running(context, current, target)
+    _refuse_deleting_running(context, start, target)
     findings = _new_findings(current, target, registry, context.now)
     if registry.missing:
         return sorted(registry.missing)
@@ -83,7 +91,24 @@ def stage_edits(context: PlanContext, edits: Edits, metadata: MetadataByAgent) -
         for name, value in (*edit.parameters.items(), *edit.meta.items())
         if value != value.strip(" ")  # The keyboard of a phone adds a space after a completed word.
     ]
-    return stage_cib(context, current, target, tuple(texts))
+    if draft is None:
+        return stage_cib(context, current, target, tuple(texts))
+    earlier_texts = [note for note in draft.change.notes if note not in texts and _is_lasting(note, edits)]
+    change = stage_cib(context, current, target, (*earlier_texts, *texts))
+    require_bounded(change)
+    return change
+
+
+def _is_lasting(note: Text, edits: Edits) -> bool:
+    """Return whether a note on a draft still applies after `edits`, and is not one that the checks make again."""
+    message = note.localized_text
+    if isinstance(message, Sentence) and message.code in ("forms.outer-space", "forms.restores-secret"):
+        return not any(
+            edit.id == message.fields["name"]
+            and (edit.do == "delete" or message.fields["field"] in (*edit.parameters, *edit.meta))
+            for edit in edits.edits
+        )
+    return note.level == "notice"
 
 
 def _require_current_version(current: Cib, edits: Edits) -> None:

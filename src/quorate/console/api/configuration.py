@@ -55,7 +55,7 @@ ENDPOINTS = (
     Endpoint(
         method="GET",
         path="/definitions",
-        summary="The definitions of all resources and constraints, and the cluster properties",
+        summary="The definitions of all resources, constraints, fencing levels, defaults and cluster properties",
         response_type=Definitions,
         handler=_on_get_definitions,
     ),

@@ -35,13 +35,16 @@ from ..actions.changes import (
     StagedChanges,
     change_value,
     cib_with_change,
+    format_command,
     new_change_value,
     stage_configuration,
     staged_effects,
 )
+from ..actions.drafts import Draft, compress_base
 from ..actions.edits import stage_edits
 from ..actions.plan import ActionPlan, PlanContext, plan_action
 from ..actions.restart import is_running, plan_restart, start_patch
+from ..actions.restoring import stage_restore
 from ..actions.trial import command_of
 from ..cluster import ALERT_LINK_ANSWERS, Principal, RequestRefused
 from ..configuration_values import Edits
@@ -406,10 +409,11 @@ class ActionService:
         self._changes.add(change)
         return new_change_value(change)
 
-    async def stage_edits(self, principal: Principal, edits: Edits) -> Change:
+    async def stage_edits(self, principal: Principal, edits: Edits, draft_id: str = "") -> Change:
         """Stage edits. The metadata of agents is fetched when the checks turn out to need it."""
         require_scope(principal, "configure")
         context = self.plan_context(await self._fresh_view(principal))
+        draft = self._find_draft(context, draft_id) if draft_id else None
         metadata: dict[str, AgentMetadata | str] = {}
         result: StagedChange | list[str] = sorted({edit.agent for edit in edits.edits if edit.agent})
         while not isinstance(result, StagedChange):
@@ -423,10 +427,42 @@ class ActionService:
                         raise
                     metadata[agent] = str(refusal)
             result = await self._run_in_worker(
-                principal, self._workers.upload_queue, stage_edits, context, edits, metadata
+                principal, self._workers.upload_queue, stage_edits, context, edits, metadata, draft
             )
+        # An upload or a restore stands for a whole configuration, so it is never rebased.
+        base = await asyncio.to_thread(compress_base, context) if draft is None or draft.base else b""
         self._changes.add(result)
+        self._changes.record_origin(result.id, draft_id, base)
         return new_change_value(result)
+
+    async def stage_restore(self, principal: Principal, number: str) -> Change:
+        require_scope(principal, "configure")
+        xml = await self._node.past_configuration(principal, number)
+        context = self.plan_context(await self._fresh_view(principal))
+        change = await self._run_in_worker(principal, self._workers.upload_queue, stage_restore, context, number, xml)
+        self._changes.add(change)
+        return new_change_value(change)
+
+    def drafts(self, principal: Principal) -> tuple[Change, ...]:
+        require_scope(principal, "configure")
+        changes = self._changes.latest_of(principal.user, clock.wall())
+        return tuple(new_change_value(change) for change in changes if change.staged_effects is not None)
+
+    async def inspect_draft(self, principal: Principal, draft_id: str, work: Callable[..., T], subject: object) -> T:
+        """Return `work(context, draft, subject)`. A draft may be any upload, so it is applied in a worker process."""
+        context = self.plan_context(await self._viewer.visible_status(principal))
+        if not draft_id:
+            return await asyncio.to_thread(work, context, None, subject)
+        require_scope(principal, "configure")
+        draft = self._find_draft(context, draft_id)
+        return await self._run_in_worker(principal, self._workers.upload_queue, work, context, draft, subject)
+
+    def _find_draft(self, context: PlanContext, draft_id: str) -> Draft:
+        """Return one of the user's own staged changes. Raises RequestRefused."""
+        change = self._find_change(context, draft_id)
+        if change.author != context.user:
+            raise refusal_for_code(ExitCode.INSUFFICIENT_PRIV, say("forms.foreign-draft", user=change.author))
+        return Draft(change, self._changes.base_of(draft_id))
 
     async def staged_change(self, principal: Principal, change_id: str) -> Change:
         require_scope(principal, "configure")
@@ -434,7 +470,7 @@ class ActionService:
         change = self._find_change(context, change_id)
         value = await self._run_in_worker(principal, self._workers.upload_queue, change_value, change, context)
         if value.is_stale:
-            return value
+            return msgspec.structs.replace(value, can_rebase=bool(self._changes.base_of(change_id)))
         effects = await self._with_simulated_outages(principal, context, value.effects, _change_effects, change)
         return msgspec.structs.replace(value, effects=effects)
 
@@ -462,7 +498,7 @@ class ActionService:
                             principal, self._workers.upload_queue, staged_effects, change, context
                         ),
                     )
-                await self._submitter.apply_patch(action_id, change.patch, f"staged change {change_id}", view)
+                await self._submitter.apply_patch(action_id, change.patch, format_command(change), view)
             self._changes.drop(change_id)
 
         return await self._run_once(action_id, change_id, work, wait_s, principal)

@@ -1,5 +1,5 @@
-"""Asks the peer RPC service for what the unprivileged console cannot read itself: agents, history, log and
-recorded durations.
+"""Asks the peer RPC service for what the unprivileged console cannot read itself: agents, history, log, the
+doctor's findings and recorded durations.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ import msgspec
 
 from quorate.model.agents import AgentError, AgentMetadata, parse_metadata
 from quorate.model.messages import protocol
+from quorate.model.messages.doctor_report import DoctorReport
 from quorate.model.messages.visits import HistoryChange, LogExcerpt, NodeQuery
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import LocalizedText
@@ -48,6 +49,16 @@ class NodeReader:
     async def history(self, principal: Principal) -> tuple[HistoryChange, ...]:
         data = await self._ask(NodeQuery(proof=principal.credential, subject="history"))
         return decode_json(cast(bytes, data), tuple[HistoryChange, ...])
+
+    async def past_configuration(self, principal: Principal, number: str) -> bytes:
+        """Return a CIB from the history. It contains secrets, and must never reach a client."""
+        return cast(
+            bytes, await self._ask(NodeQuery(proof=principal.credential, subject="configuration", number=number))
+        )
+
+    async def doctor_report(self, principal: Principal) -> DoctorReport:
+        data = await self._ask(NodeQuery(proof=principal.credential, subject="doctor"))
+        return decode_json(cast(bytes, data), DoctorReport)
 
     async def log(self, principal: Principal, incident: Incident, now: int) -> LogExcerpt:
         since = max(0, incident.began_at - LOG_MARGIN_SECONDS)

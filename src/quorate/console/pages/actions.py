@@ -17,6 +17,7 @@ from collections.abc import Collection, Iterable, Mapping
 import msgspec
 
 from ..cluster import RequestRefused
+from ..reading.titles import format_title
 from ..values import (
     Answer,
     Change,
@@ -314,7 +315,7 @@ def _lifetime_choices(view: PageView, action: Move) -> Element:
     )
 
 
-COMMIT_BUTTON_VALUE, DROP_BUTTON_VALUE = "commit", "drop"
+COMMIT_BUTTON_VALUE, DROP_BUTTON_VALUE, REBASE_BUTTON_VALUE = "commit", "drop", "rebase"
 
 
 def change_page(
@@ -322,6 +323,7 @@ def change_page(
 ) -> Element:
     """Return the page of a staged change. `proof_paragraph` is the paragraph about its fault simulation."""
     i18n = view.i18n
+    title = format_title(change.effects.difference)
     stale_note = (
         element("p", icon("warning"), element("span", i18n("pages.stale")), class_="note warning")
         if change.is_stale
@@ -329,10 +331,10 @@ def change_page(
     )
     return page_document(
         view,
-        f"{i18n('pages.change')} {change.id}",
+        f"{i18n('pages.change')} \u00b7 {i18n.message(title)}",
         back_link(i18n, "/"),
-        _refusal_note(view, refusal) if refusal else stale_note,
-        element("h1", i18n("pages.change-ask", name=change.id)),
+        _refusal_note(view, refusal) if refusal and not (change.is_stale and refusal.status == 412) else stale_note,
+        element("h1", i18n("pages.change-ask", name=title)),
         element("p", i18n("pages.change-by", user=change.by, at=i18n.format_time(change.created_at)), class_="soft"),
         effects_summary(view, change.effects),
         proof_paragraph,
@@ -344,10 +346,15 @@ def change_page(
 
 def _change_form(view: PageView, change: Change) -> Element:
     """Return the form that commits or drops a staged change. A change based on an outdated configuration can only be
-    dropped.
+    rebased or dropped.
     """
     i18n = view.i18n
     fields = {"etag": change.effects.etag, **view.hidden_fields}
+    next_step = (
+        element("button", i18n("forms.rebase"), name="do", value=REBASE_BUTTON_VALUE, class_="button main")
+        if change.is_stale
+        else button(i18n("forms.add-edit"), paths.configuration(change.id))
+    )
     return element(
         "form",
         hidden_fields(fields),
@@ -363,6 +370,7 @@ def _change_form(view: PageView, change: Change) -> Element:
                 value=COMMIT_BUTTON_VALUE,
                 class_="button main",
             ),
+            next_step if change.by == view.principal.user and (change.can_rebase or not change.is_stale) else None,
             element("button", i18n("pages.drop"), type="submit", name="do", value=DROP_BUTTON_VALUE, class_="button"),
             class_="choices",
         ),

@@ -11,10 +11,12 @@ from quorate.model.messages.visits import HistoryChange, LogExcerpt
 from ..configuration_values import Definition, Definitions, Operation
 from ..reading.agents import FENCE_PREFIX
 from ..reading.definitions import CONSTRAINT_ATTRIBUTES
+from ..reading.titles import format_title
+from ..values import Change
 from ..web.elements import Child, Element, element, with_commands
 from . import paths
 from .actions import difference_block
-from .document import PageView, back_link, button, page_document, section
+from .document import PageView, back_link, button, hidden_fields, page_document, section, status_row
 from .language import Localizer
 
 NEW_TITLES: Mapping[str, str] = {
@@ -26,12 +28,19 @@ NEW_TITLES: Mapping[str, str] = {
     "colocation": "forms.new-colocation",
     "order": "forms.new-order",
 }
+# The kinds of which exactly one definition exists. It can be neither created nor deleted.
+SECTION_TITLES: Mapping[str, str] = {
+    "fencing_topology": "forms.levels",
+    "rsc_defaults": "forms.resource-defaults",
+    "op_defaults": "forms.operation-defaults",
+    "property": "forms.properties",
+}
 _CONSTRAINT_KINDS = (*CONSTRAINT_ATTRIBUTES, "rsc_ticket")
 
 
-def configuration_page(view: PageView, configuration: Definitions) -> Element:
+def configuration_page(view: PageView, configuration: Definitions, drafts: Sequence[Change]) -> Element:
     i18n = view.i18n
-    *definitions, properties = configuration.definitions
+    definitions = [definition for definition in configuration.definitions if definition.kind not in SECTION_TITLES]
     constraints = [definition for definition in definitions if definition.kind in _CONSTRAINT_KINDS]
     others = [definition for definition in definitions if definition.kind not in _CONSTRAINT_KINDS]
     devices = [definition for definition in others if definition.agent.startswith(FENCE_PREFIX)]
@@ -41,7 +50,10 @@ def configuration_page(view: PageView, configuration: Definitions) -> Element:
         f"{i18n('forms.configuration')} \u00b7 {view.status.cluster}",
         back_link(i18n, "/"),
         element("h1", i18n("forms.configuration")),
-        element("p", button(i18n("forms.history"), paths.history()), class_="choices"),
+        draft_note(view)
+        if view.draft
+        else element("p", button(i18n("forms.history"), paths.history()), class_="choices"),
+        _drafts_section(i18n, drafts) if drafts else None,
         section(
             i18n("pages.fence-devices"), _rows(view, devices), _new_buttons(view, ("fence-device",)), name="devices"
         ),
@@ -57,13 +69,47 @@ def configuration_page(view: PageView, configuration: Definitions) -> Element:
             _new_buttons(view, tuple(CONSTRAINT_ATTRIBUTES)),
             name="constraints",
         ),
-        section(
-            i18n("forms.properties"),
-            _pairs(i18n, properties.parameters),
-            _edit_button(view, properties),
-            name="properties",
-        ),
+        [
+            _settings_section(view, definition)
+            for definition in configuration.definitions
+            if definition.kind in SECTION_TITLES
+        ],
         auto_update=False,
+    )
+
+
+def draft_note(view: PageView) -> Element | None:
+    if not view.draft:
+        return None
+    link = button(view.i18n("forms.review-draft"), paths.change(view.draft))
+    return element("p", element("span", view.i18n("forms.in-draft")), link, class_="note warning choices")
+
+
+def _drafts_section(i18n: Localizer, drafts: Sequence[Change]) -> Element:
+    rows = [
+        status_row(
+            "notice",
+            i18n.message(format_title(change.effects.difference)),
+            i18n.format_time(change.created_at),
+            href=paths.change(change.id),
+        )
+        for change in drafts
+    ]
+    return section(i18n("forms.drafts"), element("ul", rows, class_="rows"), name="drafts")
+
+
+def _settings_section(view: PageView, definition: Definition) -> Element:
+    i18n = view.i18n
+    title = i18n(SECTION_TITLES[definition.kind])
+    pairs = [*definition.parameters.items(), *definition.meta.items()]
+    pairs += sorted(
+        (f"{level.target} \u00b7 {i18n('forms.level')} {level.index}", level.devices) for level in definition.levels
+    )
+    return section(
+        title,
+        element("pre", definition.text, tabindex=0) if definition.has_more else _pairs(i18n, pairs),
+        _edit_button(view, definition),
+        name="properties" if definition.kind == "property" else definition.kind,
     )
 
 
@@ -77,17 +123,20 @@ def _row(view: PageView, definition: Definition) -> Element:
     text = " ".join(line.removesuffix("\\").strip() for line in definition.text.splitlines())
     content = element("span", element("strong", definition.id), element("code", text, class_="soft"), class_="what")
     if view.may_configure and definition.is_editable:
-        return element("a", content, href=paths.edit_object(definition.id), class_="row")
+        return element("a", content, href=paths.edit_object(definition.id, view.draft), class_="row")
     return element("div", content, class_="row")
 
 
 def _new_buttons(view: PageView, kinds: Sequence[str], resource: str = "") -> Element | None:
-    buttons = [button(view.i18n(NEW_TITLES[kind]), paths.new_object(kind, resource=resource)) for kind in kinds]
+    buttons = [
+        button(view.i18n(NEW_TITLES[kind]), paths.new_object(kind, resource=resource, draft=view.draft))
+        for kind in kinds
+    ]
     return element("p", buttons, class_="choices") if view.may_configure else None
 
 
 def _edit_button(view: PageView, definition: Definition) -> Element | None:
-    link = button(view.i18n("forms.edit"), paths.edit_object(definition.id))
+    link = button(view.i18n("forms.edit"), paths.edit_object(definition.id, view.draft))
     return element("p", link, class_="choices") if view.may_configure and definition.is_editable else None
 
 
@@ -173,7 +222,11 @@ def history_page(view: PageView, history: Sequence[HistoryChange], resource: str
     """Return the latest changes of the configuration, or those of them that concern `resource`."""
     i18n = view.i18n
     title = i18n("forms.history-of", name=resource) if resource else i18n("forms.history")
-    items = [_history_item(i18n, change) for change in history if not resource or resource in change.objects]
+    items = [
+        _history_item(view, change, is_latest=change is history[0])
+        for change in history
+        if not resource or resource in change.objects
+    ]
     return page_document(
         view,
         title,
@@ -182,24 +235,42 @@ def history_page(view: PageView, history: Sequence[HistoryChange], resource: str
         else back_link(i18n, paths.CONFIGURATION, i18n("forms.configuration")),
         element("h1", title),
         element(
-            "p", with_commands(i18n("forms.about-history", count=len(history), node=view.status.node)), class_="soft"
+            "p",
+            with_commands(i18n("forms.about-history", count=len(history), node=view.status.node)),
+            [" ", i18n("forms.about-restore")] if view.may_configure else None,
+            class_="soft",
         ),
         element("ol", items, class_="history") if items else element("p", i18n("forms.none")),
         auto_update=False,
     )
 
 
-def _history_item(i18n: Localizer, change: HistoryChange) -> Element:
+def _history_item(view: PageView, change: HistoryChange, *, is_latest: bool) -> Element:
+    i18n = view.i18n
+    title = i18n.message(format_title(change.difference)) if change.difference else ""
+    title += " \u2026" if change.omitted_lines else ""
+    can_restore = view.may_configure and change.number and not change.problem and not is_latest
     return element(
         "li",
-        element("h2", f"#{change.number or '?'} ", element("span", _format_origin(i18n, change), class_="soft")),
-        element("p", i18n.english(change.command), class_="soft"),
+        element("h2", f"#{change.number or '?'} {title}"),
+        element("p", _format_origin(i18n, change), " \u00b7 ", i18n.english(change.command), class_="soft"),
         element("p", i18n.english(change.problem), class_="note warning") if change.problem else None,
         difference_block(change.difference, f"{i18n('pages.difference')} #{change.number}")
         if change.difference
         else None,
         _omission_note(i18n, change.omitted_lines, f"quorate history show {change.number}"),
+        _restore_form(view, change.number) if can_restore else None,
         class_="card",
+    )
+
+
+def _restore_form(view: PageView, number: str) -> Element:
+    return element(
+        "form",
+        hidden_fields({"number": number, **view.hidden_fields}),
+        element("button", view.i18n("forms.restore", number=number), class_="button"),
+        method="post",
+        action=paths.RESTORE,
     )
 
 

@@ -32,6 +32,7 @@ class PageView(msgspec.Struct, frozen=True):
     status: Status
     hidden_fields: dict[str, str] = {}  # Hidden fields for every form: the session's CSRF token.
     confirmation: Child = None  # The confirmation of the action that the user has just executed.
+    draft: str = ""  # The id of the staged change to which the forms add their edits.
 
     @property
     def may_act(self) -> bool:

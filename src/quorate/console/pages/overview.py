@@ -10,11 +10,14 @@ from __future__ import annotations
 import unicodedata
 from collections.abc import Iterable, Sequence
 
+from quorate.model.messages.doctor_report import DoctorReport
+
 from ..reading.incidents import with_descendants
 from ..reading.resources import is_service
 from ..values import Answer, Arbiter, Incident, Link, Maintenance, Node, Question, Resource, Run, Status, Text
 from ..web.elements import Child, Element, element
 from . import paths
+from .doctor import doctor_section, qualify_verdict
 from .document import PageView, button, page_document, section, status_row
 from .marks import (
     ARBITER_ICONS,
@@ -35,18 +38,19 @@ from .marks import (
 ANSWER_COMMANDS = ("takeover now", "--confirm")
 
 
-def overview_page(view: PageView) -> Element:
+def overview_page(view: PageView, report: DoctorReport | None, *, may_see_doctor: bool) -> Element:
     i18n, status = view.i18n, view.status
+    headline = qualify_verdict(status.verdict, report)
     verdict = element(
         "section",
-        icon(status.verdict.level),
-        element("h1", i18n.text(status.verdict)),
+        icon(headline.level),
+        element("h1", i18n.text(headline)),
         element("p", element("code", status.verdict.command), class_="note")
         if _should_show_command(status.verdict, status.notes)
         else None,
         [_note(view, note) for note in status.notes if not _repeats_question(view, note)],
         _ongoing_incidents(view),
-        class_=f"verdict {status.verdict.level}",
+        class_=f"verdict {headline.level}",
         role="status",
     )
     return page_document(
@@ -61,10 +65,11 @@ def overview_page(view: PageView) -> Element:
             element("div", nodes_section(view), arbiters_section(view), class_="column"),
             class_="columns",
         ),
+        doctor_section(view, report) if may_see_doctor else None,
         _past_incidents(view),
         _fence_devices_section(view),
         _cluster_actions(view),
-        level=status.verdict.level,
+        level=headline.level,
     )
 
 

@@ -12,6 +12,8 @@ import msgspec
 from ..values import ConsoleAction
 
 CONFIGURATION = "/configuration"
+DOCTOR = "/doctor"
+RESTORE = "/history/restore"
 
 
 def resource(name: str) -> str:
@@ -30,12 +32,16 @@ def change(name: str) -> str:
     return f"/changes/{quote(name, safe='')}"
 
 
+def configuration(draft: str = "") -> str:
+    return _with_query(CONFIGURATION, {"draft": draft})
+
+
 def new_object(kind: str, **query: str) -> str:
     return _with_query(f"{CONFIGURATION}/new/{kind}", query)
 
 
-def edit_object(name: str) -> str:
-    return f"{CONFIGURATION}/edit/{quote(name, safe='')}"
+def edit_object(name: str, draft: str = "") -> str:
+    return _with_query(f"{CONFIGURATION}/edit/{quote(name, safe='')}", {"draft": draft})
 
 
 def history(resource_id: str = "") -> str:

@@ -23,6 +23,7 @@ from quorate.host.clock import wall
 from quorate.model.messages.visits import HistoryChange
 
 from ..cluster import Cluster, Principal, RequestRefused
+from ..configuration_values import Edits
 from ..values import Done, Proof, Status, Text
 from ..web.elements import Element, element
 from ..web.guard import FORM_TOKEN, form_token, read_form
@@ -31,12 +32,14 @@ from . import files, language, paths
 from .actions import (
     COMMIT_BUTTON_VALUE,
     DROP_BUTTON_VALUE,
+    REBASE_BUTTON_VALUE,
     change_page,
     confirmation_page,
     parse_action,
     target_page_url,
 )
 from .configuration import configuration_page, definition_sections, history_page, log_page
+from .doctor import doctor_page
 from .document import PageView, html_response, page_document, refusal_page
 from .forms.routes import FormHandlers
 from .incident import incident_page
@@ -93,6 +96,8 @@ def routes(cluster: Cluster) -> list[BaseRoute]:
         Route("/configuration/new/{kind}", pages.with_error_page(pages.forms.on_new), methods=["GET", "POST"]),
         Route("/configuration/edit/{name:path}", pages.with_error_page(pages.forms.on_edit), methods=["GET", "POST"]),
         Route("/history", pages.with_error_page(pages.on_history)),
+        Route(paths.RESTORE, pages.with_error_page(pages.on_restore), methods=["POST"]),
+        Route(paths.DOCTOR, pages.with_error_page(pages.on_doctor)),
         Route("/log/{name:path}", pages.with_error_page(pages.on_log)),
         Route("/proof", pages.with_error_page(pages.on_proof), methods=["GET"]),
         Route("/proof", pages.with_error_page(pages.on_start_proof), methods=["POST"]),
@@ -171,7 +176,16 @@ class _PageHandlers:
     async def on_overview(self, request: Request, principal: Principal) -> Response:
         if principal.incident:
             return RedirectResponse(paths.incident(principal.incident), 303)
-        return html_response(overview_page(await self._view(request, principal)))
+        view = await self._view(request, principal)
+        try:
+            report = self._cluster.known_findings(principal, view.status)
+        except RequestRefused:  # ACLs restrict this user.
+            return html_response(overview_page(view, None, may_see_doctor=False))
+        return html_response(overview_page(view, report, may_see_doctor=True))
+
+    async def on_doctor(self, request: Request, principal: Principal) -> Response:
+        view = await self._view(request, principal)
+        return html_response(doctor_page(view, await self._cluster.fresh_findings(principal, view.status)))
 
     async def on_resource(self, request: Request, principal: Principal) -> Response:
         view, name = await self._view(request, principal), request.path_params["name"]
@@ -190,7 +204,13 @@ class _PageHandlers:
 
     async def on_configuration(self, request: Request, principal: Principal) -> Response:
         view = await self._view(request, principal)
-        return html_response(configuration_page(view, await self._cluster.definitions(principal)))
+        definitions = await self._cluster.definitions(principal, draft=view.draft)
+        drafts = await self._cluster.drafts(principal) if view.may_configure and not view.draft else ()
+        return html_response(configuration_page(view, definitions, drafts))
+
+    async def on_restore(self, request: Request, principal: Principal) -> Response:
+        change = await self._cluster.stage_restore(principal, (await read_form(request)).get("number", ""))
+        return RedirectResponse(paths.change(change.id), 303)
 
     async def on_history(self, request: Request, principal: Principal) -> Response:
         view, resource = await self._view(request, principal), request.query_params.get("resource", "")
@@ -257,9 +277,12 @@ class _PageHandlers:
         if fields.get("do") == DROP_BUTTON_VALUE:
             await self._cluster.drop_change(principal, change_id)
             return RedirectResponse("/", 303)
-        if fields.get("do") != COMMIT_BUTTON_VALUE:
+        if fields.get("do") not in (COMMIT_BUTTON_VALUE, REBASE_BUTTON_VALUE):
             raise RequestRefused(400, "bad-form", "The form must either commit or drop the change.")
         try:
+            if fields["do"] == REBASE_BUTTON_VALUE:
+                change = await self._cluster.stage_edits(principal, Edits(edits=()), change_id)
+                return RedirectResponse(paths.change(change.id), 303)
             result = await self._cluster.commit_change(principal, change_id, etag=_required_etag(fields))
         except RequestRefused as refusal:
             if refusal.status not in RETRYABLE_STATUSES:
@@ -314,7 +337,12 @@ def _required_etag(fields: dict[str, str]) -> str:
 def _build_page_view(request: Request, principal: Principal, status: Status, result: Done | None = None) -> PageView:
     i18n = Localizer(language_of(request.headers.get("accept-language", "")), status.at)
     return PageView(
-        principal, i18n, status, {FORM_TOKEN: form_token(request)}, _result_note(i18n, result) if result else None
+        principal,
+        i18n,
+        status,
+        {FORM_TOKEN: form_token(request)},
+        _result_note(i18n, result) if result else None,
+        request.query_params.get("draft", ""),
     )
 
 

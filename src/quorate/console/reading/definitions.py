@@ -13,17 +13,26 @@ from lxml import etree
 from quorate.core.replication.stored import is_internal_set
 from quorate.model.cib import Cib
 from quorate.model.cib.resolved import resolve_resource
+from quorate.model.fencing.configuration import LEVEL_INDEX_MAX
 from quorate.model.masks import masked_copy
 from quorate.model.options import CLUSTER_OPTIONS_BY_NAME
 from quorate.model.values import score_or_zero
 from quorate.tools.shell.agents import agent_spec_of
-from quorate.tools.shell.language.kinds import RESOURCE_TAGS, ConfigObject, Element, members, object_of, objects
-from quorate.tools.shell.language.others import PROPERTY_SET_ID
-from quorate.tools.shell.language.render import render
+from quorate.tools.shell.language.kinds import (
+    RESOURCE_TAGS,
+    TOPOLOGY_ID,
+    ConfigObject,
+    Element,
+    members,
+    object_of,
+    objects,
+)
+from quorate.tools.shell.language.others import OP_DEFAULTS_SET_ID, PROPERTY_SET_ID, RSC_DEFAULTS_SET_ID
+from quorate.tools.shell.language.render import format_level_target, render
 from quorate.tools.shell.language.render_sets import RenderOptions
 from quorate.tools.shell.structure import constraints, refers_to
 
-from ..configuration_values import Definition, Definitions, EditableKind, Operation
+from ..configuration_values import Definition, Definitions, EditableKind, FencingLevel, Operation
 
 CONSTRAINT_ATTRIBUTES: Mapping[str, tuple[str, ...]] = {
     "location": ("rsc", "node", "score", "role"),
@@ -39,6 +48,8 @@ OPERATION_ATTRIBUTES = {
     "role": "role",
     "on_fail": "on-fail",
 }
+DEFAULTS_SET_IDS: Mapping[str, str] = {"rsc_defaults": RSC_DEFAULTS_SET_ID, "op_defaults": OP_DEFAULTS_SET_ID}
+LEVEL_INDEXES = tuple(map(str, range(1, LEVEL_INDEX_MAX + 1)))
 _LISTED_KINDS = ("primitive", "group", "clone", "ms", "bundle", "rsc_template", "rsc_ticket", *CONSTRAINT_ATTRIBUTES)
 _UNSHOWN_PARTS = (
     "self::rsc_order/@score | rule | resource_set | utilization | lifetime"
@@ -52,8 +63,8 @@ def configuration_version(cib: Cib) -> str:
 
 
 def definitions_of(cib: Cib, resource: str = "") -> Definitions:
-    """Return all resources and constraints and the cluster properties, or only what concerns one resource: itself, and
-    the constraints on it and on its containers.
+    """Return all resources, constraints, fencing levels, defaults and cluster properties, or only what concerns one
+    resource: itself, and the constraints on it and on its containers.
     """
     if resource:
         selection = list(_objects_about(cib, resource))
@@ -61,7 +72,7 @@ def definitions_of(cib: Cib, resource: str = "") -> Definitions:
         selection = [obj for obj in objects(cib.configuration) if obj.keyword in _LISTED_KINDS]
     definitions = [_definition(obj) for obj in selection]
     if not resource:
-        definitions.append(_properties(cib))
+        definitions += [_fencing_levels(cib), *(_defaults(cib, kind) for kind in DEFAULTS_SET_IDS), _properties(cib)]
     return Definitions(version=configuration_version(cib), definitions=tuple(definitions))
 
 
@@ -129,6 +140,36 @@ def _properties(cib: Cib) -> Definition:
     )
 
 
+def _defaults(cib: Cib, kind: str) -> Definition:
+    """Return all sets of `rsc_defaults` or `op_defaults` as one object."""
+    section = cib.configuration.find(kind)
+    section = etree.Element(kind) if section is None else masked_copy(section)
+    return Definition(
+        id=DEFAULTS_SET_IDS[kind],
+        kind=kind,
+        text="\n".join(map(_format_object, section.iterchildren("meta_attributes"))),
+        is_editable=True,
+        has_more=bool(section.xpath(_UNSHOWN_PARTS)),
+        meta=plain_values(section, "meta_attributes"),
+    )
+
+
+def _fencing_levels(cib: Cib) -> Definition:
+    section = cib.configuration.find("fencing-topology")
+    section = etree.Element("fencing-topology") if section is None else masked_copy(section)
+    levels = tuple(
+        FencingLevel(
+            id=level.get("id", ""),
+            target=level.get("target") or format_level_target(level),
+            index=level.get("index", ""),
+            devices=level.get("devices", ""),
+        )
+        for level in section.iterchildren("fencing-level")
+    )
+    text = _format_object(section) if levels else ""
+    return Definition(id=TOPOLOGY_ID, kind="fencing_topology", text=text, is_editable=True, levels=levels)
+
+
 def editable_attributes(kind: str, element: Element) -> tuple[str, ...]:
     """Return the attributes of a constraint that its sets, rules or pattern do not replace."""
     names = CONSTRAINT_ATTRIBUTES.get(kind, ())
@@ -143,7 +184,7 @@ def plain_sets(owner: Element, tag: str) -> list[Element]:
     """Return the owner's sets without rules or references. One that overrides another comes before it."""
     sets = (
         pairs
-        for pairs in owner.iterchildren(tag)
+        for pairs in owner.iterchildren(tag, reversed=True)  # With equal scores, the later set takes precedence.
         if pairs.get("id-ref") is None and pairs.find("rule") is None and not is_internal_set(pairs)
     )
     return sorted(

@@ -1,14 +1,16 @@
 """Answers the web console's queries for what only root can read on this node: the installed agents, the history of the
-configuration, the log, and the recorded durations of agent actions.
+configuration, the log, the doctor's findings, and the recorded durations of agent actions.
 
 The console gets no access to the files. It names an agent or a period, and receives text whose secrets are masked. The
 history and the log are read by a child process (`tools/report/excerpts`), so that they delay no other request.
+Only a past configuration keeps its secrets. It is given for users who may read and replace the present ones.
 """
 
 from __future__ import annotations
 
 import asyncio
 import os
+import re
 from collections.abc import Callable, Hashable
 from pathlib import Path
 
@@ -35,30 +37,36 @@ _SCOPES_BY_SUBJECT = {
     "history": ("read", "operate", "configure"),
     "log": ("operate", "configure"),
     "durations": ("operate", "configure"),
+    "doctor": ("read", "operate", "configure"),
+    "configuration": ("configure",),
 }
+_ENTRY_NUMBER = re.compile(r"[0-9][0-9.~]{0,63}")
 
 
 def require_permission(principal: AuthenticatedUser, query: NodeQuery) -> None:
     """Raise ConsoleRequestRefused unless the user may send this query.
 
-    ACLs cannot be applied to the history and the log, so users whom ACLs restrict see neither.
+    ACLs cannot be applied to the history, the log and the doctor, so users whom ACLs restrict see none of them.
     """
     if principal.incident:
         raise ConsoleRequestRefused("scope", say("reasons.only-incident", incident=principal.incident))
     scopes = _SCOPES_BY_SUBJECT[query.subject]
     if principal.scope not in scopes:
         raise ConsoleRequestRefused("scope", say("reasons.needs-scope", scope=scopes[0], own=principal.scope))
-    if principal.is_restricted and query.subject in ("history", "log"):
+    if principal.is_restricted and query.subject in ("history", "log", "configuration"):
         raise ConsoleRequestRefused("insufficient-priv", say("forms.restricted", user=principal.user))
+    if principal.is_restricted and query.subject == "doctor":
+        raise ConsoleRequestRefused("insufficient-priv", say("forms.doctor-restricted", user=principal.user))
 
 
 class NodeQueries:
     """Computes the answers, one at a time for agents and one at a time for files, and caches the latest."""
 
-    def __init__(self, state_dir: Path, log_file: str, node: str) -> None:
+    def __init__(self, state_dir: Path, log_file: str, node: str, config: Path) -> None:
         self._state_dir, self._node = state_dir, node
         self._history_dir, self._log_file = state_dir / HISTORY_DIRECTORY, log_file
         self._agent_lock, self._file_lock = asyncio.Lock(), asyncio.Lock()
+        self._config, self._doctor_lock = config, asyncio.Lock()
         self._answers: dict[Hashable, object] = {}
 
     async def answer(self, query: NodeQuery) -> object:
@@ -67,6 +75,12 @@ class NodeQueries:
             key = await asyncio.to_thread(self._history_version)
             argv = python.module(_EXCERPTS_MODULE, "history", str(self._history_dir))
             return await self._compute_once(self._file_lock, key, _run_program, *argv)
+        if query.subject == "configuration":
+            return await self._past_configuration(query.number)
+        if query.subject == "doctor":
+            argv = python.module(_EXCERPTS_MODULE, "doctor", str(self._config))
+            async with self._doctor_lock:
+                return await asyncio.to_thread(_run_program, *argv)
         if query.subject == "durations":
             key = "durations", clock.now() // DURATIONS_CACHE_NS
             argv = python.command_argv("prove", "--print-durations", str(self._state_dir), self._node)
@@ -81,6 +95,14 @@ class NodeQueries:
         if query.subject == "agents":
             return await self._compute_once(self._agent_lock, period, _list_agents)
         return await self._compute_once(self._agent_lock, (period, query.agent), _load_metadata, query.agent)
+
+    async def _past_configuration(self, number: str) -> bytes:
+        if _ENTRY_NUMBER.fullmatch(number):
+            argv = python.module(_EXCERPTS_MODULE, "configuration", str(self._history_dir), number)
+            async with self._file_lock:
+                if xml := await asyncio.to_thread(_run_program, *argv):
+                    return xml
+        raise ConsoleRequestRefused("nosuch", say("forms.no-entry", number=number[:64]), ExitCode.NOSUCH)
 
     async def _compute_once(
         self, lock: asyncio.Lock, key: Hashable, compute: Callable[..., object], *args: str

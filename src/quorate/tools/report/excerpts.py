@@ -1,7 +1,8 @@
 """Prints an excerpt of this node's configuration history or log as JSON, with secrets masked, for the web console.
 
 Usage: `python -m quorate.tools.report.excerpts history DIRECTORY`, or `... log FILE SINCE UNTIL`. An empty FILE means
-the journal.
+the journal. `... doctor CONFIG` prints the doctor's report. `... configuration DIRECTORY NUMBER` prints a past CIB for
+a restore, and therefore with its secrets.
 """
 
 from __future__ import annotations
@@ -14,7 +15,9 @@ from pathlib import Path
 import msgspec
 
 from quorate.model.masks import SecretMasker
+from quorate.model.messages.doctor_report import DoctorReport
 from quorate.model.messages.visits import HistoryChange, LogExcerpt
+from quorate.model.settings import SettingsError
 
 from ..failure import CommandFailed
 from ..history.difference import format_difference
@@ -68,14 +71,37 @@ def log_excerpt(path: str, since: int, until: int) -> LogExcerpt:
     )
 
 
+def _doctor_report(config: Path) -> DoctorReport:
+    from quorate.core.doctor import examine_cluster
+
+    from ..doctor.console_report import build_report
+    from ..doctor.gathering import gather_facts
+
+    gathered = gather_facts(config, None, os.environ)
+    return build_report(examine_cluster(gathered.facts), gathered)
+
+
+def _excerpt(subject: str, path: str, arguments: list[str]) -> bytes:
+    if subject == "configuration":
+        entry = ConfigurationHistory(Path(path)).find_by_number(*arguments)
+        return b"" if entry is None else entry.cib.serialize()
+    if subject == "doctor":
+        return msgspec.json.encode(_doctor_report(Path(path)))
+    if subject == "history":
+        return msgspec.json.encode(list(latest_changes(Path(path))))
+    return msgspec.json.encode(log_excerpt(path, *map(int, arguments)))
+
+
 def main() -> None:
-    subject, path, *period = sys.argv[1:]
+    subject, path, *arguments = sys.argv[1:]
     os.nice(10)
     try:
-        excerpt = list(latest_changes(Path(path))) if subject == "history" else log_excerpt(path, *map(int, period))
+        excerpt = _excerpt(subject, path, arguments)
     except CommandFailed as failure:
         sys.exit(failure.message)
-    sys.stdout.buffer.write(msgspec.json.encode(excerpt))
+    except SettingsError as error:
+        sys.exit(str(error.problems[0]))
+    sys.stdout.buffer.write(excerpt)
 
 
 if __name__ == "__main__":

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from urllib.parse import quote
 
 import msgspec
 
-from ...configuration_values import Parameter
+from ...configuration_values import InheritedValue, Parameter
 from ...web.elements import AttributeValue, Child, Element, element
 from ..language import Localizer
 from .submission import UNSET, FormValues, is_secret_field
@@ -21,6 +21,7 @@ class FormFields(msgspec.Struct, frozen=True):
     i18n: Localizer
     shown: FormValues
     changes: FormValues
+    inherited: Mapping[str, InheritedValue] = {}  # What applies if a field is empty.
 
     def value(self, field: str) -> str:
         return self.changes.get(field, self.shown.get(field, ""))
@@ -48,6 +49,8 @@ class FormFields(msgspec.Struct, frozen=True):
 
     def parameter(self, prefix: str, parameter: Parameter) -> Element:
         i18n, field = self.i18n, prefix + parameter.name
+        if inherited := self.inherited.get(field):
+            parameter = msgspec.structs.replace(parameter, default=inherited.value, is_required=False)
         label = [
             element("code", parameter.name),
             element("span", i18n("forms.required"), class_="tag") if parameter.is_required else None,
@@ -57,6 +60,8 @@ class FormFields(msgspec.Struct, frozen=True):
             description = element("p", i18n.english(" ".join(parameter.description.split())))
             summary = element("summary", i18n.english(parameter.summary) if parameter.summary else i18n("forms.about"))
             help_texts = [element("details", summary, description, class_="hint")]
+        if inherited and inherited.source:
+            help_texts.insert(0, hint(i18n("forms.inherited", value=inherited.value, source=inherited.source)))
         if is_secret_field(field):
             return self.labelled(field, label, self._secret_input(field), self._secret_notes(field), help_texts)
         default = i18n("forms.default", value=parameter.default) if parameter.default else ""
@@ -87,9 +92,15 @@ class FormFields(msgspec.Struct, frozen=True):
         ]
 
     def parameters(self, prefix: str, declared: Sequence[Parameter]) -> Child:
-        """Return the fields of the declared parameters, and of others that are set. Unset advanced ones are collapsed."""
+        """Return the fields of the declared parameters, and of others that are set or inherited. The remaining advanced
+        ones are collapsed.
+        """
         names = {parameter.name for parameter in declared}
-        set_names = [field.removeprefix(prefix) for field in {**self.shown, **self.changes} if field.startswith(prefix)]
+        set_names = [
+            field.removeprefix(prefix)
+            for field in dict.fromkeys((*self.shown, *self.changes, *self.inherited))
+            if field.startswith(prefix)
+        ]
         parameters = [*declared, *(Parameter(name=name) for name in set_names if name not in names)]
         visible: list[Element] = []
         collapsed: list[Element] = []

@@ -6,19 +6,26 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
-from quorate.model.options import CLUSTER_OPTIONS, OPERATION_OPTIONS_BY_NAME, PRIMITIVE_OPTIONS, RESOURCE_OPTIONS
+from quorate.model.options import (
+    CLUSTER_OPTIONS,
+    OPERATION_OPTIONS,
+    OPERATION_OPTIONS_BY_NAME,
+    PRIMITIVE_OPTIONS,
+    RESOURCE_OPTIONS,
+)
 from quorate.tools.shell.language.constraints import ACTIONS, ORDER_KINDS
 
 from ...cluster import RequestRefused
-from ...configuration_values import Agent, Definition, Definitions
+from ...configuration_values import Agent, Definition, Definitions, Inheritance
 from ...reading.agents import FENCE_PREFIX, describe_options
+from ...reading.definitions import DEFAULTS_SET_IDS, LEVEL_INDEXES
 from ...web.elements import Child, Element, element
 from .. import paths
-from ..configuration import NEW_TITLES, definition_text
+from ..configuration import NEW_TITLES, SECTION_TITLES, definition_text, draft_note
 from ..document import PageView, back_link, button, hidden_fields, page_document, section
 from ..marks import icon
 from .fields import FormFields, hint
-from .submission import ATTRIBUTE, MEMBER, META, NEW_ROW, OPERATION, PARAMETER, SHOWN, FormValues, operation_rows
+from .submission import ATTRIBUTE, LEVEL, MEMBER, META, NEW_ROW, OPERATION, PARAMETER, SHOWN, FormValues, row_names
 
 DELETE_BUTTON_VALUE = "delete"
 _RESOURCE_KINDS = ("primitive", "group", "clone", "ms", "bundle")
@@ -62,6 +69,9 @@ _ATTRIBUTE_CHOICES: Mapping[str, Sequence[str]] = {
     "symmetrical": ("true", "false"),
 }
 _SPARE_MEMBER_ROWS = 3
+_SPARE_LEVEL_ROWS = 4
+_COMMON_DEFAULTS = ("resource-stickiness", "migration-threshold", "failure-timeout", "timeout", "on-fail")
+_OPTIONS_OF_ONE_OPERATION = ("name", "interval", "role", "description")
 
 
 class Form(msgspec.Struct, frozen=True, kw_only=True):
@@ -71,6 +81,7 @@ class Form(msgspec.Struct, frozen=True, kw_only=True):
     configuration: Definitions
     agent: Agent | None = None
     agent_problem: Child = None  # Why the metadata of the resource's agent is unknown.
+    inheritance: Inheritance = Inheritance()
     shown: FormValues
     changes: FormValues
     url: str
@@ -79,9 +90,11 @@ class Form(msgspec.Struct, frozen=True, kw_only=True):
 
 def form_page(view: PageView, form: Form, refusal: RequestRefused | None = None) -> Element:
     i18n, definition = view.i18n, form.definition
-    fields = FormFields(i18n, form.shown, form.changes)
-    is_resource = bool(definition.id) and definition.kind in _RESOURCE_KINDS
-    back_url = paths.resource(definition.id) if is_resource else paths.CONFIGURATION
+    groups = ((PARAMETER, form.inheritance.parameters), (META, form.inheritance.meta))
+    inherited = {prefix + name: value for prefix, values in groups for name, value in values.items()}
+    fields = FormFields(i18n, form.shown, form.changes, inherited)
+    has_page = bool(definition.id) and definition.kind in _RESOURCE_KINDS and not view.draft
+    back_url = paths.resource(definition.id) if has_page else paths.configuration(view.draft)
     state = {SHOWN: msgspec.json.encode(form.shown).decode(), "agent": definition.agent}
     if definition.id:
         state["version"] = form.configuration.version
@@ -96,21 +109,23 @@ def form_page(view: PageView, form: Form, refusal: RequestRefused | None = None)
     return page_document(
         view,
         form.title,
-        back_link(i18n, back_url, definition.id if is_resource else i18n("forms.configuration")),
+        back_link(i18n, back_url, definition.id if has_page else i18n("forms.configuration")),
         element("h1", form.title),
         _agent_summary(view, form),
+        draft_note(view),
         _refusal_note(view, refusal) if refusal is not None else None,
         element(
             "form",
             hidden_fields({**state, **view.hidden_fields}),
             None if definition.id else _name_section(fields, form),
             _sections(view, fields, form),
+            hint(i18n("forms.hidden-defaults")) if form.inheritance.is_partial else None,
             [hint(i18n("forms.has-more")), definition_text(i18n, definition)] if definition.has_more else None,
             element(
                 "p",
                 element("button", i18n("forms.preview"), class_="button main"),
                 button(i18n("pages.cancel"), back_url),
-                delete_button if definition.id and definition.kind != "property" else None,
+                delete_button if definition.id and definition.kind not in SECTION_TITLES else None,
                 class_="choices",
             ),
             hint(i18n("forms.nothing-yet")),
@@ -163,16 +178,18 @@ def _sections(view: PageView, fields: FormFields, form: Form) -> Child:
         return element(
             "div", fields.parameters(PARAMETER, describe_options(CLUSTER_OPTIONS, _COMMON_PROPERTIES)), class_="card"
         )
+    if kind == "fencing_topology":
+        return element("div", _level_fields(view, fields, form), class_="card")
+    if kind in DEFAULTS_SET_IDS:
+        operation_options = [option for option in OPERATION_OPTIONS if option.name not in _OPTIONS_OF_ONE_OPERATION]
+        defaults = describe_options(
+            PRIMITIVE_OPTIONS if kind == "rsc_defaults" else operation_options, _COMMON_DEFAULTS
+        )
+        return element("div", fields.parameters(META, defaults), hint(i18n("forms.about-defaults")), class_="card")
     if kind not in _COMMON_META:
         rows = [_attribute_field(view, fields, form, name) for name in form.definition.attributes]
         return element("div", rows, class_="fields card") if rows else None
     parameters = form.agent.parameters if form.agent is not None else ()
-    if (
-        form.definition.template
-    ):  # The template may provide what the agent requires, and has other values than its defaults.
-        parameters = tuple(
-            msgspec.structs.replace(parameter, is_required=False, default="") for parameter in parameters
-        )
     meta = describe_options(RESOURCE_OPTIONS if kind == "clone" else PRIMITIVE_OPTIONS, _COMMON_META[kind])
     return [
         _card(i18n("forms.members"), "members", _member_fields(fields, form)) if kind != "primitive" else None,
@@ -226,21 +243,58 @@ def _member_fields(fields: FormFields, form: Form) -> Child:
 
 def _operation_fields(fields: FormFields, form: Form) -> Child:
     """Return a row for each operation, and an empty one for a new operation."""
+    rows = [_operation_row(fields, prefix, form.inheritance) for prefix in _row_prefixes(form, OPERATION, 1)]
+    return [rows, hint(fields.i18n("forms.about-operations"))]
+
+
+def _row_prefixes(form: Form, prefix: str, spare_count: int) -> list[str]:
+    """Return the prefix of the fields in each row: existing rows, those that the user has added, and empty ones."""
+    rows = row_names(form.shown, prefix)
+    rows += [row for row in row_names(form.changes, prefix) if row.startswith(NEW_ROW)]
+    spare_rows = [row for number in range(len(rows) + spare_count) if (row := f"{NEW_ROW}{number}") not in rows]
+    return [f"{prefix}{row}." for row in (*rows, *spare_rows[:spare_count])]
+
+
+def _level_fields(view: PageView, fields: FormFields, form: Form) -> Child:
+    devices = [
+        other.id
+        for other in form.configuration.definitions
+        if other.kind == "primitive" and other.agent.startswith(FENCE_PREFIX)
+    ]
+    return [
+        [_level_row(fields, prefix) for prefix in _row_prefixes(form, LEVEL, _SPARE_LEVEL_ROWS)],
+        _datalist("targets", [node.name for node in view.status.nodes]),
+        _datalist("devices", devices),
+        hint(view.i18n("forms.about-levels")),
+    ]
+
+
+def _level_row(fields: FormFields, prefix: str) -> Element:
     i18n = fields.i18n
-    rows = operation_rows(form.shown)
-    rows += [row for row in operation_rows(form.changes) if row.startswith(NEW_ROW)]
-    rows.append(next(row for number in range(len(rows) + 1) if (row := f"{NEW_ROW}{number}") not in rows))
-    return [[_operation_row(fields, f"{OPERATION}{row}.") for row in rows], hint(i18n("forms.about-operations"))]
+    controls = (
+        ("target", i18n("forms.level-target"), fields.text_input(f"{prefix}target", list="targets")),
+        ("index", i18n("forms.level"), fields.select(f"{prefix}index", LEVEL_INDEXES)),
+        ("devices", i18n("forms.level-devices"), fields.text_input(f"{prefix}devices", list="devices")),
+    )
+    return element(
+        "div",
+        [fields.labelled(prefix + name, label, control) for name, label, control in controls],
+        class_="operation level",
+    )
 
 
-def _operation_row(fields: FormFields, prefix: str) -> Element:
+def _operation_row(fields: FormFields, prefix: str, inheritance: Inheritance) -> Element:
     i18n, on_fail_values = fields.i18n, OPERATION_OPTIONS_BY_NAME["on-fail"].values
+    action = fields.value(f"{prefix}name"), fields.value(f"{prefix}interval")
+    defaults = inheritance.operations.get(action, inheritance.operations.get(("", ""), {}))
+    timeout = i18n("forms.default", value=defaults.get("timeout", OPERATION_OPTIONS_BY_NAME["timeout"].default or ""))
+    on_fail = i18n("forms.default", value=defaults["on-fail"]) if "on-fail" in defaults else ""
     controls = (
         ("name", i18n("forms.operation"), fields.select(f"{prefix}name", _OPERATION_NAMES)),
         ("interval", i18n("forms.interval"), fields.text_input(f"{prefix}interval")),
-        ("timeout", i18n("forms.timeout"), fields.text_input(f"{prefix}timeout")),
+        ("timeout", i18n("forms.timeout"), fields.text_input(f"{prefix}timeout", placeholder=timeout)),
         ("role", i18n("forms.role"), fields.select(f"{prefix}role", (*_ROLES, "Stopped"))),
-        ("on_fail", i18n("forms.on-fail"), fields.select(f"{prefix}on_fail", on_fail_values)),
+        ("on_fail", i18n("forms.on-fail"), fields.select(f"{prefix}on_fail", on_fail_values, on_fail)),
     )
     return element(
         "div", [fields.labelled(prefix + name, label, control) for name, label, control in controls], class_="operation"
@@ -259,14 +313,16 @@ def agent_choice_page(
         names_by_prefix.setdefault(name.rpartition(":")[0], []).append(name)
 
     def links(selection: Sequence[str]) -> Element:
-        buttons = [button(name.rpartition(":")[2], paths.new_object(kind, agent=name)) for name in selection]
+        buttons = [
+            button(name.rpartition(":")[2], paths.new_object(kind, agent=name, draft=view.draft)) for name in selection
+        ]
         return element("p", buttons, class_="choices")
 
     common_names = [name for name in _COMMON_AGENTS if name in names]
     return page_document(
         view,
         i18n(NEW_TITLES[kind]),
-        back_link(i18n, paths.CONFIGURATION, i18n("forms.configuration")),
+        back_link(i18n, paths.configuration(view.draft), i18n("forms.configuration")),
         element("h1", i18n(NEW_TITLES[kind])),
         element("p", i18n("forms.about-agents", node=view.status.node), class_="soft"),
         _refusal_note(view, refusal) if refusal is not None else None,
@@ -274,6 +330,7 @@ def agent_choice_page(
             "form",
             fields.labelled("agent", i18n("forms.agent"), fields.text_input("agent", list="agents", required=True)),
             _datalist("agents", names),
+            hidden_fields({"draft": view.draft}) if view.draft else None,
             element("button", i18n("forms.continue"), class_="button main"),
             method="get",
             action=paths.new_object(kind),

@@ -12,13 +12,13 @@ from starlette.responses import RedirectResponse, Response
 from quorate.model.sentences import say
 
 from ...cluster import Cluster, Principal, RequestRefused
-from ...configuration_values import Definition, Edit, EditableKind, Edits
+from ...configuration_values import Definition, Edit, EditableKind, Edits, Inheritance
 from ...live.visible_status import require_scope
 from ...reading.agents import FENCE_PREFIX
 from ...reading.definitions import CONSTRAINT_ATTRIBUTES
 from ...web.guard import read_form
 from .. import paths
-from ..configuration import NEW_TITLES
+from ..configuration import NEW_TITLES, SECTION_TITLES
 from ..document import PageView, html_response
 from .page import DELETE_BUTTON_VALUE, Form, agent_choice_page, form_page
 from .submission import ATTRIBUTE, MEMBER, FormValues, changed_values, edit_of, form_values
@@ -45,7 +45,7 @@ class FormHandlers:
         if submitted is not None:
             edit = edit_of(submitted, submitted.get("id", "").strip(), kind)
             try:
-                return await self._stage(principal, Edits(edits=(edit,)))
+                return await self._stage(request, principal, Edits(edits=(edit,)))
             except RequestRefused as error:
                 refusal = error
         view, agent = await self._view_for(request, principal), None
@@ -73,11 +73,12 @@ class FormHandlers:
         )
         form = Form(
             definition=definition,
-            configuration=await self._cluster.definitions(principal),
+            configuration=await self._cluster.definitions(principal, draft=view.draft),
+            inheritance=await self._inheritance(view, definition),
             agent=agent,
             shown={},
             changes=_suggestions(definition, request) if submitted is None else changed_values(submitted),
-            url=paths.new_object(page_kind),
+            url=paths.new_object(page_kind, draft=view.draft),
             title=view.i18n(NEW_TITLES[page_kind]),
         )
         return html_response(form_page(view, form, refusal), refusal.status if refusal else 200)
@@ -96,10 +97,11 @@ class FormHandlers:
             is_deletion = submitted.get("do") == DELETE_BUTTON_VALUE
             edit = Edit(do="delete", id=name) if is_deletion else edit_of(submitted, name, None)
             try:
-                return await self._stage(principal, Edits(edits=(edit,), version=submitted.get("version", "")))
+                return await self._stage(request, principal, Edits(edits=(edit,), version=submitted.get("version", "")))
             except RequestRefused as error:
                 refusal = error
-        view, configuration = await self._view_for(request, principal), await self._cluster.definitions(principal)
+        view = await self._view_for(request, principal)
+        configuration = await self._cluster.definitions(principal, draft=view.draft)
         definition = next(
             (other for other in configuration.definitions if other.id == name and other.is_editable), None
         )
@@ -108,11 +110,12 @@ class FormHandlers:
         form = Form(
             definition=definition,
             configuration=configuration,
+            inheritance=await self._inheritance(view, definition),
             shown=form_values(definition),
             changes=changes,
-            url=paths.edit_object(name),
-            title=view.i18n("forms.properties")
-            if definition.kind == "property"
+            url=paths.edit_object(name, view.draft),
+            title=view.i18n(SECTION_TITLES[definition.kind])
+            if definition.kind in SECTION_TITLES
             else view.i18n("forms.edit-title", name=name),
         )
         if definition.agent:
@@ -124,8 +127,14 @@ class FormHandlers:
                 form = msgspec.structs.replace(form, agent_problem=view.i18n.text(error.text))
         return html_response(form_page(view, form, refusal), refusal.status if refusal else 200)
 
-    async def _stage(self, principal: Principal, edits: Edits) -> Response:
-        return RedirectResponse(paths.change((await self._cluster.stage_edits(principal, edits)).id), 303)
+    async def _inheritance(self, view: PageView, definition: Definition) -> Inheritance:
+        if definition.kind in SECTION_TITLES or definition.kind in CONSTRAINT_ATTRIBUTES:
+            return Inheritance()
+        return await self._cluster.inheritance(view.principal, definition, view.draft)
+
+    async def _stage(self, request: Request, principal: Principal, edits: Edits) -> Response:
+        change = await self._cluster.stage_edits(principal, edits, request.query_params.get("draft", ""))
+        return RedirectResponse(paths.change(change.id), 303)
 
 
 def _full_name(typed: str, page_kind: str, installed: tuple[str, ...]) -> str:

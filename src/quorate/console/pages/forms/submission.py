@@ -14,7 +14,7 @@ from quorate.model.secrets import names_a_secret
 from quorate.model.untrusted import decode_json
 
 from ...cluster import RequestRefused
-from ...configuration_values import Definition, Edit, EditableKind, Operation
+from ...configuration_values import Definition, Edit, EditableKind, FencingLevel, Operation
 from ...reading.definitions import OPERATION_ATTRIBUTES
 from ...web.elements import sanitize
 
@@ -23,7 +23,9 @@ SHOWN = "shown"
 # The prefixes of the field names. An operation's fields are named `op.ROW.FIELD`, where ROW is its id, or else `NEW_ROW`
 # and a number.
 PARAMETER, META, ATTRIBUTE, OPERATION, MEMBER, UNSET = "p.", "m.", "a.", "op.", "member.", "unset."
+LEVEL = "level."  # The fields of a fencing level are named like those of an operation.
 NEW_ROW = "+"
+_LEVEL_FIELDS = ("target", "index", "devices")
 
 
 def form_values(definition: Definition) -> dict[str, str]:
@@ -34,6 +36,8 @@ def form_values(definition: Definition) -> dict[str, str]:
     for number, operation in enumerate(definition.operations):
         row = operation.id or f"{NEW_ROW}{number}"
         values |= {f"{OPERATION}{row}.{field}": getattr(operation, field) for field in OPERATION_ATTRIBUTES}
+    for level in definition.levels:
+        values |= {f"{LEVEL}{level.id}.{field}": getattr(level, field) for field in _LEVEL_FIELDS}
     return {name: sanitize(_with_plain_line_ends(value)) for name, value in values.items() if value}
 
 
@@ -76,6 +80,7 @@ def edit_of(submitted: FormValues, name: str, new_kind: EditableKind | None) -> 
         if _without_prefix(changes, OPERATION)
         else None,
         members=members if _without_prefix(changes, MEMBER) else None,
+        levels=tuple(_levels(submitted)) if _without_prefix(changes, LEVEL) else None,
     )
 
 
@@ -83,14 +88,22 @@ def _without_prefix(values: FormValues, prefix: str) -> dict[str, str]:
     return {field.removeprefix(prefix): value for field, value in values.items() if field.startswith(prefix)}
 
 
-def operation_rows(fields: Iterable[str]) -> list[str]:
-    rows = (field.removeprefix(OPERATION).rpartition(".")[0] for field in fields if field.startswith(OPERATION))
+def row_names(fields: Iterable[str], prefix: str) -> list[str]:
+    rows = (field.removeprefix(prefix).rpartition(".")[0] for field in fields if field.startswith(prefix))
     return list(dict.fromkeys(rows))
 
 
 def _operations(submitted: FormValues, *, is_new: bool) -> Iterator[Operation]:
     """Yield the operations. Clearing a name removes one, but an added row without a name is passed on, to be refused."""
-    for row in operation_rows(submitted):
+    for row in row_names(submitted, OPERATION):
         fields = {field: submitted.get(f"{OPERATION}{row}.{field}", "").strip() for field in OPERATION_ATTRIBUTES}
         if fields["name"] or (not is_new and row.startswith(NEW_ROW) and any(fields.values())):
             yield Operation(id="" if row.startswith(NEW_ROW) else row, **fields)
+
+
+def _levels(submitted: FormValues) -> Iterator[FencingLevel]:
+    """Yield the fencing levels. A row without a target and devices is none."""
+    for row in row_names(submitted, LEVEL):
+        fields = {field: submitted.get(f"{LEVEL}{row}.{field}", "").strip() for field in _LEVEL_FIELDS}
+        if fields["target"] or fields["devices"]:
+            yield FencingLevel(id="" if row.startswith(NEW_ROW) else row, **fields)

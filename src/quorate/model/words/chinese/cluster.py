@@ -128,7 +128,7 @@ SENTENCES: Mapping[str, str] = {
     "blocked": "失败之后集群不再处理它，直到清除失败记录",
     "failed-there": "{operation} 在 {nodes:several} 上失败：{last}{reason}",
     "last-there": "最后一次在 {node} 上，",
-    "where-unknown": "它可能仍在 {nodes:listed} 上运行，但无法看到那里",
+    "where-unknown": "它可能仍在 {nodes:listed} 上运行，但集群无法访问该节点",
     "nowhere": "它目前没有在任何节点上运行",
     "takeover": "{node} 失联。是否对它的服务进行故障转移（接管）？",
     "takeover-refused": "{node} 失联，并且有人已拒绝接管。仍要进行故障转移吗？",

@@ -176,7 +176,7 @@ SENTENCES: Mapping[str, str] = {
     "steps": "集群的 {count} 个步骤",
     "difference": "配置的变化",
     "change": "变更",
-    "change-ask": "执行变更 {name}？",
+    "change-ask": "{name}？",
     "change-by": "由 {user} 于 {at} 准备",
     "stale": "准备之后配置已发生变化，请重新准备。",
     "commit": "执行变更",

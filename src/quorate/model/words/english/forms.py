@@ -77,10 +77,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "history": "History of the configuration",
     "history-of": "History of {name}",
-    "about-history": (
-        "From the last {count} changes that {node} has recorded. `quorate history` shows more, and restores a "
-        "configuration."
-    ),
+    "about-history": ("From the last {count} changes that {node} has recorded. `quorate history` shows more."),
     "last-change": "Last change: {change}",
     "no-last-change": "Not among the latest changes of the configuration",
     "omitted": "{count} more lines are not shown. To get them, type",
@@ -117,6 +114,72 @@ SENTENCES: Mapping[str, str] = {
     "restricted": "ACLs restrict {user}, and cannot be applied to the history and the log. Ask root",
     "bad-period": "The period of the log must be at most one hour",
     "unreadable": "This node cannot read it: {why}",
+    "resource-defaults": "Resource defaults",
+    "operation-defaults": "Operation defaults",
+    "about-defaults": "These apply wherever nothing more specific is set.",
+    "inherited": "If empty, {value} from {source} applies.",
+    "hidden-defaults": "ACLs may hide defaults from you. The form shows those that you can read.",
+    "levels": "Fencing levels",
+    "level": "Level",
+    "level-target": "Node to fence",
+    "level-devices": "Devices",
+    "about-levels": (
+        "The lowest level of a node is tried first, and all of its devices must succeed. Separate devices with "
+        "commas. For several nodes, write pattern:REGEX or attr:NAME=VALUE. To remove a level, clear its node and "
+        "its devices."
+    ),
+    "bad-level": "Each fencing level needs a node, a number from 1 to {most}, and at least one device",
+    "level-twice": "{target} has level {index} twice. Put the devices into one level, or choose another number",
+    "title": "{text:begun}",
+    "clauses": "{clauses:clauses}",
+    "creates": "create {names:several}",
+    "changes": "change {names:several}",
+    "deletes": "delete {names:several}",
+    "untitled": "Change the configuration",
+    "the-properties": "the cluster properties",
+    "the-resource-defaults": "the resource defaults",
+    "the-operation-defaults": "the operation defaults",
+    "the-levels": "the fencing levels",
+    "drafts": "Your changes that are not applied yet",
+    "add-edit": "Add another edit",
+    "in-draft": "This page includes edits that are not applied yet. Your next edit is added to them.",
+    "review-draft": "Review and apply",
+    "rebase": "Prepare it again",
+    "conflict": "Another change has touched {names:several} in the meantime. Discard yours, and make the edits again",
+    "draft-full": "A change can grow to {count} objects and 8 MiB. Apply it before you make more edits",
+    "foreign-draft": "Only {user} can add edits to this change",
+    "restore": "Restore #{number}",
+    "about-restore": (
+        "A restore returns the whole configuration to its state after that change. You see a preview first."
+    ),
+    "restores": (
+        "This restores configuration #{number}, and undoes all later changes. The nodes and the cluster's settings stay"
+    ),
+    "restores-secret": (
+        "{name}: the secret in {field} has changed since, and is set back too. If the present one must stay, add an"
+        " edit that sets it"
+    ),
+    "no-entry": "The history of this node has no configuration #{number}",
+    "doctor": "Doctor",
+    "about-doctor": "What `quorate doctor` found on {node} at {at}.",
+    "running": (
+        "{services} {services:service is running|services are running}, {nodes} {nodes:node is|nodes are} online"
+    ),
+    "doctor-objects": "{state}. The doctor has found {count} {count:problem|problems}",
+    "doctor-all": "All findings and what to do ({count})",
+    "doctor-run": "Check now",
+    "doctor-unknown": "The doctor has not checked the present state yet.",
+    "doctor-sound": "The doctor has found no problem.",
+    "doctor-incomplete": "The doctor could not inspect everything.",
+    "doctor-uninspected": "Not inspected",
+    "doctor-accepted": "Accepted findings",
+    "doctor-restricted": "ACLs restrict {user}, and cannot be applied to the doctor's findings. Ask root",
+    "as-result": "As a result ({name}):",
+    "severity-down": "Down",
+    "severity-broken": "Cannot run",
+    "severity-unsafe": "Unsafe",
+    "severity-warning": "Warning",
+    "severity-advice": "Advice",
     # Only earlier releases produce what follows (`RETIRED_CODES`).
     "first-type": "The safe way is to start the fence device. Run this on this node:",
 }

@@ -196,7 +196,7 @@ SENTENCES: Mapping[str, str] = {
     "steps": "{count} {count:step|steps} of the cluster",
     "difference": "Configuration changes",
     "change": "Change",
-    "change-ask": "Apply the change {name}?",
+    "change-ask": "{name}?",
     "change-by": "Prepared by {user} at {at}",
     "stale": "The configuration has changed since this was prepared. Prepare it again.",
     "commit": "Apply the change",

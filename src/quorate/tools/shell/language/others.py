@@ -150,13 +150,8 @@ def parse_fencing_topology(cursor: TokenCursor, nodes: Sequence[str]) -> Element
             raise cursor.error(
                 "expected TARGET: or devices", near=text, remedy="the colon must directly follow the target"
             )
-        if text.startswith("pattern:"):
-            target = {"target-pattern": text[8:]}
-        elif text.startswith("attr:") and "=" in text:
-            name, _, value = text[5:].partition("=")
-            target = {"target-attribute": name, "target-value": value}
-        elif text.endswith(":"):
-            target = {"target": text[:-1]}
+        if attributes := level_target_attributes(text):
+            target = attributes
         else:
             _check_devices(cursor, text)
             if target is None:
@@ -174,6 +169,16 @@ def parse_fencing_topology(cursor: TokenCursor, nodes: Sequence[str]) -> Element
 def _check_devices(cursor: TokenCursor, text: str) -> None:
     if not all(part and ":" not in part for part in text.split(",")):
         raise cursor.error("expected devices, separated by commas only", near=text)
+
+
+def level_target_attributes(text: str) -> dict[str, str]:
+    """Return the XML attributes for the target of a fencing level. They are empty if the word is not a target."""
+    if text.startswith("pattern:"):
+        return {"target-pattern": text[8:]}
+    if text.startswith("attr:") and "=" in text:
+        name, _, value = text[5:].partition("=")
+        return {"target-attribute": name, "target-value": value}
+    return {"target": text[:-1]} if text.endswith(":") else {}
 
 
 def _add_level(

@@ -190,15 +190,18 @@ def _format_option_set(element: Element, options: RenderOptions) -> tuple[str, l
     return f"{_format_id(element, options)}:", body
 
 
+def format_level_target(level: Element) -> str:
+    if level.get("target") is not None:
+        return f"{level.get('target')}:"
+    if level.get("target-pattern") is not None:
+        return f"pattern:{level.get('target-pattern')}"
+    return f"attr:{level.get('target-attribute')}={level.get('target-value')}"
+
+
 def _format_topology(element: Element, options: RenderOptions) -> tuple[str, list[str]]:
     levels_by_target: dict[str, list[tuple[int, str]]] = {}
     for level in element.iterchildren("fencing-level"):
-        if level.get("target") is not None:
-            key = f"{level.get('target')}:"
-        elif level.get("target-pattern") is not None:
-            key = f"pattern:{level.get('target-pattern')}"
-        else:
-            key = f"attr:{level.get('target-attribute')}={level.get('target-value')}"
+        key = format_level_target(level)
         index = level.get("index") or "1"
         levels_by_target.setdefault(key, []).append(
             (parse_digits(index) if index.isdecimal() else 0, level.get("devices") or "")

@@ -1,0 +1,109 @@
+"""Keeps the latest report of the doctor for the web console.
+
+The doctor asks all nodes and takes seconds. So it runs only while somebody has a page open, all users share one run,
+and the overview never waits for it. A report is not shown after the cluster's state has changed.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Hashable
+
+import msgspec
+
+from quorate.model.cib import acl
+from quorate.model.messages.doctor_report import DoctorReport
+from quorate.model.sentences import say
+
+from ..cluster import Principal, RequestRefused
+from ..values import Status
+from .visible_status import monotonic_seconds, require_scope
+
+FRESH_SECONDS = 10  # The doctor's own page reuses a report for this long.
+PAUSE_SECONDS = 30  # The overview starts no run this soon after the last one.
+REFRESH_SECONDS = 300
+AGE_SECONDS_MAX = REFRESH_SECONDS + 60  # A report is still shown while the next one is made.
+
+
+class _DoctorRun(msgspec.Struct, frozen=True):
+    state: Hashable
+    ended_at: float
+    result: DoctorReport | RequestRefused
+
+
+class DoctorCache:
+    """Runs the doctor through `examine`, one run at a time."""
+
+    def __init__(
+        self, examine: Callable[[Principal], Awaitable[DoctorReport]], now: Callable[[], float] = monotonic_seconds
+    ) -> None:
+        self._examine, self._now = examine, now
+        self._last_run: _DoctorRun | None = None
+        self._task: asyncio.Task[_DoctorRun] | None = None
+
+    def close(self) -> None:
+        if self._task is not None:
+            self._task.cancel()
+
+    def known_report(self, principal: Principal, status: Status) -> DoctorReport | None:
+        """Return the report on this state if there is one, and start a run if one is due. Raises RequestRefused."""
+        _require_permission(principal)
+        state = _state_of(status)
+        is_paused = self._last_run is not None and self._now() - self._last_run.ended_at < PAUSE_SECONDS
+        # A recovery should not have to share the nodes with the doctor.
+        if status.is_idle and not is_paused and self._recent_report(state, REFRESH_SECONDS) is None:
+            self._start_run(principal, state)
+        return self._recent_report(state, AGE_SECONDS_MAX)
+
+    async def fresh_report(self, principal: Principal, status: Status) -> DoctorReport:
+        """Return a report on this state or a later one, and wait for it if necessary. Raises RequestRefused."""
+        _require_permission(principal)
+        state = _state_of(status)
+        if self._task is not None and not self._task.done():
+            await asyncio.shield(self._task)
+        result = self._recent_report(state, FRESH_SECONDS) or (
+            (await asyncio.shield(self._start_run(principal, state))).result
+        )
+        if isinstance(result, RequestRefused):
+            raise result
+        return result
+
+    def _recent_report(self, state: Hashable, age_seconds_max: float) -> DoctorReport | None:
+        run = self._last_run
+        if run is None or run.state != state or self._now() - run.ended_at >= age_seconds_max:
+            return None
+        return run.result if isinstance(run.result, DoctorReport) else None
+
+    def _start_run(self, principal: Principal, state: Hashable) -> asyncio.Task[_DoctorRun]:
+        if self._task is None or self._task.done():
+            self._task = asyncio.create_task(self._run(principal, state))
+        return self._task
+
+    async def _run(self, principal: Principal, state: Hashable) -> _DoctorRun:
+        result: DoctorReport | RequestRefused
+        try:
+            result = await self._examine(principal)
+        except RequestRefused as refusal:
+            result = refusal
+        self._last_run = _DoctorRun(state, self._now(), result)
+        return self._last_run
+
+
+def _require_permission(principal: Principal) -> None:
+    """Repeat the check of the peer RPC service, which does not see who reads a cached report."""
+    require_scope(principal, "read")
+    if principal.is_restricted and principal.user not in acl.UNRESTRICTED_USERS:
+        raise RequestRefused(403, "insufficient-priv", say("forms.doctor-restricted", user=principal.user), rc=4)
+
+
+def _state_of(status: Status) -> Hashable:
+    """Return the parts of the status whose change outdates a report."""
+    return (
+        status.version.rpartition(".")[0],
+        status.verdict.code,
+        status.links,
+        tuple((node.name, node.state, node.health, node.is_standby) for node in status.nodes),
+        tuple(arbiter.state for arbiter in status.arbiters),
+        tuple((resource.state, resource.places, len(resource.failures)) for resource in status.resources),
+        tuple((incident.id, incident.ended_at) for incident in status.incidents),
+    )

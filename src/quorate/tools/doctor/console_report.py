@@ -1,0 +1,56 @@
+"""Builds the doctor's report for the web console, masked and in all languages.
+
+The console gets finished texts, so that it need not keep all of the doctor's message tables in memory.
+"""
+
+from __future__ import annotations
+
+from quorate.core.doctor import DoctorDiagnosis, Finding, Severity, format_unmeasured
+from quorate.model.masks import mask_message, mask_secrets
+from quorate.model.messages.doctor_report import DoctorReport, ReportedFinding, SeverityName, Translations
+from quorate.model.sentences import LocalizedText, Sentence
+from quorate.model.words import LANGUAGES, can_localize, in_words
+
+from .gathering import GatheredFacts
+
+
+def build_report(diagnosis: DoctorDiagnosis, gathered: GatheredFacts) -> DoctorReport:
+    return DoctorReport(
+        at=gathered.facts.now,
+        findings=tuple(map(_reported_finding, diagnosis.findings)),
+        accepted=tuple((finding.code, mask_secrets(reason)) for finding, reason in diagnosis.accepted_findings),
+        uninspected=tuple(map(mask_secrets, gathered.uninspected)),
+        unmeasured=tuple(format_unmeasured(gathered.unmeasured)),
+    )
+
+
+def _reported_finding(finding: Finding) -> ReportedFinding:
+    remedy = in_words(finding.remedy)
+    return ReportedFinding(
+        code=finding.code,
+        severity=_severity_name(finding),
+        problem=_translate(finding.problem),
+        location=_translate(finding.location),
+        remedy=_translate(finding.remedy),
+        lines=tuple(mask_secrets(line) for line in finding.remedy_lines if line not in remedy),
+        is_consequence=bool(finding.caused_by),
+    )
+
+
+def _severity_name(finding: Finding) -> SeverityName:
+    """Return how serious a finding is. As in the doctor's exit code, transient and intended states are no warnings."""
+    if finding.is_down:
+        return "down"
+    if finding.is_transient or finding.is_intended or finding.severity is Severity.ADVICE:
+        return "advice"
+    if finding.severity is Severity.WARNING:
+        return "warning"
+    return "unsafe" if finding.severity is Severity.UNSAFE else "broken"
+
+
+def _translate(message: LocalizedText) -> Translations:
+    return {
+        language: mask_secrets(in_words(mask_message(message), language))
+        for language in LANGUAGES
+        if language == LANGUAGES[0] or (isinstance(message, Sentence) and can_localize(message, language))
+    }
