@@ -24,6 +24,7 @@ LONG = {
     "unit/cli/test_terminal.py": ALL,
     "unit/console/test_acts.py": ALL,
     "unit/console/test_description.py": "each_role_at_each_route",
+    "unit/console/test_drafts.py": ALL,
     "unit/console/test_forms.py": ALL,
     "unit/console/test_in_chinese.py": ALL,
     "unit/console/test_loaded.py": "what_it_does_not_need",

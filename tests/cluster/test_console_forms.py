@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import json
 import re
 from collections.abc import Iterator
 from pathlib import Path
@@ -16,6 +17,7 @@ from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 from quorate.lab.stacks.configuration import python_server_files
 from tests.console import chromium
+from tests.console.drafting import commit, follow, open_form, submit
 from tests.console.looks import check_look
 from tests.waiting import PATIENCE_SECONDS
 
@@ -126,3 +128,48 @@ def test_an_empty_cluster_gets_a_web_service_that_survives_a_power_cut(lab: Labo
             return "stop" not in page.inner_text(".effects") and "not simulated" not in page.inner_text(".effects")
 
         STACK.wait_until("the preview knows how long a stop takes", is_stop_measured, interval_s=3)
+
+
+@pytest.mark.soak
+def test_a_draft_the_doctor_and_a_restore(lab: Laboratory, tmp_path: Path) -> None:
+    with chromium.started() as browser:
+        page = browser.new_page(viewport={"width": 1100, "height": 800}, java_script_enabled=False)
+        page.set_default_timeout(PATIENCE_SECONDS * 1000)
+        log_in(page, lab, "n1")
+        base = re.sub(r"(?<=\d)/.*", "", page.url)
+        page.goto(f"{base}/configuration/new/fence-device?agent=stonith:fence_laboratory")
+        submit(page, {"id": "power", "p.pcmk_host_list": "n1 n2"})
+        open_form(page, "edit/fencing_topology")
+        submit(page, {"level.+0.target": "n2", "level.+0.devices": "power"}, {"level.+0.index": "1"})
+        open_form(page, "edit/rsc-options")
+        submit(page, {"m.resource-stickiness": "100"})
+        open_form(page, "new/resource")
+        submit(page, {"agent": "ocf:heartbeat:IPaddr2"})
+        assert page.get_attribute('[name="m.resource-stickiness"]', "placeholder") == "Default: 100"
+        submit(page, {"id": "address", "p.ip": VIRTUAL_IP, "p.cidr_netmask": "24"})
+        lab.run("n1", ["crm", "configure", "op_defaults", "timeout=90s"])
+        follow(page, "button[value=commit]")
+        follow(page, "button[value=rebase]")
+        page.screenshot(path=tmp_path / "draft.png", full_page=True)
+        commit(page)
+        STACK.wait_until("both resources run", lambda: len(STACK.running_resources(lab, "n1")) == 2)
+        configuration = lab.run("n1", ["crm", "configure", "show"]).stdout
+        assert "timeout=90s" in configuration and "n2: power" in configuration
+
+        findings = json.loads(lab.run("n1", ["quorate", "doctor", "--json"], check=False).stdout)["findings"]
+        page.goto(f"{base}/doctor")
+        page.screenshot(path=tmp_path / "doctor.png", full_page=True)
+        assert page.locator("h2 code").all_inner_texts() == [row["code"] for row in findings if not row["caused_by"]]
+        page.goto(base)
+        page.screenshot(path=tmp_path / "overview.png", full_page=True)
+        assert "The doctor has found" in page.inner_text("h1")
+
+        page.goto(f"{base}/configuration/edit/op-options")
+        submit(page, {"m.timeout": "45s"})
+        commit(page)
+        STACK.wait_until("the history has it", lambda: "timeout=45s" in page.goto(f"{base}/history").text())
+        page.screenshot(path=tmp_path / "history.png", full_page=True)
+        follow(page, ".history button >> nth=0")
+        commit(page)
+        assert lab.run("n1", ["crm", "configure", "show"]).stdout == configuration
+        assert "web console, restore of #" in lab.run("n1", ["quorate", "history"]).stdout

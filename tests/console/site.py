@@ -22,7 +22,9 @@ from quorate.console.pages.routes import routes as pages
 from quorate.console.web.guard import FORM_TYPE, SECURITY_HEADERS
 from quorate.console.web.page import refusal_response
 from quorate.host.web.access import token_hash
+from quorate.model.entries import Position
 from quorate.model.settings import Settings
+from quorate.model.state import history
 from quorate.model.state.console import ApiToken, Book
 from tests.unit.console import standing
 from tests.unit.console.asking import Answer
@@ -92,6 +94,15 @@ class Site:
     def edit(self, *edits: dict[str, Any]) -> Answer:
         version = self.request("GET", "/api/v1/definitions").json["version"]
         return self.request("POST", "/api/v1/edits", json.dumps({"version": version, "edits": edits}))
+
+    def record_history(self, state_dir: Path) -> str:
+        """Append the present configuration to the node's history, and return its number."""
+        cib = self.manager.nodes.managers["n1"].state.cib
+        snapshot = history.HistorySnapshot(position=Position(1, cib.version.epoch), at=1_000, document=cib.serialize())
+        (state_dir / history.DIRECTORY).mkdir(exist_ok=True)
+        with (state_dir / history.DIRECTORY / "changes-00000001").open("ab") as file:
+            file.write(history.encode_frame(snapshot))
+        return str(cib.version.epoch)
 
     def stored(self, xpath: str) -> Any:
         return etree.fromstring(self.manager.nodes.managers["n1"].state.cib.serialize()).xpath(xpath)

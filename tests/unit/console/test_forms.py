@@ -181,6 +181,9 @@ def test_acls_and_scopes_hold(site: Site) -> None:
     site.log_in("webmaster")
     assert [entry["id"] for entry in site.request("GET", "/api/v1/definitions").json["definitions"]] == [
         "web",
+        "fencing_topology",
+        "rsc-options",
+        "op-options",
         "cib-bootstrap-options",
     ]
     assert site.request("GET", "/configuration/edit/db").status == 404

@@ -35,7 +35,7 @@ class Courier:
             self.judge,
             self.where.manager_socket,
             self.complaints.append,
-            NodeQueries(directory, str(directory / "log"), "n1", directory / "quorate.toml"),
+            NodeQueries(directory, str(directory / "log"), "n1", directory / "no-doctor.toml"),
         )
 
     def _groups_of(self, user: str) -> tuple[str, ...]:

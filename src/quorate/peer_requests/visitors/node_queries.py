@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 import os
 import re
-from collections.abc import Callable, Hashable
+from collections.abc import Callable, Hashable, Mapping
 from pathlib import Path
 
 from quorate.host import clock
@@ -80,7 +80,7 @@ class NodeQueries:
         if query.subject == "doctor":
             argv = python.module(_EXCERPTS_MODULE, "doctor", str(self._config))
             async with self._doctor_lock:
-                return await asyncio.to_thread(_run_program, *argv)
+                return await asyncio.to_thread(_run_program, *argv, environ=os.environ)
         if query.subject == "durations":
             key = "durations", clock.now() // DURATIONS_CACHE_NS
             argv = python.command_argv("prove", "--print-durations", str(self._state_dir), self._node)
@@ -150,10 +150,10 @@ def _load_metadata(agent: str) -> bytes:
         raise ConsoleRequestRefused("error", failure.message, ExitCode.ERROR) from None
 
 
-def _run_program(*argv: str) -> bytes:
+def _run_program(*argv: str, environ: Mapping[str, str] | None = None) -> bytes:
     from quorate.checks.programs import run
 
-    result = run(list(argv), seconds=EXCERPT_TIMEOUT_SECONDS, bytes_max=None)
+    result = run(list(argv), environ=environ, seconds=EXCERPT_TIMEOUT_SECONDS, bytes_max=None)
     if result.code != 0:
         reason = result.errors.strip().rpartition("\n")[2] or f"no answer within {EXCERPT_TIMEOUT_SECONDS} s"
         raise ConsoleRequestRefused("error", say("forms.unreadable", why=reason), ExitCode.ERROR)
