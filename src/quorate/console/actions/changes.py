@@ -164,6 +164,8 @@ def staged_effects(change: StagedChange, context: PlanContext) -> Effects:
     """Return the effects of a staged change on the cluster in its current state. Raises CommandFailed if the change
     would be refused.
     """
+    if epoch_of(context.visible_cib()) != change.epoch:
+        raise CommandRefused(ExitCode.OLD, say("pages.stale"))
     return effects_of(context, change.patch, (), change.diff_lines, change.notes, change.id)
 
 

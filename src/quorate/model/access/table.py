@@ -233,7 +233,7 @@ CONSOLE_BACKEND = Listener(
         "RateLimitKeyRequest": Rule("identify the sender of a request to a public page", _ROOT_AND_CLIENT_PROCESS),
         "LogOutRequest": Rule("end a session", _ROOT_AND_CLIENT_PROCESS),
         "NodeQuery": Rule(
-            "read agent metadata, the history, the log or recorded durations, with a credential",
+            "read agent metadata, the history, the log, the doctor's findings or recorded durations, with a credential",
             _ROOT_AND_CLIENT_PROCESS,
         ),
         "ForwardedRequest": Rule("pass on a request together with the credential", _ROOT_AND_CLIENT_PROCESS),

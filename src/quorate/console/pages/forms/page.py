@@ -287,7 +287,7 @@ def _operation_row(fields: FormFields, prefix: str, inheritance: Inheritance) ->
     i18n, on_fail_values = fields.i18n, OPERATION_OPTIONS_BY_NAME["on-fail"].values
     action = fields.value(f"{prefix}name"), fields.value(f"{prefix}interval")
     defaults = inheritance.operations.get(action, inheritance.operations.get(("", ""), {}))
-    timeout = i18n("forms.default", value=defaults.get("timeout", OPERATION_OPTIONS_BY_NAME["timeout"].default or ""))
+    timeout = defaults.get("timeout", OPERATION_OPTIONS_BY_NAME["timeout"].default)  # A phone has no room for a prefix.
     on_fail = i18n("forms.default", value=defaults["on-fail"]) if "on-fail" in defaults else ""
     controls = (
         ("name", i18n("forms.operation"), fields.select(f"{prefix}name", _OPERATION_NAMES)),
