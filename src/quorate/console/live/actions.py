@@ -29,6 +29,7 @@ from quorate.model.words import error_message
 from quorate.tools.client import new_request_id
 from quorate.tools.failure import CommandFailed
 
+from ..actions.change_check import check_staged_change
 from ..actions.changes import (
     StagedChange,
     StagedChangeFile,
@@ -406,8 +407,17 @@ class ActionService:
         change = await self._run_in_worker(
             principal, self._workers.upload_queue, stage_configuration, context, configuration
         )
-        self._changes.add(change)
-        return new_change_value(change)
+        return await self._check_and_keep(principal, context, change)
+
+    async def _check_and_keep(self, principal: Principal, context: PlanContext, change: StagedChange) -> Change:
+        """Keep a staged change, unless it has a mistake that would stop a service. Raises RequestRefused."""
+        queue = self._workers.upload_queue
+        result = await self._run_in_worker(principal, queue, check_staged_change, context, change, None)
+        while not isinstance(result, StagedChange):
+            verdicts = await self._node.verdicts(principal, result)
+            result = await self._run_in_worker(principal, queue, check_staged_change, context, change, verdicts)
+        self._changes.add(result)
+        return new_change_value(result)
 
     async def stage_edits(self, principal: Principal, edits: Edits, draft_id: str = "") -> Change:
         """Stage edits. The metadata of agents is fetched when the checks turn out to need it."""
@@ -431,17 +441,16 @@ class ActionService:
             )
         # An upload or a restore stands for a whole configuration, so it is never rebased.
         base = await asyncio.to_thread(compress_base, context) if draft is None or draft.base else b""
-        self._changes.add(result)
-        self._changes.record_origin(result.id, draft_id, base)
-        return new_change_value(result)
+        change = await self._check_and_keep(principal, context, result)
+        self._changes.record_origin(change.id, draft_id, base)
+        return change
 
     async def stage_restore(self, principal: Principal, number: str) -> Change:
         require_scope(principal, "configure")
         xml = await self._node.past_configuration(principal, number)
         context = self.plan_context(await self._fresh_view(principal))
         change = await self._run_in_worker(principal, self._workers.upload_queue, stage_restore, context, number, xml)
-        self._changes.add(change)
-        return new_change_value(change)
+        return await self._check_and_keep(principal, context, change)
 
     def drafts(self, principal: Principal) -> tuple[Change, ...]:
         require_scope(principal, "configure")
