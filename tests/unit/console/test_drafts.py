@@ -80,6 +80,16 @@ def test_a_restore_needs_full_rights_and_an_entry(site: Site, tmp_path: Path) ->
         assert site.request("POST", "/history/restore", f"number={text}", content_type=FORM_TYPE).status == status
 
 
+def test_a_restore_names_the_running_resource_that_it_deletes(site: Site, tmp_path: Path) -> None:
+    number = site.record_history(tmp_path)
+    site.commit(site.edit({"do": "create", "kind": "primitive", "id": "mail", "agent": "ocf:pacemaker:Dummy"}))
+    site.manager.ran("mail", "n2")
+    staged = site.request("POST", "/history/restore", f"number={number}", content_type=FORM_TYPE)
+    change = site.request("GET", f"/api/v1{staged.headers['location']}")
+    assert change.json["effects"]["text"]["said"] == {"code": "effects.stops", "fields": {"names": ["mail"]}}
+    assert "s3cret" not in change.text
+
+
 def test_fencing_levels_are_checked_changed_and_removed(site: Site) -> None:
     def set_levels(*rows: tuple[str, str, str]) -> Answer:
         levels = [dict(zip(("target", "index", "devices"), row, strict=True)) for row in rows]

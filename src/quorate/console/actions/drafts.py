@@ -11,7 +11,7 @@ import zlib
 import msgspec
 from lxml import etree
 
-from quorate.model.cib import Cib, apply_patchset
+from quorate.model.cib import Cib, apply_patchset, parse_fragment
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
 from quorate.tools.history.difference import format_difference
@@ -50,7 +50,7 @@ def drafted_cib(context: PlanContext, draft: Draft | None) -> Cib:
         return _patched_cib(current, draft.change)
     if not draft.base:
         raise CommandRefused(ExitCode.ERROR, say("pages.stale"))
-    return _rebased_cib(Cib(etree.fromstring(zlib.decompress(draft.base))), draft.change, current)
+    return _rebased_cib(Cib(parse_fragment(zlib.decompress(draft.base))), draft.change, current)
 
 
 def drafted_definitions(context: PlanContext, draft: Draft | None, resource: str) -> Definitions:

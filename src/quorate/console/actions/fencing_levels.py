@@ -26,7 +26,7 @@ def set_levels(cib: Cib, levels: Sequence[FencingLevel]) -> None:
     for level in levels:
         devices = level.devices.replace("\uff0c", " ").replace(",", " ").split()  # Chinese keyboards type U+FF0C.
         target = level_target_attributes(level.target) or {"target": level.target}
-        if not (devices and next(iter(target.values())) and level.index in LEVEL_INDEXES):
+        if not (devices and all(target.values()) and level.index in LEVEL_INDEXES):
             raise CommandRefused(ExitCode.DATAERR, say("forms.bad-level", most=LEVEL_INDEXES[-1]))
         place = target.get("target", "").lower() or level.target, level.index
         if place in places:

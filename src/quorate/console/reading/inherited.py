@@ -60,7 +60,7 @@ def _with_sources(
 ) -> dict[str, InheritedValue]:
     sources: dict[str, str] = {}
     for owner in reversed(resource.lineage):
-        own_names = {pair.get("name") for pair in owner.xml.iterfind(f"{tag}/nvpair")}
+        own_names = Resolver(owner.xml).sets(owner.xml, tag).names()
         for name in owner.own_values(tag):
             sources[name] = owner.id if owner.template is None or name in own_names else owner.template.get("id", "")
     return {name: InheritedValue(value, sources.get(name, last_source)) for name, value in values.items()}

@@ -377,6 +377,8 @@ CONSOLE = Listener(
             "stage the change or deletion of an object with a form", _AUTHENTICATED
         ),
         "/history": Rule("the history of the configuration", _AUTHENTICATED),
+        "/history/restore": Rule("stage the restore of an earlier configuration", _AUTHENTICATED),
+        "/doctor": Rule("the doctor's findings", _AUTHENTICATED),
         "/log/{name:path}": Rule("the node's log around an incident", _AUTHENTICATED),
         "/api/v1/definitions": Rule("the definitions of resources, constraints and properties", _AUTHENTICATED),
         "/api/v1/resources/{resource}/definitions": Rule(
