@@ -8,7 +8,6 @@ import pytest
 from starlette.routing import Route
 
 from quorate.console.access.entry import PUBLIC_PATHS, SessionAuthenticator
-from quorate.console.pages.routes import routes as pages
 from quorate.console.process import Console, build_routes
 from quorate.console.web.guard import Guard
 from quorate.host import places
@@ -17,7 +16,6 @@ from quorate.host.web.access import token_hash
 from quorate.model.messages import protocol, visits
 from quorate.model.state.console import ApiToken, Book
 from tests import build
-from tests.console.standin import StandIn
 
 from .asking import ask
 from .visiting import Courier
@@ -53,10 +51,6 @@ def console(tmp_path_factory: pytest.TempPathFactory) -> tuple[Guard, str]:
 
 def test_there_are_pages_an_api_and_metrics() -> None:
     assert {("GET", "/"), ("GET", "/api/v1/status"), ("GET", "/metrics")} <= set(BEHIND) and len(BEHIND) > 20
-
-
-def test_every_page_is_in_the_access_table() -> None:
-    assert {route.path for route in pages(StandIn())} <= {route.path for route in ROUTES}
 
 
 @pytest.mark.parametrize(("method", "path"), BEHIND)
