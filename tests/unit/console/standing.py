@@ -15,7 +15,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.model import entries
 from quorate.model.cib import operation_digest, status
-from quorate.model.messages import protocol
+from quorate.model.messages import protocol, visits
 from tests.unit.core.manager.arbitration_inputs_helpers import WithArbiters
 from tests.unit.core.manager.fates_helpers import Several
 
@@ -50,7 +50,11 @@ class Standing:
         try:
             while True:
                 length = int.from_bytes(await reader.readexactly(4), "big")
-                request = protocol.decode_request(await reader.readexactly(length))
+                request = visits.decode(await reader.readexactly(length))
+                if isinstance(request, visits.NodeQuery):
+                    refusal = protocol.Reply(serial=request.serial, rc=1, message="This test has no peer RPC service")
+                    writer.write(frame(protocol.encode(refusal)))
+                    continue
                 self.asked.append(request)
                 asked = ev.Asked(
                     client=number, uid=NOBODY, user=request.user or str(NOBODY), groups=request.groups, request=request
