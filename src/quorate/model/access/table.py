@@ -233,7 +233,7 @@ CONSOLE_BACKEND = Listener(
         "RateLimitKeyRequest": Rule("identify the sender of a request to a public page", _ROOT_AND_CLIENT_PROCESS),
         "LogOutRequest": Rule("end a session", _ROOT_AND_CLIENT_PROCESS),
         "NodeQuery": Rule(
-            "read agent metadata or verdicts, the history, the log or recorded durations, with a credential",
+            "read agent metadata or verdicts, the history, the log, findings or recorded durations, with a credential",
             _ROOT_AND_CLIENT_PROCESS,
         ),
         "ForwardedRequest": Rule("pass on a request together with the credential", _ROOT_AND_CLIENT_PROCESS),
@@ -377,6 +377,8 @@ CONSOLE = Listener(
             "stage the change or deletion of an object with a form", _AUTHENTICATED
         ),
         "/history": Rule("the history of the configuration", _AUTHENTICATED),
+        "/history/restore": Rule("stage the restore of an earlier configuration", _AUTHENTICATED),
+        "/doctor": Rule("the doctor's findings", _AUTHENTICATED),
         "/log/{name:path}": Rule("the node's log around an incident", _AUTHENTICATED),
         "/api/v1/definitions": Rule("the definitions of resources, constraints and properties", _AUTHENTICATED),
         "/api/v1/resources/{resource}/definitions": Rule(

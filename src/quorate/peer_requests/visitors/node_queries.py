@@ -1,15 +1,17 @@
 """Answers the web console's queries for what only root can read on this node: the installed agents, the history of the
-configuration, the log, and the recorded durations of agent actions.
+configuration, the log, the doctor's findings, and the recorded durations of agent actions.
 
 The console gets no access to the files. It names an agent or a period, and receives text whose secrets are masked. The
 history and the log are read by a child process (`tools/report/excerpts`), so that they delay no other request.
+Only a past configuration keeps its secrets. It is given for users who may read and replace the present ones.
 """
 
 from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Callable, Hashable
+import re
+from collections.abc import Callable, Hashable, Mapping
 from pathlib import Path
 
 from quorate.host import clock
@@ -36,13 +38,16 @@ _SCOPES_BY_SUBJECT = {
     "history": ("read", "operate", "configure"),
     "log": ("operate", "configure"),
     "durations": ("operate", "configure"),
+    "doctor": ("read", "operate", "configure"),
+    "configuration": ("configure",),
 }
+_ENTRY_NUMBER = re.compile(r"[0-9][0-9.~]{0,63}")
 
 
 def require_permission(principal: AuthenticatedUser, query: NodeQuery) -> None:
     """Raise ConsoleRequestRefused unless the user may send this query.
 
-    ACLs cannot be applied to the history and the log, so users whom ACLs restrict see neither.
+    ACLs cannot be applied to the history, the log and the doctor, so users whom ACLs restrict see none of them.
     """
     if principal.incident:
         raise ConsoleRequestRefused("scope", say("reasons.only-incident", incident=principal.incident))
@@ -51,18 +56,21 @@ def require_permission(principal: AuthenticatedUser, query: NodeQuery) -> None:
         raise ConsoleRequestRefused("scope", say("reasons.needs-scope", scope=scopes[0], own=principal.scope))
     if principal.is_restricted and query.subject == "verdicts":  # The agent would run as root, with any parameters.
         raise ConsoleRequestRefused("insufficient-priv", say("commit.needs-root"))
-    if principal.is_restricted and query.subject in ("history", "log"):
+    if principal.is_restricted and query.subject in ("history", "log", "configuration"):
         raise ConsoleRequestRefused("insufficient-priv", say("forms.restricted", user=principal.user))
+    if principal.is_restricted and query.subject == "doctor":
+        raise ConsoleRequestRefused("insufficient-priv", say("forms.doctor-restricted", user=principal.user))
 
 
 class NodeQueries:
     """Computes the answers, one at a time for agents and one at a time for files, and caches the latest."""
 
-    def __init__(self, state_dir: Path, log_file: str, node: str, run_dir: Path) -> None:
+    def __init__(self, state_dir: Path, log_file: str, node: str, run_dir: Path, config: Path) -> None:
         self._run_dir, self._verdict_lock = run_dir, asyncio.Lock()
         self._state_dir, self._node = state_dir, node
         self._history_dir, self._log_file = state_dir / HISTORY_DIRECTORY, log_file
         self._agent_lock, self._file_lock = asyncio.Lock(), asyncio.Lock()
+        self._config, self._doctor_lock = config, asyncio.Lock()
         self._answers: dict[Hashable, object] = {}
 
     async def answer(self, query: NodeQuery) -> object:
@@ -71,6 +79,12 @@ class NodeQueries:
             key = await asyncio.to_thread(self._history_version)
             argv = python.module(_EXCERPTS_MODULE, "history", str(self._history_dir))
             return await self._compute_once(self._file_lock, key, _run_program, *argv)
+        if query.subject == "configuration":
+            return await self._past_configuration(query.number)
+        if query.subject == "doctor":
+            argv = python.module(_EXCERPTS_MODULE, "doctor", str(self._config))
+            async with self._doctor_lock:
+                return await asyncio.to_thread(_run_program, *argv, environ=os.environ)
         if query.subject == "durations":
             key = "durations", clock.now() // DURATIONS_CACHE_NS
             argv = python.command_argv("prove", "--print-durations", str(self._state_dir), self._node)
@@ -88,6 +102,14 @@ class NodeQueries:
         if query.subject == "agents":
             return await self._compute_once(self._agent_lock, period, _list_agents)
         return await self._compute_once(self._agent_lock, (period, query.agent), _load_metadata, query.agent)
+
+    async def _past_configuration(self, number: str) -> bytes:
+        if _ENTRY_NUMBER.fullmatch(number):
+            argv = python.module(_EXCERPTS_MODULE, "configuration", str(self._history_dir), number)
+            async with self._file_lock:
+                if xml := await asyncio.to_thread(_run_program, *argv):
+                    return xml
+        raise ConsoleRequestRefused("nosuch", say("forms.no-entry", number=number[:64]), ExitCode.NOSUCH)
 
     async def _compute_once(
         self, lock: asyncio.Lock, key: Hashable, compute: Callable[..., object], *args: str
@@ -141,10 +163,10 @@ def _load_metadata(agent: str) -> bytes:
         raise ConsoleRequestRefused("error", failure.message, ExitCode.ERROR) from None
 
 
-def _run_program(*argv: str) -> bytes:
+def _run_program(*argv: str, environ: Mapping[str, str] | None = None) -> bytes:
     from quorate.checks.programs import run
 
-    result = run(list(argv), seconds=EXCERPT_TIMEOUT_SECONDS, bytes_max=None)
+    result = run(list(argv), environ=environ, seconds=EXCERPT_TIMEOUT_SECONDS, bytes_max=None)
     if result.code != 0:
         reason = result.errors.strip().rpartition("\n")[2] or f"no answer within {EXCERPT_TIMEOUT_SECONDS} s"
         raise ConsoleRequestRefused("error", say("forms.unreadable", why=reason), ExitCode.ERROR)
