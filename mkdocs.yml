@@ -58,6 +58,7 @@ nav:
       - operate/changes.md
       - operate/patching.md
       - operate/upgrade.md
+      - operate/upgrade-0.1.md
       - operate/backup.md
       - operate/history.md
       - operate/prove.md

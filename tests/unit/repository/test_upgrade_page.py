@@ -30,6 +30,7 @@ def test_named_commits_are_ancestors_of_head() -> None:
         pytest.skip("there is no git history here, as in a tarball")
     if git("rev-parse", "--is-shallow-repository").stdout.strip() == "true":
         pytest.skip("a shallow clone lacks the old commits")
-    commits = sorted(set(COMMIT.findall(UPGRADE_PAGE.read_text() + (REPO_ROOT / "CHANGELOG.md").read_text())))
+    pages = (*UPGRADE_PAGE.parent.glob("upgrade*.md"), REPO_ROOT / "CHANGELOG.md")
+    commits = sorted({commit for page in pages for commit in COMMIT.findall(page.read_text())})
     assert "b1b848a" in commits
     assert [commit for commit in commits if git("merge-base", "--is-ancestor", commit, "HEAD").returncode] == []
