@@ -48,7 +48,12 @@ def doctor_section(view: PageView, report: DoctorReport | None) -> Element:
     i18n = view.i18n
     roots = [root for root, _ in _fold(report.findings)] if report else []
     rows = [
-        status_row(_SEVERITIES[root.severity][0], _heading(i18n, root), _localize(i18n, root.problem))
+        status_row(
+            _SEVERITIES[root.severity][0],
+            _heading(i18n, root),
+            _localize(i18n, root.location),
+            _localize(i18n, root.problem),
+        )
         for root in roots[:OVERVIEW_FINDINGS_MAX]
     ]
     label = i18n("forms.doctor-all", count=len(roots)) if roots else i18n("forms.doctor-run")
