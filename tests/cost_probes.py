@@ -87,6 +87,7 @@ class Cluster:
             expected_counts=dict.fromkeys(self._primitives, 1),
         )
         for node in cluster.nodes.values():
+            node.machine.disk.incidents = b""  # Real nodes keep the incident record.
             node.boot()
         cluster.configure()
         self._wait_until_all_run()

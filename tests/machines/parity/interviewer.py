@@ -16,7 +16,7 @@ from quorate.lab.kernel import boottime_ns
 from tests.machines.nemesis.judge import SECOND
 
 from .scenario import ScenarioError
-from .story import SIDE_SERVICES, Account, HealthReport, Incident, Story, find_disagreements
+from .story import CLIENT_SERVICES, Account, HealthReport, Incident, Story, find_disagreements
 
 Answer = subprocess.CompletedProcess[str]
 # Each command, and how it says that nothing is down.
@@ -39,9 +39,7 @@ def shows_outage(status: ElementTree.Element) -> bool:
     """Return whether a service that the client needs works on no online node, according to the XML of `crm_mon`."""
     members = _find_members(status)
     instances = [
-        element
-        for element in status.iterfind("resources//resource")
-        if element.get("id") not in SIDE_SERVICES and not element.get("resource_agent", "").startswith("stonith:")
+        element for element in status.iterfind("resources//resource") if CLIENT_SERVICES.fullmatch(element.attrib["id"])
     ]
     working_ids = {
         element.get("id")

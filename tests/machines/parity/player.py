@@ -56,7 +56,7 @@ class Player:
         self._interviewer = interviewer
         self._cluster, self._lab, self._troubles = cluster, cluster.lab, troubles
         self._steps: list[tuple[int, str]] = []
-        self._has_struck = False
+        self._has_struck = self._is_measuring = False
 
     def play(self) -> Evidence:
         scenario = self._cluster.scenario
@@ -67,7 +67,7 @@ class Player:
         if scenario.preparation:
             self._prepare(*scenario.preparation, Wait(REST_S))
         began = boottime_ns()
-        self._has_struck, failed_steps = False, []
+        self._has_struck, self._is_measuring, failed_steps = False, True, []
         self._troubles.poll()
         for step in scenario.steps:
             if not self._execute(step):
@@ -131,7 +131,7 @@ class Player:
         deadline, next_check = boottime_ns() + seconds * SECOND, 0.0
         while (now := boottime_ns()) < deadline:
             self._troubles.poll()
-            if self._interviewer and self._has_struck:
+            if self._interviewer and self._is_measuring:
                 self._interviewer.poll(self._troubles.find_responsive_nodes())
             if now >= next_check:
                 if is_done():
@@ -208,6 +208,7 @@ class Player:
             answer_times=self._answer_times(),
             last_server=next((request.answer for request in self._lab.client_requests()[::-1] if request.answer), ""),
             writes=writes,
+            is_planned=not cluster.scenario.troubled_nodes(*TROUBLES.keys() - {"shutdown", "cluster-stop"}),
             troubled_nodes=cluster.scenario.troubled_nodes(*TROUBLES),
             periods=cluster.observer.periods,
             access_changes=list(cluster.devices.access_changes),

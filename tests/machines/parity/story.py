@@ -6,6 +6,7 @@ All times are BOOTTIME in nanoseconds, except those in an `Incident`, which are 
 from __future__ import annotations
 
 import itertools
+import re
 from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec
@@ -17,7 +18,9 @@ from .observer import MACHINE
 from .outcome import Harm
 
 TOLERANCE_NS, TOLERANCE_SHARE = SECOND, 0.2
-SIDE_SERVICES = ("first", "second")  # The client does not need these.
+# The client needs these resources. An import names an address after its instance.
+CLIENT_SERVICES = re.compile(r"service|vip|nginx|web|vi51.*")
+PLANNED_GAP_NS = 32 * SECOND  # The manual calls a planned interruption an outage after 30 whole seconds.
 # With these troubles, a service can run well and still not reach the client.
 _CLIENT_TROUBLES = ("client-cut", "dead-network", "nic-loss")
 Span = tuple[int, int]
@@ -71,8 +74,11 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
 
 def check_story(story: Story, evidence: Evidence) -> Iterator[Finding]:
     waits = outages(evidence.answer_times, evidence.began, evidence.ended)
+    grace = PLANNED_GAP_NS if evidence.is_planned else 0
     for report in story.health_reports:
-        if report.is_healthy and any(began <= report.span[0] and report.span[1] <= ended for began, ended in waits):
+        if report.is_healthy and any(
+            began + grace <= report.span[0] and report.span[1] <= ended for began, ended in waits
+        ):
             yield Harm.WRONG_STORY, f"`{report.command}` reports health on {report.node}"
     for first, second in find_disagreements(story.accounts):
         yield Harm.WRONG_STORY, f"{first} and {second} list different incidents"
@@ -130,7 +136,7 @@ def _check_downtimes(story: Story, account: Account, evidence: Evidence, waits: 
     """Compare the client's waits with the reported range, in each stretch of time in which either has an outage."""
     certain_spans, possible_spans, extents = [], [], []
     for service in (service for incident in account.incidents for service in incident.services):
-        if service.resource not in SIDE_SERVICES:
+        if CLIENT_SERVICES.fullmatch(service.resource):
             end = account.at if service.up_at is None else story.to_boottime(service.up_at)
             extents.append((story.to_boottime(service.down_since), end))  # Repeated crashes are reported as a sum.
             certain_spans.append((end - int(service.downtime_min_s * SECOND), end))

@@ -32,6 +32,7 @@ from .findings import UNDO_STEP, VerdictPoint, make_point
 from .recorded_outages import format_cause
 from .resource_state import TRANSITIONAL_STATES, enabled_members, is_serving, lacks_promoted_instance
 
+PLANNED_GAP_S_MAX = 30  # After this time, a move or restart is an outage like any other.
 _CLOCK_SKEW_S = 2
 
 
@@ -40,6 +41,8 @@ def is_planned_gap(cluster: ClusterStates, rsc: Resource) -> bool:
     outage = cluster.outages.get(rsc.id)
     if outage is None:
         return not _may_follow_failure(cluster, rsc) and _is_under_way(cluster, rsc)
+    if cluster.ws.now - outage.since > PLANNED_GAP_S_MAX:
+        return False
     return outage.incident.is_planned and (_is_under_way(cluster, rsc) or _will_start(cluster, rsc))
 
 

@@ -47,6 +47,7 @@ OUTAGES: dict[str, tuple[State, dict[str, Any], str]] = {
         {"slow_actions": (("app", say("services.held", resource="app", node="n1")),)},
         "app",
     ),
+    "a planned move whose start hangs": (AFTER_CRASH, recorded(MOVE, is_planned=True), "app"),
     "a planned stop without a start": (cluster(standby=EVERYWHERE, **ONE), recorded(MOVE, is_planned=True), "app"),
 }
 
@@ -84,12 +85,12 @@ def test_the_line_has_the_age_the_cause_the_progress_and_a_step() -> None:
     [(AFTER_CRASH, recorded(MOVE, is_planned=True)), (AFTER_CRASH, {"incidents": ()}), (RESTARTING, NO_RECORD)],
 )
 def test_a_planned_start_is_no_outage(state: State, more: dict[str, Any]) -> None:
-    assert lines(state, more) == ["app is being started"]
+    assert lines(state, more, AT + 30) == ["app is being started"]
 
 
 def test_the_pause_between_a_stop_and_a_start_is_an_outage_unless_it_is_planned() -> None:
     state = cluster(up("power"), **ONE)
-    assert lines(state, recorded(MOVE, is_planned=True)) == ["app is being started"]
+    assert lines(state, recorded(MOVE, is_planned=True), AT + 30) == ["app is being started"]
     assert lines(state, recorded(MOVE), AT + 120)[0].startswith("app has been down for 2 min")
 
 
