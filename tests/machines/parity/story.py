@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec
 
+from quorate.lab.stacks import VIRTUAL_IP
 from tests.machines.nemesis.judge import SECOND
 
 from .evidence import Evidence, Finding, outages
@@ -18,8 +19,8 @@ from .observer import MACHINE
 from .outcome import Harm
 
 TOLERANCE_NS, TOLERANCE_SHARE = SECOND, 0.2
-# The client needs these resources. An import names an address after its instance.
-CLIENT_SERVICES = re.compile(r"service|vip|nginx|web|vi51.*")
+# The client needs these resources. The last is an imported address.
+CLIENT_SERVICES = re.compile(f"service|vip|nginx|ip-{VIRTUAL_IP}")
 PLANNED_GAP_NS = 32 * SECOND  # The manual calls a planned interruption an outage after 30 whole seconds.
 # With these troubles, a service can run well and still not reach the client.
 _CLIENT_TROUBLES = ("client-cut", "dead-network", "nic-loss")
