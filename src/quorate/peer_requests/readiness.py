@@ -3,6 +3,8 @@
 The question arrives as a `CouldStart` request. For each primitive, this module assembles the parameters and the
 environment that its agent would get (a `Candidate`). It bundles the candidates into a `Look`, the description of what
 to inspect. A separate program (`host/readiness/look`) runs the checks and returns a `Readiness` report.
+
+The same request lets the agents validate new parameters before a commit (`tools/change_check`).
 """
 
 from __future__ import annotations
@@ -13,6 +15,8 @@ import os
 import shutil
 import socket
 import time
+from collections.abc import Mapping
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -96,6 +100,19 @@ def _inspect_services(request: CouldStart, settings: Settings, store: SecretStor
     )
     cgroups = Groups(run_directory)
     cgroups.prepare()
+    # Until its reload, an earlier release runs this file with its own model, which knows no proposals.
+    if getattr(request, "proposals", ()):
+        from .proposals import validate_proposals
+
+        describe = partial(
+            _describe_primitive,
+            working_set,
+            node_name=settings.node,
+            settings=agent_settings,
+            store=store,
+            cgroups=cgroups,
+        )
+        return validate_proposals(request, common_plan, working_set, describe, _run_check)
     candidates = tuple(
         _describe_primitive(working_set, rsc, settings.node, agent_settings, store, cgroups)
         for rsc in resources.values()
@@ -104,10 +121,17 @@ def _inspect_services(request: CouldStart, settings: Settings, store: SecretStor
 
 
 def _describe_primitive(
-    working_set: WorkingSet, rsc: Resource, node_name: str, settings: AgentSettings, store: SecretStore, cgroups: Groups
+    working_set: WorkingSet,
+    rsc: Resource,
+    node_name: str,
+    settings: AgentSettings,
+    store: SecretStore,
+    cgroups: Groups,
+    changes: Mapping[str, str | None] | None = None,
 ) -> Candidate:
     node = working_set.node_by_name.get(node_name)
-    params, missing_secret_reason = parameters(working_set, rsc, node), ""
+    values = {**parameters(working_set, rsc, node), **(changes or {})}
+    params, missing_secret_reason = {name: value for name, value in values.items() if value is not None}, ""
     try:
         params = with_secrets(store, rsc.history_id, params)
     except SecretError as error:  # The service could not start here either.

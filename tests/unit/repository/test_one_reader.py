@@ -31,10 +31,11 @@ FILES_BY_REASON = {
         tools/explain/changes.py tools/pacemaker_commands/cibsecret.py tools/shell/configuration.py
         tools/shell/insertion.py tools/shell/levels/configure_changes.py tools/shell/levels/resource.py
         tools/shell/structure.py tools/storage/renaming.py core/manager/watchdog_option.py
+        console/reading/inherited.py
     """,
     "shows, masks or checks what is written": """
         cli/import_.py console/reading/definitions.py core/access/changes.py core/scheduler/facts/configuration.py
-        core/scheduler/facts/resources.py model/cib/grammar.py model/cib/masks.py model/options/lookup.py
+        core/scheduler/facts/resources.py model/cib/grammar.py model/options/lookup.py
         tools/commands/retired.py tools/pacemaker_commands/crm_verify.py tools/pacemaker_commands/resource_lists.py
         tools/report/recordings.py tools/shell/advice.py tools/shell/agent_checks.py tools/shell/checks.py
         tools/shell/levels/configure.py tools/shell/obscured.py core/incidents/changes.py

@@ -1,5 +1,5 @@
-"""Asks the peer RPC service for what the unprivileged console cannot read itself: agents, history, log and
-recorded durations.
+"""Asks the peer RPC service for what the unprivileged console cannot read itself: agents, history, log, the
+doctor's findings and recorded durations.
 """
 
 from __future__ import annotations
@@ -10,12 +10,14 @@ import msgspec
 
 from quorate.model.agents import AgentError, AgentMetadata, parse_metadata
 from quorate.model.messages import protocol
+from quorate.model.messages.doctor_report import DoctorReport
 from quorate.model.messages.visits import HistoryChange, LogExcerpt, NodeQuery
+from quorate.model.readiness import AgentVerdict, ParameterProposal
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import LocalizedText
 from quorate.model.untrusted import decode_json
 
-from ..cluster import Principal
+from ..cluster import Principal, RequestRefused
 from ..values import Incident
 from .connection import ManagerConnection, ManagerUnavailable, refusal_for_answer, refusal_for_code
 from .visible_status import manager_unavailable_error
@@ -45,9 +47,29 @@ class NodeReader:
         except AgentError as error:
             raise refusal_for_code(ExitCode.ERROR, error.report.problem) from None
 
+    async def verdicts(
+        self, principal: Principal, proposals: tuple[ParameterProposal, ...]
+    ) -> tuple[AgentVerdict, ...]:
+        """Return what the agents say about new parameters, or why they were not asked."""
+        try:
+            data = await self._ask(NodeQuery(proof=principal.credential, subject="verdicts", proposals=proposals))
+        except RequestRefused as refusal:
+            return tuple(proposal.unchecked(str(refusal)) for proposal in proposals)
+        return msgspec.convert(data, tuple[AgentVerdict, ...])
+
     async def history(self, principal: Principal) -> tuple[HistoryChange, ...]:
         data = await self._ask(NodeQuery(proof=principal.credential, subject="history"))
         return decode_json(cast(bytes, data), tuple[HistoryChange, ...])
+
+    async def past_configuration(self, principal: Principal, number: str) -> bytes:
+        """Return a CIB from the history. It contains secrets, and must never reach a client."""
+        return cast(
+            bytes, await self._ask(NodeQuery(proof=principal.credential, subject="configuration", number=number))
+        )
+
+    async def doctor_report(self, principal: Principal) -> DoctorReport:
+        data = await self._ask(NodeQuery(proof=principal.credential, subject="doctor"))
+        return decode_json(cast(bytes, data), DoctorReport)
 
     async def log(self, principal: Principal, incident: Incident, now: int) -> LogExcerpt:
         since = max(0, incident.began_at - LOG_MARGIN_SECONDS)
