@@ -32,7 +32,7 @@ def _restart(name: str, *steps: Step) -> tuple[Step, ...]:
 
 
 def _occupy(port: int) -> Step:
-    return _on("n1 n2", f"setsid --fork python3 -m http.server {port} </dev/null >/dev/null 2>&1; sleep 2")
+    return _on("n1 n2", f"setsid --fork python3 -EPm http.server {port} </dev/null >/dev/null 2>&1; sleep 2")
 
 
 def _exhaust_memory(cluster: Cluster, _: Disk) -> None:

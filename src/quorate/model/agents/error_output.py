@@ -203,7 +203,7 @@ def shorten(text: str, width: int) -> str:
 
 def _excerpt(text: str, width: int, error_at: int, *, has_head: bool, has_tail: bool) -> str:
     """Return the part of a text around an error. The beginning and the end, if they are included, get a quarter of
-    `width` each.
+    `width` each. A beginning that lies near the error is joined with it, so that a path between them stays whole.
     """
     quarter = width // 4
     head, tail = text[:quarter] if has_head else "", text[-quarter:] if has_tail else ""
@@ -213,6 +213,8 @@ def _excerpt(text: str, width: int, error_at: int, *, has_head: bool, has_tail: 
         start = error_at
     elif start:
         start = text.find(" ", start, error_at) + 1 or start
+    if has_head and error_at + _CONTEXT_CHARACTERS <= len(head) + length:
+        start = min(start, len(head) + len(_ELLIPSIS))
     start = min(start, len(text) - len(tail) - length)
     end = start + length
     before = text[:start] if start <= len(head) + len(_ELLIPSIS) else (head + _ELLIPSIS).lstrip()

@@ -273,3 +273,12 @@ def test_a_monitor_that_keeps_succeeding_logs_only_its_first_output() -> None:
 
 def test_a_deprecation_warning_is_not_logged() -> None:
     assert log_lines(IPMILAN) == [IPMILAN.splitlines()[2]]
+
+
+def test_a_path_between_two_error_words_stays_whole():
+    line = (
+        '[emerg] 725#725: cannot load certificate "/etc/ssl/shop.pem": BIO_new_file() failed (SSL: error:80000002:system'
+        " library::No such file or directory:calling fopen(/etc/ssl/shop.pem, r) error:10000080:BIO routines::no such"
+        " file) nginx: configuration file /etc/nginx/nginx.conf test failed"
+    )
+    assert shorten(line, 200).startswith(line[:140])
