@@ -42,8 +42,10 @@ def test_reports_are_shared_and_expire() -> None:
         assert runs == [0]
         now = AGE_SECONDS_MAX
         assert cache.known_report(ROOT, HEALTHY) is None
-        with pytest.raises(RequestRefused, match="no answer"):
-            await cache.fresh_report(ROOT, HEALTHY)
+        for _ in range(2):
+            with pytest.raises(RequestRefused, match="no answer"):
+                await cache.fresh_report(ROOT, HEALTHY)
+        assert runs == [0, now], "a failed run is shared too"
         assert cache.known_report(ROOT, HEALTHY) is None
 
     asyncio.run(visit())

@@ -106,3 +106,19 @@ def test_fencing_levels_are_checked_changed_and_removed(site: Site) -> None:
     ]
     site.commit(set_levels())
     assert site.stored("//fencing-level") == []
+
+
+def test_a_draft_does_not_delete_a_resource_that_has_started_since(site: Site) -> None:
+    site.commit(site.edit({"do": "create", "kind": "primitive", "id": "mail", "agent": "ocf:pacemaker:Dummy"}))
+    draft = stage(site, "edit/mail", {"do": "delete"})
+    site.manager.ran("mail", "n2")
+    site.commit(stage(site, "edit/db", {"p.state": "/theirs"}))
+    refused = site.submit(site.page(draft.headers["location"]), {"do": "rebase"})
+    assert refused.status == 409 and site.stored("//primitive[@id='mail']")
+
+
+def test_a_draft_never_overwrites_a_new_password(site: Site) -> None:
+    draft = stage(site, "edit/web", {"p.passwd": "my-word"})
+    site.commit(stage(site, "edit/web", {"p.passwd": "their-word"}))
+    refused = site.submit(site.page(draft.headers["location"]), {"do": "rebase"})
+    assert refused.status == 409 and "-word" not in refused.text

@@ -76,7 +76,8 @@ def stage_edits(
             raise CommandRefused(ExitCode.DATAERR, f"{edit.id}: {error}") from None
         target.invalidate_caches()
     notes += convert_addresses(current, target, {})
-    _refuse_deleting_running(context, start, target)
+    # An upload or a restore, which has no base, may delete what runs. Its preview names the stops.
+    _refuse_deleting_running(context, current if draft is not None and draft.base else start, target)
     findings = _new_findings(current, target, registry, context.now)
     if registry.missing:
         return sorted(registry.missing)

@@ -19,7 +19,7 @@ from ..cluster import Principal, RequestRefused
 from ..values import Status
 from .visible_status import monotonic_seconds, require_scope
 
-FRESH_SECONDS = 10  # The doctor's own page reuses a report for this long.
+FRESH_SECONDS = 10  # The doctor's own page reuses a report, or a failure, for this long.
 PAUSE_SECONDS = 30  # The overview starts no run this soon after the last one.
 REFRESH_SECONDS = 300
 AGE_SECONDS_MAX = REFRESH_SECONDS + 60  # A report is still shown while the next one is made.
@@ -61,18 +61,23 @@ class DoctorCache:
         state = _state_of(status)
         if self._task is not None and not self._task.done():
             await asyncio.shield(self._task)
-        result = self._recent_report(state, FRESH_SECONDS) or (
+        result = self._recent_result(state, FRESH_SECONDS) or (
             (await asyncio.shield(self._start_run(principal, state))).result
         )
         if isinstance(result, RequestRefused):
-            raise result
+            raise result.with_traceback(None)
         return result
 
     def _recent_report(self, state: Hashable, age_seconds_max: float) -> DoctorReport | None:
+        result = self._recent_result(state, age_seconds_max)
+        return result if isinstance(result, DoctorReport) else None
+
+    def _recent_result(self, state: Hashable, age_seconds_max: float) -> DoctorReport | RequestRefused | None:
         run = self._last_run
         if run is None or run.state != state or self._now() - run.ended_at >= age_seconds_max:
             return None
-        return run.result if isinstance(run.result, DoctorReport) else None
+        is_about_user = isinstance(run.result, RequestRefused) and run.result.status == 403
+        return None if is_about_user else run.result
 
     def _start_run(self, principal: Principal, state: Hashable) -> asyncio.Task[_DoctorRun]:
         if self._task is None or self._task.done():
