@@ -8,6 +8,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
+from urllib.parse import urljoin
 
 import pytest
 
@@ -24,7 +25,7 @@ from tests.waiting import PATIENCE_SECONDS
 from .settling import wait_until_idle
 
 if TYPE_CHECKING:
-    from playwright.sync_api import Page
+    from playwright.sync_api import Locator, Page
 
 # The relay into the lab exits by itself when the lab does.
 pytestmark = [
@@ -54,12 +55,17 @@ def lab() -> Iterator[Laboratory]:
 def log_in(page: Page, lab: Laboratory, node: str) -> None:
     page.goto(console_link(STACK, lab, node))
     page.get_by_role("button").click()
-    page.get_by_role("link", name="Configuration").wait_for()
+    page.get_by_role("link", name="Configuration", exact=True).wait_for()
+
+
+def visit(page: Page, link: Locator) -> None:
+    """Open a link of the overview. A click could miss it, because findings and incidents arrive at any time."""
+    page.goto(urljoin(page.url, link.first.get_attribute("href")))
 
 
 def create(page: Page, title: str, agent: str, fields: dict[str, str], pictures: Path) -> None:
     """Create a resource, beginning on the first page."""
-    page.get_by_role("link", name="Configuration").click()
+    visit(page, page.get_by_role("link", name="Configuration", exact=True))
     page.get_by_role("link", name=title).click()
     page.get_by_label("Agent", exact=True).fill(agent)
     page.get_by_role("button", name="Continue").click()
@@ -80,9 +86,11 @@ def test_an_empty_cluster_gets_a_web_service_that_survives_a_power_cut(lab: Labo
         page.set_default_timeout(PATIENCE_SECONDS * 1000)
         log_in(page, lab, "n1")
         create(page, "New fence device", "fence_laboratory", {"id": "power", "p.pcmk_host_list": "n1 n2"}, tmp_path)
+        wait_until_idle(STACK, lab)  # A commit is refused if its effects have changed since the preview.
         address = {"id": "address", "group": "web", "p.ip": VIRTUAL_IP, "p.cidr_netmask": "24"}
         address["m.resource-stickiness"] = "100"  # The fenced node comes back.
         create(page, "New resource", "IPaddr2", address, tmp_path)
+        wait_until_idle(STACK, lab)
         page.set_viewport_size({"width": 390, "height": 800})
         server = {"id": "server", "group": "web"} | {f"p.{name}": value for name, value in WEB_SERVER.items()}
         create(page, "New resource", "anything", server, tmp_path)
@@ -99,7 +107,7 @@ def test_an_empty_cluster_gets_a_web_service_that_survives_a_power_cut(lab: Labo
         assert lab.overlapping_holdings(VIRTUAL_IP) == []
 
         base = re.sub(r"(?<=\d)/.*", "", page.url)
-        page.locator('a[href^="/incidents/"]').first.click()
+        visit(page, page.locator(f'a[href^="/incidents/{owner}"]'))
         page.get_by_role("link", name=f"The log of {survivor}").click()
         assert "view-changed" in page.inner_text("pre")
         check_look(page, tmp_path / "log.png")
