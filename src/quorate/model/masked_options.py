@@ -26,9 +26,9 @@ _PREFIXES = {
     r"smbclient|rpcclient": rf"(?:--user|-U){_GAP}{_USER}%",
     r"sqlplus|rman|dgmgrl": r"\w{1,128}+/",
 }
-# A resource or a data directory often has the name of its program.
+# A resource, a container or a data directory often has the name of its program.
 _PROGRAM = lazy_pattern(
-    r"(?<![\w.:-])(?<! -r )(?<!--resource[ =])(?<!/lib/)(?<!/run/)(?<!/log/)(?<!/etc/)(?:"
+    r"(?<![\w.:-])(?<! -r )(?<!--resource[ =])(?<!name[ =])(?<!/lib/)(?<!/run/)(?<!/log/)(?<!/etc/)(?:"
     + "|".join(f"({names})" for names in _PREFIXES)
     + r""")(?=["']?[ \t])"""
 )

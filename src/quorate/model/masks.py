@@ -39,6 +39,19 @@ _SECRET_ARGUMENT = lazy_pattern(
     r"""(?<![\w.-])(["']?)(?:--?((?:\w{1,32}-){0,3}(?:password|passwd|pass|requirepass|masterauth|secret|token|api-?key))"""
     r"""(?:=|[ \t]++(?!-))|([A-Z_]{0,32}(?:PASSWORD|PASSWD|_PWD|SSHPASS|CLI_AUTH|_TOKEN|_SECRET))=)"""
 )
+# Ordinary options whose names look like a secret's. Operators read these, and scripts edit and copy them.
+_SYSTEM_PATH = r"""["']?/(?:etc|home|mnt|opt|root|run|srv|usr|var)/"""
+_ORDINARY_OPTION = lazy_pattern(
+    rf"[\w.-]{{0,64}}(?:(?:file|path|dir|key|credentials)[= ]{_SYSTEM_PATH}"
+    r"|(?:buffer|size|length|timeout|lifetime)[= ]\d++[kmgs]?(?![^\s,])"
+    r"|(?:authentication|encryption)[= ](?:yes|no|on|off|md5|scram-sha-256)(?![^\s,]))"
+    rf"|(?<=/)[\w.-]++:(?:{_SYSTEM_PATH}|(?:r[ow]|z)(?![^\s,]))"  # a container's volume
+    r"|--(?:no|skip|ask)-pass(?:word)?\s",
+    re.IGNORECASE,
+)
+# The rest of a shell word, which can consist of several parts, as in 'it'\''s'.
+_WORD_TAIL = lazy_pattern(r"""(?:(?<=\\)[ ]|\\[ ']|"'"|'[^\s',;)\]}][^'\n]*+'|[^\s"'\\,;:)\]}<>&|])*""")
+_AFTER_APOSTROPHE = lazy_pattern(r"""'(?:\\'|"'")'[^'\n]*+""")
 # The opening quotes of a value, each with the pattern for the rest. A quote after a backslash does not end the value.
 _QUOTED_VALUE_PATTERNS = {
     '"""': lazy_pattern(r'[\s\S]*?"""'),
@@ -87,12 +100,13 @@ class SecretMasker:
         """Return whether values with this name are masked."""
         is_secret = self._is_secret_cache.get(name)
         if is_secret is None:
-            is_secret = names_a_secret(name) or (
-                self._extra_names is not None and self._extra_names.fullmatch(name) is not None
-            )
+            is_secret = names_a_secret(name) or self._is_extra_name(name)
             if len(self._is_secret_cache) < 10 * COUNTED_NAMES_MAX:
                 self._is_secret_cache[name] = is_secret
         return is_secret
+
+    def _is_extra_name(self, name: str) -> bool:
+        return self._extra_names is not None and self._extra_names.fullmatch(name) is not None
 
     def mask_xml(self, data: bytes) -> bytes:
         """Return an XML document with its secrets masked. Data that is not XML is treated as text."""
@@ -140,6 +154,7 @@ class SecretMasker:
                 name_match.start() >= position
                 and self.is_secret(name)
                 and not _is_file_in_message(name_match)
+                and (self._is_extra_name(name) or not _ORDINARY_OPTION.match(text, name_match.start()))
                 and not text.startswith(_MASKED_IN_URL, name_match.end())
             ):
                 end = _end_of_value(text, name_match.end())
@@ -155,6 +170,7 @@ class SecretMasker:
             # In `options="--password=X --verbose"`, the quotes enclose more than one argument.
             (match.end(), match[1] if match[1] == "'" and match[0][-1] == "=" else "", match[2] or match[3])
             for match in _SECRET_ARGUMENT.finditer(text)
+            if not _ORDINARY_OPTION.match(text, match.end(1))
         ]
         pieces: list[str] = []
         position = 0
@@ -231,7 +247,13 @@ def _is_file_in_message(name: re.Match[str]) -> bool:
 
 def _end_of_argument(text: str, start: int, open_quote: str) -> int:
     end = text.find(open_quote, start, start + VALUE_BYTES_MAX) if open_quote else -1
-    return _end_of_value(text, start) if end < 0 or "\n" in text[start:end] else end
+    if end >= 0 and "\n" not in text[start:end]:
+        while (part := _AFTER_APOSTROPHE.match(text, end)) is not None:
+            end = part.end()
+        return end
+    tail = _WORD_TAIL.match(text, _end_of_value(text, start))
+    assert tail is not None
+    return tail.end()
 
 
 def _end_of_value(text: str, start: int) -> int:

@@ -19,7 +19,6 @@ FILES_BY_REASON = {
     "the masker": "model/masks.py model/masked_options.py model/masked_urls.py model/secrets.py",
     "recognizes the mask in Pacemaker's reports": "core/scheduler/facts/operations.py",
     "masks one URL, and is imported by the supervisors of earlier releases": "host/arbiters/http.py",
-    "still to be converted": "cli/doctor.py host/agents/runner.py host/log.py model.incidents.py",
 }
 
 

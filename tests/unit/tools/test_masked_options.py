@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from pathlib import Path
 
 import pytest
@@ -33,7 +34,12 @@ HARMLESS = (
     "mkdir -p /run/mysql",
     "mysql -p shop -P3306; cp -pr a b",
     "find /var/lib/mysql -print",
-    "psql -p 5432",
+    "psql -p 5432 --no-password shop",
+    "credentials=/etc/cifs,uid=1,vers=3",
+    "--ssl-key=/etc/db.pem --key_buffer_size=16M --password-file /root/p",
+    "-c password_encryption=scram-sha-256 -c ssl_key_file=/etc/db.pem",
+    "--name mongo -p 27017:27017 -v /etc/passwd:/etc/passwd:ro -v /srv/secrets:/run/secrets",
+    "ssh -o PasswordAuthentication=no db",
     "crm_resource -r fence_n1 -p ip -v 192.0.2.1",
     "/etc/quorate/authkey: No such file",
 )
@@ -53,9 +59,27 @@ def test_only_the_password_is_masked(command: str) -> None:
     assert has_mask(masked)
 
 
-@pytest.mark.parametrize("command", ["mysql -p'one two'", "mysql '-pone two'", 'redis-cli -a "one two"'])
+@pytest.mark.parametrize(
+    "command",
+    [
+        "mysql -p'one two'",
+        "mysql '-pone two'",
+        'redis-cli -a "one two"',
+        r"mysql -pone\ two",
+        "mysql -p[one]two",
+        "redis-cli -a'one two'",
+        "curl -u'anna:one two'",
+        r"mysql -p'one'\''two'",
+        shlex.join(["mysql", "-pone'two"]),
+        shlex.join(["redis-cli", "-a", "one'two"]),
+        "--key=/two",
+        "password=/etc/two",
+        "credentials=/etc/cifs,password=two",
+        '<a name="password" value="two"/>',
+    ],
+)
 def test_a_quoted_password_is_masked_to_its_end(command: str) -> None:
-    assert "two" not in mask_secrets(command)
+    assert "two" not in mask_secrets(command) and has_mask(mask_secrets(command))
 
 
 @pytest.mark.parametrize("text", HARMLESS)

@@ -24,7 +24,9 @@ _MASKED_OPTION = lazy_pattern(
     r"""(?i)(?<![\w.-])((?:pass (?=phrase))?[\w.-]++)\\?+["']?+[ \t=:>]++\\?+["']?+\*{6}(?!\*)"""
 )
 # a masked argument of any program, as in "-p******", "-a ******" or "-u anna:******"
-_MASKED_ARGUMENT = lazy_pattern(r"""(?:(?<![\w-])-[\w-]++["' \t=]*+|[A-Z]=|[:%]|\s["']?\w++/)\*{6}(?!\*)""")
+_MASKED_ARGUMENT = lazy_pattern(
+    r"""(?:(?<![\w-])-[\w-]++["' \t=]*+|[A-Z]=|\bvalue=\\?"?|[:%]|\s["']?\w++/)\*{6}(?!\*)"""
+)
 
 
 class MaskedValue(msgspec.Struct, frozen=True, kw_only=True):
