@@ -34,6 +34,7 @@ from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings import Settings
 from quorate.model.state.fencings import MANUAL_DEVICE, NEW_BOOT_DEVICE, FencingAttempts, merge_attempts
 from quorate.model.values import is_true
+from quorate.model.words.reports import explain_fencing_failure
 
 from .facts import DoctorFacts, SplitBrainProtection
 from .fencing_delay import fencing_delay_findings
@@ -486,10 +487,12 @@ def _check_fence_history(
             untested_nodes += [node] if node not in unfenceable else []
         elif facts.now - attempts.succeeded_at > FENCING_TEST_AGE_DAYS_MAX * _DAY_S:
             stale_tests.append((node, (facts.now - attempts.succeeded_at) // _DAY_S))
-    for node, reason in failed_fencings:
+    for node, stored_reason in failed_fencings:
+        reason = explain_fencing_failure(stored_reason)
+        may_work = reason != stored_reason or _has_booted_since(facts, node)  # An executor can be lost by chance.
         yield Finding(
             code="fencing-failed",
-            severity=Severity.WARNING if _has_booted_since(facts, node) else Severity.UNSAFE,
+            severity=Severity.WARNING if may_work else Severity.UNSAFE,
             problem=say("doctor.fencing-failed-why" if reason else "doctor.fencing-failed", node=node, why=reason),
             location=node,
             remedy=say("doctor.mend-device-later" if is_degraded else "doctor.mend-device", node=node),
@@ -531,7 +534,12 @@ def _merge_cluster_history(
     """
     for fence in facts.running_cluster.status.fences if facts.running_cluster is not None else ():
         recorded_attempts = attempts_by_node.get(fence.target, FencingAttempts())
-        if not fence.device or fence.device in _PSEUDO_DEVICES or fence.action not in ("off", "reboot"):
+        is_executor_lost = explain_fencing_failure(fence.reason) != fence.reason  # Such a result names no device.
+        if (
+            not (fence.device or is_executor_lost)
+            or fence.device in _PSEUDO_DEVICES
+            or fence.action not in ("off", "reboot")
+        ):
             continue
         if fence.state == "success" and fence.ended_at > recorded_attempts.succeeded_at + _SAME_EVENT_S:
             attempts_by_node = merge_attempts(

@@ -14,6 +14,7 @@ from quorate.model.agents.error_output import shorten
 from quorate.model.fencing.configuration import disabled_devices_for, read_devices
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import in_words
+from quorate.model.words.reports import explain_fencing_failure
 
 _REASON_CHARACTERS_MAX = 200
 
@@ -31,7 +32,8 @@ def fencing_hint(state: ReplicatedState, fencer: Fencer, node: str, reason: Loca
         return ""
     hint: LocalizedText = ""
     if runnable_devices:
-        hint = say("manager.fencing-fails", reason=_shorten_reason(reason), device=runnable_devices[0].id)
+        reason = explain_fencing_failure(_shorten_reason(reason))
+        hint = say("manager.fencing-fails", reason=reason, device=runnable_devices[0].id)
     elif devices:
         hint = say("unknown.device-banned", device=devices[0].id)
     if disabled_ids := disabled_devices_for(state.cib, node):

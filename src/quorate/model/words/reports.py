@@ -11,18 +11,29 @@ from collections.abc import Mapping, Sequence
 
 from quorate.model.escaping import escape_one_line
 from quorate.model.ids import SELF_FENCING_DEVICE
-from quorate.model.sentences import LocalizedText
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.words import in_words, template_fields
 from quorate.model.words.english.reports import LOG_VARIANTS, SENTENCES
 
 
 def format_log_entry(code: str, fields: Mapping[str, LocalizedText]) -> str:
     """Return the text of a report for the log, which may differ from the fixed text that alert agents receive."""
+    if code == "fencing-failed" and fields.get("action") != "on" and "reason" in fields:
+        fields = {**fields, "reason": explain_fencing_failure(fields["reason"])}
     for condition, template in LOG_VARIANTS.get(code, ()):
         if condition.items() <= fields.items() and all(map(fields.get, template_fields(template))):
             other_fields = {name: value for name, value in fields.items() if name not in condition}
             return _fill_template((template,), other_fields, with_unused_fields=True)
     return format_report(code, fields)
+
+
+def explain_fencing_failure(reason: LocalizedText) -> LocalizedText:
+    """Return why a fencing failed. If its executor was lost, say that it may have powered itself off.
+
+    The stored reason has a fixed wording, and some readers have only its text.
+    """
+    text, ending = in_words(reason), in_words(say("reasons.executor-gone", node=""))
+    return say("reasons.wrong-machine", node=text.removesuffix(ending)) if text.endswith(ending) else reason
 
 
 def format_report(code: str, fields: Mapping[str, LocalizedText], *, with_unused_fields: bool = True) -> str:

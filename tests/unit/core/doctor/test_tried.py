@@ -62,6 +62,12 @@ def test_a_failure_in_the_fencing_history_is_reported() -> None:
     assert findings.code == "fencing-failed" and "no answer" in in_words(findings.problem)
 
 
+def test_a_lost_executor_casts_doubt_on_the_device() -> None:
+    fence = replace(fenced("failed", device=""), reason="n1, which should do it, is gone")
+    findings = {finding.code: finding for finding in examine_cluster(with_n2(fences=(fence,))).findings}
+    assert "may control the wrong machine" in in_words(findings["fencing-failed"].problem)
+
+
 def test_a_node_whose_own_cables_are_out_makes_no_claim_about_the_others() -> None:
     """The others may be running services, so confirming that they are off would create two owners."""
     confirm = "stonith_admin --confirm n2"

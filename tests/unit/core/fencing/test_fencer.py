@@ -7,9 +7,12 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.manager.fencing_hints import fencing_hint
 from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
 from quorate.model.messages import protocol
+from quorate.model.words import in_words
+from quorate.model.words.reports import format_log_entry
 from tests.build import device
 from tests.messages import has_message
 from tests.unit.core.controller.rig import RIGHTS, ControllerRig, agent_metadata, cib_with
@@ -488,6 +491,10 @@ def test_an_executor_that_is_lost_leaves_an_unknown_outcome() -> None:
     (result,) = results(rig)
     assert result.unknown and not result.confirmed
     assert rig.state.presence("n3") is Presence.LOST
+    fields = {"target": "n3", "action": "reboot", "executor": "n2", "reason": result.reason}
+    hint = fencing_hint(rig.state, rig.fencer, "n3", result.reason)
+    for text in (format_log_entry("fencing-failed", fields), in_words(hint)):
+        assert "n2 was lost while it ran the fence agent, so the device may control the wrong machine" in text
 
 
 def test_an_executor_that_never_answers_leaves_an_unknown_outcome() -> None:

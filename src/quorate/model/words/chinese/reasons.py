@@ -143,6 +143,7 @@ SENTENCES: Mapping[str, str] = {
     "reset-unconfirmed": "已命令 {node} 重启，但此分区失去了法定票数，无法确认结果",
     "right-lost": "此分区失去了隔离的权利",
     "time-used": "允许的时间已用完",
+    "wrong-machine": "{node} 在执行隔离时失联，该设备控制的可能不是目标机器；请先核对其地址和插座编号",
     "executor-gone": "应执行隔离的 {node} 已失联",
     "executor-silent": "{node} 没有及时应答",
     "nobody": "这里没有节点可以使用能隔离它的设备",

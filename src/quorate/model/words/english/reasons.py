@@ -165,6 +165,10 @@ SENTENCES: Mapping[str, str] = {
     "reset-unconfirmed": "{node} was ordered to reset, but this partition has lost quorum and cannot confirm it",
     "right-lost": "this partition lost the right to fence",
     "time-used": "the time allowed is used up",
+    "wrong-machine": (
+        "{node} was lost while it ran the fence agent, so the device may control the wrong machine; "
+        "check its address and plug first"
+    ),
     "executor-gone": "{node}, which should do it, is gone",
     "executor-silent": "{node} gave no answer in time",
     "nobody": "no node here can use a device that fences it",
