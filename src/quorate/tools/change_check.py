@@ -12,7 +12,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.base.locations import config_file
-from quorate.core.doctor import malformed_addresses, node_address_findings
+from quorate.core.doctor import foreign_addresses, malformed_addresses, node_address_findings
 from quorate.core.prediction import CibChanges, LiveState, predict_with_transitions
 from quorate.core.scheduler import unpack
 from quorate.model.addresses.parameters import AddressParameterError, parse_address_parameters
@@ -31,6 +31,7 @@ from .node_files import read_settings
 from .peer_requests import ask_peers
 
 _ANSWER_SECONDS = VALIDATION_SECONDS + 5
+_CLONE_OPTIONS = ("notify", "globally-unique", "clone-max", "clone-node-max", "promoted-max", "promoted-node-max")
 _APPLYING_OPERATIONS = ("start", "reload", "reload-agent")
 
 
@@ -68,6 +69,7 @@ def find_proposals(current: Cib, target: Cib, now: int) -> tuple[ParameterPropos
         and old.agent == new.agent != ADDRESS_AGENT  # That agent's parameters are checked without running it.
         and new.agent_class == "ocf"
         and not new.is_remote_connection
+        and _clone_options(old) == _clone_options(new)  # The agent would be asked with the old ones.
         and (old.has_parameter_rules or new.has_parameter_rules or old.parameters() != new.parameters())
     }
     proposals: dict[str, ParameterProposal] = {}
@@ -123,7 +125,10 @@ def find_objections(
         if mistake not in known_mistakes
         and not (mistake.code == "commit.invalid" and mistake.fields["resource"] in invalid_ids)
     ]
-    refused_ids = {objection.resource for objection in objections}
+    if conflicts := list(foreign_addresses(target, settings, now)):
+        known_conflicts = list(foreign_addresses(current, settings, now))
+        objections += [Objection(conflict, False) for conflict in conflicts if conflict not in known_conflicts]
+    refused_ids = {objection.resource for objection in objections if objection.is_refusal}
     graph = None
     for verdict in verdicts:
         resource, node = verdict.resource, verdict.node
@@ -147,6 +152,11 @@ def _readable_settings(call: Invocation) -> Settings | None:
         return read_settings(Path(config_file(call.environ)))
     except SettingsError:  # This is no cluster node, or the user may not read the file. The doctor still compares.
         return None
+
+
+def _clone_options(resource: ResolvedResource) -> tuple[object, ...]:
+    clone = resource.lineage[-1]
+    return (clone.is_promotable, *map(clone.meta.get, _CLONE_OPTIONS)) if clone.xml.tag in ("clone", "master") else ()
 
 
 def _changed_parameters(old: ResolvedResource, new: ResolvedResource, node: str) -> dict[str, str | None]:

@@ -6,7 +6,8 @@ import msgspec
 import pytest
 
 from quorate.checks.programs import ProgramResult
-from quorate.host.readiness import proposals
+from quorate.host.readiness import proposals, sandboxed_tests
+from quorate.model.arbiters import Arbiter
 from quorate.model.cib import Cib
 from quorate.model.messages.peer_requests import NodeAnswer, PeerAnswers, encode
 from quorate.model.readiness import AgentVerdict, Candidate, Look, ParameterProposal, ParameterTrial, Readiness
@@ -111,3 +112,30 @@ def test_only_a_difference_to_the_present_parameters_counts(
 def test_a_missing_agent_names_its_package() -> None:
     reason = AgentRegistry({"OCF_ROOT": "/nonexistent"}).explain_missing_metadata("ocf:pacemaker:ping")
     assert "pacemaker-resource-agents" in reason
+
+
+def test_parameters_that_need_a_new_clone_are_not_validated_without_it() -> None:
+    """The pgsql agent accepts `rep_mode` only in a promotable clone."""
+    target = cib(f'<clone id="c">{meta("c", promotable="true")}{primitive("db", PORT)}</clone>')
+    assert find_proposals(running_db(primitive("db")), target, NOW) == ()
+
+
+@pytest.mark.parametrize(("address", "owner"), [("10.0.0.91", "bmc"), ("10.0.0.254", "router"), ("fd00::7", "third")])
+def test_the_address_of_a_device_or_an_arbiter_causes_one_warning(address: str, owner: str) -> None:
+    arbiters = (
+        Arbiter(name="router", kind="reference", options={"addresses": "gateway 10.0.0.254"}),
+        Arbiter(name="third", kind="witness", options={"url": "https://[fd00:0::7]:5403/"}),
+    )
+    settings = msgspec.structs.replace(Settings.parse(settings_toml(), "test"), arbiters=arbiters)
+    device = primitive("bmc", parameters("bmc", ip="10.0.0.91"), "stonith:fence_ipmilan")
+    target = cib(device + primitive("vip", parameters("vip", ip=address), "ocf:heartbeat:IPaddr2"))
+    (objection,) = find_objections(cib(device), target, NOW, settings, ())
+    assert objection.message.fields["owner"] == owner and not objection.is_refusal
+    assert find_objections(target, target, NOW, settings, ()) == []
+
+
+def test_the_agent_is_asked_about_a_mistyped_user(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sandboxed_tests, "_run_validate_all", lambda *_: ProgramResult(code=5))
+    values = {"pgdba": "no-such-user", "pgctl": "/usr/bin/true"}
+    candidate = Candidate(id="db", standard="ocf", agent="pgsql", program="/heartbeat/pgsql", parameters=values)
+    assert sandboxed_tests.validate_parameters(Look(node="n1", candidates=(), salt=b""), candidate, 1).code == 5

@@ -33,7 +33,9 @@ def check_staged_change(
         return proposals
     hidden_names, notes = context.hidden_names(), []
     for objection in find_objections(current, target, context.now, context.settings, verdicts or ()):
-        is_hidden = not hidden_names.isdisjoint((objection.resource, objection.message.fields.get("node")))
+        is_hidden = not hidden_names.isdisjoint(
+            (objection.resource, *map(objection.message.fields.get, ("node", "owner")))
+        )
         if objection.is_refusal:
             problem = say("commit.hidden") if is_hidden else objection.message
             raise CommandRefused(ExitCode.CONFIG, say("commit.refused-in-console", problem=problem))

@@ -68,7 +68,7 @@ from .services import unmonitored_ids
 from .summary import summarize_health
 from .unmeasured import Unmeasured, find_unmeasured, format_unmeasured
 from .waits import holds_harmless_services
-from .wrong_addresses import NODE_ADDRESS_CODE, malformed_addresses, node_address_findings
+from .wrong_addresses import NODE_ADDRESS_CODE, foreign_addresses, malformed_addresses, node_address_findings
 
 __all__ = [
     "Unmeasured",
@@ -99,6 +99,7 @@ __all__ = [
     "examine_cluster",
     "explanation_of",
     "failed_resource_ids",
+    "foreign_addresses",
     "format_dangerous_settings",
     "format_details",
     "format_point",

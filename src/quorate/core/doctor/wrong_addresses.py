@@ -1,4 +1,4 @@
-"""The findings about a virtual IP that is a node's heartbeat address, or no address at all.
+"""The findings about a virtual IP that is a node's heartbeat address, another machine's address, or no address at all.
 
 A stock agent finds a node's address already present, reports the resource as running, and removes the address when it
 stops. The node then loses its heartbeat link.
@@ -11,9 +11,10 @@ from collections.abc import Iterator
 
 from quorate.model.cib import Cib
 from quorate.model.cib.resolved import ResolvedResource, Resolver
+from quorate.model.fencing.devices import device_address
 from quorate.model.patterns import lazy_pattern
 from quorate.model.secrets import MARK
-from quorate.model.sentences import say
+from quorate.model.sentences import Sentence, say
 from quorate.model.settings import SerialLink, Settings
 
 from .findings import Finding, Severity, location_in_configuration
@@ -29,6 +30,7 @@ _PARAMETER_BY_AGENT = {
     **dict.fromkeys(("awsvip", "ocivip"), "secondary_private_ip"),
     "gcp-vpc-move-vip": "alias_ip",
 }
+_URL_HOST = lazy_pattern(r"://(?:[^/@]*+@)?(\[[^\]]*+\]|[^:/?]++)")
 _LEADING_ZEROS = lazy_pattern(r"\b0+(?=\d)")
 
 
@@ -57,6 +59,23 @@ def node_address_findings(cib: Cib, settings: Settings, now: int) -> Iterator[Fi
                     f"crm resource maintenance {resource.id} off",
                 ),
             )
+
+
+def foreign_addresses(cib: Cib, settings: Settings | None, now: int) -> Iterator[Sentence]:
+    """Yield a message for each virtual IP at which the cluster expects a fence device or an arbiter."""
+    owners = {
+        _canonical_address(device_address(resource.parameters())): ("commit.address-of-device", resource.id)
+        for resource in Resolver(cib.root, now).primitives()
+        if resource.is_fence_device
+    }
+    for arbiter in () if settings is None else settings.arbiters:
+        hosts = arbiter.options.get("addresses", "").replace(",", " ").split()
+        for host in (*hosts, *_URL_HOST.findall(arbiter.options.get("url", ""))):
+            owners[_canonical_address(host.strip("[]"))] = ("commit.address-of-arbiter", arbiter.name)
+    owners.pop("", None)
+    for resource, _, text in _virtual_ips(cib, now) if owners else ():
+        if owner := owners.get(_canonical_address(text.partition("/")[0])):
+            yield say(owner[0], resource=resource.id, address=text, owner=owner[1])
 
 
 def malformed_addresses(cib: Cib, now: int) -> Iterator[tuple[str, str, str]]:

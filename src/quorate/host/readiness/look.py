@@ -166,7 +166,7 @@ def _service_report(
         node_facts.packages, local_files, [*programs, *((candidate.program,) if candidate.program else ())]
     )
     libraries: list[str] = []
-    test_results = list(sandboxed_tests.library_facts(candidate, programs, libraries))
+    test_results = list(sandboxed_tests.library_facts(request, candidate, programs, libraries))
     texts = [*path_finder.texts.values()]
     owners = dict.fromkeys(fact.value for fact in service_facts if fact.kind == "owner")
     users = permissions.named_users(parameters, texts)

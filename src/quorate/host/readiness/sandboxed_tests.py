@@ -163,7 +163,7 @@ _ELF_MAGIC = b"\x7fELF"
 
 
 def library_facts(
-    candidate: Candidate, programs: Iterable[str], libraries: list[str]
+    request: Look, candidate: Candidate, programs: Iterable[str], libraries: list[str]
 ) -> Iterator[ReadinessFact | LocalizedText]:
     """Yield the libraries that the programs lack, and add those that they load to `libraries`. Also yield a message for
     each skipped check.
@@ -171,14 +171,13 @@ def library_facts(
     ldd(1) may execute code from the program and loads its libraries. It therefore runs without root privileges whenever
     that is enough.
     """
+    sandbox = Sandbox(user=service_user(candidate) or "nobody", held_mounts=tuple(request.disks))
     for program in filter(_is_elf, programs):
         try:
-            ldd_output = run(
-                ["ldd", program], loads=(program,), sandbox=Sandbox(user=service_user(candidate) or "nobody")
-            ).out
+            ldd_output = run(["ldd", program], loads=(program,), sandbox=sandbox).out
             # A failure may only mean that the unprivileged user cannot read the program or a library.
             if _MISSING_LIBRARY.search(ldd_output) or not _FOUND_LIBRARY.search(ldd_output):
-                ldd_output = _ldd_as_root(candidate, program, ldd_output)
+                ldd_output = _ldd_as_root(candidate, sandbox, program, ldd_output)
         except NotChecked as refusal:
             yield refusal.reason
             continue
@@ -186,11 +185,12 @@ def library_facts(
         yield from (ReadinessFact("library", name, "missing", program) for name in _MISSING_LIBRARY.findall(ldd_output))
 
 
-def _ldd_as_root(candidate: Candidate, program: str, previous_output: str) -> str:
+def _ldd_as_root(candidate: Candidate, sandbox: Sandbox, program: str, previous_output: str) -> str:
     """Run ldd again as root if the service runs as root. Otherwise return the previous output."""
     if service_user(candidate):
         return previous_output
-    return run(["ldd", program], loads=(program, *_FOUND_LIBRARY.findall(previous_output)), sandbox=Sandbox()).out
+    root_sandbox = msgspec.structs.replace(sandbox, user="")
+    return run(["ldd", program], loads=(program, *_FOUND_LIBRARY.findall(previous_output)), sandbox=root_sandbox).out
 
 
 def _is_elf(program: str) -> bool:
@@ -247,11 +247,18 @@ def validate_parameters(request: Look, candidate: Candidate, seconds: float) -> 
     path_finder.follow_parameters(candidate.all_parameters, default_service_files(candidate))
     loaded_files = _loaded_files(candidate, path_finder)
     libraries: list[str] = []
-    for fact in library_facts(candidate, filter(is_program, parameter_paths(candidate.parameters)), libraries):
-        if isinstance(fact, Sentence):
+    for fact in library_facts(request, candidate, filter(is_program, parameter_paths(candidate.parameters)), libraries):
+        # These agents run as root whatever the libraries are, and report a mistyped user themselves.
+        if isinstance(fact, Sentence) and not (
+            fact.code == "drill.no-test-user" and _loads_no_configuration(candidate)
+        ):
             raise NotChecked(fact)
     sandbox = _sandbox_for(request, candidate, path_finder)
     return _run_validate_all(candidate, sandbox, (*loaded_files, *libraries), seconds)
+
+
+def _loads_no_configuration(candidate: Candidate) -> bool:
+    return candidate.agent in _AGENTS_LOADING_NO_CONFIGURATION and Path(candidate.program).parent.name == "heartbeat"
 
 
 def _sandbox_for(request: Look, candidate: Candidate, path_finder: ServicePathFinder) -> Sandbox:
@@ -295,11 +302,7 @@ def _run_validate_all(
     """
     argv, environ = (candidate.program, "validate-all"), candidate.environment
     files_loaded_as_root = loaded_files
-    if (
-        sandbox.user
-        and candidate.agent in _AGENTS_LOADING_NO_CONFIGURATION
-        and Path(candidate.program).parent.name == "heartbeat"
-    ):
+    if sandbox.user and _loads_no_configuration(candidate):
         files_loaded_as_root = (
             ()
             if candidate.agent == "anything"

@@ -6,6 +6,8 @@ from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
     "address-of-node": "{resource}：{address} 是 {node} 在心跳链路 {link} 上的地址。将其作为虚拟 IP 停止或迁移会使 {node} 失联",
+    "address-of-device": "{resource}：{address} 也是隔离设备 {owner} 的地址，隔离可能因此失败",
+    "address-of-arbiter": "{resource}：{address} 也是仲裁器 {owner} 的地址，而仲裁器必须位于集群之外",
     "change-without-stop": "请在不停止该资源的情况下改用未被占用的地址",
     "address-with-prefix": "{resource}：{name}={value} 不是 IP 地址；请将前缀长度写入 cidr_netmask",
     "no-address": "{resource}：{name}={value} 不是 IP 地址",

@@ -9,6 +9,8 @@ SENTENCES: Mapping[str, str] = {
         "{resource}: {address} is the address of {node} on the heartbeat link {link}. "
         "Stopping or moving it as a virtual IP would cut {node} off"
     ),
+    "address-of-device": "{resource}: {address} is also the address of the fence device {owner}, so fencing may fail",
+    "address-of-arbiter": "{resource}: {address} is also the address of the arbiter {owner}, which must be outside the cluster",
     "change-without-stop": "Give it an unused address, without stopping it",
     "address-with-prefix": "{resource}: {name}={value} is not an IP address; put the prefix length into cidr_netmask",
     "no-address": "{resource}: {name}={value} is not an IP address",
