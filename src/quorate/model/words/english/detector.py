@@ -23,7 +23,7 @@ SENTENCES: Mapping[str, str] = {
     "stop-one-side": (
         "stop one of them now: {node} took over from a healthy primary; then check the network between them"
     ),
-    "standby-holds": "{node}, a standby, holds {address}: it has taken over from {primaries:row}",
+    "standby-holds": "{node}, a passive node, holds {address}: it has taken over from {primaries:row}",
     "see-primaries": "check what is wrong with {primaries:row}",
     "two-dcs": "{nodes:and} each claim to be the DC: the cluster is partitioned",
     "stop-part-without-quorum": "check which partition has quorum, and stop the other",

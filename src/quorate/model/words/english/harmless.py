@@ -74,7 +74,7 @@ SENTENCES: Mapping[str, str] = {
         "This network cannot decide who holds {ip} ({name}): {why}. As with VRRP, the address fails over when the "
         "heartbeats are silent, so a split gives two holders"
     ),
-    "blind": "the holder's answers to probes do not reach the standby",
+    "blind": "the holder's answers to probes do not reach the passive node",
     "proxied": (
         "something, such as a switch, answers probes in the holder's name, and would do so after the holder has failed"
     ),

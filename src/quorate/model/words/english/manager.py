@@ -107,7 +107,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "no-takeover-now": (
         "The cluster CANNOT TAKE OVER {resources:listed} after a failure of the service: its agent cannot store permanent "
-        "attributes, so a promotion or a monitor can fail. \nRepair the disk of {nodes:listed}. If only a standby is degraded, "
+        "attributes, so a promotion or a monitor can fail. \nRepair the disk of {nodes:listed}. If only a replica is degraded, "
         "you can stop quorate there instead"
     ),
     "no-takeover-promise": (

@@ -9,14 +9,14 @@ SENTENCES: Mapping[str, str] = {
     "no-resource": "nothing can be predicted, because there is no resource {resource}",
     "request-fails": "no fence device can fence {node}, so the request would fail",
     "cannot-fence": "no fence device can fence {node}, so its services wait until an operator confirms that it is off",
-    "successor-assumed": "it is assumed that the standby on {node} is able to become the primary",
+    "successor-assumed": "it is assumed that the replica on {node} is able to become the primary",
     "locked": "{names:listed} {names:waits|wait} for {node} to come back (shutdown-lock)",
     "locked-until": "{names:listed} {names:waits|wait} for {node} to come back, for {seconds} s at most (shutdown-lock-limit)",
     "not-stopped": "this action does not stop {resource}, so its stop cannot fail",
     "votes-assumed": "the votes are not known, so each node is assumed to have one, and arbiters are not counted",
     "unsettled": "the cluster would still be acting after {count} transitions, so the final places are not known",
     "successor-unknown": (
-        "the store's other node is not known, so it is not known whether a standby takes over from {node}"
+        "the store's other node is not known, so it is not known whether a replica takes over from {node}"
     ),
     "moves": "{names:listed} {names:moves|move} from {origins:listed} to {targets:listed} ({outage})",
     "restarts": "{names:listed} {names:restarts|restart} on {targets:listed} ({outage})",
