@@ -7,8 +7,6 @@ import re
 from pathlib import Path
 from typing import Any
 
-from quorate.tools.history.incidents.entries import Fact, FactKind
-
 from quorate.analysis.drill.plan_text import format_plan, format_plan_json
 from quorate.analysis.drill.predicted import with_predictions
 from quorate.analysis.drill.services import drill_targets, find_services, move_objections, primary_successor
