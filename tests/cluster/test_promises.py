@@ -55,7 +55,7 @@ class Pair:
     def stop(self, node):
         def is_lock_service_recovering():
             """A lock service that has just booted grants nothing for one lease, so `quorate stop` rightly refuses."""
-            (lock,) = json.loads(self.lab.run(node, ["quorate", "status", "--json"]).stdout)["arbiters"]
+            (lock,) = json.loads(self.lab.run(node, ["quorate", "status", "--json"], check=False).stdout)["arbiters"]
             return lock["last"] == "held" and "restarted" in lock["detail"]
 
         self.until("the lock service grants", lambda: not is_lock_service_recovering())

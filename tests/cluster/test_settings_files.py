@@ -177,7 +177,7 @@ def test_removed_nodes_have_no_vote_and_do_not_rejoin_by_themselves(cluster: Edi
         "ERROR: n3 is up; to stop and remove it: crm cluster remove n3 --yes\n",
     )
     cluster.type("n1", "crm cluster remove n3 --yes")
-    assert "2 of 2 votes" in cluster.type("n1", "quorate status")
+    assert "2 of 2 votes" in cluster.lab.run("n1", ["quorate", "status"], check=False).stdout
     cluster.boot("n3", "n4")
     cluster.restart("n2")
     cluster.stack.wait_until_online(cluster.lab, ("n1", "n2"))

@@ -33,8 +33,17 @@ def _indirect_keys() -> dict[str, set[str]]:
         ),
         "quorate detect": printed_keys(find_object("host.detector.report:format_json", "host.detector.report:as_json")),
         "quorate explain": _incident_keys(),
+        "quorate status": _service_keys(),
         "quorate store status": {key for key in store_keys if not key.startswith(("because", "is_counted"))},
     }
+
+
+def _service_keys() -> set[str]:
+    try:
+        service_list = find_object("core.doctor.service_list:")
+    except ImportError:  # Earlier releases list no services.
+        return set()
+    return {f"services.{key}" for key in struct_keys(service_list.ListedService)}
 
 
 def _incident_keys() -> set[str]:

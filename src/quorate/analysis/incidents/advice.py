@@ -12,6 +12,7 @@ from quorate.core.scheduler import WorkingSet, schedule, unpack
 from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.working_set import Role
 from quorate.model.cib import Cib
+from quorate.model.incident_reasons import list_started_resources
 from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, primitive_name
 from quorate.model.messages.protocol import StatusReply, WaitReason
 from quorate.model.sentences import Sentence, say
@@ -70,7 +71,7 @@ def _advise_open(incident: Incident, status: StatusReply, cib: Cib, now_ns: int,
     down_names = {outage.resource for outage in incident.open_interruptions}
     failures = _uncleaned_failures(incident, ws)
     failures = [fact for fact in failures if primitive_name(fact.resource) in down_names] or failures
-    repair = _format_repair(incident, failures)
+    repair = _format_repair(incident, failures, ws)
     patience = repair or "wait, and watch `crm status`"
     if fence_targets := [fence.target for fence in status.fences if fence.state == "pending" and fence.action != "on"]:
         return f"{format_names(fence_targets)} must be fenced first, which is in progress", patience
@@ -137,19 +138,23 @@ def _uncleaned_failures(incident: Incident, ws: WorkingSet) -> list[Fact]:
     ]
 
 
-def _format_repair(incident: Incident, failures: list[Fact]) -> str:
+def _format_repair(incident: Incident, failures: list[Fact], ws: WorkingSet) -> str:
     """Return how to recover from these failed actions, or "" if there are none."""
     if not failures:
         return ""
     name = primitive_name(failures[-1].resource)
-    nodes = format_names(list(dict.fromkeys(fact.node for fact in failures if primitive_name(fact.resource) == name)))
-    fix = f"fix the cause on {nodes} (see `journalctl -u quorate` and the service's own log there)"
+    nodes = list(dict.fromkeys(fact.node for fact in failures if primitive_name(fact.resource) == name))
+    fix = f"fix the cause on {format_names(nodes)} (see `journalctl -u quorate` and the service's own log there)"
     if failures[-1].is_device:
         fix = f"check the address and the password of the device (`stonith_admin --query {name}`)"
     change = leading_change(incident)
-    if incident.is_ongoing and change is not None and change.kind is FactKind.COMMAND:
+    if incident.is_ongoing and change is not None and change.kind is FactKind.COMMAND and not list_started_resources(change):
         fix = f"{_UNDO_STEP}; otherwise {fix}"
-    caution = "" if incident.is_ongoing else ", which may move it back"
+    parts = [part for rsc in ws.resources for part in primitives(rsc) if primitive_name(part.id) == name]
+    if any(outage.is_promoted and outage.resource == name for outage in incident.interruptions):
+        parts = [part for part in parts if part.role is Role.PROMOTED]
+    hosts = {node.name for part in parts for node in part.running_on}
+    caution = ", which may move it back" if not incident.is_ongoing and hosts and not hosts.issuperset(nodes) else ""
     return f"{fix}, then run `crm resource cleanup {name}`{caution}"
 
 
@@ -197,7 +202,7 @@ def _format_follow_up(incident: Incident, ws: WorkingSet) -> str:
         steps.append("check the power supply that the nodes share")
     elif cause.kind is FactKind.ATTRIBUTE and not incident.is_harmless:
         steps.append(f"check what the attribute {cause.operation} reports on {cause.node or 'the nodes'}")
-    if repair := _format_repair(incident, _uncleaned_failures(incident, ws)):
+    if repair := _format_repair(incident, _uncleaned_failures(incident, ws), ws):
         steps.append(repair)
     elif cause.kind is FactKind.ACTION_FAILED:
         steps.append(f"make sure that the cause is fixed on {cause.node} (see `journalctl -u quorate` there)")

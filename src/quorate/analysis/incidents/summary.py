@@ -5,7 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.incident_reasons import drop_known_clauses, list_clause_keys
 from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, Interruption, is_failure, primitive_name
+from quorate.model.sentences import Sentence
+from quorate.model.state.fencings import STILL_RUNNING_REASON
 from quorate.tools.explain.steps import (
     format_event,
     format_pending_actions,
@@ -18,6 +21,7 @@ from quorate.tools.explain.steps import (
 NAMES_MAX = 4  # Further services in one line are only counted.
 OUTPUT_LINES_MAX, OUTPUT_LINE_LENGTH_MAX = 3, 160
 OUTAGE_TOLERANCE_NS = 200 * MILLISECOND  # Two estimates of an outage that differ by no more than this are shown as one.
+_EXIT_CODES = ("failures.killed", "failures.exited", "failures.gone", "failures.out-of-memory")
 
 
 def format_summary(incident: Incident, now: int | None) -> Iterator[str]:
@@ -29,11 +33,27 @@ def format_summary(incident: Incident, now: int | None) -> Iterator[str]:
     if (change := leading_change(incident)) is not None and change != cause:
         text = format_step(change, is_fence_target=False, is_cause=True)
         yield f"Change: {format_duration(max(0, cause.at - change.at))} earlier, {text}"
-    failures = independent_failures(incident)
+    failures, fencing = independent_failures(incident), _format_fencing(incident)
     if later_failures := [fact for fact in failures if _failure_key(fact) != _failure_key(cause)]:
-        yield f"Then: {_format_failure(later_failures[-1], incident)}"
+        text = _format_failure(later_failures[-1], incident, format_reason(cause))
+        yield f"Then: {text.removesuffix('.')}. {fencing}" if fencing else f"Then: {text}"
         if later_failures[-1].agent_output != cause.agent_output:
             yield from _format_output(later_failures[-1])
+    elif fencing:
+        yield f"Then: {fencing}"
+
+
+def _format_fencing(incident: Incident) -> str:
+    """Name the nodes that were fenced. A fencing after which the node kept running does not count."""
+    nodes = dict.fromkeys(
+        fact.node
+        for fact in incident.facts
+        if fact.kind is FactKind.FENCED
+        and fact.operation != "on"
+        and fact.reason_text != STILL_RUNNING_REASON
+        and not fact.is_self_fencing_wait_over
+    )
+    return f"{format_names(list(nodes))} {'was' if len(nodes) == 1 else 'were'} fenced" if nodes else ""
 
 
 def format_open_incidents(incidents: Sequence[Incident], names: Sequence[str], now: int) -> Iterator[str]:
@@ -87,18 +107,28 @@ def format_cause(incident: Incident) -> str:
 def _failure_key(fact: Fact) -> tuple[object, ...]:
     """Return the key under which failures are told as one. An action can fail in the same way on several nodes."""
     subject = primitive_name(fact.resource) if fact.kind is FactKind.ACTION_FAILED else fact.node
-    return fact.kind, subject, fact.operation, format_reason(fact)
+    return fact.kind, subject, fact.operation, list_clause_keys(format_reason(fact))
 
 
-def _format_failure(fact: Fact, incident: Incident) -> str:
+def _names_exit(reason: object) -> bool:
+    """Return whether a reason, or a part of it, says that a process has exited."""
+    if isinstance(reason, Sentence):
+        return reason.code in _EXIT_CODES or any(map(_names_exit, reason.fields.values()))
+    return isinstance(reason, tuple | list) and any(map(_names_exit, reason))
+
+
+def _format_failure(fact: Fact, incident: Incident, earlier_reason: str = "") -> str:
     if fact.kind is FactKind.ACTION_FAILED:
         repeats = [other for other in incident.facts if _failure_key(other) == _failure_key(fact)]
         nodes = list(dict.fromkeys(other.node for other in repeats))
         count = f" {len(repeats)} times" if len(repeats) > len(nodes) else ""
         subject = f"the fence device {fact.resource}" if fact.is_device else fact.resource
-        text = f"{fact.operation} of {subject} failed{count} on {format_names(nodes)}: {format_reason(fact)}"
+        reason = format_reason(fact)
+        if earlier_reason and list_clause_keys(reason)[0] == list_clause_keys(earlier_reason)[0]:
+            reason = f"as above; {drop_known_clauses(reason, earlier_reason)}".removesuffix("; ")
+        text = f"{fact.operation} of {subject} failed{count} on {format_names(nodes)}: {reason}"
         onset = fact.onset
-        if onset is not None and onset.event is not None and onset.event.is_confirmed:
+        if onset is not None and onset.event is not None and onset.event.is_confirmed and not _names_exit(fact.reason):
             return f"{format_event(onset, onset.event)}, and {text}"
         return text
     during = format_pending_actions(fact, incident.facts)

@@ -26,10 +26,11 @@ from quorate.core.scheduler.working_set.terms import MultipleActive
 from quorate.model.cib import Cib
 from quorate.model.cib.fencing_needs import fencing_needs
 from quorate.model.cib.status_marks import exit_reason
+from quorate.model.incident_reasons import list_clause_keys
 from quorate.model.messages.protocol import FenceRecord, NodeInfo, StatusReply
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.values import INFINITY
-from quorate.model.words import message_or_fallback
+from quorate.model.words import in_words, message_or_fallback
 
 from .address_states import address_states, obstacle_reason
 from .findings import PendingAction, VerdictPoint, make_point
@@ -270,19 +271,29 @@ def placement_obstacle(cluster: ClusterStates, rsc: Resource) -> LocalizedText:
     return say("cluster.forbidden")
 
 
+def select_failure(failures: Collection[Operation]) -> Operation:
+    """Return the failure whose reason is shown."""
+    return max(failures, key=lambda operation: (operation.task == "stop", operation.last_change or 0))
+
+
+def failure_key(failure: Operation) -> tuple[str, ...]:
+    """Return a value that is equal for failures with the same reason."""
+    return list_clause_keys(in_words(failure_reason(failure)))
+
+
 def format_failures(failures: Collection[Operation]) -> Sentence:
     """Describe the last failure, and name all nodes on which the same operation failed.
 
     Naming only one node would suggest that the others can still run the service.
     """
-    last_failure = max(failures, key=lambda operation: (operation.task == "stop", operation.last_change or 0))
+    last_failure = select_failure(failures)
     same_task_failures = sorted(
         (operation for operation in failures if operation.task == last_failure.task),
         key=lambda operation: operation.node.index,
     )
     nodes = tuple(dict.fromkeys(operation.node.name for operation in same_task_failures))
     reason = failure_reason(last_failure)
-    is_same_reason_everywhere = all(failure_reason(operation) == reason for operation in same_task_failures)
+    is_same_reason_everywhere = len(set(map(failure_key, same_task_failures))) == 1
     return say(
         "cluster.failed-there",
         operation=last_failure.task,

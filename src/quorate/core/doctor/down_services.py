@@ -19,17 +19,19 @@ from quorate.model.values import parse_digits
 from .cluster_states import (
     NO_NODE_REASONS,
     ClusterStates,
+    failure_key,
     failure_reason,
     failures_of,
     format_failures,
     format_planned_start,
     placement_obstacle,
     primitives_of,
+    select_failure,
     timeout_advice,
     untried_nodes,
 )
 from .findings import UNDO_STEP, VerdictPoint, make_point
-from .recorded_outages import format_cause
+from .recorded_outages import format_cause, has_same_reason
 from .resource_state import TRANSITIONAL_STATES, enabled_members, is_serving, lacks_promoted_instance
 
 _CLOCK_SKEW_S = 2
@@ -198,11 +200,15 @@ def _with_incident(
     if repeats and len(repeats) == len(failures):
         return replace(point, since=outage.since, cause=format_cause(outage.incident), reason="")
     is_named = bool(repeats) and all(
-        (failure.task, failure_reason(failure)) == (repeats[0].task, failure_reason(repeats[0])) for failure in failures
+        failure.task == repeats[0].task and failure_key(failure) == failure_key(repeats[0]) for failure in failures
+    )
+    is_explained = bool(
+        first_failure and failures and has_same_reason(first_failure, failure_reason(select_failure(failures)))
     )
     if point.code == "down-lost" and first_failure is not None and first_failure.kind is FactKind.NODE_LOST:
         is_named = first_failure.node in cluster.lost_nodes
-    return replace(point, since=outage.since, cause=format_cause(outage.incident, with_failure=not is_named))
+    cause = format_cause(outage.incident, with_failure=not is_named, with_reason=not is_explained)
+    return replace(point, since=outage.since, cause=cause)
 
 
 def _incident_of(cluster: ClusterStates, services: Sequence[Resource]) -> Incident | None:

@@ -90,12 +90,12 @@ def transition_point(cluster: ClusterStates, names: tuple[str, ...]) -> VerdictP
 def _unknown_state_point(cluster: ClusterStates, services: Sequence[Resource], nodes: tuple[str, ...]) -> VerdictPoint:
     """Return the point for services that were running on lost nodes."""
     names = tuple(rsc.id for rsc in services)
+    fields = failover_fields(cluster.reply, names, nodes)
     if {*nodes} <= {*cluster.nodes_being_fenced}:
         point = make_point("error", "down-fencing", names=names, nodes=nodes)
-    elif any(question.node in nodes for question in cluster.reply.pending_decisions):
+    elif not fields["fails"] and any(question.node in nodes for question in cluster.reply.pending_decisions):
         point = make_point("error", "down-asked", names=names, nodes=nodes)
     else:
-        fields = failover_fields(cluster.reply, names, nodes)
         point = make_point("error", "down-unseen", names=names, nodes=nodes, **fields)
     point = _with_lost_node_advice(cluster, replace(point, services=names), nodes)
     outage = cluster.outages.get(names[0])

@@ -8,9 +8,10 @@ import msgspec
 
 from quorate.core.scheduler.working_set import Operation
 from quorate.model.ids import SECOND
+from quorate.model.incident_reasons import list_clause_keys, list_started_resources
 from quorate.model.incidents import Fact, FactKind, Incident, primitive_name
 from quorate.model.sentences import LocalizedText, Sentence, say
-from quorate.model.words import message_or_fallback
+from quorate.model.words import in_words, message_or_fallback
 
 from .point_text import join_sentences
 
@@ -52,18 +53,30 @@ def action_start(incidents: Sequence[Incident], operation: Operation) -> int | N
     return next((fact.at // SECOND for fact in facts if fact.key == key), None)
 
 
-def format_cause(incident: Incident, *, with_failure: bool = True) -> LocalizedText:
+def format_cause(incident: Incident, *, with_failure: bool = True, with_reason: bool = True) -> LocalizedText:
     """Return the change or event that began an incident, and its first failure, in that order."""
     failure = incident.first_failure
     trigger = incident.change or (incident.cause_fact if incident.facts else None)
-    facts = (trigger if trigger != failure else None, failure if with_failure else None)
+    trigger = None if trigger == failure else trigger
+    if failure is not None and not with_reason:
+        failure = msgspec.structs.replace(failure, reason_text="", reason_message="")
+    facts = (trigger, failure if with_failure else None)
     messages = [message for fact in facts if fact is not None and (message := _format_fact(fact)) is not None]
     return join_sentences(*messages) if len(messages) == 2 else next(iter(messages), "")
 
 
+def has_same_reason(fact: Fact, reason: LocalizedText) -> bool:
+    """Return whether the reason of a fact begins with the same clause as `reason`."""
+    return list_clause_keys(in_words(_reason_of(fact)))[0] == list_clause_keys(in_words(reason))[0]
+
+
+def _reason_of(fact: Fact) -> LocalizedText:
+    return message_or_fallback(fact.reason, fact.reason if isinstance(fact.reason, str) else fact.reason_text)
+
+
 def _format_fact(fact: Fact) -> Sentence | None:
     name, node = primitive_name(fact.resource), fact.node
-    reason = message_or_fallback(fact.reason, fact.reason if isinstance(fact.reason, str) else fact.reason_text)
+    reason = _reason_of(fact)
     reason = reason.rstrip(" .") if isinstance(reason, str) else reason  # More text follows it.
     detail = say("outage.detail", text=reason) if reason else ""
     match fact.kind:
@@ -86,7 +99,10 @@ def _format_fact(fact: Fact) -> Sentence | None:
             return say("outage.shutdown", node=node)
         case FactKind.ATTRIBUTE:
             return say("outage.attribute", node=node, detail=detail) if node else say("outage.property", detail=detail)
+        case FactKind.COMMAND if fact.actor and (names := list_started_resources(fact)):
+            return say("outage.start-requested", by=fact.actor, names=names)
         case FactKind.COMMAND:
+            # Each value keeps its name here, because a report contains this line and masks it by name.
             changes = (*fact.changes[:_SHOWN_CHANGES_MAX], *(["..."] if fact.changes[_SHOWN_CHANGES_MAX:] else []))
             detail = say("outage.detail", text="; ".join(changes)) if changes else detail
             return say("outage.changed", by=fact.actor, detail=detail) if fact.actor else None

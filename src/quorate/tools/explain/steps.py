@@ -10,12 +10,15 @@ from itertools import takewhile
 
 from quorate.model.entries import ServiceEvent
 from quorate.model.ids import SECOND
+from quorate.model.incident_reasons import list_started_resources
 from quorate.model.incidents import Fact, FactKind
+from quorate.model.patterns import lazy_pattern
 from quorate.model.state.fencings import STILL_RUNNING_REASON, WATCHDOG_DEVICE
 from quorate.model.words import in_words, message_or_fallback
 
 COMMAND_LENGTH_MAX = 100
 NAMED_MAX = 3  # Further actions or changes in one line are only counted.
+_REPEATED_NAME = lazy_pattern(r"( ([^\s=]+)=.* \(was )\2=(?!\)$)")
 _PAST_TENSE = {
     "start": "started",
     "stop": "stopped",
@@ -185,10 +188,13 @@ def format_reason(fact: Fact) -> str:
 def format_change(fact: Fact) -> str:
     """Say who changed the configuration, with which command, and what changed."""
     command = "in the console" if fact.reason_text.startswith("staged change ") else shorten(fact.reason_text)
-    changes = list(fact.changes[:NAMED_MAX])
+    actor, source = fact.actor or "somebody", f" ({command})" if command else ""
+    if names := list_started_resources(fact):
+        return f"{actor} asked to start {', '.join(names)}{source}"
+    changes = [_REPEATED_NAME.sub(r"\1", line) for line in fact.changes[:NAMED_MAX]]
     if len(fact.changes) > NAMED_MAX:
         changes.append(f"and {len(fact.changes) - NAMED_MAX} more")
-    text = f"{fact.actor or 'somebody'} changed the configuration" + (f" ({command})" if command else "")
+    text = f"{actor} changed the configuration{source}"
     return f"{text}: {'; '.join(changes)}" if changes else text
 
 

@@ -12,6 +12,7 @@ from quorate.console.reading.status import verdict_texts
 from quorate.core.doctor import RunningClusterFacts, examine_cluster, format_point, summarize_health
 from quorate.model.ids import SECOND
 from quorate.model.incidents import Fact, FactKind
+from quorate.model.messages.protocol import WaitReason
 from quorate.model.sentences import say
 from quorate.model.words import in_words
 from quorate.model.zones import UTC, LocalTime
@@ -23,7 +24,7 @@ from quorate.tools.overview import assess_health
 
 from .clusters import facts
 from .states import APP, AT, CRASH, DB, NOW, POWER, WEB, State, cluster, history, ran, recorded, up
-from .verdict_helpers import EVERYWHERE, ONE, ONE_UP, STARTING
+from .verdict_helpers import ASKS, EVERYWHERE, ONE, ONE_UP, STARTING
 
 RESTARTING = cluster(up("power") + STARTING, **ONE)
 CRASHED = history("app", ran("app", "monitor", 7, interval_ms=9000), ran("app", "stop", at=AT + 1))
@@ -111,3 +112,30 @@ def test_each_incident_has_its_own_line() -> None:
     state = cluster(up("power"), fails={"app": EVERYWHERE, "server": EVERYWHERE}, resources=APP + WEB + POWER)
     first, second = lines(state, {"incidents": recorded(CRASH)["incidents"] + other["incidents"]})
     assert "app failed on n2: /data is full" in first and "server failed on n2: killed" in second
+
+
+@pytest.mark.parametrize("operation", ["monitor", "start"])
+def test_a_reason_is_given_once(operation: str) -> None:
+    histories = [
+        history("app", ran("app", "start", 1, reason=f"/data is full; pid={pid} exited"), ran("app", "stop", at=AT + 1))
+        for pid in (7, 8)
+    ]
+    first_failure = replace(CRASH, operation=operation, reason_text="/data is full; pid=8 exited")
+    line = lines(cluster(*histories, **ONE), recorded(first_failure))[0]
+    assert line.count("/data is full") == 1 and "last on" not in line
+
+
+def test_a_mere_start_is_no_change_and_an_ellipsis_gets_no_full_stop() -> None:
+    start = replace(MOVE, changes=("app: target-role=Started (was target-role=Stopped)",))
+    failure = replace(CRASH, reason_message=say("outage.sentences", first="full", second="see ..."))
+    (line,) = lines(RESTARTING, recorded(failure, change=start))
+    assert "It began when root@n1 asked to start app. app failed on n2: full. see ... The start" in line
+
+
+def test_a_failing_fence_device_comes_before_the_question() -> None:
+    state = cluster(up("power"), up("app"), away={2: "lost"}, **ONE)
+    hint = say("manager.fencing-fails", device="power")
+    message = say("manager.unfenced", node="n2", services="app", look=hint, command="")
+    reply = state.reply(**ASKS, wait_reasons=(WaitReason(code="fencing", text="", localized_text=message),))
+    assert reply.pending_decisions
+    assert "fencing is failing" in in_words(summarize_health(state.cib, NOW, reply)[0].message)

@@ -12,8 +12,9 @@ from msgspec.structs import replace
 
 from quorate.analysis.incidents.advice import format_advice
 from quorate.analysis.incidents.command import IncidentQuery, explain_incident
-from quorate.analysis.incidents.summary import format_open_incidents
+from quorate.analysis.incidents.summary import format_cause, format_open_incidents
 from quorate.model.cib import Cib
+from quorate.model.entries import ServiceEvent
 from quorate.model.ids import SECOND
 from quorate.model.incidents import FactKind
 from quorate.model.messages import protocol
@@ -153,3 +154,46 @@ def test_a_node_that_dies_while_it_fences_casts_doubt_on_the_device(manager: Fak
     failure = replace(FAILED_FENCING[-1], reason_message=say("reasons.executor-gone", node="n1"))
     manager.incidents = record_of(*FAILED_FENCING[:-1], failure)
     assert any("may control the wrong machine" in line for line in explain(manager.directory)[:10])
+
+
+@pytest.mark.parametrize(
+    ("more", "text"),
+    [((), "root@n1 asked to start ip"), (("ip: nic=eth9 (was nic=eth0)",), "ip: nic=eth9 (was eth0)")],
+)
+def test_a_mere_start_is_not_to_be_undone(manager: FakeManager, more: tuple[str, ...], text: str) -> None:
+    command = replace(BAD_CHANGE[0], changes=("ip: target-role=Started (was target-role=Stopped)", *more))
+    manager.incidents = record_of(command, *BAD_CHANGE[1:])
+    lines = explain(manager.directory)
+    assert text in lines[4] and ("undo it" in lines[6]) == bool(more)
+
+
+def test_the_summary_names_a_reason_once_and_the_fencing(manager: FakeManager) -> None:
+    manager.incidents = record_of(
+        action(97, FactKind.ACTION_FAILED, "start", "n1", reason_text="full (pid=1)"),
+        action(98, FactKind.ACTION_FAILED, "start", "n2", reason_text="full (pid=2)"),
+        action(99, FactKind.ACTION_FAILED, "stop", "n2", reason_text="full (pid=3); busy"),
+        *FAILOVER[1:],
+    )
+    assert explain(manager.directory)[2:4] == [
+        "Cause: start of ip failed on n1, n2: full (pid=1)",
+        "Then: stop of ip failed on n2: as above; busy. n2 was fenced",
+    ]
+
+
+def test_the_exit_of_a_process_is_named_once() -> None:
+    event = ServiceEvent(kind="process", name="nginx", age_ms=0, is_confirmed=True)
+    failure = replace(SMALL_FAILURE[0], onset=replace(SMALL_FAILURE[0], kind=FactKind.SERVICE_EVENT, event=event))
+    assert format_cause(record_of(failure)[0]).startswith("a process of server ended")
+    failure = replace(failure, reason_message=say("failures.gone", process="nginx"))
+    assert format_cause(record_of(failure)[0]) == "monitor of server failed on n1: nginx exited"
+
+
+@pytest.mark.parametrize("has_moved", [False, True])
+def test_only_a_service_that_has_moved_may_move_back(manager: FakeManager, has_moved: bool) -> None:
+    failure = lrm_rsc_op("server", "monitor", 7, target=0, interval_ms=1000, call=1, id="server_last_failure_0")
+    start, stop = (lrm_rsc_op("server", task, 0, call=2, id="server_last_0") for task in ("start", "stop"))
+    histories = {1: failure + stop, 2: start} if has_moved else {1: failure + start}
+    status = {number: lrm(number, lrm_resource("server", text)) for number, text in histories.items()}
+    manager.cib, manager.incidents = Cib(scenario(primitive("server"), status=status)), record_of(*SMALL_FAILURE)
+    (step,) = (line for line in explain(manager.directory) if "crm resource cleanup server" in line)
+    assert ("move it back" in step) == has_moved

@@ -26,6 +26,7 @@ SENTENCES: Mapping[str, str] = {
     "shutdown": "{node} 收到了关闭请求",
     "attribute": "{node} 的属性发生了变化{detail}",
     "property": "集群属性发生了变化{detail}",
+    "start-requested": "此前 {by} 请求启动 {names:several}",
     "changed": "此前 {by} 做了修改{detail}",
     "and-device-disabled": "，而且隔离设备 {devices:several} 已被停用",
     "in-progress": "{action}正在进行，超时时间为 {timeout_ms:seconds}{detail}",

@@ -56,4 +56,5 @@ FORMATS: Mapping[str, Callable[[Any], str]] = {
     "seconds": format_seconds,
     "an": with_article,
     "begun": capitalize_first,
+    "open": lambda text: text.removesuffix("."),  # The template adds the full stop.
 }

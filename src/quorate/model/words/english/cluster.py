@@ -104,7 +104,7 @@ SENTENCES: Mapping[str, str] = {
     # inserted into "failed-before" as {barred}
     "barred": ". Until that is cleaned up, no failover to {nodes:several} is possible",
     # This and the following entries add a cause, a duration or a command to another message ({problem}, {said}).
-    "because": "{problem}. {why:begun}",
+    "because": "{problem:open}. {why:begun}",
     "since-minutes": "{problem}. This began {minutes} {minutes:minute|minutes} ago",
     "since-hours": "{problem}. This began {hours} hours ago",
     "since-days": "{problem}. This began {days} days ago",

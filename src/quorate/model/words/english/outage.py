@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    "sentences": "{first}. {second}",
+    "sentences": "{first:open}. {second}",
     "down-for": "{names:several} {names:has|have} been down for {age}",
     "unreachable-for": "{names:several} {names:has|have} been down or unreachable for {age}",
     "failed-for": "{names:several} {names:has|have} been down or faulty for {age}",
@@ -26,6 +26,7 @@ SENTENCES: Mapping[str, str] = {
     "shutdown": "{node} was asked to shut down",
     "attribute": "An attribute of {node} changed{detail}",
     "property": "A cluster property changed{detail}",
+    "start-requested": "It began when {by} asked to start {names:several}",
     "changed": "It began after a change by {by}{detail}",
     "and-device-disabled": ", and the fence {devices:device|devices} {devices:several} {devices:is|are} disabled",
     "in-progress": "{action} is in progress, with a timeout of {timeout_ms:seconds}{detail}",
