@@ -10,7 +10,6 @@ Terms in the output:
 from __future__ import annotations
 
 import json
-import time
 from typing import TYPE_CHECKING, NamedTuple
 
 from quorate.model.escaping import escape_one_line
@@ -18,6 +17,7 @@ from quorate.model.messages import protocol
 from quorate.model.promise_summary import summarize_promises
 
 from .client import Connection, run_dir
+from .invocation import invocation_from_process
 
 if TYPE_CHECKING:
     from quorate.core.doctor import ListedService
@@ -61,7 +61,7 @@ def assess_health(reply: protocol.StatusReply) -> Health:
 
     from .monitor.headlines import format_points, format_top_lines
 
-    cib, now = Cib(etree.fromstring(reply.cib)), int(time.time())
+    cib, now = Cib(etree.fromstring(reply.cib)), invocation_from_process("quorate", []).now()
     points = summarize_health(cib, now, reply)
     return Health(
         top_lines=format_top_lines(points, now, reply),

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.ids import MILLISECOND, SECOND, SELF_FENCING_DEVICE
 from quorate.model.incident_reasons import drop_known_clauses, list_clause_keys
 from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, Interruption, is_failure, primitive_name
 from quorate.model.sentences import Sentence
-from quorate.model.state.fencings import STILL_RUNNING_REASON
+from quorate.model.state.fencings import STILL_RUNNING_REASON, WATCHDOG_DEVICE
 from quorate.tools.explain.steps import (
     format_event,
     format_pending_actions,
@@ -133,11 +133,27 @@ def _format_failure(fact: Fact, incident: Incident, earlier_reason: str = "") ->
         return text
     during = format_pending_actions(fact, incident.facts)
     if fact.kind is FactKind.NODE_LOST and not fact.is_alive:
-        detail = fact.reason_text or "It lost power, crashed, hung, or was cut off from the network"
+        detail = fact.reason_text or _format_loss_cause(fact, incident)
         return f"{fact.node} stopped answering on all heartbeat links{during}. {detail}"
     if fact.kind is FactKind.FENCING_REQUESTED:
         return f"the fencing of {fact.node} was requested: {format_reason(fact)}"
     return format_step(fact, is_fence_target=False, is_cause=True) + during
+
+
+def _format_loss_cause(loss: Fact, incident: Incident) -> str:
+    """Say what can have happened to a lost node. A device reports no time if it found the node off."""
+    # Only the first attempt counts, because a failed one may have switched the node off.
+    results = (fact for fact in incident.facts if fact.kind in (FactKind.FENCED, FactKind.FENCING_FAILED))
+    result = next((fact for fact in results if fact.node == loss.node and fact.at >= loss.at), None)
+    if (
+        incident.id
+        and result is not None
+        and result.kind is FactKind.FENCED
+        and result.actor not in ("", SELF_FENCING_DEVICE, WATCHDOG_DEVICE)
+        and not (result.duration_ns or result.reason)
+    ):
+        return f"The fence device {result.actor} found it already off, as after a power failure"
+    return "It lost power, crashed, hung, or was cut off from the network"
 
 
 def _format_output(fact: Fact) -> Iterator[str]:

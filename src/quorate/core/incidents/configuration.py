@@ -7,11 +7,12 @@ from __future__ import annotations
 
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import Cib
+from quorate.model.cib.bundles import promoted_max
 from quorate.model.cib.options import options_at
 from quorate.model.cib.overlap import cached_overlap_declarations
 from quorate.model.cib.resolved import ResolvedResource, resolved
 from quorate.model.patterns import lazy_pattern
-from quorate.model.values import is_true
+from quorate.model.values import is_true, parse_score
 
 _BUNDLE_CONTAINER = lazy_pattern(r"(.+)-(?:docker|podman)-\d+")
 
@@ -28,13 +29,17 @@ class LiveConfiguration:
         """Drop what was read from an earlier configuration."""
         self._stopped_members = {}
 
+    def set_time(self, local_time: int) -> None:
+        self.wall_time = local_time
+        self.forget()  # A date rule may have changed a target role.
+
     def is_wanted(self, name: str, is_promoted: bool) -> bool:
         """Return whether a resource exists, and nobody has asked for it to be stopped or demoted."""
         resource, cib = self._find(name), self._state.cib
         if resource is None or options_at(cib, self.wall_time).stop_all_resources:
             return False
         lineage, role = resource.lineage, _target_role(resource)
-        if is_promoted and (role in ("unpromoted", "slave") or lineage[-1].xml.tag in ("primitive", "group")):
+        if is_promoted and (role in ("unpromoted", "slave") or not _has_promoted_role(lineage[-1])):
             return False
         return not (
             role == "stopped"
@@ -74,7 +79,9 @@ class LiveConfiguration:
         return resource
 
     def _list_stopped_members(self, group: ResolvedResource) -> tuple[str, ...]:
-        """Return the first disabled member of a group and all that follow it."""
+        """Return the first disabled member of a group and all that follow it, if they depend on it."""
+        if not any(is_true(group.meta.get(name), True) for name in ("ordered", "collocated")):
+            return ()
         if group.id not in self._stopped_members:
             resolver = resolved(self._state.cib, self.wall_time)
             stopped: list[str] = []
@@ -83,6 +90,12 @@ class LiveConfiguration:
                     stopped.append(element.get("id", ""))
             self._stopped_members[group.id] = tuple(stopped)
         return self._stopped_members[group.id]
+
+
+def _has_promoted_role(top: ResolvedResource) -> bool:
+    if top.xml.tag == "bundle":
+        return promoted_max(top.xml) > 0
+    return top.is_promotable and (parse_score(top.meta.get("promoted-max"), 1) or 0) > 0
 
 
 def _target_role(resource: ResolvedResource) -> str:

@@ -29,6 +29,7 @@ from quorate.model.engine import group
 from quorate.model.ids import SECOND
 from quorate.model.incidents import Fact, FactKind, Incident, select_incident
 from quorate.model.state.incidents import FormerBoot, StoredRecord, decode_record, encode_record
+from quorate.model.zones import LocalTime
 
 from .cluster import ClusterKnowledge
 from .incident_facts import LiveFactReader, find_result_origin, list_result_facts
@@ -219,7 +220,7 @@ class IncidentKeeper(ManagerPart):
     def _on_clock(self, event: ev.WallClock, now: int) -> None:
         """Follow a step of the wall clock, so that neither a duration nor an age includes it."""
         reader, exchange = self._reader, self._exchange
-        reader.configuration.wall_time = event.wall_time
+        reader.configuration.set_time(LocalTime(event.wall_time, event.zone))
         at = now + reader.offset_ns
         if exchange is not None and at - exchange.shares[0].record.at > EXCHANGE_NS:
             exchange = self._exchange = None

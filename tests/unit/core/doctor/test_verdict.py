@@ -67,7 +67,7 @@ def test_the_most_important_point_comes_first(name: str) -> None:
         ("its stop has failed", "stop failed on n1: exit code 1"),
         (
             "constraints keep it from every node",
-            "These constraints ban it from every node: no-n1, no-n2 and no-n3",
+            "These constraints ban it from every available node: no-n1, no-n2 and no-n3",
         ),
         ("all nodes are in standby", "No node can run services: all are in standby"),
         ("the scheduler fails", "The scheduler is failing on n1"),

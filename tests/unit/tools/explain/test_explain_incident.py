@@ -170,7 +170,7 @@ def test_a_mere_start_is_not_to_be_undone(manager: FakeManager, more: tuple[str,
 def test_the_summary_names_a_reason_once_and_the_fencing(manager: FakeManager) -> None:
     manager.incidents = record_of(
         action(97, FactKind.ACTION_FAILED, "start", "n1", reason_text="full (pid=1)"),
-        action(98, FactKind.ACTION_FAILED, "start", "n2", reason_text="full (pid=2)"),
+        action(98, FactKind.ACTION_FAILED, "start", "n2", reason_text="full (PID 2)"),
         action(99, FactKind.ACTION_FAILED, "stop", "n2", reason_text="full (pid=3); busy"),
         *FAILOVER[1:],
     )
@@ -197,3 +197,9 @@ def test_only_a_service_that_has_moved_may_move_back(manager: FakeManager, has_m
     manager.cib, manager.incidents = Cib(scenario(primitive("server"), status=status)), record_of(*SMALL_FAILURE)
     (step,) = (line for line in explain(manager.directory) if "crm resource cleanup server" in line)
     assert ("move it back" in step) == has_moved
+
+
+@pytest.mark.parametrize("fields", [{}, {"duration_ns": SECOND}, {"actor": "watchdog"}, {"reason_text": "it booted"}])
+def test_a_node_that_was_found_off_needs_no_guesses(fields: dict[str, Any]) -> None:
+    (incident,) = record_of(*FAILOVER[:2], replace(FAILOVER[2], **fields))
+    assert ("found it already off" in format_cause(incident)) == (not fields)

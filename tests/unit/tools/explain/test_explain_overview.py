@@ -48,7 +48,7 @@ def said(name: str) -> list[str]:
         (
             "constraints keep it from every node",
             [
-                "app is down. These constraints ban it from every node: no-n1, no-n2 and no-n3",
+                "app is down. These constraints ban it from every available node: no-n1, no-n2 and no-n3",
                 "    quorate explain app",
                 "",
                 "app    does not run: constraints keep app from every node that is available: no-n1, no-n2, no-n3",

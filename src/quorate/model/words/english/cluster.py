@@ -122,7 +122,7 @@ SENTENCES: Mapping[str, str] = {
     # This and the following entries explain why a service is down. "It" is the service.
     "no-node": "No node can run services: all are offline, in standby or in maintenance",
     "all-standby": "No node can run services: all are in standby",
-    "kept-away": "These constraints ban it from every node: {constraints:several}",
+    "kept-away": "These constraints ban it from every available node: {constraints:several}",
     "starts-soon": (
         "Nothing prevents it from running, and the cluster is about to start it on {node}. If that does not begin "
         "within a minute, the log of {dc} says why"
