@@ -74,6 +74,7 @@ help-all:
 	@echo "make soak-reload the processes of a node are replaced RELOADS=100 times under a client's requests (ENGINE=corosync)"
 	@echo "make nemesis     FAULTS=1000 random faults on live clusters of each recipe, judged from outside (RECIPES=lock-lapse,fencing SEED=1 JOBS=9 MUTANT=name)"
 	@echo "make fence-agents  the calls that each installed fence agent gets from quorate and from Pacemaker (ONLY=fence_scsi)"
+	@echo "make blind-test  what an operator sees after 20 faults of real services, on quorate and on Pacemaker (ONLY=full-disk JOBS=4)"
 	@echo "make parity      the same scenarios on quorate and on Pacemaker or keepalived; fails where quorate is worse (ONLY=plain DRAW=40 DEBIAN=trixie)"
 	@echo "make truth       checks the predictions of quorate prove for five clusters on live nodes (CLUSTER=web, lock, disk, database or unstoppable: one)"
 	@echo "make predictions every predicting command and all advice, on five live clusters with a past (CLUSTER=patroni ONLY=\"stop drill\" JOBS=2)"
@@ -100,6 +101,7 @@ help-all:
 	@echo "make bundles-podman  test services inside bundles with real podman, in a locally built image"
 	@echo "make booth       booth between two clusters: a site is lost and comes back, with both loss policies"
 	@echo "make soak-store  PostgreSQL with Patroni on two nodes: ROUNDS=5 power cuts and as many cable cuts, with the store and with etcd (WITH=\"--modes sync\")"
+	@echo "make simulate-incidents  the incident record against the truth, and under random faults"
 	@echo "make soak-gone   live nodes that stay away: a forced removal, and the reboot of a last survivor"
 	@echo "make soak-disks  a pair with quorum disks: pulled cables, and one of three disks lost together with a node"
 	@echo "make soak-links  live nodes behind a small MTU, and nodes whose addresses are configured late"
@@ -383,6 +385,10 @@ defects: .venv/.ready packages
 soak: .venv/.ready packages
 	@QUORATE_SOAK_ROUNDS=$(or $(ROUNDS),20) QUORATE_CUTS=$(or $(CUTS),100) $(BIN)/pytest -m "soak or namespaces" tests/cluster tests/contract
 
+.PHONY: simulate-incidents
+simulate-incidents: .venv/.ready
+	@$(BIN)/pytest -m soak tests/simulation/test_incident_record.py
+
 .PHONY: soak-gone
 soak-gone: .venv/.ready packages
 	@$(BIN)/pytest -m soak tests/cluster/test_gone_nodes.py $(patsubst %,tests/simulation/test_%.py,forced_removal last_survivor overlap_changes)
@@ -393,6 +399,7 @@ soak-disks: .venv/.ready packages
 
 soak-trouble: .venv/.ready packages
 	@$(BIN)/pytest -m soak tests/cluster/test_machine_trouble.py tests/cluster/test_login_sessions.py tests/cluster/test_frozen_counter.py
+	@$(BIN)/pytest -m soak tests/unit/peer_requests/test_could_start.py
 
 soak-links: .venv/.ready packages
 	@$(BIN)/pytest -m soak tests/cluster/test_links.py
@@ -410,6 +417,11 @@ nemesis: .venv/.ready packages
 fence-agents: .venv/.ready
 	@sh tests/machines/packages.sh parity
 	@$(PYTHON) -m tests.fence_agents $(if $(ONLY),--only $(ONLY)) $(WITH)
+
+.PHONY: blind-test
+blind-test: .venv/.ready
+	@sh tests/machines/packages.sh all
+	@$(PYTHON) -m tests.machines.blind $(if $(ONLY),--only $(ONLY)) $(if $(JOBS),--jobs $(JOBS)) $(WITH)
 
 .PHONY: parity
 parity: .venv/.ready

@@ -53,10 +53,12 @@ nav:
       - setup/apply.md
       - setup/corosync.md
   - Operate:
+      - operate/resources.md
       - operate/maintenance.md
       - operate/changes.md
       - operate/patching.md
       - operate/upgrade.md
+      - operate/upgrade-0.1.md
       - operate/backup.md
       - operate/history.md
       - operate/prove.md
@@ -68,6 +70,7 @@ nav:
       - operate/confinement.md
   - Troubleshoot:
       - troubleshoot/README.md
+      - troubleshoot/README.zh-CN.md
       - troubleshoot/incidents.md
       - troubleshoot/doctor.md
       - troubleshoot/detector.md

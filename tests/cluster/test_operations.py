@@ -26,6 +26,8 @@ from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, StackError
 from quorate.lab.stacks.quorate import BIN
 from tests.contract.lock_service import write_certificate
 
+from .settling import wait_for_peer_rpc, wait_until_exited, wait_until_idle
+
 pytestmark = pytest.mark.namespaces
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
@@ -37,6 +39,7 @@ PAGES = {
     "operate/patching.md": "sh",
     "operate/drill.md": "sh",
     "troubleshoot/README.md": "",
+    "operate/resources.md": "sh",
 }
 SECRET = "correct-horse"
 NODES = ("n1", "n2", "n3")
@@ -169,6 +172,8 @@ class Site:
 
     def online(self, *nodes: str) -> None:
         self.stack.wait_until(f"{nodes} online", lambda: self.stack.online_nodes(self.lab, nodes[0]) == set(nodes))
+        wait_until_idle(self.stack, self.lab, nodes)
+        wait_for_peer_rpc(self.stack, self.lab, nodes)
 
     def sh(self, node: str, line: str) -> str:
         return self.lab.run(node, ["sh", "-e", "-c", line], timeout=300).stdout
@@ -317,19 +322,26 @@ def secret_restored(site: Site) -> None:
 
 
 def n2_wiped(site: Site) -> None:
-    site.sh("n2", "quorate stop --force; rm -r /etc/quorate /var/lib/quorate")
+    site.sh("n2", "quorate stop --force")
+    wait_until_exited(site.stack, site.lab, "n2")
+    site.sh("n2", "rm -r /etc/quorate /var/lib/quorate")
+
+
+def all_exited(site: Site) -> None:
+    for node in NODES[:2]:
+        wait_until_exited(site.stack, site.lab, node)
 
 
 def all_wiped(site: Site) -> None:
     site.type_on("n1", "crm cluster stop --all")
+    all_exited(site)
     for node in NODES[:2]:
-        site.stack.wait_until(f"{node} has stopped", lambda node=node: not site.lab.pids(node, "quorate", "run"))
         site.sh(node, "rm -r /etc/quorate /var/lib/quorate")
 
 
 def replaced(site: Site) -> None:
     site.renew("n2")
-    site.stack.wait_until("n2 is known to be off", lambda: "n2" in site.sh("n1", "stonith_admin --history n2"))
+    site.stack.wait_until("n2 is known to be off", lambda: "OFFLINE: [ n2 ]" in site.sh("n1", "crm_mon -1"))
 
 
 def renamed_back(site: Site) -> None:
@@ -434,12 +446,37 @@ def wrong_clock(site: Site) -> None:
     site.sh("n3", f"touch {OWN}/behind")
 
 
+def with_bmc(site: Site) -> None:
+    site.sh("n1", "crm -F -w configure primitive fence-n1 stonith:fence_laboratory pcmk_host_list=n1 password=old")
+
+
+def bmc_has_new_password(site: Site) -> None:
+    assert "NEW_PASSWORD" in site.sh("n2", "crm configure save fence-n1 -")
+    site.sh("n1", "crm -w resource stop fence-n1; crm configure delete fence-n1")
+
+
+def is_traced(site: Site) -> None:
+    node = site.database_node()
+    site.stack.wait_until("a trace", lambda: site.sh(node, "ls /var/lib/heartbeat/trace_ra/*/postgres.monitor.*"))
+
+
+def only_n2_reaches_gateway(site: Site) -> None:
+    site.sh("n2", "ip address add 10.0.0.254/32 dev lo")
+    site.sh("n1", "ip route add unreachable 10.0.0.254; crm -w configure location home database 100: n1")
+
+
+def database_has_followed_gateway(site: Site) -> None:
+    database_back_on_n2(site)
+    site.sh("n1", "crm -w resource stop gateways; crm configure delete connected gateway")
+
+
 BEFORE: dict[str, Callable[[Site], None]] = {  # keyed by section, or by a command in it
     "Take a node out for maintenance": database_on_n2,
     "Take a node out for maintenance: crm status": database_on_n1,
     "Reboot a node": database_on_n2,
     "Reboot a node: crm --wait node online n2": database_on_n1,
     "Keep services on a node that reboots": database_on_n2,
+    "Stop and start the whole cluster: systemctl start quorate": all_exited,
     "Remove a node": Site.add_n3,
     "Remove a node: quorate leave --forget": again_n3,
     "Replace a machine": replaced,
@@ -457,6 +494,10 @@ BEFORE: dict[str, Callable[[Site], None]] = {  # keyed by section, or by a comma
     "Run a drill": served_by_n2,
     "The scheduler fails": regretted_change,
     "A wrong clock": wrong_clock,
+    "Move or ban": lambda site: site.sh("n1", "crm -w configure location home database 1000: n1"),
+    "Debug an agent: crm --wait resource untrace postgres monitor": is_traced,
+    "Change a BMC's password": with_bmc,
+    "Follow the gateway": only_n2_reaches_gateway,
 }
 AFTER: dict[str, Callable[[Site], None]] = {
     "Add a node": lambda site: site.online(*NODES),
@@ -474,9 +515,15 @@ AFTER: dict[str, Callable[[Site], None]] = {
     "Change timeouts, votes and quorum options": former_times,
     "Move a quorum disk": disk_gone,
     "Recover when most nodes are lost": put_back,
+    "Stop, start and restart": all_managed,
+    "Move or ban": lambda site: site.sh("n1", "crm configure delete home"),
+    "Debug an agent": all_managed,
+    "Change a BMC's password": bmc_has_new_password,
+    "Follow the gateway": database_has_followed_gateway,
 }
 # These commands are repeated until their output contains the text.
 UNTIL = {
+    "attrd_updater --query --all --name pingd": 'host="n2" value="1000"',
     "quorate key status": "next: `quorate keygen --finish`",
     "quorate doctor": "The clock of n3",
 }

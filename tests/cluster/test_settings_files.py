@@ -16,6 +16,7 @@ from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, web_server_files
 from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configuration
 
+from .settling import wait_until_exited
 from .web_cluster import interruptions
 
 pytestmark = pytest.mark.namespaces
@@ -140,6 +141,7 @@ def test_a_machine_with_an_empty_disk_replaces_a_node(cluster: Edited) -> None:
     since = boottime_ns()
     cluster.type("n1", "quorate stop --node n2")
     cluster.stack.wait_until("n2 has left", lambda: "n2" not in cluster.stack.online_nodes(cluster.lab, "n1"))
+    wait_until_exited(cluster.stack, cluster.lab, "n2")
     cluster.type("n2", "rm -r /etc/quorate /var/lib/quorate")
     cluster.boot("n2")
 
@@ -175,7 +177,7 @@ def test_removed_nodes_have_no_vote_and_do_not_rejoin_by_themselves(cluster: Edi
         "ERROR: n3 is up; to stop and remove it: crm cluster remove n3 --yes\n",
     )
     cluster.type("n1", "crm cluster remove n3 --yes")
-    assert "2 of 2 votes" in cluster.type("n1", "quorate status")
+    assert "2 of 2 votes" in cluster.lab.run("n1", ["quorate", "status"], check=False).stdout
     cluster.boot("n3", "n4")
     cluster.restart("n2")
     cluster.stack.wait_until_online(cluster.lab, ("n1", "n2"))
@@ -184,6 +186,7 @@ def test_removed_nodes_have_no_vote_and_do_not_rejoin_by_themselves(cluster: Edi
     cluster.served_by("n2")
     cluster.stack.wait_until_online(cluster.lab, ("n1", "n2"))
     cluster.served_by("n1")
-    assert "2 of 2 votes" in cluster.type("n1", "quorate status")
+    # The service answers before its start is recorded, so the exit code may still report it as down.
+    assert "2 of 2 votes" in cluster.lab.run("n1", ["quorate", "status"], check=False).stdout
     assert cluster.stack.online_nodes(cluster.lab, "n1") == {"n1", "n2"}
     assert cluster.shot(since) == []

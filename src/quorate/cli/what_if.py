@@ -16,23 +16,24 @@ from typing import Literal
 import click
 import msgspec
 
+from quorate.analysis.incidents.recorded import LAST, select_recorded
 from quorate.analysis.replay.player import CheckpointError, SegmentPlayer
 from quorate.analysis.replay.sources import find_recordings, segment_at
 from quorate.analysis.replay.terminal import format_date_time, print_lines
 from quorate.analysis.whatif import changes
 from quorate.analysis.whatif.reenactment import FOREVER_NS, AssumedDurations, ReenactmentError, reenact
 from quorate.analysis.whatif.script import ExternalEventKind, IncidentScript, build_script
+from quorate.core.incidents.availability import find_interruptions
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.incidents import Fact, FactKind, Interruption
 from quorate.model.state import durations
 from quorate.model.state.durations import ActionStats, DurationsByAction
 from quorate.simulation.services import primitive_id
 from quorate.tools.doctor import stored
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.history.incidents.availability import Interruption, find_interruptions
-from quorate.tools.history.incidents.entries import Fact, FactKind
+from quorate.tools.invocation import invocation_from_process
 from quorate.tools.staging import with_quorate_error_prefix
 
-from .explain import LAST, select_incident
 from .json_output import json_option, print_json
 from .replay import local_recording_dir
 
@@ -184,7 +185,7 @@ def compare_outcomes(
     `past_durations` has the durations of agent actions at other times.
     """
     recordings = find_recordings(path)
-    recording_node, incident, _ = select_incident(recordings, time_text, None, None)
+    recording_node, incident, _ = select_recorded(recordings, time_text, None, None)
     segment = segment_at(recordings.segments_by_node[recording_node], incident.started_at - 1)
     if segment is None:
         raise CommandFailed(Exit.NOSUCH, f"the recording of {recording_node} begins in the middle of the incident")
@@ -196,7 +197,7 @@ def compare_outcomes(
         pass
     if player.problem:
         raise CommandFailed(Exit.DATAERR, player.problem)
-    scenario = build_script(incident, player.manager)
+    scenario = build_script(incident, player.manager, invocation_from_process("quorate", []).zone())
     variant = changes.make_variant(change, scenario.configuration, scenario.cib)
     assumed_durations_ns = {
         key: _minimum_duration_ns(scenario, key, past_durations or {}) for key in scenario.timed_out_actions

@@ -76,9 +76,14 @@ def test_progress_garbles_neither_output_nor_prompts(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("stream", ["stdout", "stderr"])
-def test_progress_never_goes_into_a_pipe(stream: str) -> None:
-    argv = slow_command("time.sleep(0.5)", f"print('result', file=sys.{stream})")
-    with run_in_terminal(argv, **{stream: subprocess.PIPE}) as terminal:
+def test_progress_never_goes_into_a_pipe(stream: str, tmp_path: Path) -> None:
+    argv = slow_command(
+        "time.sleep(0.5)", "while not os.path.exists('seen'): time.sleep(0.01)", f"print('result', file=sys.{stream})"
+    )
+    with run_in_terminal(argv, cwd=tmp_path, **{stream: subprocess.PIPE}) as terminal:
+        if stream == "stdout":
+            terminal.wait_for("Working")
+        (tmp_path / "seen").touch()
         assert terminal.wait_for_exit() == 0
         assert getattr(terminal.process, stream).read() == b"result\n"
     assert ("Working" in terminal.output) == (stream == "stdout") and terminal.screen() == [""]
@@ -118,7 +123,7 @@ def test_a_report_has_the_same_words_in_colour_and_none_in_json(tmp_path: Path) 
     with run_in_terminal(argv) as terminal:
         terminal.wait_for_exit()
     piped = subprocess.run(argv, capture_output=True, text=True, check=True).stdout
-    assert "web: \x1b[" in terminal.output or "is and stays \x1b[" in terminal.output
+    assert "web: \x1b[" in terminal.output or ": is \x1b[" in terminal.output
     assert "\x1b" not in piped and terminal.screen() == piped.split("\n")
     with run_in_terminal([*argv, "--json"], stderr=subprocess.DEVNULL) as terminal:
         terminal.wait_for_exit()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from html import escape
+from typing import Any
 
 import pytest
 from lxml import etree
@@ -12,7 +13,7 @@ from msgspec.structs import replace
 
 from quorate.console.cluster import Principal, RequestRefused
 from quorate.console.reading.incidents import incident_records, timeline
-from quorate.console.reading.resources import explain_placement, top_level_resources
+from quorate.console.reading.resources import explain_placement
 from quorate.console.reading.snapshot import build_snapshot
 from quorate.console.reading.status import build_console_status
 from quorate.console.values import Fault, Proof, TimeLine, Why
@@ -20,10 +21,12 @@ from quorate.core.events import AgentExited
 from quorate.core.executor.results import exit_outcome
 from quorate.model import entries
 from quorate.model.cib.status_marks import localized_reason_attribute
+from quorate.model.incidents import FactKind
 from quorate.model.messages.protocol import ArbiterState, FenceRecord, NodeLoss, StatusReply
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import in_words, table, template_fields
 from quorate.model.zones import UTC, LocalTime
+from tests import incident_samples
 from tests.console.standin import StandIn
 
 from .pages_helpers import CHINESE, page
@@ -61,11 +64,7 @@ class Seen(StandIn):
         return explanation
 
     async def incident_timeline(self, who: Principal, name: str) -> TimeLine:
-        return next(
-            timeline(self.look, case)
-            for case in incident_records(self.look, tuple(top_level_resources(self.look)))
-            if case.incident.id == name
-        )
+        return next(timeline(self.look, case) for case in incident_records(self.look) if case.incident.id == name)
 
     async def proofs(self, who: Principal) -> tuple[Proof, ...]:
         return (self.proof,) if self.proof is not None else ()
@@ -122,7 +121,11 @@ def failed(said: LocalizedText, rc: int = 1, op_status: int = 0) -> str:
 )
 def test_an_agent_that_has_failed(event: AgentExited) -> None:
     rc, op_status, sentence = exit_outcome(event, REQUEST)
-    assert read_all(Seen(reply(failed(sentence, rc, op_status), node(2)))) == []
+    fact = incident_samples.action(100, FactKind.ACTION_FAILED, "start", "n1", reason_message=sentence)
+    assert (
+        read_all(Seen(reply(failed(sentence, rc, op_status), node(2), incidents=incident_samples.record_of(fact))))
+        == []
+    )
 
 
 FAILED_THERE = say("reasons.stop-failed-why", resource="ip", why=say("reasons.exit-code-why", code="1", why=AGENTS))
@@ -160,10 +163,25 @@ def fenced(cause: Sentence, result: Sentence | None = None) -> FenceRecord:
     )
 
 
+def with_fencing(fence: FenceRecord) -> dict[str, Any]:
+    """Return the fields of a status that has this fencing in its history and in its incident record."""
+    loss, request, success, *_ = incident_samples.FAILOVER
+    request = replace(request, reason_text=fence.cause, reason_message=fence.cause_message)
+    failure = replace(
+        success, kind=FactKind.FENCING_FAILED, reason_text=fence.reason, reason_message=fence.failure_message
+    )
+    return {
+        "fences": (fence,),
+        "incidents": incident_samples.record_of(loss, request, failure if fence.reason else success),
+    }
+
+
 @pytest.mark.parametrize("cause", CAUSES, ids=lambda cause: cause.code)
 def test_a_node_that_is_fenced(cause: Sentence) -> None:
     assert (
-        read_all(Seen(reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "down"), fences=(fenced(cause),))))
+        read_all(
+            Seen(reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "down"), **with_fencing(fenced(cause))))
+        )
         == []
     )
 
@@ -171,7 +189,9 @@ def test_a_node_that_is_fenced(cause: Sentence) -> None:
 @pytest.mark.parametrize("result", RESULTS, ids=lambda result: result.code)
 def test_a_fencing_that_fails(result: Sentence) -> None:
     fence = fenced(say("reasons.gone"), result)
-    assert read_all(Seen(reply(RUNNING, node(2, state=LOST), presences=("online", "lost"), fences=(fence,)))) == []
+    assert (
+        read_all(Seen(reply(RUNNING, node(2, state=LOST), presences=("online", "lost"), **with_fencing(fence)))) == []
+    )
 
 
 def test_an_arbiter_that_postpones_a_failover() -> None:
@@ -195,11 +215,16 @@ def test_a_node_that_is_lost_without_fencing() -> None:
         decided_at=AT + 5,
         presumed_off_at=AT + 6,
     )
-    assert read_all(Seen(reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "lapsed"), losses=(loss,)))) == []
+    decision = incident_samples.of_n2(105, FactKind.FAILOVER_DECISION, reason_text="now", actor="anna")
+    record = incident_samples.record_of(
+        incident_samples.LOSS, decision, incident_samples.of_n2(106, FactKind.WAIT_EXPIRED)
+    )
+    status = reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "lapsed"), losses=(loss,), incidents=record)
+    assert read_all(Seen(status)) == []
 
 
 def test_text_from_a_member_of_an_earlier_release_is_shown() -> None:
-    old = reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "down"), fences=(FENCED,))
+    old = reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "down"), **with_fencing(FENCED))
     assert any("the node is gone without" in text for text in read_all(Seen(old)))
 
 
@@ -243,3 +268,9 @@ def test_a_refusal_has_no_english(said: Sentence) -> None:
 
     cluster.status = refuse  # type: ignore[assignment, method-assign]
     assert list(english(page(cluster, "/", status=409, headers=CHINESE))) == []
+
+
+@pytest.mark.parametrize("name", ["FAILOVER", "FAILED_FENCING", "BAD_CHANGE"])
+def test_the_pages_of_recorded_incidents_are_in_chinese(name: str) -> None:
+    cluster = Seen(reply(node(1), node(2), incidents=incident_samples.record_of(*getattr(incident_samples, name))))
+    assert cluster.status_now.incidents and read_all(cluster) == []

@@ -31,19 +31,20 @@ FILES_BY_REASON = {
         tools/explain/changes.py tools/pacemaker_commands/cibsecret.py tools/shell/configuration.py
         tools/shell/insertion.py tools/shell/levels/configure_changes.py tools/shell/levels/resource.py
         tools/shell/structure.py tools/storage/renaming.py core/manager/watchdog_option.py
+        console/reading/inherited.py
     """,
     "shows, masks or checks what is written": """
         cli/import_.py console/reading/definitions.py core/access/changes.py core/scheduler/facts/configuration.py
-        core/scheduler/facts/resources.py model/cib/grammar.py model/cib/masks.py model/options/lookup.py
+        core/scheduler/facts/resources.py model/cib/grammar.py model/options/lookup.py
         tools/commands/retired.py tools/pacemaker_commands/crm_verify.py tools/pacemaker_commands/resource_lists.py
         tools/report/recordings.py tools/shell/advice.py tools/shell/agent_checks.py tools/shell/checks.py
-        tools/shell/levels/configure.py tools/shell/obscured.py
+        tools/shell/levels/configure.py tools/shell/obscured.py core/incidents/changes.py
     """,
     "reads cluster options or node attributes": """
         cli/history.py core/manager/clients/promise_status.py core/quorum/agreement.py core/remotes/rights.py
         model/cib/acl_changes.py model/options/reading.py model/cib/private.py model/cib/status.py
         model/fencing/stored_times.py model/migration/configuration.py peer_requests/visitors/console_socket.py
-        tools/history/incidents/entries.py tools/shell/levels/configure_load.py tools/shell/levels/node.py core/scheduler/execution.py
+        core/incidents/entries.py tools/shell/levels/configure_load.py tools/shell/levels/node.py core/scheduler/execution.py
     """,
     "only looks whether a name occurs at all, to save work": """
         model/cib/overlap.py model/cib/recovery.py model/cib/start_requirements.py

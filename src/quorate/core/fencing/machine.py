@@ -284,7 +284,7 @@ class Fencer(ManagerPart):
                     self._confirmations.pop(event.entry.id, None)
                 # A rejected confirmation changes nothing.
                 if not (event.rc and isinstance(event.entry, entries.FenceResult)):
-                    self._on_entry_applied(event.entry, now, state)
+                    self._on_entry_applied(event, now, state)
             case ev.EntryCommitted():
                 if isinstance(event.entry, entries.FenceRequest):
                     self._on_request_committed(event.entry, now, state)
@@ -379,7 +379,8 @@ class Fencer(ManagerPart):
             )
             self._effects.append(fx.SubmitEntry(entry=change))
 
-    def _on_entry_applied(self, entry: entries.Entry, now: int, state: ReplicatedState) -> None:
+    def _on_entry_applied(self, event: ev.EntryApplied, now: int, state: ReplicatedState) -> None:
+        entry = event.entry
         match entry:
             case entries.Change():
                 if state.cib.configuration_changes != self._configuration_changes:
@@ -398,7 +399,7 @@ class Fencer(ManagerPart):
                 self._open_since[entry.id] = now
                 self._set_expiry_timer(now, state)
             case entries.FenceResult():
-                self._on_result(entry, now, state)
+                self._on_result(entry, now, state, is_repeat=event.message == say("refusals.settled"))
                 self._store_fence_times(now, state)
                 self._self_fence_if_declared_fenced(entry, state)
             case entries.AttributeUpdate():
@@ -435,9 +436,7 @@ class Fencer(ManagerPart):
             if request.boot_id == state.boot_ids.get(self.node, ""):
                 self._report("critical", "self-fencing", cause=request.cause, by=request.executor)
                 stop_mode = "off" if request.action == "off" else "reboot"
-                self._effects.append(
-                    fx.StopNode(mode=stop_mode, cause=f"to be fenced, by its own end: {request.cause}")
-                )
+                self._effects.append(fx.StopNode(mode=stop_mode, cause=f"ordered to self-fence: {request.cause}"))
 
     def _self_fence_if_declared_fenced(self, result: entries.FenceResult, state: ReplicatedState) -> None:
         """Self-fence if a result says that this node has been fenced: the device, or the operator who confirmed it, was
@@ -455,7 +454,7 @@ class Fencer(ManagerPart):
         self._effects.append(own_fencing_report(state.cib, result.device, result.executor))
         self._effects.append(fx.StopNode(mode=stop_mode, cause=f"fenced according to {result.device}, and still alive"))
 
-    def _on_result(self, result: entries.FenceResult, now: int, state: ReplicatedState) -> None:
+    def _on_result(self, result: entries.FenceResult, now: int, state: ReplicatedState, *, is_repeat: bool) -> None:
         """Handle a fencing result from the replicated log: update the failure count for the backoff, and log the
         outcome.
 
@@ -492,6 +491,8 @@ class Fencer(ManagerPart):
         if result.is_obsolete:
             severity, code = "notice", "fencing-void"
         fence = state.fences.get(result.id)
+        if is_repeat:
+            severity = "debug"  # The request already had a result, and only that one counts.
         took_s = _duration_s(fence.request, result) if fence is not None else 0
         if device_ms is not None and result.confirmed and not result.by_hand:
             took_s = round(device_ms / 1000)

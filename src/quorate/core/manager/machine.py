@@ -33,6 +33,7 @@ from quorate.core.fencing import Fencer
 from quorate.core.manager.initial_cib import initial_cib
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.promises.table import PromiseTable
+from quorate.core.quorum.denials import format_denial_reason
 from quorate.core.quorum.rights import Electorate
 from quorate.core.quorum.stop_timeouts import stop_timeout_ms
 from quorate.core.remotes import OfflineRemotePoller, RemoteConnections
@@ -64,6 +65,7 @@ from .effective_token import EffectiveTokenTimeout
 from .engine_restarts import HEARTBEAT_REFUSED_CODE
 from .feeder_terms import FeederLink, is_promise_covered_start
 from .fork_adoption import ForkAdoption
+from .incidents import IncidentKeeper
 from .last_survivor import LastSurvivor
 from .leave_consent import has_quorum_without
 from .link_facts import EngineLinkReports
@@ -150,6 +152,7 @@ class Manager:
         self.members = NodeElementUpkeep(cluster)  # adds missing members to the CIB's `nodes` section
         self.updating = RollingUpdateCoordinator(cluster, self.controller)  # rolling updates
         self.losses = NodeLossHistory(cluster, arbitration)  # the history of node losses
+        self.incidents = IncidentKeeper(cluster)
         self.restart_facts = RestartFacts(  # what the next manager in this boot must know
             cluster,
             outputs,
@@ -177,6 +180,8 @@ class Manager:
             arbitration=arbitration,
             controller=self.controller,
             executor=self.executor,
+            hosts=self.hosts,
+            incidents=self.incidents,
             losses=self.losses,
             safety=self.safety,
             settings=self.settings,
@@ -210,6 +215,7 @@ class Manager:
             cluster, departure=self.departure, executor=self.executor, restart_facts=self.restart_facts
         )
         self._marks_survivor = True  # for the replica, which a recording may begin without
+        self._reported_dc = ""
         self._reported_quorate = False  # the quorum state that was last reported
         self._last_situation_inputs: tuple[object, ...] = ()  # the inputs from which the situation was last computed
 
@@ -272,7 +278,10 @@ class Manager:
         if not effects:
             return effects
         alerts = parts.call("alerts", (), self._alerts_for_reports, effects, now)
-        return truncate_at_stop_node([*alerts, *effects, *parts.take_reports()])
+        effects = [*alerts, *effects]
+        if self.incidents.is_kept:
+            effects = parts.call("incidents", effects, self.incidents.annotate, effects, now)
+        return truncate_at_stop_node([*effects, *parts.take_reports()])
 
     def _with_feeder_terms(self, effects: list[fx.Effect], now: int) -> list[fx.Effect]:
         """Prepend the effects that update the feeder's instructions ("terms") and save the restart facts.
@@ -456,6 +465,7 @@ class Manager:
                     if self.departure.intercept_shutdown(entry, now):
                         continue
                     if isinstance(entry, entries.ActionResult):
+                        cluster.optional_parts.call("incidents", None, self.incidents.on_result, entry, now)
                         outputs.emit(
                             *cluster.optional_parts.call(
                                 "alerts", [], self.alerts.on_result, entry, now, cluster.wall_time, cluster.state
@@ -565,15 +575,17 @@ class Manager:
 
     def _report_situation(self, previous: ev.ClusterSituation, situation: ev.ClusterSituation) -> None:
         """Report a new DC, and the gain or loss of quorum."""
-        if situation.dc != previous.dc and situation.dc is not None:
+        if situation.dc is not None and situation.dc not in (previous.dc, self._reported_dc):
+            self._reported_dc = situation.dc
             self._outputs.report("notice", "dc", node=situation.dc)
         is_decided = situation.synced and not situation.rights.is_decision_pending
         if is_decided and situation.rights.quorate != self._reported_quorate:
             self._reported_quorate = situation.rights.quorate
+            reason = dict(situation.rights.denial_reasons).get("fence")
             self._outputs.report(
                 "notice" if situation.rights.quorate else "warning",
                 "quorum-gained" if situation.rights.quorate else "quorum-lost",
-                why=" ".join(f"{right}:{reason}" for right, reason in situation.rights.denial_reasons),
+                why=format_denial_reason(reason) if reason else "",
             )
 
     def _reconfigure(self, now: int) -> None:

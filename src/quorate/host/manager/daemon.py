@@ -32,6 +32,7 @@ import gc
 import os
 import signal
 import sys
+import time
 import traceback
 from collections.abc import Callable, Coroutine, Iterable
 from pathlib import Path
@@ -64,6 +65,7 @@ from quorate.host.stamp import LIVENESS_INTERVAL_NS, BusyHeartbeat, StampWriter
 from quorate.host.stop_signals import REPLACEMENT_SIGNAL, STOP_SIGNALS, StopSignals
 from quorate.host.timers import Timers
 from quorate.model import settings
+from quorate.model.cib.file_systems import find_needed_directories
 from quorate.model.cib.remotes import remote_names
 from quorate.model.engine import group
 from quorate.model.entries import StopSignal
@@ -79,12 +81,14 @@ from .address_driver import AddressDriver, ManagerPlans
 from .agent_times import AgentDurationRecorder
 from .disabled_parts import DisabledPartsReporter
 from .disk_health import DiskChecker, DiskHealthMonitor
+from .disk_space import DiskSpaceReporter
 from .engine_client import EngineClient
 from .feeder_client import FeederClient
 from .fencing_record import RECORDED_CODES, FencingRecordFile
 from .history import HistoryWriter
 from .icmp_refusals import IcmpRefusalListener
 from .inbox import EventQueue, remote_requester
+from .incident_file import IncidentFile
 from .link_faults import LinkFaultsPublisher, NetworkProblemTracker
 from .link_watch import LinkDiagnoser
 from .own_attributes import (
@@ -185,6 +189,7 @@ class Daemon:
         self._link_faults = LinkFaultsPublisher(self._network_problems, self.post, clock.now())
         self._fencing_record = FencingRecordFile(paths.state_dir)
         self._fencing_record_writes = WriteQueue()
+        self._incident_file = IncidentFile(paths.state_dir, self._report_from_thread)
         self._zone = PolledValue(clock.local_zone)
         self._liveness_writer = StampWriter(paths.liveness_file, clock.now())
         history = HistoryWriter(paths.state_dir / HISTORY)
@@ -266,6 +271,8 @@ class Daemon:
                 zone=self._zone.poll(),
                 facts=places.load_facts(self._facts_file),
                 alert_records=self._alerts.load(),
+                incidents=self._incident_file.load(),
+                last_alive_at=self._incident_file.last_alive_at,
             )
         )
 
@@ -303,6 +310,7 @@ class Daemon:
         self._next_tick.cancel()
         await asyncio.wait_for(asyncio.to_thread(self._storage_writer.close), _FINAL_WRITE_TIMEOUT_SECONDS)
         await asyncio.wait_for(asyncio.to_thread(self._alerts.close), _FINAL_WRITE_TIMEOUT_SECONDS)
+        await asyncio.to_thread(self._incident_file.close)
         if self._recorder is not None:
             await asyncio.to_thread(self._recorder.close)
 
@@ -346,7 +354,9 @@ class Daemon:
             wall = clock.wall()
             if wall != self._last_wall_seconds:
                 self._last_wall_seconds = wall
-                self._run_state_machine(events.WallClock(wall_time=wall, zone=self._zone.poll()), now)
+                self._run_state_machine(
+                    events.WallClock(wall_time=wall, wall_ns=time.time_ns(), zone=self._zone.poll()), now
+                )
             self._run_state_machine(event, now)
         except Exception as error:
             self._exit_on_error(error, f"handling {type(event).__name__}")
@@ -528,6 +538,8 @@ class Daemon:
                 self._remote_connections().perform(effect)
             case effects.JournalAlert() | effects.RunAlert():
                 self._alerts.perform(effect)
+            case effects.SaveIncidents():
+                self._incident_file.save(effect.incidents)
             case effects.RunScheduler():
                 self._scheduler.run(effect)
             case effects.Report():
@@ -708,6 +720,9 @@ def _agent_runner_factory(
         peers=list_peers,
         can_fail_over=lambda: manager is not None and manager.can_fail_over(),
         dc=lambda: manager.situation.dc if manager is not None else None,
+        needed_directories=lambda resource: (
+            find_needed_directories(manager.state.cib, resource, local_settings.node) if manager is not None else ()
+        ),
         bundle_key_provider=lambda container, node: remote_key.render(remote_key_of(local_settings, node)),
     )
 
@@ -715,7 +730,9 @@ def _agent_runner_factory(
         loop: asyncio.AbstractEventLoop, post: Callable[[events.Event], None], check_start: StartCheck
     ) -> AgentExecutor:
         agent_times = AgentDurationRecorder(loop, paths.state_dir, post, lambda: manager.state.cib if manager else None)
-        runner = AgentRunner(loop, agent_times.on_event, agent_settings, guards["events"], check_start)
+        runner = AgentRunner(
+            loop, agent_times.on_event, agent_settings, guards["events"], check_start, guards["incidents"]
+        )
         for orphan in runner.prepare():
             severity = "error" if orphan.outcome == "survives" else "notice"
             log.write(
@@ -724,13 +741,16 @@ def _agent_runner_factory(
         if reason := runner.services.groups.unavailable_reason:
             log.write("notice", "no-service-groups", {"why": reason})
         usage_monitor = UsageMonitor(loop, runner.services.locations, post, guard=guards["usage"])
+        list_active = manager.executor.activating_requests if manager is not None else tuple
+        disk_space = DiskSpaceReporter(local_settings.node, list_active, post, log.write)
         disk_health_monitor = DiskHealthMonitor(
-            loop, DiskChecker((str(paths.state_dir),)), lambda: runner.services.mounts, post, log.write
+            loop, DiskChecker((str(paths.state_dir),)), lambda: runner.services.mounts, post, log.write, disk_space
         )
         usage_monitor.start()
         disk_health_monitor.start()
         checks.append(usage_monitor)
         checks.append(disk_health_monitor)
+        checks.append(disk_space)
         checks.append(LeftoverProcessPublisher(loop, runner.services.left_running, post))
         return agent_times.wrap(runner if addresses is None else addresses.wrap(runner, agent_times.on_event))
 
@@ -791,6 +811,7 @@ def run(local_settings: settings.Settings) -> int:
     """Run the manager process, and return its exit code."""
     paths = places.places(local_settings)
     log = Log(local_settings.node, "manager", local_settings.log_file)
+    log.use_journal_fields()
     try:
         places.make_places(paths)
     except places.PlaceError as error:

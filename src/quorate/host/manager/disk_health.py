@@ -28,6 +28,7 @@ from quorate.model.ids import SECOND
 from quorate.model.mounts import Mount, disk_mounts, mount_of
 from quorate.model.state import failed_disks
 
+from .disk_space import DiskSpaceReporter
 from .own_attributes import AttributePublisher
 
 CHECK_INTERVAL_S = 10.0
@@ -170,7 +171,9 @@ class DiskHealthMonitor:
         service_mounts: Callable[[], Mapping[str, tuple[str, ...]]],
         post: Callable[[events.Event], None],
         report: LogCallback,
+        disk_space: DiskSpaceReporter | None = None,
     ) -> None:
+        self._disk_space = disk_space
         self._loop, self._disk_checker, self._service_mounts, self._report = loop, disk_checker, service_mounts, report
         self._attribute = AttributePublisher(failed_disks.COLOUR_ATTRIBUTE, post)
         self._mounts_attribute = AttributePublisher(failed_disks.MOUNTS_ATTRIBUTE, post)
@@ -191,6 +194,8 @@ class DiskHealthMonitor:
             mount_point for mount_points in self._service_mounts().values() for mount_point in mount_points
         )
         start_thread_when_possible(self._loop, "disks", self._check_in_thread, service_paths)
+        if self._disk_space is not None:
+            self._disk_space.start_measurement(self._loop)
 
     def _check_in_thread(self, service_paths: tuple[str, ...]) -> None:
         problems = self._disk_checker.check(service_paths, clock.now())

@@ -44,6 +44,7 @@ from .paths import (
     read_text_file,
     service_path_facts,
 )
+from .proposals import judge_trials
 
 _PROGRAMS_MAX = 20
 _REQUIRED_BINARY = re.compile(r"\b(?:check_binary|have_binary)\s+[\"']?(\$?\{?[\w./-]+\}?)")
@@ -59,6 +60,8 @@ def collect_readiness(request: Look) -> Readiness:
     If `request.also` is set, this is a follow-up request. It lists individual (kind, name) items per service, such as
     ("user", "postgres"), and only those are examined.
     """
+    if request.trials:
+        return Readiness(node=request.node, verdicts=judge_trials(request))
     started_at = time.clock_gettime(time.CLOCK_BOOTTIME)
     # `marks` are the node's own names and addresses, which are expected to differ between nodes
     digester = FileDigester(request.salt, request.marks)
@@ -163,7 +166,7 @@ def _service_report(
         node_facts.packages, local_files, [*programs, *((candidate.program,) if candidate.program else ())]
     )
     libraries: list[str] = []
-    test_results = list(sandboxed_tests.library_facts(candidate, programs, libraries))
+    test_results = list(sandboxed_tests.library_facts(request, candidate, programs, libraries))
     texts = [*path_finder.texts.values()]
     owners = dict.fromkeys(fact.value for fact in service_facts if fact.kind == "owner")
     users = permissions.named_users(parameters, texts)

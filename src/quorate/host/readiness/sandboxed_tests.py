@@ -18,9 +18,9 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.checks.programs import NotChecked, Sandbox, run
+from quorate.checks.programs import NotChecked, ProgramResult, Sandbox, run
 from quorate.model.readiness import Candidate, Look, ReadinessFact
-from quorate.model.sentences import LocalizedText
+from quorate.model.sentences import LocalizedText, Sentence
 
 from .loaded import is_program, loaded_paths, parameter_paths
 from .paths import ServicePathFinder
@@ -163,7 +163,7 @@ _ELF_MAGIC = b"\x7fELF"
 
 
 def library_facts(
-    candidate: Candidate, programs: Iterable[str], libraries: list[str]
+    request: Look, candidate: Candidate, programs: Iterable[str], libraries: list[str]
 ) -> Iterator[ReadinessFact | LocalizedText]:
     """Yield the libraries that the programs lack, and add those that they load to `libraries`. Also yield a message for
     each skipped check.
@@ -171,14 +171,13 @@ def library_facts(
     ldd(1) may execute code from the program and loads its libraries. It therefore runs without root privileges whenever
     that is enough.
     """
+    sandbox = Sandbox(user=service_user(candidate) or "nobody", held_mounts=tuple(request.disks))
     for program in filter(_is_elf, programs):
         try:
-            ldd_output = run(
-                ["ldd", program], loads=(program,), sandbox=Sandbox(user=service_user(candidate) or "nobody")
-            ).out
+            ldd_output = run(["ldd", program], loads=(program,), sandbox=sandbox).out
             # A failure may only mean that the unprivileged user cannot read the program or a library.
             if _MISSING_LIBRARY.search(ldd_output) or not _FOUND_LIBRARY.search(ldd_output):
-                ldd_output = _ldd_as_root(candidate, program, ldd_output)
+                ldd_output = _ldd_as_root(candidate, sandbox, program, ldd_output)
         except NotChecked as refusal:
             yield refusal.reason
             continue
@@ -186,11 +185,12 @@ def library_facts(
         yield from (ReadinessFact("library", name, "missing", program) for name in _MISSING_LIBRARY.findall(ldd_output))
 
 
-def _ldd_as_root(candidate: Candidate, program: str, previous_output: str) -> str:
+def _ldd_as_root(candidate: Candidate, sandbox: Sandbox, program: str, previous_output: str) -> str:
     """Run ldd again as root if the service runs as root. Otherwise return the previous output."""
     if service_user(candidate):
         return previous_output
-    return run(["ldd", program], loads=(program, *_FOUND_LIBRARY.findall(previous_output)), sandbox=Sandbox()).out
+    root_sandbox = msgspec.structs.replace(sandbox, user="")
+    return run(["ldd", program], loads=(program, *_FOUND_LIBRARY.findall(previous_output)), sandbox=root_sandbox).out
 
 
 def _is_elf(program: str) -> bool:
@@ -220,20 +220,9 @@ def validation_facts(
     skipped check.
     """
     test_command = _config_test_command(candidate)
-    sandbox = Sandbox(
-        user=service_user(candidate),
-        has_own_network=candidate.agent not in _AGENTS_NEEDING_NETWORK,
-        disks=tuple(mount_point for mount_point, is_mounted in request.disks.items() if not is_mounted),
-        directories=tuple(
-            path if not os.path.splitext(path)[1] else os.path.dirname(path) for path in path_finder.paths
-        ),
-    )
-    default_files = (
-        *_DEFAULT_CONFIGURATION_FILES.get(candidate.agent, ()),
-        *(word for word in test_command or () if word.startswith("/")),
-    )
+    sandbox = _sandbox_for(request, candidate, path_finder)
     try:
-        loaded_files = (*loaded_paths(candidate.all_parameters, path_finder, default_files), *libraries)
+        loaded_files = (*_loaded_files(candidate, path_finder), *libraries)
     except NotChecked as refusal:
         yield refusal.reason
         return
@@ -252,9 +241,60 @@ def validation_facts(
         yield refusal.reason
 
 
+def validate_parameters(request: Look, candidate: Candidate, seconds: float) -> ProgramResult:
+    """Run only the agent's `validate-all`, with the same precautions. Raises NotChecked."""
+    path_finder = ServicePathFinder()
+    path_finder.follow_parameters(candidate.all_parameters, default_service_files(candidate))
+    loaded_files = _loaded_files(candidate, path_finder)
+    libraries: list[str] = []
+    for fact in library_facts(request, candidate, filter(is_program, parameter_paths(candidate.parameters)), libraries):
+        # These agents run as root whatever the libraries are, and report a mistyped user themselves.
+        if isinstance(fact, Sentence) and not (
+            fact.code == "drill.no-test-user" and _loads_no_configuration(candidate)
+        ):
+            raise NotChecked(fact)
+    sandbox = _sandbox_for(request, candidate, path_finder)
+    return _run_validate_all(candidate, sandbox, (*loaded_files, *libraries), seconds)
+
+
+def _loads_no_configuration(candidate: Candidate) -> bool:
+    return candidate.agent in _AGENTS_LOADING_NO_CONFIGURATION and Path(candidate.program).parent.name == "heartbeat"
+
+
+def _sandbox_for(request: Look, candidate: Candidate, path_finder: ServicePathFinder) -> Sandbox:
+    return Sandbox(
+        user=service_user(candidate),
+        has_own_network=candidate.agent not in _AGENTS_NEEDING_NETWORK,
+        disks=tuple(mount_point for mount_point, is_mounted in request.disks.items() if not is_mounted),
+        held_mounts=tuple(request.disks),
+        directories=tuple(
+            path if not os.path.splitext(path)[1] else os.path.dirname(path) for path in path_finder.paths
+        ),
+    )
+
+
+def _loaded_files(candidate: Candidate, path_finder: ServicePathFinder) -> tuple[str, ...]:
+    default_files = (
+        *_DEFAULT_CONFIGURATION_FILES.get(candidate.agent, ()),
+        *(word for word in _config_test_command(candidate) or () if word.startswith("/")),
+    )
+    return loaded_paths(candidate.all_parameters, path_finder, default_files)
+
+
 def _validate_all_facts(
     candidate: Candidate, sandbox: Sandbox, loaded_files: tuple[str, ...]
 ) -> Iterator[ReadinessFact]:
+    result = _run_validate_all(candidate, sandbox, loaded_files, CHECK_TIMEOUT_SECONDS)
+    # the result of `validate-all`
+    yield ReadinessFact("agent-says", candidate.agent, _format_result(result.code, result.out))
+    if "mkdir" not in Path(candidate.program).read_text(errors="replace"):
+        # a "made" fact is a directory that the agent created in the sandbox
+        yield from (ReadinessFact("made", path, "made") for path in result.created)
+
+
+def _run_validate_all(
+    candidate: Candidate, sandbox: Sandbox, loaded_files: tuple[str, ...], seconds: float
+) -> ProgramResult:
     """Run `validate-all` as root, like every agent action, unless the agent may load files that another user can write.
 
     In that case it runs as the service's user, and only success counts, because a failure may be due to missing
@@ -262,11 +302,7 @@ def _validate_all_facts(
     """
     argv, environ = (candidate.program, "validate-all"), candidate.environment
     files_loaded_as_root = loaded_files
-    if (
-        sandbox.user
-        and candidate.agent in _AGENTS_LOADING_NO_CONFIGURATION
-        and Path(candidate.program).parent.name == "heartbeat"
-    ):
+    if sandbox.user and _loads_no_configuration(candidate):
         files_loaded_as_root = (
             ()
             if candidate.agent == "anything"
@@ -278,19 +314,15 @@ def _validate_all_facts(
             loads=files_loaded_as_root,
             sandbox=msgspec.structs.replace(sandbox, user=""),
             environ=environ,
-            seconds=CHECK_TIMEOUT_SECONDS,
+            seconds=seconds,
         )
     except NotChecked:
         if not sandbox.user:
             raise
-        result = run(argv, loads=loaded_files, sandbox=sandbox, environ=environ, seconds=CHECK_TIMEOUT_SECONDS)
+        result = run(argv, loads=loaded_files, sandbox=sandbox, environ=environ, seconds=seconds)
         if result.code != 0:
             raise
-    # the result of `validate-all`
-    yield ReadinessFact("agent-says", candidate.agent, _format_result(result.code, result.out))
-    if "mkdir" not in Path(candidate.program).read_text(errors="replace"):
-        # a "made" fact is a directory that the agent created in the sandbox
-        yield from (ReadinessFact("made", path, "made") for path in result.created)
+    return result
 
 
 def _format_result(code: int | None, text: str) -> str:
@@ -302,6 +334,11 @@ def _format_result(code: int | None, text: str) -> str:
         return "0"
     if code is None:
         return "late"
+    return f"{code} {format_reason(text)}".strip()
+
+
+def format_reason(text: str) -> str:
+    """Return the exit reasons in a program's output, or else its last lines."""
     reasons = _EXIT_REASON.findall(text)
     lines = reasons or [_LOG_PREFIX.sub("", line).strip() for line in text.splitlines() if line.strip()]
-    return f"{code} {'; '.join(dict.fromkeys(lines[-3:]))[:_REASON_CHARACTERS_MAX]}".strip()
+    return "; ".join(dict.fromkeys(lines[-3:]))[:_REASON_CHARACTERS_MAX]

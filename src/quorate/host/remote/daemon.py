@@ -128,7 +128,13 @@ class RemoteNodeDaemon:
         self._guards.on_fault = lambda part, error, _: log.write(
             "error", optional_parts.LOG_CODE, {"part": part, "error": error}
         )
-        self._agent_runner = AgentRunner(asyncio.get_running_loop(), self._handle, settings, self._guards["events"])
+        self._agent_runner = AgentRunner(
+            asyncio.get_running_loop(),
+            self._handle,
+            settings,
+            self._guards["events"],
+            failure_fact_guard=self._guards["incidents"],
+        )
         self._session: RemoteLink | None = None  # the connection to the current host
         # All connections, oldest first. The value is the peer's address until it has authenticated, and then "".
         self._connection_tasks: dict[asyncio.Task[None], str] = {}
@@ -415,6 +421,7 @@ def run_remote_node(key_file: str, address: str | None, port: int, run_dir: str,
         click.echo(f"error: {run_path}: cannot be created: {error.strerror}; choose another --run-dir", err=True)
         return 78
     log = Log(key.node, "remote", log_file)
+    log.use_journal_fields()
     if not bundle_key_file and (warning := builds.pin_to_copy()):  # nobody upgrades a running container
         log.write("warning", "settings", {"advice": warning})
 

@@ -26,9 +26,16 @@ _LEVEL = lazy_pattern(r"^(CRIT|CRITICAL|ERROR|WARN|WARNING|NOTICE|INFO|DEBUG):(?
 _ERROR_LEVELS = ("CRIT", "CRITICAL", "ERROR")
 # The heading of a Python warning or traceback. The indented lines after it are source code.
 _HEADING = lazy_pattern(r"^(?:\S.*:\d+: \w*Warning: |Traceback \(most recent call last\):)")
+# A warning for the agent's developers, with its line of source code.
+_DEPRECATION = lazy_pattern(r"(?m)^\S+:\d+: (?:\w*Deprecation|Syntax|Future|Resource)Warning: .*(?:\n  .*)?")
 # Lines that never explain a failure. A fence agent writes the first on every run, because the cluster passes options
-# that it does not know (`nodeid`). The second is the last line of its usage text.
-_NOISE = ("Parse error: Ignoring unknown option ", "Please use '-h' for usage")
+# that it does not know (`nodeid`). The second is the last line of its usage text. The third is about a system
+# user without a home directory.
+_NOISE = (
+    "Parse error: Ignoring unknown option ",
+    "Please use '-h' for usage",
+    "runuser: warning: cannot change directory to /nonexistent",
+)
 # The words with which programs and strerror(3) report an error. They do not count within a path or an option, such as
 # `error.log`.
 _ERROR_WORDS = lazy_pattern(
@@ -43,15 +50,23 @@ _CONTEXT_CHARACTERS = 40  # The characters around such a word that show what it 
 def printable_lines(error_output: str) -> list[str]:
     """Return the non-empty lines of an agent's error output, with control characters replaced by question marks."""
     collapsed_lines = (" ".join(line.split()) for line in error_output.splitlines())
-    return ["".join(c if c.isprintable() else "?" for c in line) for line in collapsed_lines if line]
+    return [replace_unprintable(line) for line in collapsed_lines if line]
+
+
+def replace_unprintable(text: str) -> str:
+    return "".join(character if character.isprintable() else "?" for character in text)
 
 
 def log_lines(error_output: str) -> list[str]:
-    """Return the last lines of one run for the log. If earlier lines are omitted, a first line says how many."""
-    all_lines = printable_lines(error_output)
+    """Return the last distinct lines of one run for the log. If some are omitted, a first line says how many."""
+    all_lines = list(dict.fromkeys(printable_lines(_DEPRECATION.sub("", error_output))))
     omitted_count = len(all_lines) - LOG_LINES_MAX
     shown_lines = [shorten(line, LOG_CHARACTERS_MAX) for line in all_lines[-LOG_LINES_MAX:]]
     return [f"({omitted_count} earlier lines are left out)", *shown_lines] if omitted_count > 0 else shown_lines
+
+
+def without_timestamp(line: str) -> str:
+    return _TIMESTAMP.sub("", line)
 
 
 def candidate_lines(error_output: str) -> tuple[list[str], list[str]]:
@@ -188,7 +203,7 @@ def shorten(text: str, width: int) -> str:
 
 def _excerpt(text: str, width: int, error_at: int, *, has_head: bool, has_tail: bool) -> str:
     """Return the part of a text around an error. The beginning and the end, if they are included, get a quarter of
-    `width` each.
+    `width` each. A beginning that lies near the error is joined with it, so that a path between them stays whole.
     """
     quarter = width // 4
     head, tail = text[:quarter] if has_head else "", text[-quarter:] if has_tail else ""
@@ -198,6 +213,8 @@ def _excerpt(text: str, width: int, error_at: int, *, has_head: bool, has_tail: 
         start = error_at
     elif start:
         start = text.find(" ", start, error_at) + 1 or start
+    if has_head and error_at + _CONTEXT_CHARACTERS <= len(head) + length:
+        start = min(start, len(head) + len(_ELLIPSIS))
     start = min(start, len(text) - len(tail) - length)
     end = start + length
     before = text[:start] if start <= len(head) + len(_ELLIPSIS) else (head + _ELLIPSIS).lstrip()

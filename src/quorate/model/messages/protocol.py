@@ -13,6 +13,7 @@ from typing import Any, Union
 import msgspec
 
 from quorate.model.decoding import decoded
+from quorate.model.incidents import Incident
 from quorate.model.promises import Promise
 from quorate.model.sentences import LocalizedText, Sentence
 from quorate.model.state.usage import NodeUsage
@@ -76,6 +77,7 @@ class StatusQuery(_Request, frozen=True, kw_only=True, tag="status"):
     """Request everything that a monitor shows, in one consistent `StatusReply`."""
 
     cib: bool = True
+    all_incidents: bool = False  # Return the whole incident record, with the steps, in place of the summaries.
 
 
 class FenceNodeRequest(_Request, frozen=True, kw_only=True, tag="fence"):
@@ -368,6 +370,8 @@ class NodeInfo(msgspec.Struct, frozen=True, kw_only=True):
     supports_handovers: bool = msgspec.field(default=False, name="knows_handovers")
     # It can be asked which services it could start, as a drill (a planned failover test) needs.
     supports_drills: bool = msgspec.field(default=False, name="knows_drills")
+    # "older" or "newer" if its rule version shows that it runs another release than the replying node.
+    relative_release: str = ""
 
 
 class ArbiterState(msgspec.Struct, frozen=True, kw_only=True):
@@ -460,6 +464,7 @@ class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply")
     node_id: int = 0
     engine: str = ""  # The membership layer: "heartbeat" (quorate's own) or "corosync".
     version: str = ""
+    remote_versions: dict[str, str] = {}  # The versions of the remote nodes to which this node is connected.
     dc: str | None = None
     quorate: bool = False
     votes: int = 0
@@ -504,6 +509,8 @@ class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply")
     # too long, the node's watchdog resets it.
     renewal_gap_ms: int = 0
     fence_race: FenceRacePrediction | None = None  # None unless two online nodes could fence each other.
+    # Summaries of the open incidents and of the latest closed one, oldest first. None if the record is unavailable.
+    incidents: tuple[Incident, ...] | None = None
 
 
 class NetworkProblem(msgspec.Struct, frozen=True, kw_only=True):

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 from msgspec.structs import replace
 
@@ -35,6 +37,7 @@ from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings
 from quorate.model.state import left_running
 from quorate.model.state.fencings import FencingAttempts
+from quorate.model.state.full_file_systems import FileSystemUsage
 from quorate.model.words import in_words
 from tests.build import device, meta, monitored, parameters, primitive
 from tests.messages import has_message
@@ -207,6 +210,13 @@ BITES: list[tuple[str, Severity, DoctorFacts]] = [
     ),
     ("fencing-untested", W, facts(fencing_attempts=tried(n2=FencingAttempts()))),
     ("fencing-untested", W, facts(fencing_attempts={})),
+    (
+        "address-of-node",
+        U,
+        facts(
+            configuration=pair_cib(POWER, re.sub(r"(\d+\.){3}\d+", "10.0.1.2", ADDRESSES[0]), status=started("power"))
+        ),
+    ),
     ("address-twice", U, facts(configuration=pair_cib(POWER, *ADDRESSES, status=started("power")))),
     ("needs-dlm", U, facts(configuration=pair_cib(POWER, WEB.replace("IPaddr2", "controld"), status=started("power")))),
     ("needs-dlm", W, facts(configuration=pair_cib(POWER, WEB.replace("IPaddr2", "lvmlockd"), status=started("power")))),
@@ -333,6 +343,15 @@ BITES: list[tuple[str, Severity, DoctorFacts]] = [
     ),
     ("waiting", W, facts(running_cluster=running(wait_reasons=(WaitReason(code="engine", text="n2 answers"),)))),
     (
+        "file-system-full",
+        W,
+        facts(
+            running_cluster=running(
+                banner_messages=(FileSystemUsage(resource="data", mount_point="/data", percent=95).describe("n2"),)
+            )
+        ),
+    ),
+    (
         "left-running",
         W,
         facts(
@@ -361,6 +380,8 @@ BITES: list[tuple[str, Severity, DoctorFacts]] = [
         facts(running_cluster=running(links=(LinkState(peer="n2", link="net1", kind="udp", address="", up=False),))),
     ),
     ("settings-differ", W, facts(running_cluster=of_peer(settings_digest="another"))),
+    ("versions-differ", A, facts(running_cluster=running(remote_versions={"far": "0.1.0"}))),
+    ("versions-differ", A, facts(running_cluster=of_peer(remote_versions={"far": "0.1.0"}))),
     (
         "versions-differ",
         A,
@@ -639,14 +660,24 @@ def test_a_fencing_method_offered_by_an_arbiter_is_proposed_in_full() -> None:
     assert "stonith:fence_quorate_disk" in next(f for f in disk.findings if f.code == "no-fencing").remedy_lines[0]
 
 
+@pytest.mark.parametrize(
+    ("text", "command"),
+    [(ONE_PATH, "quorate link add net1 n1=ADDRESS n2=ADDRESS"), (NO_ARBITER, "quorate set two_node=true")],
+    ids=["one-path", "no-majority-of-two"],
+)
+def test_a_running_cluster_gets_commands_because_it_ignores_edits(text: str, command: str) -> None:
+    (finding,) = diagnosed(facts(text)).findings
+    assert finding.remedy_lines == (command,) and "[" not in in_words(finding.remedy)
+
+
 def test_proposed_lines_are_valid_in_the_settings_file() -> None:
     """The settings parser accepts the lines that the doctor proposes."""
-    (one_path,) = diagnosed(facts(ONE_PATH)).findings
+    (one_path,) = diagnosed(facts(ONE_PATH, running_cluster=None)).findings
     written = "\n".join(one_path.remedy_lines).replace("ADDRESS", "10.9.0.1", 1).replace("ADDRESS", "10.9.0.2")
     fixed = ONE_PATH + written
     assert codes(facts(fixed)) == []
     assert Settings.parse(fixed, "f").links[1].name == "net1"
-    (majority,) = diagnosed(facts(NO_ARBITER.replace("[quorum]\n", ""))).findings
+    (majority,) = diagnosed(facts(NO_ARBITER.replace("[quorum]\n", ""), running_cluster=None)).findings
     assert codes(facts(NO_ARBITER.replace("[quorum]\n", "") + "\n".join(majority.remedy_lines))) == []
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import functools
+import string
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -25,6 +26,13 @@ PARTS = {
     "agents": ("model/agents",),
     "answers": ("model/alerts", "host/alerts/alert_links.py", "core/manager/clients/liveness_checks.py"),
     "changes": ("model/settings",),
+    "commit": (
+        "core/doctor/wrong_addresses.py",
+        "tools/change_check.py",
+        "host/readiness/proposals.py",
+        "peer_requests/proposals.py",
+        "console/actions/change_check.py",
+    ),
     "conf": ("model/settings/corosync.py", "model/settings/corosync_change.py"),
     "configuration": ("model/cib", "model/secrets.py"),
     "conversion": ("model/migration/keepalived",),
@@ -44,6 +52,7 @@ PARTS = {
     ),
     "enrolment": ("model/messages/enrolment.py",),
     "errands": ("peer_requests", "model/messages/peer_requests.py"),
+    "failures": ("host/agents/failures", "model/state/full_file_systems.py", "core/doctor/file_systems.py"),
     "flaws": ("model/reports.py", "model/sentences.py", "model/cib", "model/settings", "core/arbitration"),
     "forms": ("console", "peer_requests/visitors"),
     "harmless": ("core/doctor", "core/manager", "model/addresses"),
@@ -73,10 +82,12 @@ PARTS = {
     ),
     "migration": ("model/migration", "tools/migration/unit_ties.py", "cli/import_.py"),
     "mistakes": ("model/settings", "model/arbiters", "model/files/saved_text.py", "model/files/toml.py"),
+    "outage": ("core/doctor",),
     "pages": ("console/pages",),
     "patterns": ("model/posix",),
     "recordings": ("core/recording", "model/state/recording.py", "tools/report/recordings.py"),
     "refusals": ("core/access", "core/fencing", "core/manager", "core/quorum", "core/remotes", "core/replication"),
+    "remedies": ("core/doctor", "tools/setup"),
     "rules": ("model/rules",),
     "secrets": ("host/secrets.py", "host/agents/runner.py", "model/secrets.py"),
     "settings": ("core/quorum", "model/settings"),
@@ -258,3 +269,20 @@ def test_the_reason_for_an_invalid_option_value_exists_in_every_language() -> No
 
 def test_the_warning_of_a_full_run_directory_has_a_blank_before_its_remedy() -> None:
     assert "space. Free" in in_words(say("manager.run-directory-full", node="n1", directory="/run/quorate"))
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_no_message_shows_a_python_tuple(language: str) -> None:
+    """Every field without a format is given a list, since a template cannot know what its callers pass."""
+    parts = {path.stem for path in (Path(words.__path__[0]) / "english").glob("*.py")} - {"__init__", "reports"}
+    checked = 0
+    for part in sorted(parts):
+        for name, template in table(language, part).items():
+            fields = [(field, spec, how) for _, field, spec, how in string.Formatter().parse(template) if field]
+            if all(
+                not how and (spec in ("", "listed", "several", "row") or "|" in str(spec)) for _, spec, how in fields
+            ):
+                message = say(f"{part}.{name}", **{field: ("n1", "n2") for field, _, _ in fields})
+                assert "('n1'" not in in_words(message, language), message.code
+                checked += 1
+    assert checked > 2000

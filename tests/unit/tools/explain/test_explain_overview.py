@@ -37,17 +37,18 @@ def said(name: str) -> list[str]:
         (
             "the server of a group starts nowhere",
             [
-                "web is down: server does not run on any node. Start failed on n1, n2 and n3: exit code 1",
+                "web is down: server does not run on any node. Start failed on n1, n2 and n3: exit code 1. "
+                "Fix the cause, then run `crm resource cleanup server`",
                 "    quorate explain server",
                 "",
-                "web    has failed: server_start_0 failed on n3: rc=1",
+                "web    has failed: start of server failed on n3: error (exit code 1)",
                 "power  runs on n1",
             ],
         ),
         (
             "constraints keep it from every node",
             [
-                "app is down. These constraints ban it from every node: no-n1, no-n2 and no-n3",
+                "app is down. These constraints ban it from every available node: no-n1, no-n2 and no-n3",
                 "    quorate explain app",
                 "",
                 "app    does not run: constraints keep app from every node that is available: no-n1, no-n2, no-n3",
@@ -57,9 +58,10 @@ def said(name: str) -> list[str]:
         (
             "a node is lost with its services",
             [
+                "web has been down or unreachable for 1 min. "
                 "n2 is lost, and fencing is failing. It is unknown whether web still runs there, so it is "
-                "not started elsewhere. This began 1 "
-                "minute ago. Fencing is failing (no answer). Query the device now: `stonith_admin --query "
+                "not started elsewhere. "
+                "Fencing is failing (no answer). Query the device now: `stonith_admin --query "
                 "power`. When the device works again, the "
                 "cluster fences the node automatically. Only if the machine n2 itself is definitely off: stonith_admin --confirm n2",
                 "n2 is lost. If one more node is lost, the cluster loses quorum and stops all services",
@@ -119,8 +121,8 @@ def test_the_overview_of_a_file_says_where_each_resource_runs_and_why_not(tmp_pa
     file.write_bytes(etree.tostring(root))
     result = CliRunner().invoke(explain_resource.explain, ["-x", str(file)])
     assert result.output.splitlines() == [
-        "c  has failed: c_start_0 failed on n2: rc=1 it says why",
-        "b  is blocked on n1: b_stop_0 failed on n1: rc=1 it says why",
+        "c  has failed: start of c failed on n2: error (exit code 1): it says why",
+        "b  is blocked on n1: stop of b failed on n1: error (exit code 1): it says why",
         "a  runs on n1; it has failed on n2",
         "d  is stopped on purpose",
         "`quorate explain NAME` explains one resource, and what would move it.",

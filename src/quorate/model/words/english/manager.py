@@ -81,6 +81,7 @@ SENTENCES: Mapping[str, str] = {
     "without-updates": "the node neither leads an update nor takes part in one",
     "without-usage": "the node neither measures nor shows the services' resource usage",
     "without-recording": "the node records nothing for `quorate replay` and `quorate explain --incident`",
+    "without-incidents": "the node keeps no record of incidents",
     "without-addresses": "the node does not report a missing carrier under the addresses of IPaddr2",
     "without-events": "the node notices a failed service only at its next monitor",
     "without-alerts": "the node sends no alerts and accepts no answers to them",
@@ -106,7 +107,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "no-takeover-now": (
         "The cluster CANNOT TAKE OVER {resources:listed} after a failure of the service: its agent cannot store permanent "
-        "attributes, so a promotion or a monitor can fail. \nRepair the disk of {nodes:listed}. If only a standby is degraded, "
+        "attributes, so a promotion or a monitor can fail. \nRepair the disk of {nodes:listed}. If only a replica is degraded, "
         "you can stop quorate there instead"
     ),
     "no-takeover-promise": (

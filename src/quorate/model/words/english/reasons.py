@@ -39,7 +39,8 @@ SENTENCES: Mapping[str, str] = {
     "asked": "asked for by {user}",
     "confirmed": "confirmed by the operator",
     "confirmed-by": "confirmed by {user}",
-    "gone": "the node is gone without a word",  # the node was lost unexpectedly
+    "gone": "the node is gone without a word",  # Earlier releases store this instead of the next.
+    "lost": "the node was lost unexpectedly",
     "unseen": "the node was never seen since the cluster started",
     "manager-gone": "the node's manager is gone",
     "not-joined": "the node did not finish joining",
@@ -164,6 +165,10 @@ SENTENCES: Mapping[str, str] = {
     "reset-unconfirmed": "{node} was ordered to reset, but this partition has lost quorum and cannot confirm it",
     "right-lost": "this partition lost the right to fence",
     "time-used": "the time allowed is used up",
+    "wrong-machine": (
+        "{node} was lost while it ran the fence agent, so the device may control the wrong machine; "
+        "check its address and plug first"
+    ),
     "executor-gone": "{node}, which should do it, is gone",
     "executor-silent": "{node} gave no answer in time",
     "nobody": "no node here can use a device that fences it",

@@ -72,7 +72,7 @@ def _check_and_commit(session: Session, *, is_forced: bool, replace_all: bool) -
     if not staged.has_changes:  # The changes differed only in the agent of a shared address.
         staged.refresh()
         return 0
-    findings = staged.new_findings()
+    findings = staged.commit_findings(is_forced=is_forced)
     if not report_findings(session, findings):
         if not is_forced:
             force_hint = (
@@ -135,7 +135,7 @@ def format_staged_diff(session: Session) -> str:
         is_hidden=staged.render_options(hidden_patterns=DEFAULT_HIDDEN_PATTERNS).is_hidden,
         nodes=staged.node_names(),
         checks_round_trip=False,
-        masks_urls=True,
+        masks_inner_secrets=True,
     )
     cluster_lines = [
         line

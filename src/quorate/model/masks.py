@@ -1,23 +1,27 @@
-"""Masks secrets in XML, settings, logs and command lines, so that reports never show them.
+"""The one masker of secrets, for all output: XML, settings, logs, messages and command lines.
 
-Secrets are passwords in URLs, and values whose names look like a secret's; `quorate.model.secrets` defines these names.
+Secrets are passwords in URLs and in the options of well-known programs, and values whose names look like a secret's;
+`quorate.model.secrets` defines these names.
 This module finds the value that belongs to a name. If the end of a value is uncertain, it masks more rather than less.
 Masked values are counted by name.
 """
 
 from __future__ import annotations
 
-import os
 import re
 import shlex
 from collections import Counter
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
-from lxml import etree
-
+from quorate.model.masked_options import find_option_passwords
 from quorate.model.masked_urls import mask_urls
 from quorate.model.patterns import lazy_pattern
 from quorate.model.secrets import MARK, MASKED, VALUE_BYTES_MAX, names_a_secret
+from quorate.model.sentences import LocalizedText, Sentence, map_texts
+
+if TYPE_CHECKING:  # Every process masks its log, and the small ones must not load lxml for that.
+    from lxml import etree
 
 HIDDEN = MASKED  # the text that replaces a masked value
 NAME_PATTERN_CHARACTERS_MAX = 200
@@ -30,6 +34,24 @@ _NAME_PREFIX = lazy_pattern(
     r"""(?<![\w.-])(?:((?:pass[ ](?=phrase))?[\w.-]++)\\?["']?[ \t]*(?:=>|[=:])[ \t]*|(--[\w.-]++)[ \t]+(?!-))""",
     re.IGNORECASE | re.ASCII,
 )
+# An option or an environment variable that surely has a secret as its value, also in the middle of a sentence.
+_SECRET_ARGUMENT = lazy_pattern(
+    r"""(?<![\w.-])(["']?)(?:--?((?:\w{1,32}-){0,3}(?:password|passwd|pass|requirepass|masterauth|secret|token|api-?key))"""
+    r"""(?:=|[ \t]++(?!-))|([A-Z_]{0,32}(?:PASSWORD|PASSWD|_PWD|SSHPASS|CLI_AUTH|_TOKEN|_SECRET))=)"""
+)
+# Ordinary options whose names look like a secret's. Operators read these, and scripts edit and copy them.
+_SYSTEM_PATH = r"""["']?/(?:etc|home|mnt|opt|root|run|srv|usr|var)/"""
+_ORDINARY_OPTION = lazy_pattern(
+    rf"[\w.-]{{0,64}}(?:(?:file|path|dir|key|credentials)[= ]{_SYSTEM_PATH}"
+    r"|(?:buffer|size|length|timeout|lifetime)[= ]\d++[kmgs]?(?![^\s,])"
+    r"|(?:authentication|encryption)[= ](?:yes|no|on|off|md5|scram-sha-256)(?![^\s,]))"
+    rf"|(?<=/)[\w.-]++:(?:{_SYSTEM_PATH}|(?:r[ow]|z)(?![^\s,]))"  # a container's volume
+    r"|--(?:no|skip|ask)-pass(?:word)?\s",
+    re.IGNORECASE,
+)
+# The rest of a shell word, which can consist of several parts, as in 'it'\''s'.
+_WORD_TAIL = lazy_pattern(r"""(?:(?<=\\)[ ]|\\[ ']|"'"|'[^\s',;)\]}][^'\n]*+'|[^\s"'\\,;:)\]}<>&|])*""")
+_AFTER_APOSTROPHE = lazy_pattern(r"""'(?:\\'|"'")'[^'\n]*+""")
 # The opening quotes of a value, each with the pattern for the rest. A quote after a backslash does not end the value.
 _QUOTED_VALUE_PATTERNS = {
     '"""': lazy_pattern(r'[\s\S]*?"""'),
@@ -78,15 +100,18 @@ class SecretMasker:
         """Return whether values with this name are masked."""
         is_secret = self._is_secret_cache.get(name)
         if is_secret is None:
-            is_secret = names_a_secret(name) or (
-                self._extra_names is not None and self._extra_names.fullmatch(name) is not None
-            )
+            is_secret = names_a_secret(name) or self._is_extra_name(name)
             if len(self._is_secret_cache) < 10 * COUNTED_NAMES_MAX:
                 self._is_secret_cache[name] = is_secret
         return is_secret
 
+    def _is_extra_name(self, name: str) -> bool:
+        return self._extra_names is not None and self._extra_names.fullmatch(name) is not None
+
     def mask_xml(self, data: bytes) -> bytes:
         """Return an XML document with its secrets masked. Data that is not XML is treated as text."""
+        from lxml import etree
+
         parser = etree.XMLParser(resolve_entities=False, no_network=True, load_dtd=False, huge_tree=True)
         try:
             root = etree.fromstring(data, parser)
@@ -116,7 +141,7 @@ class SecretMasker:
 
     def mask_text(self, text: str) -> str:
         """Return a text with its secrets masked."""
-        text = mask_urls(_TAG.sub(self._mask_tag, text), self.is_secret, self._mask_value)
+        text = self.mask_commands(_TAG.sub(self._mask_tag, text))
         text = _CHANGED_VALUE.sub(
             lambda match: match[1] + self._mask_value(match[2], match[3]) if self.is_secret(match[2]) else match[0],
             text,
@@ -128,10 +153,31 @@ class SecretMasker:
             if (
                 name_match.start() >= position
                 and self.is_secret(name)
+                and not _is_file_in_message(name_match)
+                and (self._is_extra_name(name) or not _ORDINARY_OPTION.match(text, name_match.start()))
                 and not text.startswith(_MASKED_IN_URL, name_match.end())
             ):
                 end = _end_of_value(text, name_match.end())
                 pieces += [text[position : name_match.end()], self._mask_value(name, text[name_match.end() : end])]
+                position = end
+        return "".join((*pieces, text[position:]))
+
+    def mask_commands(self, text: str) -> str:
+        """Return a text with the secrets of its URLs and command lines masked."""
+        text = mask_urls(text, self.is_secret, self._mask_value)
+        starts = [(start, quote, "password") for start, quote in find_option_passwords(text)]
+        starts += [
+            # In `options="--password=X --verbose"`, the quotes enclose more than one argument.
+            (match.end(), match[1] if match[1] == "'" and match[0][-1] == "=" else "", match[2] or match[3])
+            for match in _SECRET_ARGUMENT.finditer(text)
+            if not _ORDINARY_OPTION.match(text, match.end(1))
+        ]
+        pieces: list[str] = []
+        position = 0
+        for start, quote, name in sorted(starts):
+            if start >= position and not text.startswith(_MASKED_IN_URL, start):
+                end = _end_of_argument(text, start, quote)
+                pieces += [text[position:start], self._mask_value(name, text[start:end])]
                 position = end
         return "".join((*pieces, text[position:]))
 
@@ -161,10 +207,53 @@ class SecretMasker:
         return HIDDEN
 
 
+def mask_message(message: LocalizedText) -> LocalizedText:
+    """Mask the secrets in a message that may quote an agent."""
+    return map_texts(message, mask_secrets) if isinstance(message, Sentence) else mask_secrets(message)
+
+
+def mask_secrets(text: str) -> str:
+    """Mask the secrets in a string. An agent's output may contain the parameters that were passed to it."""
+    return SecretMasker().mask_text(text) if text else ""
+
+
+def mask_commands(text: str) -> str:
+    """Mask the URLs and command lines in a text that quorate has worded itself.
+
+    Unlike `mask_secrets`, this keeps what follows "token:" or "--key-file", and the placeholders in advice.
+    """
+    return SecretMasker().mask_commands(text)
+
+
+def mask_known_values(text: str, values: Sequence[str]) -> str:
+    """Mask these secrets wherever they stand in a text."""
+    for value in sorted(filter(None, values), key=len, reverse=True):
+        text = text.replace(value, HIDDEN)
+    return text
+
+
 def masked_copy(element: etree._Element) -> etree._Element:
     """Return a copy of an element with its secrets masked."""
+    from lxml import etree
+
     xml = SecretMasker().mask_xml(etree.tostring(element, with_tail=False))
     return etree.fromstring(xml, etree.XMLParser(remove_blank_text=True, resolve_entities=False, huge_tree=True))
+
+
+def _is_file_in_message(name: re.Match[str]) -> bool:
+    """Return whether a name is the end of a path, as in "/etc/quorate/authkey: No such file"."""
+    return name[0].endswith(": ") and name.string.endswith("/", 0, name.start())
+
+
+def _end_of_argument(text: str, start: int, open_quote: str) -> int:
+    end = text.find(open_quote, start, start + VALUE_BYTES_MAX) if open_quote else -1
+    if end >= 0 and "\n" not in text[start:end]:
+        while (part := _AFTER_APOSTROPHE.match(text, end)) is not None:
+            end = part.end()
+        return end
+    tail = _WORD_TAIL.match(text, _end_of_value(text, start))
+    assert tail is not None
+    return tail.end()
 
 
 def _end_of_value(text: str, start: int) -> int:
@@ -201,7 +290,7 @@ def mask_command_line(name: str, args: Sequence[str]) -> str:
     Sometimes the name and the value are separate arguments, as in `crm_resource -p passwd -v VALUE`. It is then not
     known which argument is the value, so all arguments are dropped.
     """
-    masker, program = SecretMasker(), os.path.basename(name)
+    masker, program = SecretMasker(), name.rpartition("/")[2]
     # file names need not be UTF-8, but the history must be
     args = [arg.encode(errors="replace").decode() for arg in args]
     if program == "cibsecret" or any(_is_secret_name(part, masker) for arg in args for part in arg.split()):
