@@ -14,7 +14,6 @@ from quorate.core.incidents import merging
 from quorate.core.incidents.losses import LossReader
 from quorate.core.incidents.record import IncidentRecord
 from quorate.core.manager.incidents import IncidentKeeper
-from quorate.core.manager.optional_parts import OptionalParts
 from quorate.core.recording import moments
 from quorate.core.recording.masked import mask_recording
 from quorate.core.recording.restoring import restore_manager
@@ -244,7 +243,7 @@ def test_reloads_stops_and_a_clean_restart_are_no_failures_and_an_idle_node_writ
 
 
 def test_a_change_is_named_without_secrets_and_a_deliberate_stop_closes_its_incident() -> None:
-    story = Story(every=200)
+    story = Story(every=50)
     story.set("mail", "instance_attributes", "password", "hunter2")
     story.set("mail", "instance_attributes", "port", "25")
     story.cluster.agents.failing_actions.update((node, "mail", "start") for node in NODES)
@@ -309,11 +308,8 @@ def test_a_fencing_is_corrected_when_its_target_returns_without_a_boot() -> None
 
 def test_a_bug_in_the_record_does_not_stop_a_recovery() -> None:
     story = Story()
-    # The simulator takes a disabled part for a violation.
-    with (
-        mock.patch.object(IncidentRecord, "add", side_effect=KeyError),
-        mock.patch.object(OptionalParts, "take_reports", return_value=[]),
-    ):
+    story.cluster.broken_parts.add("incidents")
+    with mock.patch.object(IncidentRecord, "add", side_effect=KeyError):
         story.crash()
     assert story.cluster.owners("mail") and story.ask("n1") is None
 

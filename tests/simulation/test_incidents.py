@@ -66,7 +66,7 @@ def test_the_chain_begins_with_the_first_cause_and_ends_with_what_was_done(repor
         "IS FENCED",
         "service1 started",
         "In short: monitor of service1",
-        "was fenced",
+        "was fenced, then",
     ]
     positions = [text.find(step) for step in steps]
     assert -1 not in positions and positions == sorted(positions), text

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from unittest import mock
 
 import pytest
@@ -55,7 +55,7 @@ def test_date_rules_are_read_in_the_local_zone() -> None:
     node = play.cluster.nodes["n1"]
     configure(play, "resource stop mail")
     status, configuration = query_status(play), node.manager.incidents._reader.configuration
-    start = datetime.fromtimestamp(node.wall_time + 3600, timezone.utc).strftime("%Y-%m-%dT%H:%M:%S")
+    start = datetime.fromtimestamp(node.wall_time + 3600, UTC).strftime("%Y-%m-%dT%H:%M:%S")
     configure(play, "resource meta mail delete target-role")
     configure(play, f"configure rsc_defaults $id=night rule date gt {start} target-role=Stopped")
     assert configuration.is_wanted("server", False)

@@ -148,7 +148,12 @@ def _format_repair(incident: Incident, failures: list[Fact], ws: WorkingSet) -> 
     if failures[-1].is_device:
         fix = f"check the address and the password of the device (`stonith_admin --query {name}`)"
     change = leading_change(incident)
-    if incident.is_ongoing and change is not None and change.kind is FactKind.COMMAND and not list_started_resources(change):
+    if (
+        incident.is_ongoing
+        and change is not None
+        and change.kind is FactKind.COMMAND
+        and not list_started_resources(change)
+    ):
         fix = f"{_UNDO_STEP}; otherwise {fix}"
     parts = [part for rsc in ws.resources for part in primitives(rsc) if primitive_name(part.id) == name]
     if any(outage.is_promoted and outage.resource == name for outage in incident.interruptions):
