@@ -66,3 +66,15 @@ def test_date_rules_are_read_in_the_local_zone() -> None:
             assert assess_health(status).is_service_down == is_down
     node.manager.handle(ev.WallClock(wall_time=node.wall_time, zone=zone), node.now)
     assert not configuration.is_wanted("server", False)
+
+
+def test_a_failed_first_promotion_is_an_outage_and_an_ignored_start_is_none() -> None:
+    play = Play(1, keeps_record=True)
+    for node in play.cluster.nodes:
+        play.cluster.agents.failing_actions.update([(node, "job", "start"), (node, "base", "promote")])
+    configure(play, "configure primitive job ocf:simulated:Service op start on-fail=ignore", "resource stop databases")
+    assert not list_open_incidents(play)
+    configure(play, "resource start databases")
+    play.run(5)
+    (gap,) = list_open_incidents(play)[0].open_interruptions
+    assert (gap.resource, gap.is_promoted) == ("base", True)

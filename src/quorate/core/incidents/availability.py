@@ -262,7 +262,9 @@ class AvailabilityTracker:
 
     def _on_action(self, fact: Fact) -> None:
         placement, name = Placement(fact.resource, fact.node), primitive_name(fact.resource)
-        match fact.kind, fact.operation:
+        is_ignored = self._is_live and fact.kind is FactKind.ACTION_FAILED and self.is_failure_ignored(fact)
+        # The cluster goes on as if an action with on-fail=ignore had succeeded.
+        match FactKind.ACTION_COMPLETED if is_ignored else fact.kind, fact.operation:
             case FactKind.ACTION_STARTED, "stop":
                 self._mark_instance_stopped(fact, last_ok_at=fact.at)
             case FactKind.ACTION_STARTED, "demote":
@@ -289,6 +291,8 @@ class AvailabilityTracker:
                 self._on_migration_finished(fact)
             case FactKind.ACTION_FAILED, "start" if not self._running_instances.get((name, False)):
                 self._open_gap((name, False), fact.at - fact.duration_ns, fact.at)
+            case FactKind.ACTION_FAILED, "promote" if not self._running_instances.get((name, True)):
+                self._open_gap((name, True), fact.at - fact.duration_ns, fact.at)
             case FactKind.ACTION_FAILED, "monitor" if fact.interval_ns and not self.is_failure_ignored(fact):
                 # If the monitor failed with RC_RUNNING, a promoted instance was found unpromoted, so only the promoted
                 # role is down. `noticed_at` is never earlier than the last time at which another instance worked.
