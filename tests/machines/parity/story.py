@@ -95,7 +95,7 @@ def check_story(story: Story, evidence: Evidence) -> Iterator[Finding]:
 def find_disagreements(accounts: Sequence[Account]) -> list[tuple[str, str]]:
     """Return the pairs of nodes that are in one partition, but list different incidents."""
 
-    def summarize(account: Account) -> list[object]:
+    def summarize(account: Account) -> Sequence[object]:
         # Each node measures the times itself, so they are compared with the client's instead.
         return sorted(
             (
