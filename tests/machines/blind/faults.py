@@ -48,20 +48,14 @@ def _cut_power(cluster: Cluster, _: Disk) -> None:
     cluster.lab.power_off("n1")
 
 
-# A rollback would free what a growing table has taken, so only the write-ahead log grows.
 _WRITE_LOG = _on(
     "n1", """! runuser -u postgres -- psql -c "select pg_logical_emit_message(true, '', repeat('x', 50000000))" """
 )
-# A dump fills the disk, and takes what the crash recovery frees.
-_KEEP_FULL = _on(
-    "n1",
-    f"! fallocate --length 1G {MOUNT_POINT}/dump\n"
-    f"(for _ in $(seq 200); do ! fallocate --length 1G {MOUNT_POINT}/dump; sleep 0.02; done) >/dev/null 2>&1 &",
-)
+_FILL = _on("n1", f"! fallocate --length 1G {MOUNT_POINT}/dump; ! cat /dev/zero >{MOUNT_POINT}/dump.2")
 _STANDBY = _on("n1", "crm node standby n1")
 _CERTIFICATE = "server { listen 443 ssl; ssl_certificate /etc/ssl/shop.pem; ssl_certificate_key /etc/ssl/shop.key; }"
 FAULTS = {
-    "full-disk": Fault(POSTGRES, "The data file system is full.", (_KEEP_FULL, _WRITE_LOG)),
+    "full-disk": Fault(POSTGRES, "The data file system is full.", _restart("postgres", _FILL)),
     "read-only-disk": Fault(
         POSTGRES, "The data file system became read-only.", (lambda _, disk: disk.make_read_only(), _WRITE_LOG)
     ),

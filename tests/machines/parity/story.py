@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator, Sequence
 import msgspec
 
 from quorate.lab.stacks import VIRTUAL_IP
+from tests.cluster.third_party import THIRD
 from tests.machines.nemesis.judge import SECOND
 
 from .evidence import Evidence, Finding, outages
@@ -123,7 +124,7 @@ def _check_causes(story: Story, account: Account, evidence: Evidence) -> Iterato
         has_witness = any(
             boot.node in account.members and boot.first_seen < at and not boot.has_ended for boot in boots
         )
-        is_managed = period.subject == MACHINE or not evidence.is_harmless
+        is_managed = period.node != THIRD and (period.subject == MACHINE or not evidence.is_harmless)
         if period.has_ended and period.is_excused and at >= evidence.began and has_witness and is_managed:
             if not any(
                 period.node in incident.nodes
