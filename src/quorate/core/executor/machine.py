@@ -468,8 +468,8 @@ class Executor(ManagerPart):
         job = resource_queue.current_job if resource_queue is not None else None
         if job is None or job.run_key != event.key or job.is_abandoned:
             return
-        if event.facts:
-            diagnosis = queue.diagnose_from_facts(event.facts, now - job.begun_at)
+        if facts := results.select_known_facts(event.facts):
+            diagnosis = queue.diagnose_from_facts(facts, now - job.begun_at)
         else:
             diagnosis = queue.diagnose(event.sample, job.diagnosis, now - job.begun_at)
         is_new_cause = job.diagnosis is None or diagnosis.cause_key != job.diagnosis.cause_key

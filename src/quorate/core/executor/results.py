@@ -33,7 +33,7 @@ from quorate.model.entries import ActionRequest, ActionResult, ServiceEvent, loc
 from quorate.model.fencing.devices import failure_reason
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import LocalizedText, Sentence, say
-from quorate.model.words import in_words
+from quorate.model.words import LANGUAGES, can_localize, in_words
 
 from .devices import monitor_timeout_ms
 from .queue import AgentJob, SlowDiagnosis
@@ -169,7 +169,8 @@ def with_failure_details(
     rc, status, reason = outcome
     if event is None or rc == RC_REFUSED or not is_failed_result(rc, status, request.key):
         return outcome
-    wait_cause = "" if diagnosis is None or (event.facts and diagnosis.yields_to_facts) else diagnosis.message
+    facts = select_known_facts(event.facts)
+    wait_cause = "" if diagnosis is None or (facts and diagnosis.yields_to_facts) else diagnosis.message
     if event.timed_out and wait_cause:
         reason = say("slowness.behind" if event.reason else "reasons.with-why", what=reason, why=wait_cause)
     exit_code = event.rc if event.exit_code is None else event.exit_code
@@ -184,7 +185,12 @@ def with_failure_details(
     errors = "" if request.agent_class == "stonith" and not event.timed_out else event.errors
     if request.agent_class in _SCRIPT_CLASSES and not errors.strip():
         errors = event.output[-OUTPUT_CHARACTERS_MAX:]  # init scripts print their errors to standard output
-    return rc, status, _prepend_facts(event.facts, full_reason(reason, None if is_code_evident else exit_code, errors))
+    return rc, status, _prepend_facts(facts, full_reason(reason, None if is_code_evident else exit_code, errors))
+
+
+def select_known_facts(facts: tuple[Sentence, ...]) -> tuple[Sentence, ...]:
+    """Return the facts that this release can word. They come from another process, which an upgrade may have replaced."""
+    return tuple(fact for fact in facts if can_localize(fact, LANGUAGES[0]))
 
 
 def _prepend_facts(facts: tuple[Sentence, ...], reason: LocalizedText) -> LocalizedText:

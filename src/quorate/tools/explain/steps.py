@@ -12,13 +12,11 @@ from quorate.model.entries import ServiceEvent
 from quorate.model.ids import SECOND
 from quorate.model.incident_reasons import list_started_resources
 from quorate.model.incidents import Fact, FactKind
-from quorate.model.patterns import lazy_pattern
 from quorate.model.state.fencings import STILL_RUNNING_REASON, WATCHDOG_DEVICE
 from quorate.model.words import in_words, message_or_fallback
 
 COMMAND_LENGTH_MAX = 100
 NAMED_MAX = 3  # Further actions or changes in one line are only counted.
-_REPEATED_NAME = lazy_pattern(r"( ([^\s=]+)=.* \(was )\2=(?!\)$)")
 _PAST_TENSE = {
     "start": "started",
     "stop": "stopped",
@@ -191,7 +189,7 @@ def format_change(fact: Fact) -> str:
     actor, source = fact.actor or "somebody", f" ({command})" if command else ""
     if names := list_started_resources(fact):
         return f"{actor} asked to start {', '.join(names)}{source}"
-    changes = [_REPEATED_NAME.sub(r"\1", line) for line in fact.changes[:NAMED_MAX]]
+    changes = [_drop_repeated_name(line) for line in fact.changes[:NAMED_MAX]]
     if len(fact.changes) > NAMED_MAX:
         changes.append(f"and {len(fact.changes) - NAMED_MAX} more")
     text = f"{actor} changed the configuration{source}"
@@ -200,3 +198,10 @@ def format_change(fact: Fact) -> str:
 
 def shorten(text: str, length_max: int = COMMAND_LENGTH_MAX) -> str:
     return text if len(text) <= length_max else f"{text[: length_max - 3]}..."
+
+
+def _drop_repeated_name(change: str) -> str:
+    """Turn "vip: ip=A (was ip=B)" into "vip: ip=A (was B)", unless the former value is empty."""
+    name = change.partition("=")[0].rpartition(" ")[2]
+    new, separator, former = change.rpartition(f" (was {name}=")
+    return f"{new} (was {former}" if separator and former != ")" else change
