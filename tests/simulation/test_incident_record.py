@@ -20,7 +20,7 @@ from quorate.core.recording.restoring import restore_manager
 from quorate.core.replication.refuted import STILL_RUNNING_REASON
 from quorate.model import entries
 from quorate.model.ids import SECOND
-from quorate.model.incidents import Incident, IncidentCause, select_incident
+from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, select_incident
 from quorate.model.messages import protocol
 from quorate.model.state.incidents import decode_record
 from quorate.simulation.campaigns.random_faults import campaign
@@ -28,7 +28,7 @@ from quorate.simulation.cluster import FenceDevice
 from quorate.tools.report.recordings import PlaceholderMasker
 from tests.simulation.regressions import assert_catches
 
-from .incident_truth import DEVICE, FAULTS, NODES, Play, wall
+from .incident_truth import DEVICE, FAULTS, NODES, SETTINGS, Play, wall
 
 NEAR_NS = 3 * SECOND // 10
 
@@ -337,3 +337,39 @@ def test_after_random_faults_all_nodes_list_the_same_closed_incidents(seed: int)
     for record in others:
         assert outline(record) == outline(first)
     assert [incident for incident in first if incident.is_ongoing] == []
+
+
+def crash_in_a_blackout() -> None:
+    with mock.patch(
+        "tests.simulation.incident_truth.SETTINGS", SETTINGS.replace("token_ms = 1000", "token_ms = 20000")
+    ):
+        story = Story()
+    node = story.nodes[story.served_by("mail")]
+    story.cluster.network.partition({node.id}, {other.id for other in story.nodes.values()} - {node.id})
+    story.cluster.on_network_changed()
+    story.crash()
+    story.heal()
+    assert [incident.cause for incident in story.agree()] == [IncidentCause.SERVICE_FAILED]
+    story.check_downtimes()
+
+
+def test_a_failure_that_is_reported_late_has_its_whole_downtime() -> None:
+    crash_in_a_blackout()
+    with mock.patch("quorate.core.manager.incident_facts.LATE_RESULT_NS", 100 * SECOND):
+        with pytest.raises(AssertionError, match="the downtime of"):
+            crash_in_a_blackout()
+
+
+@pytest.mark.parametrize(("monitor_s", "least_s"), [(0, 1), (5, 7)])
+def test_a_monitor_that_could_not_be_run_proves_no_downtime(monitor_s: int, least_s: int) -> None:
+    story = Story()
+    tracker = story.nodes["n1"].manager.incidents._record.availability
+    done = Fact(at=0, kind=FactKind.ACTION_COMPLETED, resource="mail", node=story.served_by("mail"))
+    now = wall(story.world.now)
+    timeout = replace(done, at=now, kind=FactKind.ACTION_FAILED, operation="monitor", rc=1, is_timed_out=True)
+    (gap,) = tracker.apply_fact(
+        replace(timeout, interval_ns=SECOND, duration_ns=monitor_s * SECOND, last_healthy_at=now - SECOND)
+    )
+    tracker.apply_fact(replace(done, at=now + 6 * SECOND, operation="stop"))
+    tracker.apply_fact(replace(done, at=now + 7 * SECOND, operation="start"))
+    assert gap.interruption.downtime_ns(0) == (least_s * SECOND, 8 * SECOND)

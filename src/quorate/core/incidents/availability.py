@@ -41,6 +41,7 @@ class TrackedInterruption(msgspec.Struct, eq=False):
     interruption: Interruption  # the interruption as it is known so far
     stop_action_key: str = ""  # the key of the action that stopped the last instance
     is_retracted: bool = False  # it turned out that there was no interruption
+    is_presumed: bool = False  # the monitor could not be run, so the service may have worked until its stop
 
     @property
     def is_open(self) -> bool:
@@ -299,6 +300,8 @@ class AvailabilityTracker:
                 for service in ((name, True),) if fact.rc == RC_RUNNING else _service_keys(name, is_promoted=True):
                     noticed_at = min(fact.at, max(fact.failed_at, self._last_ok_at.get(service, 0)))
                     self._mark_stopped(service, placement, fact.last_healthy_at, noticed_at, fact.key)
+                for gap in self._new_gaps if self._is_live else ():
+                    gap.is_presumed = fact.is_timed_out and not fact.duration_ns and fact.onset is None
             case _:
                 return
 
@@ -364,7 +367,11 @@ class AvailabilityTracker:
     def _correct_gap_start(self, service: ServiceKey, fact: Fact) -> None:
         """Move the start of a gap to when its action really began, because the action may have been queued first."""
         gap = self._open_gaps.get(service)
-        if gap is not None and fact.key and gap.stop_action_key == fact.key:
+        if gap is not None and gap.is_presumed:
+            gap.is_presumed = False
+            gap.confirm_stop(fact.at)
+            gap.update(unconfirmed_node=fact.node if fact.kind is FactKind.ACTION_FAILED else "")
+        elif gap is not None and fact.key and gap.stop_action_key == fact.key:
             started_at = max(gap.interruption.since, fact.at - fact.duration_ns)
             gap.update(since=started_at, detected_at=max(gap.interruption.detected_at, started_at))
             if self._is_live:

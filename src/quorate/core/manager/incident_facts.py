@@ -28,6 +28,7 @@ from quorate.model.state import link_faults
 from .cluster import ClusterKnowledge
 
 PROBE_WINDOW_NS = 300 * SECOND  # A probe this soon after a manager's exit is taken to be its successor's.
+LATE_RESULT_NS = 2 * SECOND  # A result has only whole seconds, so a shorter delay cannot be told from none.
 _NODE_STOPPED_KINDS = (FactKind.FENCED, FactKind.CONFIRMED_OFF, FactKind.WAIT_EXPIRED)
 
 
@@ -116,7 +117,8 @@ class LiveFactReader:
         entry = event.entry
         match entry:
             case entries.ActionResult():
-                return [self._date_probe(fact, tracker) for fact in list_result_facts(at, entry) if event.changed]
+                facts = list_result_facts(at, entry) if event.changed else []
+                return [self._date_probe(self._date_late_failure(fact, entry), tracker) for fact in facts]
             case entries.Change():
                 return self._list_change_facts(entry, at) if event.changed else []
             case entries.AttributeUpdate(name=link_faults.ATTRIBUTE):
@@ -150,6 +152,17 @@ class LiveFactReader:
     def _note_configuration(self) -> None:
         self._configuration_text = ConfigurationText(self._cluster.state.cib.configuration_text())
         self.configuration.forget()
+
+    def _date_late_failure(self, fact: Fact, result: entries.ActionResult) -> Fact:
+        """Widen the range of a failure whose result was held up by a pause or a blackout, which lasts at most a token.
+
+        The sender's clock may just be slow, so the failure itself is not moved.
+        """
+        delay_ns = fact.at - result.changed_at * SECOND - fact.duration_ns
+        if fact.kind is not FactKind.ACTION_FAILED or not fact.last_healthy_at or delay_ns < LATE_RESULT_NS:
+            return fact
+        token_ns = self._cluster.configuration.token_ms * MILLISECOND
+        return replace(fact, last_healthy_at=fact.last_healthy_at - min(delay_ns, token_ns))
 
     def _date_probe(self, fact: Fact, tracker: AvailabilityTracker) -> Fact:
         """Add when a service that a probe finds stopped was last monitored."""
