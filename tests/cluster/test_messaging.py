@@ -34,7 +34,7 @@ def test_two_nodes_find_each_other_by_multicast_and_by_broadcast() -> None:
         lab.power_on()
         wait_until_idle(stack, lab)
         for network in ("net0", "net1"):
-            _both_say(stack, lab, dict.fromkeys(NODES, 0), f"link-up: {{peer}} is heard on link {network}")
+            _both_say(stack, lab, dict.fromkeys(NODES, 0), f"link-up: Link {network} to {{peer}} is up")
         statuses = [lab.run(node, ["crm_mon", "-1"]).stdout for node in NODES]
         assert all("Online: [ n1 n2 ]" in status for status in statuses), statuses
         assert len({re.findall(r"Current DC: (\w+)", status)[0] for status in statuses}) == 1, statuses
