@@ -398,14 +398,19 @@ def two_lost(site: Site) -> None:
     for node in NODES[1:]:
         site.lab.power_off(node)
     site.stack.wait_until("n1 has no quorum", lambda: "WITHOUT quorum" in site.sh("n1", "crm_mon -1"))
-    site.sh("n1", "cp -a /etc/quorate /etc/quorate.old; cp -a /var/lib/quorate /var/lib/quorate.old")
+    site.sh("n1", "cp -a /etc/quorate /etc/quorate.old")
+    # The manager is still storing the incident, and cp fails if a temporary file vanishes.
+    copy = ["sh", "-c", "rm -rf /var/lib/quorate.old && cp -a /var/lib/quorate /var/lib/quorate.old"]
+    site.stack.wait_until("the state is copied", lambda: site.lab.run("n1", copy))
 
 
 def put_back(site: Site) -> None:
     """Restore the previous settings and state, because removed nodes cannot rejoin."""
     assert site.members() == ["n1"] and site.sh("n1", "crm configure show vip")
     secret_restored(site)
-    site.sh("n1", "quorate stop --force; rm -r /etc/quorate /var/lib/quorate")
+    site.sh("n1", "quorate stop --force")
+    wait_until_exited(site.stack, site.lab, "n1")
+    site.sh("n1", "rm -r /etc/quorate /var/lib/quorate")
     site.sh("n1", "mv /etc/quorate.old /etc/quorate; mv /var/lib/quorate.old /var/lib/quorate; systemctl start quorate")
     for node in NODES[1:]:
         site.lab.power_on(node)

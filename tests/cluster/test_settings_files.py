@@ -113,6 +113,7 @@ def test_two_of_four_nodes_that_form_a_new_cluster_inherit_nothing(cluster: Edit
 
     for node in pair:
         cluster.type(node, "quorate stop --force")
+        wait_until_exited(cluster.stack, cluster.lab, node)
         cluster.type(node, "rm -r /etc/quorate /var/lib/quorate")
         cluster.type(node, "mv /etc/quorate.former /etc/quorate; mv /var/lib/quorate.old /var/lib/quorate")
     cluster.boot(*pair)
