@@ -61,6 +61,7 @@ _SHARED_MODULES = (
     "quorate.model.words.english.rules",
     "quorate.model.words.english.secrets",
     "quorate.model.words.english.settings",
+    "quorate.model.words.english.slowness",
     "quorate.model.words.english.values",
     "quorate.model.words.english.warnings",
     "quorate.tools.backends.live",
