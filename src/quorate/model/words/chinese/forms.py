@@ -109,7 +109,7 @@ SENTENCES: Mapping[str, str] = {
     "level-target": "要隔离的节点",
     "level-devices": "设备",
     "about-levels": (
-        "先尝试节点的最低级别，该级别的所有设备都必须成功。多个设备用逗号分隔。"
+        "先尝试节点的最低级别，该级别的所有设备都必须成功。多个设备以逗号分隔。"
         "要指定多个节点，请写 pattern:REGEX 或 attr:NAME=VALUE。要删除某个级别，请清空其节点和设备。"
     ),
     "bad-level": "每个隔离级别都须有节点、1 到 {most} 的级别号和至少一个设备",
