@@ -106,7 +106,7 @@ class Interviewer:
 
     def _knows_of_outage(self, node: str) -> bool:
         status = self._ask_status(node)
-        return status is not None and shows_outage(status)
+        return status is not None and node in _find_members(status) and shows_outage(status)
 
     def _ask_incidents(self, node: str) -> Account | None:
         status = self._ask_status(node)
