@@ -53,6 +53,15 @@ class Machine:
             {**entry, "nic": link["ifname"]} for link in links for entry in link["addr_info"] if entry["local"] == ip
         ]
 
+    def hold(self, ip: str) -> None:
+        """Add an address to eth0, and wait until the kernel answers for it."""
+        self.ip(f"address add {ip} dev eth0 {'nodad' if ':' in ip else ''}")
+        self._wait_until_local(ip)
+
+    def _wait_until_local(self, ip: str) -> None:
+        """Even without DAD, a kernel thread joins the multicast group of an IPv6 address and adds its route later."""
+        until(lambda: f'"type":"local","dst":"{ip}"' in self.ip("route show table all"))
+
     def plug(self, switch: Machine, number: int) -> None:
         """Connect eth0 to the port `pNUMBER` of the switch. Its MAC and its addresses end in the number."""
         switch.ip(
@@ -66,6 +75,7 @@ class Machine:
         )
         until(lambda: '"operstate":"UP"' in self.ip("link show eth0"))
         until(lambda: '"state":"forwarding"' in switch.call(_bridge_port, number))
+        self._wait_until_local(f"2001:db8::{number}")
 
     def close(self) -> None:
         self.loop.call_soon_threadsafe(self.loop.stop)

@@ -72,7 +72,7 @@ def raw_mac(number: int) -> bytes:
 
 def test_a_holder_answers_a_probe_also_on_a_recreated_interface(switch, first, second, station, vip) -> None:
     asker, holder = station(first, vip), station(second, vip)
-    second.ip(f"address add {vip} dev eth0 {'nodad' if ':' in vip else ''}")
+    second.hold(vip)
     asker.send("probe")
     until(lambda: asker.heard and holder.heard)
     first.ip("link delete eth0")
@@ -85,7 +85,7 @@ def test_a_holder_answers_a_probe_also_on_a_recreated_interface(switch, first, s
 
 def test_the_answer_to_the_kernels_own_request_is_no_reply(first, second, station, vip) -> None:
     asker = station(first, vip)
-    second.ip(f"address add {vip} dev eth0 {'nodad' if ':' in vip else ''}")
+    second.hold(vip)
 
     def send_datagram() -> None:
         with socket.socket(socket.AF_INET6 if ":" in vip else socket.AF_INET, socket.SOCK_DGRAM) as client:
