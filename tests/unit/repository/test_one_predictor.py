@@ -17,6 +17,7 @@ ALLOWED = (
     "simulation/node.py",
     "analysis/proof/runs.py",
     # These show the scheduler's decision for one given CIB.
+    "analysis/incidents/advice.py",
     "cli/dot.py",
     "console/reading/resources.py",
     "core/doctor/cluster_states.py",
