@@ -28,7 +28,7 @@ from quorate.model.state import link_faults
 from .cluster import ClusterKnowledge
 
 PROBE_WINDOW_NS = 300 * SECOND  # A probe this soon after a manager's exit is taken to be its successor's.
-LATE_RESULT_NS = 2 * SECOND  # A result has only whole seconds, so a shorter delay cannot be told from none.
+LATE_RESULT_NS = 1100 * MILLISECOND  # A result has only whole seconds, so a shorter delay may be none.
 _NODE_STOPPED_KINDS = (FactKind.FENCED, FactKind.CONFIRMED_OFF, FactKind.WAIT_EXPIRED)
 
 
