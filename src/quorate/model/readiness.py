@@ -36,6 +36,7 @@ class AgentVerdict(msgspec.Struct, frozen=True, kw_only=True):
     resource: str
     node: str
     rejection: LocalizedText = ""
+    is_local: bool = False  # The agent says that the parameters are wrong only for this node, as it is now.
     not_checked: LocalizedText = ""  # why the agent's opinion is not known
 
 

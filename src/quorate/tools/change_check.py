@@ -40,6 +40,7 @@ class Objection(msgspec.Struct, frozen=True):
 
     message: Sentence
     is_refusal: bool  # The change needs `--force`.
+    spares_scripts: bool = False  # The change may work on another node, so a script only gets a warning.
 
     @property
     def resource(self) -> str:
@@ -56,7 +57,12 @@ def check_change(call: Invocation, current: Cib, target: Cib, *, is_forced: bool
     proposals = find_proposals(current, target, now) if is_live and call.may_run_agents and not is_forced else ()
     verdicts = ask_agents(call.environ, proposals)
     objections = find_objections(current, target, now, _readable_settings(call) if is_real else None, verdicts)
-    return [Objection(objection.message, objection.is_refusal and is_live) for objection in objections]
+    return [
+        Objection(
+            objection.message, objection.is_refusal and is_live and (call.stdin_is_tty or not objection.spares_scripts)
+        )
+        for objection in objections
+    ]
 
 
 def find_proposals(current: Cib, target: Cib, now: int) -> tuple[ParameterProposal, ...]:
@@ -140,7 +146,9 @@ def find_objections(
             )
             is_certain = _applies_as_validated(graph, verdict)
             code = "commit.rejected" if is_certain else "commit.rejected-now"
-            objections.append(Objection(say(code, resource=resource, node=node, why=verdict.rejection), is_certain))
+            objections.append(
+                Objection(say(code, resource=resource, node=node, why=verdict.rejection), is_certain, verdict.is_local)
+            )
         elif verdict.not_checked:
             message = say("commit.not-validated", resource=resource, node=node, why=verdict.not_checked)
             objections.append(Objection(message, False))

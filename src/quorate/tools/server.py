@@ -398,6 +398,7 @@ class ToolServer:
             environ={**call.environ, "QUORATE_RUN": self.directory},
             read_input=channel.read_input,
             out_is_tty=call.stdout_tty,
+            stdin_is_tty=call.stdin_tty,
         )
         channel.finish(self._run(invocation))
 

@@ -14,6 +14,7 @@ from quorate.model.readiness import AgentVerdict, Candidate, Look, ParameterProp
 from quorate.model.settings import Settings
 from quorate.tools import change_check
 from quorate.tools.change_check import find_objections, find_proposals
+from quorate.tools.invocation import invocation_from_process
 from quorate.tools.shell.agents import AgentRegistry
 from tests.build import cib, meta, parameters, primitive, settings_toml
 from tests.unit.core.doctor.states import NOW, POWER, cluster, up
@@ -139,3 +140,15 @@ def test_the_agent_is_asked_about_a_mistyped_user(monkeypatch: pytest.MonkeyPatc
     values = {"pgdba": "no-such-user", "pgctl": "/usr/bin/true"}
     candidate = Candidate(id="db", standard="ocf", agent="pgsql", program="/heartbeat/pgsql", parameters=values)
     assert sandboxed_tests.validate_parameters(Look(node="n1", candidates=(), salt=b""), candidate, 1).code == 5
+
+
+@pytest.mark.parametrize(
+    ("is_local", "is_terminal", "is_refusal"), [(True, False, False), (True, True, True), (False, False, True)]
+)
+def test_a_script_may_set_what_only_this_node_rejects(is_local, is_terminal, is_refusal, monkeypatch) -> None:
+    verdict = AgentVerdict(resource="db", node="n1", rejection="no directory", is_local=is_local)
+    monkeypatch.setattr(change_check, "ask_agents", lambda *_: [verdict])
+    call = msgspec.structs.replace(invocation_from_process("crm", []), environ={}, stdin_is_tty=is_terminal)
+    current, target = running_db(primitive("db")), running_db(primitive("db", PORT))
+    (objection,) = change_check.check_change(call, current, target, is_forced=False)
+    assert objection.is_refusal == is_refusal
