@@ -149,7 +149,7 @@ def _text_of_loss(node: str, facts: Sequence[Fact]) -> Text:
     is_presumed_off = any(fact.kind is FactKind.WAIT_EXPIRED and not fact.is_alive for fact in facts)
     for fact in reversed(facts):
         if fact.kind is FactKind.FAILOVER_DECISION:
-            code = "incident-now" if fact.reason_text == "now" else "incident-no"
+            code = "incident-now" if _allows_failover(fact) else "incident-no"
             return cluster_text("warning" if is_presumed_off else "error", code, node=node, by=fact.actor)
     if is_presumed_off:
         return cluster_text("warning", "incident-unfenced", node=node)
@@ -313,9 +313,7 @@ def _timeline_marks(fact: Fact) -> Iterator[Mark]:
             yield _mark(
                 fact,
                 "decision",
-                cluster_text(
-                    "notice", "mark-now" if fact.reason_text == "now" else "mark-no", node=node, by=fact.actor
-                ),
+                cluster_text("notice", "mark-now" if _allows_failover(fact) else "mark-no", node=node, by=fact.actor),
             )
         case FactKind.WAIT_EXPIRED if fact.is_self_fencing_wait_over:
             yield _mark(fact, "decision", cluster_text("notice", "mark-expired", node=node))
@@ -396,3 +394,7 @@ def _bars(source: recorded.Incident) -> list[Bar]:
             case _:
                 pass
     return [bar for lane in bars.values() for bar in lane]
+
+
+def _allows_failover(decision: Fact) -> bool:
+    return decision.reason_text == "now"
