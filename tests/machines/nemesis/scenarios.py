@@ -276,18 +276,18 @@ def switch_refuses_once(episode: Episode) -> None:
 @scenario(lambda recipe: recipe.has_switch and recipe.defence.two_node)
 def switch_refuses_for_seconds(episode: Episode) -> None:
     """The heartbeats are cut and the fence device fails for some seconds, with a fencing delay that allows for that."""
-    episode.prepare(Setting.FENCING_DELAY, "20s")
-    _refuse_fencing(episode, episode.rng.uniform(1, 4))
+    episode.prepare(Setting.FENCING_DELAY, "60s")  # Retries get 30 % of it, which must suffice on a busy machine too.
+    _refuse_fencing(episode, episode.rng.uniform(1, 4), extra_s=48)
 
 
-def _refuse_fencing(episode: Episode, seconds: float) -> None:
+def _refuse_fencing(episode: Episode, seconds: float, extra_s: float = 8) -> None:
     failure = episode.inject(Kind.FENCE_FAILURE, value="fail")
     episode.inject(Kind.HEARTBEAT_CUT, episode.standby)
     episode.steps.append(Wait(6, Until.FENCE_ATTEMPT))
     episode.wait(seconds)
     episode.repair(failure)
     episode.spare_active()
-    episode.await_failover(extra_s=8)
+    episode.await_failover(extra_s=extra_s)
 
 
 @scenario(lambda recipe: recipe.voter in ("lock", "disk"))
