@@ -146,11 +146,9 @@ def test_only_managers_that_joined_get_messages(driver: EngineDriver) -> None:
     driver.request(3, group.JoinRequest(incarnation=103))
     assert driver.wait(are_in(driver, (1, 2, 3), (1, 2, 3)), PATIENCE_SECONDS)
     after = views(driver, 1)[-1]
-    assert (after.id.counter, after.id.coordinator, after.id.minor) == (
-        before.counter,
-        before.coordinator,
-        before.minor + 1,
-    )
+    assert (after.id.counter, after.id.coordinator) == (before.counter, before.coordinator)
+    # With real Corosync, node 3 is up before its engine has connected, so further minor numbers may lie in between.
+    assert after.id.minor == before.minor + 1 if driver.is_virtual else after.id.minor > before.minor
     assert after.transitional == (1, 2) and views(driver, 3)[-1].transitional == (3,)
     submit(driver, 3, 1, b"late")
     assert driver.wait(
