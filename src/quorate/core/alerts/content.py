@@ -23,6 +23,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
+from quorate.model.agents.results import RC_TEXT
 from quorate.model.cib.handovers import is_reloading
 from quorate.model.cib.status import expected_rc_of
 from quorate.model.engine.group import PEER_ENGINE_EXIT_CAUSES
@@ -31,21 +32,6 @@ from quorate.model.patterns import lazy_pattern
 
 OP_STATUS_CANCELLED, OP_STATUS_COMPLETE = 1, 0  # Pacemaker's execution statuses (`op-status`)
 RC_REFUSED = 99  # the exit code of an operation that was refused and never ran
-_RC_TEXTS = {
-    0: "ok",
-    1: "error",
-    2: "invalid parameter",
-    3: "unimplemented feature",
-    4: "insufficient privileges",
-    5: "not installed",
-    6: "not configured",
-    7: "not running",
-    8: "promoted",
-    9: "promoted (failed)",
-    190: "degraded",
-    191: "promoted (degraded)",
-    193: "unknown",
-}
 _DEGRADED_CODES = (190, 191)
 _TIME_PATTERN = lazy_pattern(r"\d{4}-\d\d-\d\d \d\d:\d\d")
 _STATUS_TEXTS = {
@@ -66,7 +52,7 @@ _STATUS_TEXTS = {
 
 def resource_alert_values(result: entries.ActionResult) -> dict[str, str]:
     is_complete = result.status == OP_STATUS_COMPLETE
-    description = _RC_TEXTS.get(result.rc, "unknown") if is_complete else _STATUS_TEXTS.get(result.status, "UNKNOWN!")
+    description = RC_TEXT.get(result.rc, "unknown") if is_complete else _STATUS_TEXTS.get(result.status, "UNKNOWN!")
     target_rc = expected_rc_of(result.key)
     return {
         "node": result.node,
