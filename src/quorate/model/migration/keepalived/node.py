@@ -9,18 +9,17 @@ import shlex
 from collections.abc import Iterator, Sequence
 from ipaddress import ip_address, ip_interface
 
-import msgspec
-
 from quorate.model.addresses.parameters import AddressParameterError, parse_address_parameters
 from quorate.model.files.keepalived import SourceLine, Statement, StatementTree, VrrpInstance
-from quorate.model.migration import BehaviourDifference, MigrationError, import_error
+from quorate.model.migration import MigrationError, import_error
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
 from quorate.model.values import parse_digits
 
 from . import keywords
+from .differences import Difference
+from .roles import OWNER_PRIORITY, Address, Check, Command, NodeConfiguration, Notification, Role, Track
 
-OWNER_PRIORITY = 255  # The priority of the "address owner", which no weight changes and which always preempts.
 NOTIFY_KEYWORDS = ("notify_master", "notify_backup", "notify_fault", "notify_stop", "notify")
 _TRACK_KEYWORDS = ("track_script", "track_process", "track_interface")
 _ADDRESS_KEYWORDS = ("virtual_ipaddress", "virtual_ipaddress_excluded")
@@ -38,94 +37,7 @@ _SHELL_OPERATORS = ("|", "&&", ";", ">", "<", "$(", "`")
 _SECONDS_MAX = 86_400
 
 
-class Command(msgspec.Struct, frozen=True, kw_only=True):
-    """A program of the administrator."""
-
-    words: tuple[str, ...]
-    user: str = ""  # "USER" or "USER:GROUP"; "" means keepalived_script if that user exists, else root.
-
-
-class Check(msgspec.Struct, frozen=True, kw_only=True):
-    """Something that passes or fails on a node. Exactly one of `command`, `process` and `interface` is set."""
-
-    name: str
-    command: Command | None = None
-    process: str = ""
-    interface: str = ""
-    interval_s: int = 1
-    timeout_s: int = 1
-    rise: int = 1
-    fall: int = 1
-    is_secure: bool = False  # enable_script_security
-
-
-class Track(msgspec.Struct, frozen=True, kw_only=True):
-    """The effect of a check on a priority. With the weight 0, a failure bans the node instead."""
-
-    check: Check
-    weight: int = 0
-    is_reversed: bool = False
-
-    def adjustment(self, passes: bool) -> int:
-        """Return what this result adds to the priority."""
-        change = self.weight if passes == (self.weight > 0) else 0
-        return -change if self.is_reversed else change
-
-
-class Address(msgspec.Struct, frozen=True, kw_only=True):
-    """A virtual IP, in the terms of IPaddr2."""
-
-    ip: str
-    prefix_length: int
-    nic: str
-    label: str = ""  # Without the name of the interface and the colon.
-    broadcast: str = ""
-
-    @property
-    def parameters(self) -> dict[str, str]:
-        values = {"ip": self.ip, "cidr_netmask": str(self.prefix_length), "nic": self.nic}
-        values |= {"iflabel": self.label, "broadcast": self.broadcast}
-        if self.prefix_length == 128:  # keepalived deprecates such an address, so that it is never chosen as a source.
-            values["preferred_lft"] = "0"
-        return {name: value for name, value in values.items() if value}
-
-
-class Notification(msgspec.Struct, frozen=True, kw_only=True):
-    """The notify scripts of an instance or a sync group."""
-
-    kind: str  # "INSTANCE" or "GROUP", as the scripts get it.
-    name: str
-    commands: dict[str, Command]  # By keyword.
-    is_secure: bool
-
-
-class Role(msgspec.Struct, frozen=True, kw_only=True):
-    """One node's part in an instance, or in a sync group of instances."""
-
-    name: str
-    place: str
-    addresses: tuple[Address, ...]
-    priorities: dict[str, int]  # The priority of each instance, by its lowest address.
-    preempts: bool
-    tracks: tuple[Track, ...]
-    notifications: tuple[Notification, ...]
-
-    @property
-    def priority(self) -> int:
-        return self.priorities[min(self.priorities)]
-
-
-class NodeConfiguration(msgspec.Struct, frozen=True, kw_only=True):
-    """What one node's keepalived does."""
-
-    node: str
-    roles: tuple[Role, ...]
-    own_addresses: tuple[str, ...]  # The source addresses of its advertisements, where they are configured.
-    peer_addresses: tuple[str, ...]
-    differences: tuple[BehaviourDifference, ...]
-
-
-def interpret_node(tree: StatementTree, file: str, node: str, peer: str) -> NodeConfiguration:
+def interpret_node(tree: StatementTree, file: str, node: str, *peers: str) -> NodeConfiguration:
     """Return what the file means on `node`. Raises MigrationError."""
     if tree.placeholder is not None:
         raise _error_at(tree.placeholder, say("conversion.template"))
@@ -134,8 +46,8 @@ def interpret_node(tree: StatementTree, file: str, node: str, peer: str) -> Node
         raise _error_at(SourceLine(problem.file, problem.line), problem.message)
     _check_characters(tree.statements)
     for name, line in tree.conditions:
-        if name not in (node, peer):
-            raise _error_at(line, say("conversion.other-host", name=name, node=node, peer=peer))
+        if name not in (node, *peers):
+            raise _error_at(line, say("conversion.other-host", name=name, node=node, peer=", ".join(peers)))
     if not tree.conf.instances:
         raise import_error(file, say("conversion.no-instance"))
     return _Interpreter(tree).interpret(node)
@@ -162,7 +74,7 @@ class _Interpreter:
 
     def __init__(self, tree: StatementTree) -> None:
         self._tree = tree
-        self._differences: dict[Sentence, BehaviourDifference] = {}
+        self._differences: dict[Sentence, Difference] = {}
         self._user, self._is_secure, self._default_nic = "", False, ""
         self._definitions: dict[tuple[str, str], Statement] = {}
         self._own_addresses: list[str] = []
@@ -186,6 +98,7 @@ class _Interpreter:
         return NodeConfiguration(
             node=node,
             roles=tuple(roles),
+            statements=self._tree.statements,
             own_addresses=tuple(self._own_addresses),
             peer_addresses=tuple(self._peer_addresses),
             differences=tuple(self._differences.values()),
@@ -193,7 +106,7 @@ class _Interpreter:
 
     def _report(self, statement: Statement, consequence: Sentence) -> None:
         place = f"{_format_place(statement.line)} ({statement.words[0]})"
-        self._differences.setdefault(consequence, BehaviourDifference(place=place, consequence=consequence))
+        self._differences.setdefault(consequence, Difference(place=place, consequence=consequence))
 
     def _select(self, statements: Sequence[Statement] | None, known: Sequence[str]) -> list[Statement]:
         """Return the statements with these keywords, and account for all others."""
@@ -281,6 +194,7 @@ class _Interpreter:
             addresses=addresses,
             priorities={min(address.ip for address in addresses): instance.priority},
             preempts=preempts,
+            silence_ms=round(3000 * instance.advertisement_s),
             tracks=tuple(tracks),
             notifications=tuple(self._notifications("INSTANCE", instance.name, children)),
         )

@@ -8,10 +8,11 @@ from itertools import product
 
 import msgspec
 
-from quorate.model.migration import BehaviourDifference, import_error
+from quorate.model.migration import import_error
 from quorate.model.sentences import say
 
-from .node import OWNER_PRIORITY, NodeConfiguration, Role, Track
+from .differences import Difference
+from .roles import OWNER_PRIORITY, NodeConfiguration, Role, Track
 
 WEIGHTED_TRACKS_MAX = 6  # Each combination of their results gets a rule of its own.
 ADDRESSES_MAX = 64  # The stickiness of a group adds up over its members, and must stay below one step of priority.
@@ -74,17 +75,17 @@ def priority_cases(role: Role) -> list[PriorityCase]:
     return cases
 
 
-def election_differences(service: Service) -> Iterator[BehaviourDifference]:
+def election_differences(service: Service) -> Iterator[Difference]:
     """Yield what the administrator should know about the choice of the master."""
     (one, one_role), (other, other_role) = service.roles.items()
     can_both_lead = _can_exceed(one_role, other_role) and _can_exceed(other_role, one_role)
     if (_weighted_tracks(one_role) or _weighted_tracks(other_role)) and not (service.preempts and can_both_lead):
         do_both_preempt = one_role.preempts and other_role.preempts
         consequence = say("conversion.weight-too-small") if do_both_preempt else say("conversion.weight-idle")
-        yield BehaviourDifference(place=service.name, consequence=consequence)
+        yield Difference(place=service.name, consequence=consequence)
     if can_both_lead and one_role.preempts != other_role.preempts:
         consequence = say("conversion.mixed-preemption", node=other if one_role.preempts else one)
-        yield BehaviourDifference(place=service.name, consequence=consequence)
+        yield Difference(place=service.name, consequence=consequence)
 
 
 def _check_members_agree(role: Role, peer_role: Role) -> None:

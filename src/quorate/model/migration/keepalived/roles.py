@@ -1,0 +1,107 @@
+"""What one node's keepalived does, independent of how its file spells it."""
+
+from __future__ import annotations
+
+import msgspec
+
+from quorate.model.files.keepalived import Statement
+
+from .differences import Difference
+
+OWNER_PRIORITY = 255  # The priority of the "address owner", which no weight changes and which always preempts.
+
+
+class Command(msgspec.Struct, frozen=True, kw_only=True):
+    """A program of the administrator."""
+
+    words: tuple[str, ...]
+    user: str = ""  # "USER" or "USER:GROUP"; "" means keepalived_script if that user exists, else root.
+
+
+class Check(msgspec.Struct, frozen=True, kw_only=True):
+    """Something that passes or fails on a node. Exactly one of `command`, `process` and `interface` is set."""
+
+    name: str
+    command: Command | None = None
+    process: str = ""
+    interface: str = ""
+    interval_s: int = 1
+    timeout_s: int = 1
+    rise: int = 1
+    fall: int = 1
+    is_secure: bool = False  # enable_script_security
+    starts_failed: bool = False  # init_fail
+
+
+class Track(msgspec.Struct, frozen=True, kw_only=True):
+    """The effect of a check on a priority. With the weight 0, a failure bans the node instead."""
+
+    check: Check
+    weight: int = 0
+    is_reversed: bool = False
+
+    def adjustment(self, passes: bool) -> int:
+        """Return what this result adds to the priority."""
+        change = self.weight if passes == (self.weight > 0) else 0
+        return -change if self.is_reversed else change
+
+
+class Address(msgspec.Struct, frozen=True, kw_only=True):
+    """A virtual IP, in the terms of IPaddr2."""
+
+    ip: str
+    prefix_length: int
+    nic: str
+    label: str = ""  # Without the name of the interface and the colon.
+    broadcast: str = ""
+
+    @property
+    def parameters(self) -> dict[str, str]:
+        values = {"ip": self.ip, "cidr_netmask": str(self.prefix_length), "nic": self.nic}
+        values |= {"iflabel": self.label, "broadcast": self.broadcast}
+        if self.prefix_length == 128:  # keepalived deprecates such an address, so that it is never chosen as a source.
+            values["preferred_lft"] = "0"
+        return {name: value for name, value in values.items() if value}
+
+
+class Notification(msgspec.Struct, frozen=True, kw_only=True):
+    """The notify scripts of an instance or a sync group."""
+
+    kind: str  # "INSTANCE" or "GROUP", as the scripts get it.
+    name: str
+    commands: dict[str, Command]  # By keyword.
+    is_secure: bool
+    place: str = ""
+    priority: int = 0  # The configured priority of an instance; 0 for a sync group.
+    starts_as_master: bool = False  # state MASTER
+
+
+class Role(msgspec.Struct, frozen=True, kw_only=True):
+    """One node's part in an instance, or in a sync group of instances."""
+
+    name: str
+    place: str
+    addresses: tuple[Address, ...]
+    priorities: dict[str, int]  # The priority of each instance, by its lowest address.
+    preempts: bool
+    tracks: tuple[Track, ...]
+    notifications: tuple[Notification, ...]
+    silence_ms: int = 0  # How long the node waits as a backup before it replaces a silent master.
+    preempt_delay_ms: int = 0
+    routes: tuple[Statement, ...] = ()  # The entries of virtual_routes.
+    rules: tuple[Statement, ...] = ()  # The entries of virtual_rules.
+
+    @property
+    def priority(self) -> int:
+        return self.priorities[min(self.priorities)]
+
+
+class NodeConfiguration(msgspec.Struct, frozen=True, kw_only=True):
+    """What one node's keepalived does."""
+
+    node: str
+    roles: tuple[Role, ...]
+    statements: tuple[Statement, ...] = ()  # The whole file, with its includes.
+    own_addresses: tuple[str, ...]  # The source addresses of its advertisements, where they are configured.
+    peer_addresses: tuple[str, ...]
+    differences: tuple[Difference, ...]

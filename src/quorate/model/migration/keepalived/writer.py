@@ -1,0 +1,95 @@
+"""Appends the elements of imported resources to a CIB."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Mapping, Sequence
+
+from lxml import etree
+
+from quorate.model.cib import Cib
+from quorate.model.cib.document import Element
+from quorate.model.cib.overlap import HARMLESS, OVERLAP_META
+
+from .roles import Check, Command
+
+IMPORTED_META = "imported-from"  # The steps of the import find their groups and clones by this meta attribute.
+IMPORTED_VALUE = "keepalived"
+COMMON_META = {OVERLAP_META: HARMLESS, IMPORTED_META: IMPORTED_VALUE}
+
+# An attribute of the node, an operation and a value.
+Condition = tuple[str, str, str]
+
+
+class ResourceWriter:
+    """Appends elements to a CIB, and keeps their IDs unique."""
+
+    def __init__(self, cib: Cib, nodes: Sequence[str]) -> None:
+        resources, constraints = cib.section("resources"), cib.section("constraints")
+        assert resources is not None and constraints is not None
+        self.resources, self.constraints, self.nodes = resources, constraints, nodes
+        self._ids = {*nodes, *(element.get("id", "") for element in cib.root.iter())}
+        self.attributes: dict[Check, str] = {}  # The node attribute that has the result of each check.
+
+    def add_location(self, name: str, group: str, score: str, conditions: Sequence[Condition]) -> None:
+        self.append_rule(self.append(self.constraints, "rsc_location", name, {"rsc": group}), score, conditions)
+
+    def append_primitive(
+        self, parent: Element, name: str, agent: str, parameters: Mapping[str, Mapping[str, str]]
+    ) -> Element:
+        """Append a primitive whose ID is reserved. Parameters that differ between the nodes get a rule for each."""
+        standard, provider, agent_type = agent.split(":")
+        attributes = {"id": name, "class": standard, "provider": provider, "type": agent_type}
+        primitive = etree.SubElement(parent, "primitive", attributes)
+        shared = {
+            key: value
+            for key, value in next(iter(parameters.values())).items()
+            if all(values.get(key) == value for values in parameters.values())
+        }
+        if shared:
+            self.append_pairs(primitive, "instance_attributes", shared)
+        for node, values in parameters.items():
+            if own := {key: value for key, value in values.items() if key not in shared}:
+                self.append_pairs(primitive, "instance_attributes", own, node)
+        return primitive
+
+    def append_pairs(self, parent: Element, tag: str, values: Mapping[str, str], node: str = "") -> None:
+        pairs = self.append(parent, tag, f"{parent.get('id')}-{node or tag}")
+        if node:
+            self.append_rule(pairs, "INFINITY", [("#uname", "eq", node)])
+        for name, value in values.items():
+            self.append(pairs, "nvpair", f"{pairs.get('id')}-{name}", {"name": name, "value": value})
+
+    def append_rule(self, parent: Element, score: str, conditions: Sequence[Condition]) -> None:
+        rule = self.append(parent, "rule", f"{parent.get('id')}-rule", {"score": score})
+        for attribute, operation, value in conditions:
+            expression = {"attribute": attribute, "operation": operation, "value": value}
+            self.append(rule, "expression", f"{rule.get('id')}-expression", expression)
+
+    def append_operations(self, primitive: Element, operations: Sequence[tuple[str, int, int]]) -> None:
+        parent = etree.SubElement(primitive, "operations")
+        for name, interval_s, timeout_s in operations:
+            values = {"name": name, "interval": f"{interval_s}s", "timeout": f"{timeout_s}s"}
+            self.append(parent, "op", f"{primitive.get('id')}-{name}-{interval_s}s", values)
+
+    def append(self, parent: Element, tag: str, name: str, attributes: Mapping[str, str] | None = None) -> Element:
+        return etree.SubElement(parent, tag, {"id": self.reserve_id(name), **(attributes or {})})
+
+    def reserve_id(self, name: str) -> str:
+        base = re.sub(r"[^A-Za-z0-9_.-]", "_", name)
+        base = base if base[:1].isalpha() else f"vrrp-{base}"
+        candidate, number = base, 1
+        while candidate in self._ids:
+            number += 1
+            candidate = f"{base}-{number}"
+        self._ids.add(candidate)
+        return candidate
+
+
+def command_parameters(command: Command, name: str, user_name: str) -> dict[str, str]:
+    return without_empty({name: shlex.join(command.words), user_name: command.user})
+
+
+def without_empty(values: Mapping[str, str]) -> dict[str, str]:
+    return {name: value for name, value in values.items() if value}
