@@ -32,7 +32,7 @@ Recommends: iputils
 # semodule and restorecon, where the machine has an SELinux policy
 Requires: (policycoreutils if selinux-policy)
 Recommends: (fence-agents-ipmilan or fence-agents)
-Suggests: quorate-arbiter, corosync
+Suggests: quorate-arbiter, corosync, keepalived
 @BUNDLED@
 
 %description

@@ -36,6 +36,7 @@ PARTS = {
     "conf": ("model/settings/corosync.py", "model/settings/corosync_change.py"),
     "configuration": ("model/cib", "model/secrets.py"),
     "conversion": ("model/migration/keepalived",),
+    "director": ("model/migration/keepalived",),
     "decisions": ("core/arbitration",),
     "detector": ("core/detector", "model/files/detector.py"),
     "devices": ("model/fencing",),
