@@ -29,6 +29,7 @@ nav:
   - Recipes:
       - recipes/keepalived.md
       - recipes/keepalived-import.md
+      - recipes/keepalived-director.md
       - recipes/postgresql-drbd.md
       - recipes/patroni.md
       - recipes/nfs.md

@@ -39,8 +39,8 @@ vrrp_instance web {{
 """
 
 
-def open_http(connection: socket.socket, address: str) -> Write:
-    connection.connect((address, 80))
+def open_http(connection: socket.socket, address: str, port: int = 80) -> Write:
+    connection.connect((address, port))
 
     def request(_: int) -> None:
         connection.sendall(b"HEAD / HTTP/1.1\r\nHost: pair\r\n\r\n")
@@ -76,11 +76,9 @@ class Pair:
         finally:
             site.close()
 
-    def _holders(self) -> list[str]:
+    def _holders(self, ip: str = VIRTUAL_IP) -> list[str]:
         nodes = filter(self.site.is_on, CONTROLLERS)
-        return [
-            node for node in nodes if self.site.run(node, f"ip -o address show to {VIRTUAL_IP} scope global").strip()
-        ]
+        return [node for node in nodes if self.site.run(node, f"ip -o address show to {ip} scope global").strip()]
 
     def _start_keepalived(self) -> None:
         for node, priority in zip(CONTROLLERS, (100, 90), strict=True):
@@ -100,15 +98,19 @@ class Pair:
         return self.site.machines.run("c2", f"quorate join {options} {address_of('c1')}", data=f"{code}\n".encode())
 
     def _switch_to_quorate(self) -> None:
-        site, began = self.site, now()
+        began = now()
+        self._import()
+        self._expect_no_outage("the switch to quorate", began)
+        self._expect_no_keepalived()
+
+    def _import(self) -> None:
+        site = self.site
         print(site.run("c1", f"{_IMPORT} --peer c2={address_of('c2')} --peer-conf peer"))
         self._invite_and_join()
         with ThreadPoolExecutor() as pool:
             list(pool.map(lambda node: print(site.run(node, f"{_IMPORT} switch")), CONTROLLERS))
         print(site.run("c1", f"{_IMPORT} manage"))
         site.wait_until_online()
-        self._expect_no_outage("the switch to quorate", began)
-        self._expect_no_keepalived()
 
     def _expect_no_keepalived(self) -> None:
         if any(self.site.succeeds(node, "pgrep -x keepalived") for node in CONTROLLERS):
@@ -133,13 +135,17 @@ class Pair:
         print(site.run("c1", "crm status && quorate doctor | grep 'safe for these services'"))
 
     def _go_back(self) -> None:
-        site, began, (holder,) = self.site, now(), self._holders()
+        began, (holder,) = now(), self._holders()
+        self._undo_import(holder)
+        until("only c1 holds the address", lambda: self._holders() == ["c1"], WAIT_SECONDS)
+        self._expect_no_outage("the way back to keepalived", began)
+
+    def _undo_import(self, holder: str) -> None:
+        site = self.site
         site.run("c1", f"{_IMPORT} manage --undo")
         for node in (holder, other_than(holder)):
             print(site.run(node, f"{_IMPORT} switch --undo"))
         site.run_on_all("systemctl is-active keepalived && systemctl is-enabled keepalived")
-        until("only c1 holds the address", lambda: self._holders() == ["c1"], WAIT_SECONDS)
-        self._expect_no_outage("the way back to keepalived", began)
 
     def _set_up_new_pair(self) -> None:
         site = self.site

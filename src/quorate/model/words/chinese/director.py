@@ -5,8 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    "stays": "keepalived 继续运行虚拟服务器（不含 VRRP），请不要卸载它；在每个节点的这个文件中修改虚拟服务器，然后运行 `systemctl reload keepalived-ipvs`",
-    "restarts": "切换时健康检查会重启，因此在第一次检查之前，有故障的真实服务器或 sorry_server 可能收到新连接；此后 keepalived 若退出会被重启，地址可能不迁移",
+    "stays": (
+        "keepalived 继续运行虚拟服务器（不含 VRRP），请不要卸载它；"
+        "在每个节点的这个文件中修改虚拟服务器，然后运行 `systemctl reload keepalived-ipvs`"
+    ),
+    "restarts": (
+        "切换时健康检查会重启，因此在第一次检查之前，有故障的真实服务器或 sorry_server 可能收到新连接；"
+        "此后 keepalived 若退出会被重启，地址可能不迁移"
+    ),
     "not-everywhere": "{nodes:listed} 上没有 virtual_server，因此地址不依赖于负载均衡器；如需改变，请先为所有节点配置相同的虚拟服务器",
     "ha-suspend": "keepalived 把虚拟 IP 的每次续期都当作新地址，因此失去该地址的节点仍继续健康检查，而且 --log-detail 会记录每次续期",
     "flush": "切换及其撤销时 IPVS 表会被清空并重建，可能中断连接；请先删除这一行",
