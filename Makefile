@@ -85,7 +85,7 @@ help-all:
 	@echo "make soak-update  quorate update on three machines with systemd: a reboot, a broken package, power cuts in each step (ONLY=\"reboot broken\")"
 	@echo "make demo-storage  two storage controllers and a client as virtual machines: a port fails, then the power"
 	@echo "make demo-pair   two machines with systemd go from keepalived to quorate and back; then a new pair is set up in three commands"
-	@echo "make soak-pair   virtual IPs on a bond and a VLAN and an IPVS director fail over, and nginx fails, on virtual machines (ONLY=\"bond vlan director nginx\")"
+	@echo "make pair-vms    virtual IPs on a bond and a VLAN and an IPVS director fail over, and nginx fails, on virtual machines (ONLY=\"bond vlan director nginx\")"
 	@echo "make demo-drbd   a DRBD pair as virtual machines: a cut replication link, a split brain and two power cuts"
 	@echo "make soak-drbd   FAULTS=50 random faults on a DRBD pair under quorate, and the same under Pacemaker (SEED=1)"
 	@echo "make soak-gfs2   FAULTS=20 random faults on GFS2 with two writers (SEED=1)"
@@ -182,9 +182,9 @@ demo-pair: export KEEP := $(KEEP)
 demo-pair: deb
 	@$(PYTHON) -m tests.machines.pair
 
-.PHONY: soak-pair
-soak-pair: export KEEP := $(KEEP)
-soak-pair: deb
+.PHONY: pair-vms
+pair-vms: export KEEP := $(KEEP)
+pair-vms: deb
 	@$(PYTHON) -m tests.machines.pair_faults $(ONLY)
 
 .PHONY: demo-drbd
