@@ -16,7 +16,7 @@ Source: keepalived.conf(5); decomment(), read_line() and alloc_strvec_r() of kee
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from ipaddress import ip_interface
 from itertools import islice
 
@@ -29,9 +29,12 @@ from quorate.model.values import parse_digits
 
 FILE_BYTES_MAX = 1 << 20
 INSTANCES_MAX = 512
-_DEPTH_MAX = 16
-_WORDS_MAX = 256  # The most words on a line, and the most definitions.
+DEPTH_MAX = 16
+LINE_CHARACTERS_MAX = 1023  # keepalived cuts a longer line in two.
+_DEFINITIONS_MAX = 256
 _LINE_MAX = 1 << 16
+_STEP_COST = 8  # Each line, brace and use of a variable counts as this many bytes, however short it is.
+_BLANKS = " \t\r\f\v"  # For keepalived, the other spaces of Unicode are parts of words.
 _DEFINITION = lazy_pattern(r"\$([A-Za-z_][A-Za-z0-9_]*)=(.*)")
 _VARIABLE_USE = lazy_pattern(r"\$\{([A-Za-z_][A-Za-z0-9_]*)\}|\$([A-Za-z_][A-Za-z0-9_]*)")
 _CONDITIONAL_LINE = lazy_pattern(r"@(\^?)(\S*)\s*(.*)")
@@ -95,13 +98,14 @@ class Statement(msgspec.Struct):
     line: SourceLine
     words: list[str]
     block: list[Statement] | None = None
+    text: str = ""  # The words as they are written, with their quotes.
 
 
 class StatementTree(msgspec.Struct, frozen=True, kw_only=True):
     """All statements of a keepalived.conf and of the files that it includes."""
 
-    statements: tuple[Statement, ...]
-    conf: KeepalivedConf
+    pieces: tuple[Statement, ...]  # They are not nested yet, and each brace is a piece of its own.
+    problems: tuple[ParseProblem, ...]
     placeholder: SourceLine | None  # The first line with a template's placeholder or an undefined variable.
     conditions: tuple[tuple[str, SourceLine], ...]  # Each ID that follows an `@`, with its first line.
 
@@ -112,10 +116,17 @@ class _ParserState(msgspec.Struct):
     definitions: dict[str, str] = msgspec.field(default_factory=dict)
     problems: list[ParseProblem] = msgspec.field(default_factory=list)
     conditions: dict[str, SourceLine] = msgspec.field(default_factory=dict)
+    problem_counts: dict[str, int] = msgspec.field(default_factory=dict)  # By code, so that no kind is dropped.
+    step_count: int = 0
     total_size: int = 0  # The total size of everything that was read.
 
+    @property
+    def is_exhausted(self) -> bool:
+        return max(self.total_size, self.step_count * _STEP_COST) > FILE_BYTES_MAX
+
     def add_problem(self, line: SourceLine, message: Sentence) -> None:
-        if len(self.problems) < 64:
+        self.problem_counts[message.code] = self.problem_counts.get(message.code, 0) + 1
+        if len(self.problems) < 64 or self.problem_counts[message.code] == 1:
             self.problems.append(ParseProblem(file=line.file, line=line.number, message=message))
 
 
@@ -132,13 +143,13 @@ def parse(
 
 
 def statement_tree(text: str, configuration_id: str, *, file: str, include: IncludeReader | None) -> StatementTree:
-    """Return all statements of a keepalived.conf, together with the result of `parse`."""
+    """Return all statements of a keepalived.conf."""
     parser = _ParserState(configuration_id, include, {"_INSTANCE": configuration_id})
     lines = list(_expanded_lines(text, file, 0, parser))
-    statements = _parse_statements(iter(lines), parser)
+    pieces = tuple(_split_at_braces(lines, parser))
     return StatementTree(
-        statements=tuple(statements),
-        conf=_build_conf(statements, parser),
+        pieces=pieces,
+        problems=tuple(parser.problems),
         placeholder=next(filter(_has_placeholder, lines), None),
         conditions=tuple(parser.conditions.items()),
     )
@@ -172,9 +183,10 @@ def _expanded_lines(text: str, file: str, depth: int, parser: _ParserState) -> I
     parser.total_size += len(text)
     for line in _applicable_lines(text, file, parser):
         for repeated_text, definitions in _expand_repeats(line, line.text, parser.definitions, parser):
-            expanded = _substitute(repeated_text, definitions)
+            expanded = _substitute(repeated_text, definitions, parser)
+            parser.step_count += 1 + expanded.count("\n") + expanded.count("{") + expanded.count("}")
             parser.total_size += max(0, len(expanded) - len(line.text))
-            if parser.total_size > FILE_BYTES_MAX:
+            if parser.is_exhausted:
                 parser.add_problem(line, say("vrrp.too-long", most=FILE_BYTES_MAX))
                 return
             for part in expanded.split("\n"):
@@ -183,6 +195,8 @@ def _expanded_lines(text: str, file: str, depth: int, parser: _ParserState) -> I
                     yield from _included_lines(words[1].strip('"'), SourceLine(file, line.number), depth + 1, parser)
                 elif words:
                     yield SourceLine(file, line.number, part)
+    if parser.is_exhausted and "vrrp.too-long" not in parser.problem_counts:
+        parser.add_problem(SourceLine(file, 1), say("vrrp.too-long", most=FILE_BYTES_MAX))
 
 
 def _expand_repeats(
@@ -192,25 +206,26 @@ def _expand_repeats(
     other line once.
     """
     directive = _REPEAT_DIRECTIVE.match(text)
-    if directive is None:
+    if directive is None or parser.is_exhausted:  # The caller reports that the limit is reached.
         yield text, definitions
         return
     kind, arguments, rest = directive.groups()
     try:
-        if depth == _DEPTH_MAX:
+        if depth == DEPTH_MAX:
             raise ValueError(text)
         bindings = (
             _list_values(arguments)
             if kind == "LST"
-            else _sequence_values(_substitute(arguments, definitions), is_hexadecimal=kind == "SEQx")
+            else _sequence_values(_substitute(arguments, definitions, parser), is_hexadecimal=kind == "SEQx")
         )
     except ValueError:
         parser.add_problem(line, say("vrrp.no-sequence", text=text[:60]))
         return
     for values in bindings:
         parser.total_size += len(rest) + 1
+        parser.step_count += 1
         yield from _expand_repeats(line, rest, {**definitions, **values}, parser, depth + 1)
-        if parser.total_size > FILE_BYTES_MAX:
+        if parser.is_exhausted:
             return
 
 
@@ -265,7 +280,7 @@ def _applicable_lines(text: str, file: str, parser: _ParserState) -> Iterator[So
             parser.conditions.setdefault(condition[2], SourceLine(file, number))
             content = condition[3] if (condition[2] == parser.configuration_id) != bool(condition[1]) else ""
         if definition := _DEFINITION.match(content):
-            if len(definitions) < _WORDS_MAX:
+            if len(definitions) < _DEFINITIONS_MAX:
                 definitions[definition[1]] = _definition_value(definition[2])
                 continued_name = definition[1] if content.endswith("\\") else ""
         elif content:
@@ -274,7 +289,7 @@ def _applicable_lines(text: str, file: str, parser: _ParserState) -> Iterator[So
 
 def _without_comment(raw: str) -> str:
     if "#" not in raw and "!" not in raw:
-        return raw.strip()
+        return raw.strip(_BLANKS)
     characters: list[str] = []
     is_quoted, index = False, 0
     while index < len(raw):
@@ -290,7 +305,7 @@ def _without_comment(raw: str) -> str:
         is_quoted ^= character == '"'
         characters.append(character)
         index += 1
-    return "".join(characters).strip()
+    return "".join(characters).strip(_BLANKS)
 
 
 def _definition_value(text: str) -> str:
@@ -299,10 +314,10 @@ def _definition_value(text: str) -> str:
 
 
 def _included_lines(pattern: str, line: SourceLine, depth: int, parser: _ParserState) -> Iterator[SourceLine]:
-    if depth > _DEPTH_MAX:
+    if depth > DEPTH_MAX:
         parser.add_problem(line, say("vrrp.includes-itself", file=pattern))
         return
-    if parser.total_size > FILE_BYTES_MAX:
+    if parser.is_exhausted:
         return
     files = parser.read_include(pattern, line.file) if parser.read_include is not None else ()
     if not files and (parser.read_include is None or not set(pattern) & set("*?[")):
@@ -311,64 +326,68 @@ def _included_lines(pattern: str, line: SourceLine, depth: int, parser: _ParserS
         yield from _expanded_lines(text, file, depth, parser)
 
 
-def _substitute(text: str, definitions: dict[str, str]) -> str:
+def _substitute(text: str, definitions: dict[str, str], parser: _ParserState) -> str:
     budget = _LINE_MAX
 
     def expand_variable(use: re.Match[str]) -> str:
         nonlocal budget
         replacement = definitions.get(use[1] or use[2], use[0])
         budget -= len(replacement)
+        parser.step_count += 1
         return replacement if budget > 0 else ""
 
     for _ in range(_SUBSTITUTION_DEPTH_MAX):
         previous, text = text, _VARIABLE_USE.sub(expand_variable, text)
-        if text == previous:
+        if text == previous or parser.is_exhausted:
             break
     return text
+
+
+def _split_at_braces(lines: Iterable[SourceLine], parser: _ParserState) -> Iterator[Statement]:
+    """Yield each brace, and each run of words between the braces of a line."""
+    for line in lines:
+        words: list[str] = []
+        start = 0
+        for match in islice(_WORD.finditer(line.text), LINE_CHARACTERS_MAX):
+            quoted, punctuation, word = match.groups()
+            if punctuation == '"':
+                parser.add_problem(line, say("vrrp.lone-quote"))
+                break
+            if punctuation is None:
+                words.append(word or quoted)
+                continue
+            if words:
+                yield Statement(line, words, text=line.text[start : match.start()])
+            yield Statement(line, [punctuation])
+            words, start = [], match.end()
+        if words:
+            yield Statement(line, words, text=line.text[start:])
 
 
 def _parse_statements(lines: Iterator[SourceLine], parser: _ParserState) -> list[Statement]:
     top: list[Statement] = []
     open_blocks: list[tuple[SourceLine, list[Statement]]] = [(SourceLine("", 0), top)]
-    for line in lines:
-        words: list[str] = []
-        for match in islice(_WORD.finditer(line.text), _WORDS_MAX):
-            quoted, punctuation, word = match.groups()
-            if punctuation == '"':
-                parser.add_problem(line, say("vrrp.lone-quote"))
-                break
-            if punctuation == "{":
-                new_block: list[Statement] = []
-                current_block = open_blocks[-1][1]
-                if words:
-                    current_block.append(Statement(line, words, new_block))
-                elif current_block and current_block[-1].block is None:
-                    current_block[-1].block = new_block  # The brace is on a line of its own.
-                else:
-                    parser.add_problem(line, say("vrrp.nameless-block"))
-                if len(open_blocks) > _DEPTH_MAX:
-                    parser.add_problem(line, say("vrrp.too-deep"))
-                    return top
-                open_blocks.append((line, new_block))
-                words = []
-            elif punctuation == "}":
-                _end_statement(words, line, open_blocks[-1][1])
-                words = []
-                if len(open_blocks) == 1:
-                    parser.add_problem(line, say("vrrp.lone-end"))  # a "}" without a "{"
-                else:
-                    open_blocks.pop()
+    for piece in _split_at_braces(lines, parser):
+        current_block = open_blocks[-1][1]
+        if piece.words == ["{"]:
+            new_block: list[Statement] = []
+            if current_block and current_block[-1].block is None:
+                current_block[-1].block = new_block
             else:
-                words.append(word or quoted or "")
-        _end_statement(words, line, open_blocks[-1][1])
+                parser.add_problem(piece.line, say("vrrp.nameless-block"))
+            if len(open_blocks) > DEPTH_MAX:
+                parser.add_problem(piece.line, say("vrrp.too-deep"))
+                return top
+            open_blocks.append((piece.line, new_block))
+        elif piece.words != ["}"]:
+            current_block.append(piece)
+        elif len(open_blocks) == 1:
+            parser.add_problem(piece.line, say("vrrp.lone-end"))  # a "}" without a "{"
+        else:
+            open_blocks.pop()
     for line, _ in open_blocks[1:]:
         parser.add_problem(line, say("vrrp.lone-begin"))  # a "{" that is never closed
     return top
-
-
-def _end_statement(words: list[str], line: SourceLine, block: list[Statement]) -> None:
-    if words:
-        block.append(Statement(line, words))
 
 
 def _vrrp_version(statement: Statement, version: int) -> int:
@@ -382,7 +401,7 @@ def _parse_instance(statement: Statement, version: int, parser: _ParserState) ->
     name = statement.words[1] if len(statement.words) > 1 else ""
     if not name or statement.block is None:
         parser.add_problem(statement.line, say("vrrp.nameless-instance"))
-    interface, state, router_id, priority, advertisement = "", "BACKUP", None, 100, 1.0
+    interface, state, router_id, priority, advertisement = "", "BACKUP", None, 0, 1.0
     auth_type = secret = ""
     preempts = True
     addresses: list[str] = []
@@ -392,7 +411,7 @@ def _parse_instance(statement: Statement, version: int, parser: _ParserState) ->
         if keyword == "virtual_router_id":
             router_id = _parse_number(value, 1, 255, child, parser)
         elif keyword == "priority":
-            priority = _parse_number(value, 1, 255, child, parser) or priority
+            priority = _parse_number(value, 1, 255, child, parser) or 100
         elif keyword == "advert_int":
             advertisement = _parse_seconds(value, child, parser) or advertisement
         elif keyword == "preempt":
@@ -421,7 +440,7 @@ def _parse_instance(statement: Statement, version: int, parser: _ParserState) ->
         interface=interface,
         router_id=router_id,
         state=state,
-        priority=priority,
+        priority=priority or (255 if state == "MASTER" else 100),
         preempts=preempts or state == "MASTER",  # As in keepalived.
         advertisement_s=advertisement,
         version=version,

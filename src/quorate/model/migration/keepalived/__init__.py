@@ -1,6 +1,6 @@
-"""Converts the keepalived.conf files of a pair into cluster resources, and reports every difference in behaviour.
+"""Converts the keepalived.conf files of several nodes into cluster resources, and reports every difference in behaviour.
 
-`node` interprets the statements of one node, `pair` matches the two nodes, and `resources` writes the CIB.
+`node` interprets the file of one node, and `conversion` combines the nodes and writes the CIB.
 
-Source: keepalived.conf(5), and the log of keepalived 2.2.7 where the page is silent or wrong.
+Source: the parser and the state dumps of keepalived 2.2.7, which often differ from keepalived.conf(5).
 """

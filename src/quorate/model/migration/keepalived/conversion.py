@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from ipaddress import ip_address
 
 import msgspec
 
 from quorate.model.cib import Cib
+from quorate.model.sentences import LocalizedText
 
 from .differences import Difference, Grade, loss_attributes
 from .resources import add_services
 from .roles import NodeConfiguration
 from .services import Service, election_differences, match_services
+from .tolerance import derive_token_ms, tolerance_differences, with_patient_checks
 from .writer import ResourceWriter
 
 
@@ -21,6 +24,7 @@ class Conversion(msgspec.Struct, frozen=True, kw_only=True):
     configurations: tuple[NodeConfiguration, ...]
     services: tuple[Service, ...]
     token_ms: int
+    tie_order: tuple[str, ...]  # The nodes by their addresses. Of two equal masters, the higher address wins.
     differences: tuple[Difference, ...]  # The gravest come first.
 
     @property
@@ -35,22 +39,36 @@ def convert(
 
     `link` has each node's own address. `found_differences` are those that the caller has found outside the files.
     """
-    services = match_services(*configurations)
-    differences = [
-        *(difference for configuration in configurations for difference in configuration.differences),
-        *(difference for service in services for difference in election_differences(service)),
-        *found_differences,
-    ]
+    services = match_services(configurations)
+    token_ms = derive_token_ms(services)
+    by_consequence: dict[LocalizedText, Difference] = {}  # The files of the nodes mostly have the same lines.
+    for configuration in configurations:
+        for difference in configuration.differences:
+            by_consequence.setdefault(difference.consequence, difference)
+    differences = [*by_consequence.values()]
+    for service in services:
+        differences += [*election_differences(service), *tolerance_differences(service, token_ms)]
+    differences += found_differences
+    sources = {item.node: next(iter(item.own_addresses), link[item.node]) for item in configurations}
     return Conversion(
         configurations=tuple(configurations),
-        services=services,
-        token_ms=max(1000, *(role.silence_ms for service in services for role in service.roles.values())),
-        differences=tuple(sorted(differences, key=lambda difference: -difference.grade)),
+        services=tuple(map(with_patient_checks, services)),
+        token_ms=token_ms,
+        tie_order=tuple(sorted(sources, key=lambda node: _numeric_address(sources[node]))),
+        differences=tuple(sorted(dict.fromkeys(differences), key=lambda difference: -difference.grade)),
     )
 
 
 def add_conversion(cib: Cib, conversion: Conversion) -> None:
     """Add the resources and constraints of a conversion to a CIB."""
     writer = ResourceWriter(cib, [configuration.node for configuration in conversion.configurations])
-    add_services(writer, conversion.services, loss_attributes(conversion.differences))
+    add_services(writer, conversion.services, conversion.tie_order, loss_attributes(conversion.differences))
     cib.invalidate_caches()
+
+
+def _numeric_address(address: str) -> int:
+    """Return an IP address as a number, or 0 for a host name."""
+    try:
+        return int(ip_address(address))
+    except ValueError:
+        return 0

@@ -1,7 +1,6 @@
-"""Writes the services of a keepalived pair as cluster resources.
+"""Writes the services of keepalived as cluster resources.
 
-A service becomes a harmless group. Its score on a node is keepalived's effective priority there, scaled so that the
-stickiness of a preempting group only breaks ties. Each check becomes a clone that keeps its result in a node attribute.
+A service becomes a harmless group. Each check becomes a clone that keeps its result in a node attribute.
 The groups begin in maintenance, so that the checks can run before the first placement.
 """
 
@@ -11,27 +10,27 @@ from collections.abc import Mapping, Sequence
 
 from quorate.model.addresses.reports import ADDRESS_AGENT
 
+from .placement import add_placement, stickiness, timer_tracks
 from .roles import OWNER_PRIORITY, Check, Notification, Role
 from .services import Service, priority_cases
-from .writer import COMMON_META, ResourceWriter, command_parameters, without_empty
+from .writer import CHECK_AGENT, COMMON_META, ResourceWriter, command_parameters, without_empty
 
-SCORE_PER_PRIORITY = 100
 NOTIFY_AGENT = "ocf:quorate:notify"
-_NOPREEMPT_STICKINESS = (OWNER_PRIORITY + 1) * SCORE_PER_PRIORITY  # More than any difference of priorities.
 _MONITOR_MARGIN_S = 20  # What a check's action may take beyond its script's own timeout.
 
 
-def add_services(writer: ResourceWriter, services: Sequence[Service], notes: Mapping[str, str]) -> None:
+def add_services(writer: ResourceWriter, services: Sequence[Service], tie_order: Sequence[str], notes: Mapping[str, str]) -> None:
     """Add the resources and constraints of the services. `notes` become meta attributes of the first group."""
     nodes_by_check: dict[Check, dict[str, None]] = {}
     for service in services:
         for node, role in service.roles.items():
-            for track in role.tracks:
+            for track in (*role.tracks, *timer_tracks(service, role)):
                 nodes_by_check.setdefault(track.check, {})[node] = None
     for check, nodes in nodes_by_check.items():
         _add_check(writer, check, list(nodes))
     for service in services:
-        _add_group(writer, service, notes if service is services[0] else {})
+        group = _add_group(writer, service, notes if service is services[0] else {})
+        add_placement(writer, group, service, tie_order)
 
 
 def _add_check(writer: ResourceWriter, check: Check, nodes: Sequence[str]) -> None:
@@ -40,21 +39,16 @@ def _add_check(writer: ResourceWriter, check: Check, nodes: Sequence[str]) -> No
     writer.attributes[check] = name
     clone = writer.append(writer.resources, "clone", f"{name}-clone")
     writer.append_pairs(clone, "meta_attributes", COMMON_META)
-    agent = "ocf:quorate:NetworkPort" if check.interface else "ocf:quorate:check"
+    agent = "ocf:quorate:NetworkPort" if check.interface else CHECK_AGENT
     primitive = writer.append_primitive(clone, name, agent, {nodes[0]: {"name": name, **_check_parameters(check)}})
     timeout_s = check.timeout_s + _MONITOR_MARGIN_S
     writer.append_operations(primitive, [("start", 0, timeout_s), ("monitor", check.interval_s, timeout_s)])
-    for node in writer.nodes:
-        if node not in nodes:
-            place = {"rsc": clone.get("id", ""), "node": node, "score": "-INFINITY"}
-            writer.append(writer.constraints, "rsc_location", f"{name}-not-on-{node}", place)
+    writer.confine(clone.get("id", ""), nodes)
 
 
-def _add_group(writer: ResourceWriter, service: Service, notes: Mapping[str, str]) -> None:
+def _add_group(writer: ResourceWriter, service: Service, notes: Mapping[str, str]) -> str:
+    """Add the group of a service, and return its ID."""
     group = writer.append(writer.resources, "group", service.name)
-    stickiness = 1 if service.preempts else _NOPREEMPT_STICKINESS
-    meta = {**COMMON_META, "resource-stickiness": str(stickiness), "maintenance": "true", **notes}
-    writer.append_pairs(group, "meta_attributes", meta)
     for ip in service.ips:
         parameters = {
             node: next(address.parameters for address in role.addresses if address.ip == ip)
@@ -71,27 +65,10 @@ def _add_group(writer: ResourceWriter, service: Service, notes: Mapping[str, str
             group, writer.reserve_id(f"notify-{service.name}"), NOTIFY_AGENT, parameters
         )
         writer.append_operations(primitive, [("monitor", 60, 20)])
-    for node, role in service.roles.items():
-        _add_locations(writer, group.get("id", ""), node, role)
-
-
-def _add_locations(writer: ResourceWriter, group: str, node: str, role: Role) -> None:
-    on_node = ("#uname", "eq", node)
-    for outcomes, priority in priority_cases(role):
-        conditions = [
-            # A result that is not known yet counts as the one that gives the lower priority.
-            (writer.attributes[track.check], "eq", str(int(passes)))
-            if track.adjustment(passes) > track.adjustment(not passes)
-            else (writer.attributes[track.check], "ne", str(int(not passes)))
-            for track, passes in outcomes
-        ]
-        name = f"{group}-priority-{priority}-on-{node}"
-        writer.add_location(name, group, str(priority * SCORE_PER_PRIORITY), [on_node, *conditions])
-    for track in role.tracks:
-        if not track.weight:
-            attribute = writer.attributes[track.check]
-            is_not_fine = (attribute, "ne", "0" if track.is_reversed else "1")
-            writer.add_location(f"{group}-needs-{attribute}-on-{node}", group, "-INFINITY", [on_node, is_not_fine])
+    meta = {**COMMON_META, "resource-stickiness": str(stickiness(service, len(group))), "maintenance": "true", **notes}
+    writer.append_pairs(group, "meta_attributes", meta)
+    group.insert(0, group[-1])  # The members must come last.
+    return group.get("id", "")
 
 
 def _notify_parameters(writer: ResourceWriter, role: Role, notification: Notification) -> dict[str, str]:
@@ -109,8 +86,9 @@ def _notify_parameters(writer: ResourceWriter, role: Role, notification: Notific
 def _check_parameters(check: Check) -> dict[str, str]:
     if check.interface:
         return {"interface": check.interface, "patience": "0"}
+    counts = {"rise": str(check.rise), "fall": str(check.fall)}
     if check.command is None:
-        return {"process": check.process}
-    limits = {"timeout": str(check.timeout_s), "rise": str(check.rise), "fall": str(check.fall)}
+        return {"process": check.process, **counts}
+    limits = {"timeout": str(check.timeout_s), **counts}
     security = {"secure": "true"} if check.is_secure else {}
     return {**command_parameters(check.command, "script", "user"), **limits, **security}

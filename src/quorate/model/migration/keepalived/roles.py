@@ -30,7 +30,6 @@ class Check(msgspec.Struct, frozen=True, kw_only=True):
     rise: int = 1
     fall: int = 1
     is_secure: bool = False  # enable_script_security
-    starts_failed: bool = False  # init_fail
 
 
 class Track(msgspec.Struct, frozen=True, kw_only=True):
@@ -54,6 +53,7 @@ class Address(msgspec.Struct, frozen=True, kw_only=True):
     nic: str
     label: str = ""  # Without the name of the interface and the colon.
     broadcast: str = ""
+    options: tuple[tuple[str, str], ...] = ()  # Further parameters of the agent.
 
     @property
     def parameters(self) -> dict[str, str]:
@@ -61,7 +61,7 @@ class Address(msgspec.Struct, frozen=True, kw_only=True):
         values |= {"iflabel": self.label, "broadcast": self.broadcast}
         if self.prefix_length == 128:  # keepalived deprecates such an address, so that it is never chosen as a source.
             values["preferred_lft"] = "0"
-        return {name: value for name, value in values.items() if value}
+        return {name: value for name, value in (*values.items(), *self.options) if value}
 
 
 class Notification(msgspec.Struct, frozen=True, kw_only=True):
@@ -76,17 +76,35 @@ class Notification(msgspec.Struct, frozen=True, kw_only=True):
     starts_as_master: bool = False  # state MASTER
 
 
+class Timers(msgspec.Struct, frozen=True, kw_only=True):
+    """How long a backup waits for the master's advertisements."""
+
+    interval_ms: int = 1000
+    missed_count: int = 3
+    is_version_3: bool = False
+
+    @property
+    def silence_ms(self) -> int:
+        return self.missed_count * self.interval_ms
+
+    def skew_ms(self, priority: int) -> int:
+        """Return how much longer than `silence_ms` a backup with this priority waits."""
+        return (256 - priority) * (self.interval_ms if self.is_version_3 else 1000) // 256
+
+
 class Role(msgspec.Struct, frozen=True, kw_only=True):
     """One node's part in an instance, or in a sync group of instances."""
 
     name: str
     place: str
     addresses: tuple[Address, ...]
-    priorities: dict[str, int]  # The priority of each instance, by its lowest address.
+    priorities: dict[str, int]  # The priority of each instance, by its lowest address or else its router ID.
     preempts: bool
     tracks: tuple[Track, ...]
     notifications: tuple[Notification, ...]
-    silence_ms: int = 0  # How long the node waits as a backup before it replaces a silent master.
+    interface: str = ""  # Where the advertisements are sent.
+    router_id: int = 0
+    timers: Timers = Timers()
     preempt_delay_ms: int = 0
     routes: tuple[Statement, ...] = ()  # The entries of virtual_routes.
     rules: tuple[Statement, ...] = ()  # The entries of virtual_rules.
@@ -94,6 +112,10 @@ class Role(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def priority(self) -> int:
         return self.priorities[min(self.priorities)]
+
+    @property
+    def weighted_tracks(self) -> list[Track]:
+        return [track for track in self.tracks if track.weight]
 
 
 class NodeConfiguration(msgspec.Struct, frozen=True, kw_only=True):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from lxml import etree
 
@@ -16,7 +16,9 @@ from .roles import Check, Command
 
 IMPORTED_META = "imported-from"  # The steps of the import find their groups and clones by this meta attribute.
 IMPORTED_VALUE = "keepalived"
-COMMON_META = {OVERLAP_META: HARMLESS, IMPORTED_META: IMPORTED_VALUE}
+CHECK_AGENT = "ocf:quorate:check"
+HARMLESS_META = {OVERLAP_META: HARMLESS}
+COMMON_META = {**HARMLESS_META, IMPORTED_META: IMPORTED_VALUE}
 
 # An attribute of the node, an operation and a value.
 Condition = tuple[str, str, str]
@@ -30,7 +32,15 @@ class ResourceWriter:
         assert resources is not None and constraints is not None
         self.resources, self.constraints, self.nodes = resources, constraints, nodes
         self._ids = {*nodes, *(element.get("id", "") for element in cib.root.iter())}
+        self._last_numbers: dict[str, int] = {}
         self.attributes: dict[Check, str] = {}  # The node attribute that has the result of each check.
+
+    def confine(self, resource: str, nodes: Collection[str]) -> None:
+        """Ban a resource from all other nodes."""
+        for node in self.nodes:
+            if node not in nodes:
+                place = {"rsc": resource, "node": node, "score": "-INFINITY"}
+                self.append(self.constraints, "rsc_location", f"{resource}-not-on-{node}", place)
 
     def add_location(self, name: str, group: str, score: str, conditions: Sequence[Condition]) -> None:
         self.append_rule(self.append(self.constraints, "rsc_location", name, {"rsc": group}), score, conditions)
@@ -79,10 +89,10 @@ class ResourceWriter:
     def reserve_id(self, name: str) -> str:
         base = re.sub(r"[^A-Za-z0-9_.-]", "_", name)
         base = base if base[:1].isalpha() else f"vrrp-{base}"
-        candidate, number = base, 1
+        candidate = base
         while candidate in self._ids:
-            number += 1
-            candidate = f"{base}-{number}"
+            self._last_numbers[base] = self._last_numbers.get(base, 1) + 1
+            candidate = f"{base}-{self._last_numbers[base]}"
         self._ids.add(candidate)
         return candidate
 

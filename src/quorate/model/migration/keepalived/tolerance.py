@@ -1,0 +1,74 @@
+"""Keeps what `advert_int` tolerates: a master that is briefly silent, or whose priority briefly drops.
+
+A backup takes over when it has missed three advertisements, and after a skew that grows as its priority falls. It treats
+an advertisement with a lower priority than its own as missed. Source: RFC 3768 and RFC 5798, section 6.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+import msgspec
+
+from quorate.model.sentences import say
+from quorate.model.settings.options import TOKEN_MS_VIRTUAL_IP
+
+from ..corosync import TOKEN_MS_MAX
+from .differences import Difference, Grade
+from .roles import Role, Track
+from .services import Service
+
+_TAKEOVER_MS = 200  # The time from the loss of a node until its address works elsewhere.
+
+
+def derive_token_ms(services: Sequence[Service]) -> int:
+    """Return the token timeout. It suits the most patient service, because a needless failover is the greater harm."""
+    wanted_ms = max(_wanted_token_ms(service) for service in services if len(service.roles) > 1)
+    return max(TOKEN_MS_VIRTUAL_IP, min(wanted_ms, TOKEN_MS_MAX))
+
+
+def tolerance_differences(service: Service, token_ms: int) -> Iterator[Difference]:
+    """Yield where the tolerance is not kept, or shows in other values than those of the file."""
+    if len(service.roles) == 1:
+        return
+    for role in service.roles.values():
+        if abs(role.timers.silence_ms - token_ms) > _TAKEOVER_MS:
+            consequence = say("conversion.other-silence", silence_ms=role.timers.silence_ms, token_ms=token_ms)
+            yield Difference(place=service.name, consequence=consequence)
+    for role in service.roles.values() if service.preempts else ():
+        for track in role.weighted_tracks:
+            check = _patient_track(track, role).check
+            if check.interface:
+                yield Difference(place=service.name, consequence=say("conversion.no-delay", name=check.name))
+            elif check != track.check:
+                consequence = say("conversion.patient-check", name=check.name, fall=check.fall, rise=check.rise)
+                yield Difference(place=service.name, consequence=consequence, grade=Grade.COSMETIC)
+
+
+def with_patient_checks(service: Service) -> Service:
+    """Return the service with weighted checks that pass over a change too short for keepalived to act on."""
+    if not service.preempts:
+        return service
+    roles = {
+        node: msgspec.structs.replace(role, tracks=tuple(_patient_track(track, role) for track in role.tracks))
+        for node, role in service.roles.items()
+    }
+    return msgspec.structs.replace(service, roles=roles)
+
+
+def _wanted_token_ms(service: Service) -> int:
+    """No outage as long as the silence passes unnoticed under keepalived. The takeover fits into the skew."""
+    return max(
+        role.timers.silence_ms - max(0, _TAKEOVER_MS - role.timers.skew_ms(role.priority))
+        for role in service.roles.values()
+    )
+
+
+def _patient_track(track: Track, role: Role) -> Track:
+    check = track.check
+    if not track.weight or check.interface:
+        return track
+    # keepalived always sits out a changed priority for this many runs. A failure lowers it for at least `rise` runs.
+    runs = (role.timers.silence_ms - role.timers.interval_ms) // (check.interval_s * 1000)
+    fall, rise = check.fall + max(0, runs + 1 - check.rise), check.rise + max(0, runs + 1 - check.fall)
+    return msgspec.structs.replace(track, check=msgspec.structs.replace(check, fall=fall, rise=rise))
