@@ -1,4 +1,4 @@
-"""What the agents `check` and `notify` share: they run an administrator's script by keepalived's rules.
+"""What the agents `check`, `notify` and `notifier` share: they run an administrator's script by keepalived's rules.
 
 No shell interprets a command. Its words are split at blanks, and quotes keep words together.
 
@@ -15,10 +15,51 @@ import stat
 import subprocess
 import sys
 
-from ocf_contract import CONFIGURED, INSTALLED, PERM, SUCCESS, UNIMPLEMENTED, Failure, parameter, set_exit_reason
+from ocf_contract import (
+    CONFIGURED,
+    GENERIC,
+    INSTALLED,
+    PERM,
+    SUCCESS,
+    UNIMPLEMENTED,
+    Failure,
+    meta,
+    parameter,
+    set_exit_reason,
+)
 
 DEFAULT_USER = "keepalived_script"  # If it does not exist, scripts run as the agent's user.
 _CLUSTER_VARIABLES = ("OCF_", "__OCF_", "HA_", "PCMK_", "CRM_")
+SHORTAGE_ERRNOS = (errno.EAGAIN, errno.ENOMEM, errno.EMFILE, errno.ENFILE)
+
+
+class Shortage(Failure):
+    """The node lacks processes, memory or descriptors. That says nothing about a script or a service."""
+
+    def __init__(self, error):
+        super().__init__(GENERIC, f"this node is short of resources: {error.strerror}")
+
+
+def state_path(name):
+    directory = os.environ.get("HA_RSCTMP") or "/run/resource-agents"
+    os.makedirs(directory, mode=0o755, exist_ok=True)
+    return os.path.join(directory, name)
+
+
+def replace_file(name, text):
+    """Write a state file so that another agent never reads a part of it. Raises OSError."""
+    new_path = state_path(f".{name}")
+    with open(os.open(new_path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w", encoding="utf-8") as file:
+        file.write(text)
+    os.replace(new_path, state_path(name))
+
+
+def is_probe(action):
+    return action == "monitor" and meta("interval", "0") == "0"
+
+
+def is_enabled(name):
+    return parameter(name, "false").lower() not in ("false", "no", "off", "0")
 
 
 def command_words(name):
@@ -37,15 +78,17 @@ def whole_number(name, default, least=1):
     return int(text)
 
 
-def start_script(words, user):
+def start_script(words, user, is_secure):
     """Start a script in a session of its own, as "USER[:GROUP]" or as the default user. Raises Failure."""
     account, gid = _identity(user)
     program = shutil.which(words[0])
     if program is None:
         raise Failure(INSTALLED, f"{words[0]} is missing, or not executable")
-    if account.pw_uid == 0 and parameter("secure", "false").lower() not in ("false", "no", "off", "0"):
+    if account.pw_uid == 0 and is_secure:
         _check_only_root_can_change(program)
     environment = {name: value for name, value in os.environ.items() if not name.startswith(_CLUSTER_VARIABLES)}
+    if environment.get("LC_ALL") == "C":  # The cluster sets it for agents. Under keepalived, LANG applies.
+        del environment["LC_ALL"]
     options = {"env": {**environment, "HOME": account.pw_dir, "USER": account.pw_name, "LOGNAME": account.pw_name}}
     options |= {"stdin": subprocess.DEVNULL, "stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
     if (account.pw_uid, gid) != (os.geteuid(), os.getegid()):
@@ -59,6 +102,8 @@ def start_script(words, user):
                 raise
         return subprocess.Popen(["/bin/sh", *argv], cwd="/", start_new_session=True, **options)  # It has no `#!` line.
     except OSError as error:
+        if error.errno in SHORTAGE_ERRNOS:
+            raise Shortage(error) from None
         raise Failure(PERM, f"{program} cannot be run as {account.pw_name}: {error.strerror}") from None
 
 
@@ -95,8 +140,8 @@ def run_agent(metadata, act):
     if action in ("meta-data", "metadata"):
         sys.stdout.write(metadata)
         return SUCCESS
-    if action not in ("start", "stop", "monitor", "validate-all"):
-        sys.stderr.write(f"usage: {sys.argv[0]} {{start|stop|monitor|validate-all|meta-data}}\n")
+    if action not in ("start", "stop", "monitor", "reload-agent", "validate-all"):
+        sys.stderr.write(f"usage: {sys.argv[0]} {{start|stop|monitor|reload-agent|validate-all|meta-data}}\n")
         return UNIMPLEMENTED
     try:
         return act(action)

@@ -16,7 +16,7 @@ _AGENTS_WITHOUT_PROCESSES = frozenset(
     address IPaddr IPaddr2 IPsrcaddr IPv6addr SharedAddress SendArp Route iface-bridge iface-macvlan iface-vlan portblock
     NetworkPort Filesystem LVM LVM-activate Raid1 mdraid makeRAID drbd exportfs NfsClients symlink iSCSITarget
     iSCSILogicalUnit ping pingd ethmonitor ifspeed attribute check notify MailTo SysInfo HealthCPU HealthIOWait HealthSMART
-    Delay Dummy Stateful remote
+    notifier Delay Dummy Stateful remote
     """.split()
 )
 

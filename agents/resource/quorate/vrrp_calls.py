@@ -1,0 +1,147 @@
+"""Stores a service's state between the actions of `notify` and `notifier`, and calls the scripts of its transitions.
+
+An action only queues a transition. A detached process, the dispatcher, starts the scripts in their order and exits when
+the queue is empty. So no action waits for a script, and a node that cannot fork calls it at a later monitor.
+"""
+
+import contextlib
+import fcntl
+import json
+import os
+import syslog
+import time
+
+from ocf_contract import Failure, Marker, clock
+from user_scripts import Shortage, replace_file, start_script, state_path
+from vrrp_node import LocalNode, has_address
+from vrrp_states import MASTER, NodeState
+
+RELEASE_SECONDS = 2  # The scripts run after this time even if the address has not been removed.
+LEAD_SECONDS = 0.1  # A script may run alone for so long, so that quick ones also finish in their order.
+_POLL_SECONDS, _RETRY_SECONDS = 0.01, 0.5
+
+
+def load_state(member):
+    state = NodeState()
+    with contextlib.suppress(FileNotFoundError), open(state_path(f"notifier-{member}"), encoding="utf-8") as file:
+        vars(state).update(json.load(file))
+    return state
+
+
+@contextlib.contextmanager
+def locked_state(member):
+    """Yield the state, and store it afterwards if it has changed. Raises OSError."""
+    with _open_lock(f"lock-{member}") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        state = load_state(member)
+        old_text = json.dumps(vars(state))
+        yield state
+        if (text := json.dumps(vars(state))) != old_text:
+            replace_file(f"notifier-{member}", text)
+
+
+def advance_state(member, state, is_new_holder=False):
+    """Bring a locked state up to date. Raises OSError."""
+    if state.settings is None:
+        return  # The start of the notifier catches up.
+    adoption = Marker(f"adopted-notify-{member}")  # `quorate import --from keepalived switch` writes it.
+    if adoption.exists:
+        state.adopt("".join(adoption.names))
+        adoption.remove()
+    state.advance(LocalNode(member, state.settings, is_new_holder))
+    if not state.is_watched and state.name != MASTER and not state.is_leaving:
+        state.settings = None
+
+
+def start_dispatcher(member):
+    """Start the dispatcher if a transition waits and none is running. Raises OSError."""
+    if not load_state(member).transitions:
+        return
+    with _open_lock(f"dispatcher-{member}") as lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return
+        if child := os.fork():
+            os.waitpid(child, 0)
+            return
+        try:
+            os.setsid()
+            if not os.fork():
+                _close_other_files(lock.fileno())
+                dispatch(member, lock)
+        except Exception as error:  # This process must never return into the agent.
+            _report(f"{member}: the scripts cannot be called: {error!r}")
+        finally:
+            os._exit(0)
+
+
+def dispatch(member, lock):
+    """Call the scripts of all queued transitions, and release the dispatcher's lock.
+
+    keepalived needs an election to become master. So for that long, MASTER waits for the scripts of earlier states.
+    """
+    scripts, election_ends_at = [], 0
+    while True:
+        scripts = [script for script in scripts if not _has_finished(script)]
+        is_electing = bool(scripts) and clock() < election_ends_at
+        transition = None
+        with locked_state(member) as state:
+            if not state.transitions and not is_electing:
+                fcntl.flock(lock, fcntl.LOCK_UN)  # Whoever queues the next transition starts another dispatcher.
+                return
+            if not (is_electing and [entry["state"] for entry in state.transitions] in ([], [MASTER])):
+                transition = state.transitions.pop(0)
+        if transition is None:
+            time.sleep(_POLL_SECONDS)
+        else:
+            scripts += _call_scripts(member, transition)
+            election_ends_at = clock() + transition["patience"]
+
+
+def _call_scripts(member, transition):
+    if ip := transition["released_ip"]:
+        _wait_until(lambda: not has_address(ip) or load_state(member).transitions, RELEASE_SECONDS)
+    for words, user in transition["calls"]:
+        if script := _start_when_possible(words, user, transition["is_secure"]):
+            _wait_until(lambda script=script: script.poll() is not None, LEAD_SECONDS)
+            yield script
+
+
+def _start_when_possible(words, user, is_secure):
+    while True:
+        try:
+            return start_script(words, user, is_secure)
+        except Shortage:
+            time.sleep(_RETRY_SECONDS)
+        except Failure as failure:
+            _report(str(failure))
+            return None
+
+
+def _has_finished(script):
+    if code := script.poll():
+        _report(f"{script.args[0]} exited with code {code}")
+    return code is not None
+
+
+def _wait_until(condition, seconds):
+    deadline = clock() + seconds
+    while not condition() and clock() < deadline:
+        time.sleep(_POLL_SECONDS)
+
+
+def _open_lock(name):
+    return open(state_path(name), "ab", opener=lambda path, flags: os.open(path, flags, 0o600))
+
+
+def _close_other_files(kept):
+    null = os.open(os.devnull, os.O_RDWR)
+    for descriptor in map(int, os.listdir("/proc/self/fd")):
+        if descriptor not in (kept, null):  # The numbers stay taken, because file objects still refer to them.
+            os.dup2(null, descriptor)
+
+
+def _report(text):
+    syslog.openlog("quorate-notifier", 0, syslog.LOG_DAEMON)
+    syslog.syslog(syslog.LOG_WARNING, text)

@@ -1,0 +1,86 @@
+"""Observes what keepalived's state depends on. Most of it is read locally, so it is known without the cluster."""
+
+import os
+import re
+import socket
+import struct
+
+from ocf_contract import Failure, Marker, clock, run
+from user_scripts import SHORTAGE_ERRNOS
+
+# Source: rtnetlink(7).
+_NEW_ADDRESS, _GET_ADDRESS, _DUMP_REQUEST, _ADDRESS_ATTRIBUTE = 20, 22, 0x301, 1
+_HEADER = struct.Struct("IHH8x")
+
+
+class LocalNode:
+    """This node, as one service sees it. `member` is the ID of the service's ocf:quorate:notify."""
+
+    def __init__(self, member, settings, is_new_holder):
+        self._settings, self.is_new_holder = settings, is_new_holder
+        self.is_holder, self.now = member_marker(member).exists, clock()
+
+    def verdict(self, kind, subject):
+        """Return "1" if a tracked check or interface is fine, "0" if it is not, and None if that is unknown."""
+        if kind == "interfaces":
+            return str(int(has_carrier(subject)))
+        return next(iter(Marker(f"check-{subject}").names), None)
+
+    def has_carrier(self):
+        return all(map(has_carrier, self._settings["nics"]))
+
+    def has_address(self):
+        return not self._settings["ip"] or has_address(self._settings["ip"])
+
+    def is_leaving(self):
+        return is_leaving()
+
+
+def member_marker(member):
+    return Marker(f"notify-{member}")
+
+
+def node_attribute(name):
+    """Return the value of an attribute of this node, or None if it has none or the cluster does not answer."""
+    try:
+        match = re.search(r' value="([^"]*)"', run("attrd_updater", "--query", "--name", name))
+    except (Failure, OSError):
+        return None
+    return match[1] if match else None
+
+
+def is_leaving():
+    return node_attribute("shutdown") not in (None, "", "0")
+
+
+def has_carrier(nic):
+    try:
+        with open(f"/sys/class/net/{os.path.basename(nic)}/carrier") as file:
+            return file.read().strip() == "1"
+    except OSError as error:
+        if error.errno in SHORTAGE_ERRNOS:
+            raise
+        return False  # The interface is down or missing.
+
+
+def pack_address(ip):
+    """Return the family and the bytes of an IP address. Raises OSError if it is none."""
+    family = socket.AF_INET6 if ":" in ip else socket.AF_INET
+    return family, socket.inet_pton(family, ip)
+
+
+def has_address(ip):
+    """Return whether an interface has this address. A bind would always succeed with ip_nonlocal_bind."""
+    family, packed = pack_address(ip)
+    attribute = struct.pack("HH", 4 + len(packed), _ADDRESS_ATTRIBUTE) + packed
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as kernel:
+        kernel.send(_HEADER.pack(_HEADER.size + 8, _GET_ADDRESS, _DUMP_REQUEST) + struct.pack("B7x", family))
+        messages = b""
+        while True:
+            messages = messages or kernel.recv(65536)
+            length, kind, _ = _HEADER.unpack_from(messages)
+            if kind != _NEW_ADDRESS:
+                return False
+            if attribute in messages[_HEADER.size + 8 : length]:
+                return True
+            messages = messages[length:]
