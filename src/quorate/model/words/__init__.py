@@ -31,6 +31,10 @@ LANGUAGES = ("english", "chinese")
 RETIRED_CODES = (
     "advice.longer-watchdog",
     "advice.watchdog-short",
+    "conversion.bad-weight",
+    "conversion.ipvs",
+    "conversion.no-block",
+    "conversion.notify",
     "doctor.lengthen-lead-not-delays",
     "doctor.or-without-device",
     "doctor.watchdog-wait-short",

@@ -11,7 +11,7 @@ from .commands import split_command
 from .defaults import Defaults
 from .differences import Grade
 from .keywords import TRACK_KEYWORDS
-from .roles import Check, Command, Track
+from .roles import WATCH_INTERVAL_S, Check, Command, Track
 from .statements import SECONDS_MAX, Remarks, argument, children, entries, last_child, milliseconds, whole_number
 
 # The list that can refer to each kind of definition.
@@ -109,7 +109,7 @@ class Definitions:
             milliseconds(last_child(section, "delay", keyword), range(3_600_001), 0, self._remarks)
             for keyword in ("fork_delay", "terminate_delay")
         )
-        rise, fall = 1 + math.ceil(rise_ms / 1000), 1 + math.ceil(fall_ms / 1000)
+        rise, fall = (1 + math.ceil(delay_ms / 1000 / WATCH_INTERVAL_S) for delay_ms in (rise_ms, fall_ms))
         return Check(name=section.words[1], process=argument(process), rise=rise, fall=fall)
 
     def _as_file_track(self, track: Track, entry: Statement) -> Track:

@@ -11,8 +11,12 @@ from quorate.model.cib import Cib
 from quorate.model.sentences import LocalizedText
 
 from .differences import Difference, Grade, loss_attributes
-from .resources import add_services
+from .director import add_director, director_differences
+from .notifications import notification_differences
+from .placement import add_placement
+from .resources import add_checks, add_group
 from .roles import NodeConfiguration
+from .routes import add_static_routes, route_differences
 from .services import Service, election_differences, match_services
 from .tolerance import derive_token_ms, tolerance_differences, with_patient_checks
 from .writer import ResourceWriter
@@ -43,11 +47,17 @@ def convert(
     token_ms = derive_token_ms(services)
     by_consequence: dict[LocalizedText, Difference] = {}  # The files of the nodes mostly have the same lines.
     for configuration in configurations:
-        for difference in configuration.differences:
+        for difference in (*configuration.differences, *route_differences(configuration)):
             by_consequence.setdefault(difference.consequence, difference)
+    for difference in director_differences(configurations):
+        by_consequence.setdefault(difference.consequence, difference)
     differences = [*by_consequence.values()]
     for service in services:
-        differences += [*election_differences(service), *tolerance_differences(service, token_ms)]
+        differences += [
+            *election_differences(service),
+            *tolerance_differences(service, token_ms),
+            *notification_differences(service),
+        ]
     differences += found_differences
     sources = {item.node: next(iter(item.own_addresses), link[item.node]) for item in configurations}
     return Conversion(
@@ -62,7 +72,13 @@ def convert(
 def add_conversion(cib: Cib, conversion: Conversion) -> None:
     """Add the resources and constraints of a conversion to a CIB."""
     writer = ResourceWriter(cib, [configuration.node for configuration in conversion.configurations])
-    add_services(writer, conversion.services, conversion.tie_order, loss_attributes(conversion.differences))
+    add_checks(writer, conversion.services)
+    add_static_routes(writer, conversion.configurations)
+    for service in conversion.services:
+        notes = loss_attributes(conversion.differences) if service is conversion.services[0] else {}
+        group = add_group(writer, service, conversion.configurations, notes)
+        add_placement(writer, group, service, conversion.tie_order)
+    add_director(writer, conversion.configurations)
     cib.invalidate_caches()
 
 

@@ -7,13 +7,14 @@ import msgspec
 from quorate.model.files.keepalived import Statement
 from quorate.model.sentences import say
 
-from .addresses import ip_version, virtual_addresses
+from .addresses import ip_version, node_addresses, virtual_addresses
 from .checks import Definitions
 from .commands import split_command
 from .defaults import Defaults
 from .differences import Grade
 from .keywords import NOTIFY_KEYWORDS
 from .roles import OWNER_PRIORITY, Check, Command, Notification, Role, Timers, Track
+from .routes import tracked_interfaces
 from .statements import (
     Remarks,
     argument,
@@ -52,24 +53,29 @@ def interpret_instance(instance: Statement, defaults: Defaults, definitions: Def
         remarks.add(exemption, say("conversion.follows-carrier"), Grade.BEHAVIOUR)
     elif nic and not exemption and not has_own_address:
         tracks.append(Track(check=Check(name=nic, interface=nic)))
+    routes, rules = tuple(entries(instance, "virtual_routes")), tuple(entries(instance, "virtual_rules"))
+    for name in tracked_interfaces(routes, rules):
+        if all(address.nic != name for address in addresses):
+            tracks.append(Track(check=Check(name=name, interface=name)))
     router_id = _router_id(instance)
+    key = min((address.ip for address in addresses), default=f"virtual_router_id {router_id}")
     return Role(
         name=instance.words[1],
         place=format_place(instance.line),
-        interface=nic,
         router_id=router_id,
         addresses=addresses,
-        priorities={min((address.ip for address in addresses), default=f"virtual_router_id {router_id}"): priority},
+        priorities={key: priority},
+        peers={key: frozenset(node_addresses(instance, ("unicast_peer",), remarks))},
         preempts=preempts,
         preempt_delay_ms=delay_ms,
         timers=_timers(instance, is_strict, defaults, remarks),
-        tracks=tuple(tracks),
+        tracks=tuple(dict.fromkeys(tracks)),
         notifications=tuple(
             msgspec.structs.replace(notification, priority=priority, starts_as_master=starts_as_master)
             for notification in notifications_of("INSTANCE", instance, defaults, remarks)
         ),
-        routes=tuple(entries(instance, "virtual_routes")),
-        rules=tuple(entries(instance, "virtual_rules")),
+        routes=routes,
+        rules=rules,
     )
 
 
@@ -77,7 +83,7 @@ def notifications_of(kind: str, section: Statement, defaults: Defaults, remarks:
     """Return the notify scripts of an instance or a sync group, if it has any. Raises MigrationError."""
     name, default_user = section.words[1], defaults.user(section)
     commands: dict[str, Command] = {}
-    for child in children(section, *NOTIFY_KEYWORDS):
+    for child in children(section, *NOTIFY_KEYWORDS, "notify_master_rx_lower_pri"):
         keyword = child.words[0]
         if keyword in commands:
             remarks.add_ignored(child, [keyword])

@@ -20,6 +20,7 @@ def _words(text: str) -> frozenset[str]:
     return frozenset(text.split())
 
 
+# `notify_priority_changes` concerns only a FIFO, and `notify_deleted` only a reload of keepalived.
 _SHARED = _words("track_bfd smtp_alert notify_priority_changes") | {*NOTIFY_KEYWORDS, *TRACK_KEYWORDS}
 # global_defs has these with the prefix `vrrp_`, as defaults.
 _INHERITED = _words("""
@@ -109,7 +110,7 @@ _ANNOUNCEMENT_TUNING = _words(
 )
 _LEFT_OUT = _words("""
     shutdown_script startup_delay delay_after_boot umask set_supplementary_groups iproute_etc_dir iproute_usr_dir
-    notify_deleted notify_master_rx_lower_pri promote_secondaries track_src_ip linkbeat_use_polling linkbeat_interfaces
+    promote_secondaries track_src_ip linkbeat_use_polling linkbeat_interfaces
     interface_up_down_delays init_file bfd_instance track_group
 """)
 
@@ -118,7 +119,11 @@ def refusal_of(keyword: str) -> Sentence | None:
     """Return why a file with this keyword cannot be imported, or None."""
     if keyword in ("use_vmac", "use_vmac_addr", "use_ipvlan"):
         return say("conversion.virtual-mac", keyword=keyword)
-    return say("conversion.unsupported", keyword=keyword) if keyword in ("net_namespace", "vrf") else None
+    return (
+        say("conversion.unsupported", keyword=keyword)
+        if keyword in ("net_namespace", "net_namespace_ipvs", "vrf")
+        else None
+    )
 
 
 def consequence_of(keyword: str) -> tuple[Sentence, Grade] | None:
@@ -134,7 +139,7 @@ def consequence_of(keyword: str) -> tuple[Sentence, Grade] | None:
         return say("conversion.strict"), Grade.BEHAVIOUR
     if name in _LEFT_OUT:
         return say("conversion.left-out", keyword=keyword), Grade.BEHAVIOUR
-    if keyword in _STATIC or keyword == "startup_script":
+    if keyword in ("static_ipaddress", "startup_script"):
         return say("conversion.routing", keyword=keyword), Grade.LOSES_FAILOVER
     if name == "notify_fifo":
         return say("conversion.fifo"), Grade.LOSES_FAILOVER

@@ -9,6 +9,7 @@ from quorate.model.files.keepalived import Statement
 from .differences import Difference
 
 OWNER_PRIORITY = 255  # The priority of the "address owner", which no weight changes and which always preempts.
+WATCH_INTERVAL_S = 0.5  # For what the kernel reports to keepalived at once: processes, interfaces and files.
 
 
 class Command(msgspec.Struct, frozen=True, kw_only=True):
@@ -25,7 +26,7 @@ class Check(msgspec.Struct, frozen=True, kw_only=True):
     command: Command | None = None
     process: str = ""
     interface: str = ""
-    interval_s: int = 1
+    interval_s: float = WATCH_INTERVAL_S
     timeout_s: int = 1
     rise: int = 1
     fall: int = 1
@@ -102,7 +103,7 @@ class Role(msgspec.Struct, frozen=True, kw_only=True):
     preempts: bool
     tracks: tuple[Track, ...]
     notifications: tuple[Notification, ...]
-    interface: str = ""  # Where the advertisements are sent.
+    peers: dict[str, frozenset[str]] = {}  # The `unicast_peer` of each instance, with the keys of `priorities`.
     router_id: int = 0
     timers: Timers = Timers()
     preempt_delay_ms: int = 0
@@ -112,6 +113,10 @@ class Role(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def priority(self) -> int:
         return self.priorities[min(self.priorities)]
+
+    @property
+    def silence_ms(self) -> int:
+        return self.timers.silence_ms
 
     @property
     def weighted_tracks(self) -> list[Track]:

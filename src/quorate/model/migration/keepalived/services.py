@@ -78,6 +78,7 @@ def match_services(configurations: Sequence[NodeConfiguration]) -> tuple[Service
     for service in distinct:
         for role, other in combinations(service.roles.values(), 2):
             _check_members_agree(role, other)
+        _check_peers(list(service.roles.values()))
     return tuple(distinct)
 
 
@@ -148,13 +149,23 @@ def _check_members_agree(role: Role, other: Role) -> None:
     raise import_error(role.place, say("conversion.members-disagree", name=role.name))
 
 
+def _check_peers(roles: Sequence[Role]) -> None:
+    """Check that no machine is left out. It would go on running keepalived, and take the addresses too."""
+    for key in roles[0].peers:
+        ips = sorted({ip for role in roles for ip in role.peers[key]})
+        if len(ips) > len(roles):
+            raise import_error(roles[0].place, say("conversion.many-peers", addresses=", ".join(ips)))
+
+
 def _keys(role: Role) -> list[str]:
     """Return what identifies a service on all nodes: its addresses, or else its router IDs."""
     return sorted([address.ip for address in role.addresses] or role.priorities)
 
 
 def _adjusted(role: Role, change: int) -> int:
-    return OWNER_PRIORITY if role.priority == OWNER_PRIORITY else max(1, min(role.priority + change, OWNER_PRIORITY - 1))
+    return (
+        OWNER_PRIORITY if role.priority == OWNER_PRIORITY else max(1, min(role.priority + change, OWNER_PRIORITY - 1))
+    )
 
 
 def _can_exceed(role: Role, other: Role) -> bool:

@@ -36,6 +36,7 @@ def join_members(group: SyncGroup, free_roles: dict[str, Role], remarks: Remarks
         place=format_place(group.section.line),
         addresses=tuple(address for member in members for address in member.addresses),
         priorities={key: priority for member in members for key, priority in member.priorities.items()},
+        peers={key: ips for member in members for key, ips in member.peers.items()},
         preempts=all(member.preempts for member in members),
         preempt_delay_ms=max(member.preempt_delay_ms for member in members),
         timers=max((member.timers for member in members), key=lambda timers: timers.silence_ms),

@@ -32,8 +32,8 @@ def tolerance_differences(service: Service, token_ms: int) -> Iterator[Differenc
     if len(service.roles) == 1:
         return
     for role in service.roles.values():
-        if abs(role.timers.silence_ms - token_ms) > _TAKEOVER_MS:
-            consequence = say("conversion.other-silence", silence_ms=role.timers.silence_ms, token_ms=token_ms)
+        if abs(role.silence_ms - token_ms) > _TAKEOVER_MS:
+            consequence = say("conversion.other-silence", silence_ms=role.silence_ms, token_ms=token_ms)
             yield Difference(place=service.name, consequence=consequence)
     for role in service.roles.values() if service.preempts else ():
         for track in role.weighted_tracks:
@@ -59,8 +59,7 @@ def with_patient_checks(service: Service) -> Service:
 def _wanted_token_ms(service: Service) -> int:
     """No outage as long as the silence passes unnoticed under keepalived. The takeover fits into the skew."""
     return max(
-        role.timers.silence_ms - max(0, _TAKEOVER_MS - role.timers.skew_ms(role.priority))
-        for role in service.roles.values()
+        role.silence_ms - max(0, _TAKEOVER_MS - role.timers.skew_ms(role.priority)) for role in service.roles.values()
     )
 
 
@@ -69,6 +68,6 @@ def _patient_track(track: Track, role: Role) -> Track:
     if not track.weight or check.interface:
         return track
     # keepalived always sits out a changed priority for this many runs. A failure lowers it for at least `rise` runs.
-    runs = (role.timers.silence_ms - role.timers.interval_ms) // (check.interval_s * 1000)
+    runs = (role.silence_ms - role.timers.interval_ms) // round(check.interval_s * 1000)
     fall, rise = check.fall + max(0, runs + 1 - check.rise), check.rise + max(0, runs + 1 - check.fall)
     return msgspec.structs.replace(track, check=msgspec.structs.replace(check, fall=fall, rise=rise))

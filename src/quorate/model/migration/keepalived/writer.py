@@ -77,11 +77,12 @@ class ResourceWriter:
             expression = {"attribute": attribute, "operation": operation, "value": value}
             self.append(rule, "expression", f"{rule.get('id')}-expression", expression)
 
-    def append_operations(self, primitive: Element, operations: Sequence[tuple[str, int, int]]) -> None:
+    def append_operations(self, primitive: Element, operations: Sequence[tuple[str, float, int]]) -> None:
         parent = etree.SubElement(primitive, "operations")
         for name, interval_s, timeout_s in operations:
-            values = {"name": name, "interval": f"{interval_s}s", "timeout": f"{timeout_s}s"}
-            self.append(parent, "op", f"{primitive.get('id')}-{name}-{interval_s}s", values)
+            interval = f"{round(interval_s * 1000)}ms" if interval_s % 1 else f"{round(interval_s)}s"
+            values = {"name": name, "interval": interval, "timeout": f"{timeout_s}s"}
+            self.append(parent, "op", f"{primitive.get('id')}-{name}-{interval}", values)
 
     def append(self, parent: Element, tag: str, name: str, attributes: Mapping[str, str] | None = None) -> Element:
         return etree.SubElement(parent, tag, {"id": self.reserve_id(name), **(attributes or {})})
