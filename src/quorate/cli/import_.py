@@ -99,9 +99,14 @@ class ImportPlan(msgspec.Struct, frozen=True, kw_only=True):
 @click.option(
     "--keepalived-conf", metavar="PATH", help="This node's keepalived.conf. Default: the one in /etc/keepalived."
 )
-@click.option("--peer", default="", metavar="NAME[=ADDRESS]", help="With --from keepalived: the other node.")
 @click.option(
-    "--peer-conf", metavar="PATH", help="A copy of the other node's /etc/keepalived, or of its keepalived.conf."
+    "--peer", multiple=True, metavar="NAME[=ADDRESS]", help="With --from keepalived: another node. Repeat it for each."
+)
+@click.option(
+    "--peer-conf",
+    multiple=True,
+    metavar="PATH",
+    help="A copy of that node's /etc/keepalived, or of its keepalived.conf. Give one for each --peer, in the same order.",
 )
 @click.option(
     "--node",
@@ -128,7 +133,8 @@ class ImportPlan(msgspec.Struct, frozen=True, kw_only=True):
 @click.option(
     "--force",
     is_flag=True,
-    help="Replace files that have other content (they are kept as *.old). With manage: skip its checks.",
+    help="Replace files that have other content (they are kept as *.old). With manage: skip its checks. "
+    "With --from keepalived: also accept a difference that loses the failover.",
 )
 def import_(
     step: str,
@@ -138,8 +144,8 @@ def import_(
     corosync_conf: str | None,
     cib: str | None,
     keepalived_conf: str | None,
-    peer: str,
-    peer_conf: str | None,
+    peer: tuple[str, ...],
+    peer_conf: tuple[str, ...],
     node: str,
     engine: str,
     config: str | None,
@@ -161,9 +167,9 @@ def import_(
             request = import_keepalived.ImportRequest(
                 settings_path=settings_path,
                 node=node,
-                peer=peer,
+                peers=peer,
                 conf=keepalived_conf,
-                peer_conf=peer_conf,
+                peer_confs=peer_conf,
                 paths={name: value for name, value in paths.items() if value},
             )
             lines = import_keepalived.run_step(step, request, undo=undo, is_dry_run=dry_run, force=force)

@@ -1,7 +1,7 @@
-"""The command `quorate import --from keepalived`, which migrates a keepalived pair while its addresses are served.
+"""The command `quorate import --from keepalived`, which migrates keepalived nodes while their addresses are served.
 
-This module implements the first step: it reads the files of both nodes, reports what will differ, and writes this
-node's files. The other node gets them with `quorate invite` and `quorate join`. The later steps are in
+This module implements the first step: it reads the files of all nodes, reports what will differ, and writes this
+node's files. The other nodes get them with `quorate invite` and `quorate join`. The later steps are in
 `tools.migration.keepalived`.
 """
 
@@ -11,6 +11,7 @@ import os
 import secrets
 import socket
 from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
 from ipaddress import ip_address
 from pathlib import Path
 
@@ -22,27 +23,39 @@ from quorate.core.replication.guard import two_node_refusal_element
 from quorate.model.cib import Cib, apply
 from quorate.model.cib.nvpairs import cluster_options_location, set_pair
 from quorate.model.files import authkey
-from quorate.model.migration import BehaviourDifference
 from quorate.model.migration.configuration import build_first_cib
-from quorate.model.migration.keepalived.node import NodeConfiguration
-from quorate.model.migration.keepalived.pair import Service, election_differences, match_services, priority_cases
-from quorate.model.migration.keepalived.resources import add_services
+from quorate.model.migration.keepalived.conversion import Conversion, add_conversion, convert
+from quorate.model.migration.keepalived.daemon_uses import UseKind
+from quorate.model.migration.keepalived.differences import Difference, Grade
+from quorate.model.migration.keepalived.roles import NodeConfiguration
+from quorate.model.migration.keepalived.services import Service, priority_cases
 from quorate.model.migration.members import ImportedNode
 from quorate.model.promises import AUTO, FAILOVER_TIME
+from quorate.model.sentences import Sentence
 from quorate.model.settings import Settings, SettingsError
-from quorate.model.settings.options import TOKEN_MS_VIRTUAL_IP
+from quorate.model.settings.options import MANAGER_GRACE_MS_DEFAULT
+from quorate.model.settings.parts import NODES_MAX
+from quorate.model.words.english import format_list
+from quorate.tools.doctor.imported_scripts import find_script_uses
 from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.import_progress import ORIGIN_FILE, command_of
 from quorate.tools.migration import steps
-from quorate.tools.migration.keepalived import addresses, files, manage, switch
+from quorate.tools.migration.keepalived import addresses, files, manage, scripts, switch
 from quorate.tools.node_files import is_manager_running
 
+from .import_other_machines import check_no_other_machine
 from .init import format_initial_config
 from .stop import stop
 
-CLUSTER_NAME = "pair"
 PORT = 5405
-_ORIGIN_FILE = "imported-keepalived.xml"  # The converted configuration, in the state directory.
 _EXAMPLE = "quorate import --from keepalived --peer lb2=10.0.0.2 --peer-conf lb2-keepalived"
+_HEADINGS = {
+    Grade.LOSES_FAILOVER: "THE FAILOVER IS LOST until you repair this (the import needs --force):",
+    Grade.BEHAVIOUR: "Different here:",
+    Grade.COSMETIC: "Notes:",
+}
+# These say that keepalived does not move the address either, which is false if a script stops it.
+_IDLE_WEIGHT_CODES = ("conversion.weight-too-small", "conversion.weight-idle")
 
 
 class ImportRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -50,98 +63,147 @@ class ImportRequest(msgspec.Struct, frozen=True, kw_only=True):
 
     settings_path: Path
     node: str  # NAME[=ADDRESS], or "".
-    peer: str  # NAME[=ADDRESS]
+    peers: tuple[str, ...]  # NAME[=ADDRESS]
     conf: str | None
-    peer_conf: str | None
+    peer_confs: tuple[str, ...]  # One for each peer.
     paths: dict[str, str]  # Top-level keys of quorate.toml.
 
 
 class KeepalivedPlan(msgspec.Struct, frozen=True, kw_only=True):
-    """Everything that is derived from the two nodes' files, before anything is written."""
+    """Everything that is derived from the nodes' files, before anything is written."""
 
     settings: Settings
     settings_text: str
     link: dict[str, str]  # The address of each node, this one first.
     services: tuple[Service, ...]
     initial_cib: Cib
-    differences: tuple[BehaviourDifference, ...]
+    differences: tuple[Difference, ...]  # The gravest come first.
 
 
 def run_step(step: str, request: ImportRequest, *, undo: bool, is_dry_run: bool, force: bool) -> list[str]:
     """Execute or undo one step, and return the lines to print. Raises CommandFailed, MigrationError."""
     if step == "hold":
-        raise CommandFailed(Exit.USAGE, f"keepalived needs no step hold; go on with `{manage.command_of('switch')}`")
+        raise CommandFailed(Exit.USAGE, f"keepalived needs no step hold; go on with `{command_of('switch')}`")
     if is_dry_run or (step == "files" and not undo):
         plan = plan_import(request)
+        if not is_dry_run and not force:
+            _check_failover_is_kept(plan)
         outcome = _format_dry_run(plan, request) if is_dry_run else _write_files(plan, request.settings_path, force)
         return [*_format_summary(plan), *outcome, *_format_steps(plan)]
     if not request.settings_path.exists():
         raise CommandFailed(
             Exit.CONFIG,
-            f"there is no file {request.settings_path}; run `{manage.command_of('')}` on one node first, and "
-            "`quorate join` on the other",
+            f"there is no file {request.settings_path}; run `{command_of('')}` on one node first, and "
+            "`quorate join` on the others",
         )
     settings = steps.read_local_settings(request.settings_path)
+    if step == "manage" and undo:
+        return manage.release_services(settings)
     if step == "manage":
-        return manage.release_services(settings) if undo else manage.manage_services(settings, force)
+        return [*check_no_other_machine(settings, force, click.echo), *manage.manage_services(settings, force)]
     if step == "switch" and undo:
         return switch.switch_back(settings, force, lambda: _stop_quorate(request.settings_path))
     if step == "switch":
-        return switch.switch_to_quorate(settings, click.echo)
+        return switch.switch_to_quorate(settings, click.echo, force=force)
     if is_manager_running(settings):
         raise CommandFailed(
-            Exit.EXISTS, f"quorate runs on this node; go back to keepalived first: {manage.command_of('switch')} --undo"
+            Exit.EXISTS, f"quorate runs on this node; go back to keepalived first: {command_of('switch')} --undo"
         )
-    return steps.retire_imported_files(settings, request.settings_path, _ORIGIN_FILE)
+    return steps.retire_imported_files(settings, request.settings_path, ORIGIN_FILE)
 
 
 def plan_import(request: ImportRequest) -> KeepalivedPlan:
-    """Read the files of both nodes, and derive quorate's from them. Raises CommandFailed, MigrationError."""
+    """Read the files of all nodes, and derive quorate's from them. Raises CommandFailed, MigrationError."""
     node, _, own_address = request.node.partition("=")
     node = node or os.uname().nodename.partition(".")[0]
-    peer, _, peer_address = request.peer.partition("=")
-    if not peer or not request.peer_conf or peer == node:
-        raise CommandFailed(
-            Exit.USAGE,
-            f"copy the other node's /etc/keepalived here, and name that node and the copy, as in: {_EXAMPLE}",
-        )
-    local = files.load_node(Path(request.conf or files.DIRECTORY), node, peer, is_copy=False)
-    remote = files.load_node(Path(request.peer_conf), peer, node, is_copy=True)
-    services = match_services(local, remote)
-    peer_address = peer_address or _configured_address(remote, local)
-    if not peer_address:
-        raise CommandFailed(
-            Exit.USAGE,
-            f"keepalived uses multicast here, and quorate needs the other node's own address: add it as --peer "
-            f"{peer}=ADDRESS, and allow UDP port {PORT} between the nodes",
-        )
-    own_address = own_address or _configured_address(local, remote) or _source_address(peer_address, node)
-    link = {node: own_address, peer: peer_address}
-    for name, address in link.items():
-        if any(address in service.ips for service in services):
-            option = "--node" if name == node else "--peer"
-            raise CommandFailed(
-                Exit.USAGE, f"{address} is a virtual IP; give the node's own address with {option} {name}=ADDRESS"
-            )
-    settings, text = _build_settings(link, request)
-    differences = [
-        *local.differences,
-        *(new for new in remote.differences if all(new.consequence != old.consequence for old in local.differences)),
-        *(difference for service in services for difference in election_differences(service)),
-        *files.script_differences(local),
+    given_addresses = {node: own_address, **dict(peer.partition("=")[::2] for peer in request.peers)}
+    _check_peers(request, list(given_addresses))
+    copies = dict(zip(list(given_addresses)[1:], map(Path, request.peer_confs), strict=True))
+    configurations = [
+        files.load_node(path, name, *(other for other in given_addresses if other != name), is_copy=name != node)
+        for name, path in {node: Path(request.conf or files.DIRECTORY), **copies}.items()
     ]
+    link = _build_link(configurations, given_addresses)
+    conversion = convert(configurations, link, scripts.script_differences(configurations[0]))
+    settings, text = _build_settings(link, conversion.token_ms, request)
+    cib = _build_cib(settings, conversion)
+    uses_by_node = {node: find_script_uses(cib, node)} | {
+        peer: find_script_uses(cib, peer, partial(files.locate_in_copy, copy)) for peer, copy in copies.items()
+    }
+    uses = [use for node_uses in uses_by_node.values() for use in node_uses]
+    scripts.mark_resources(cib, uses)
+    differences = [*dict.fromkeys(scripts.use_differences(uses_by_node)), *conversion.differences]
+    if any(use.is_check and use.kind is UseKind.STOPS for use in uses):
+        differences = [difference for difference in differences if not _is_about_idle_weight(difference)]
     return KeepalivedPlan(
         settings=settings,
         settings_text=text,
         link=link,
-        services=services,
-        initial_cib=_build_cib(settings, services),
-        differences=tuple(differences),
+        services=conversion.services,
+        initial_cib=cib,
+        differences=tuple(sorted(differences, key=lambda difference: -difference.grade)),
     )
 
 
-def _configured_address(node: NodeConfiguration, other: NodeConfiguration) -> str:
-    return next(iter((*other.peer_addresses, *node.own_addresses)), "")
+def _check_peers(request: ImportRequest, names: Sequence[str]) -> None:
+    if not request.peers or len(request.peers) != len(request.peer_confs) or not all((*names, *request.peer_confs)):
+        raise CommandFailed(
+            Exit.USAGE,
+            f"copy each other node's /etc/keepalived here, and give one --peer and one --peer-conf for it, as in: {_EXAMPLE}",
+        )
+    if len(names) != len(request.peers) + 1:
+        raise CommandFailed(Exit.USAGE, f"this node is {names[0]}; name each other node once with --peer")
+    if len(names) > NODES_MAX:
+        raise CommandFailed(Exit.USAGE, f"a cluster has at most {NODES_MAX} nodes; give fewer peers")
+
+
+def _is_about_idle_weight(difference: Difference) -> bool:
+    return isinstance(difference.consequence, Sentence) and difference.consequence.code in _IDLE_WEIGHT_CODES
+
+
+def _check_failover_is_kept(plan: KeepalivedPlan) -> None:
+    if losses := [f"  {difference}" for difference in plan.differences if difference.grade is Grade.LOSES_FAILOVER]:
+        advice = (
+            "Repair that, copy the other nodes' files again, and repeat this command. Or import with --force: "
+            "`quorate doctor` then reports it until it is repaired. --dry-run lists all differences."
+        )
+        raise CommandFailed(
+            Exit.UNSAFE, "\n".join(["the import would lose a failover, so nothing was written:", *losses, advice])
+        )
+
+
+def _build_link(configurations: Sequence[NodeConfiguration], given_addresses: Mapping[str, str]) -> dict[str, str]:
+    """Return the own address of each node, this one first. Raises CommandFailed."""
+    link = {own.node: given_addresses[own.node] or _configured_address(own, configurations) for own in configurations}
+    node, *peers = link
+    for peer in peers:
+        if not link[peer]:
+            raise CommandFailed(
+                Exit.USAGE,
+                f"the files do not tell the own address of {peer}, which quorate needs: add it as --peer "
+                f"{peer}=ADDRESS, and allow UDP port {PORT} between the nodes",
+            )
+    link[node] = link[node] or _source_address(link[peers[0]], node)
+    virtual_ips = {address.ip for own in configurations for role in own.roles for address in role.addresses}
+    for name, address in link.items():
+        if address in virtual_ips:
+            option = "--node" if name == node else "--peer"
+            raise CommandFailed(
+                Exit.USAGE, f"{address} is a virtual IP; give the node's own address with {option} {name}=ADDRESS"
+            )
+    return link
+
+
+def _configured_address(node: NodeConfiguration, configurations: Sequence[NodeConfiguration]) -> str:
+    """Return the address to which all others advertise and this node does not, else its source address, else ""."""
+    others = [other for other in configurations if other is not node]
+    candidates = (
+        address
+        for address in others[0].peer_addresses
+        if all(address in other.peer_addresses and address not in other.own_addresses for other in others)
+        and (address in node.own_addresses or address not in node.peer_addresses)
+    )
+    return next(iter((*candidates, *node.own_addresses)), "")
 
 
 def _source_address(peer_address: str, node: str) -> str:
@@ -161,17 +223,19 @@ def _source_address(peer_address: str, node: str) -> str:
         ) from None
 
 
-def _build_settings(link: Mapping[str, str], request: ImportRequest) -> tuple[Settings, str]:
+def _build_settings(link: Mapping[str, str], token_ms: int, request: ImportRequest) -> tuple[Settings, str]:
     text = format_initial_config(
-        cluster=CLUSTER_NAME,
+        cluster="pair" if len(link) == 2 else "vips",
         local_node=next(iter(link)),
         members=[(name, [address]) for name, address in link.items()],
         serial_links=(),
         port=PORT,
-        token_ms=TOKEN_MS_VIRTUAL_IP,
+        token_ms=token_ms,
         baud=115200,
         paths=request.paths,
     )
+    if token_ms > MANAGER_GRACE_MS_DEFAULT:  # A node whose manager restarts must not be given up before a silent one.
+        text = text.replace("\ntoken_ms = ", f"\nmanager_grace_ms = {token_ms}\ntoken_ms = ", 1)
     try:
         return Settings.parse(text, str(request.settings_path)), text
     except SettingsError as error:
@@ -179,7 +243,7 @@ def _build_settings(link: Mapping[str, str], request: ImportRequest) -> tuple[Se
         raise CommandFailed(Exit.USAGE, f"check --node and --peer: {problem}") from None
 
 
-def _build_cib(settings: Settings, services: Sequence[Service]) -> Cib:
+def _build_cib(settings: Settings, conversion: Conversion) -> Cib:
     members = [
         ImportedNode(name=node.name, id=node.id, former_id=str(node.id), votes=node.votes, addresses={})
         for node in settings.nodes
@@ -187,16 +251,17 @@ def _build_cib(settings: Settings, services: Sequence[Service]) -> Cib:
     empty_cib = Cib.empty(cluster_name=settings.cluster)
     empty_cib.root.set("epoch", "1")
     # As in a new cluster, a service with data that is added later must not run without split-brain protection.
-    empty_cib.configuration.findall("crm_config/cluster_property_set")[0].extend(two_node_refusal_element())
+    if len(members) == 2:
+        empty_cib.configuration.findall("crm_config/cluster_property_set")[0].extend(two_node_refusal_element())
     cib = build_first_cib(empty_cib, members, cluster=settings.cluster, version=__version__, engine=settings.engine)
     apply(cib, set_pair(cib, cluster_options_location(), FAILOVER_TIME, AUTO))  # As in a new cluster.
-    add_services(cib, services)
+    add_conversion(cib, conversion)
     return cib
 
 
 def _format_summary(plan: KeepalivedPlan) -> Iterator[str]:
     node = plan.settings.node
-    nodes = " and ".join(f"{name} ({address})" for name, address in plan.link.items())
+    nodes = format_list([f"{name} ({address})" for name, address in plan.link.items()])
     yield f"Cluster {plan.settings.cluster}: nodes {nodes}, linked by UDP port {PORT}. This is {node}."
     held_ips = {address.ip for address in addresses.machine_addresses()}
     for service in plan.services:
@@ -210,10 +275,23 @@ def _format_summary(plan: KeepalivedPlan) -> Iterator[str]:
                 f"    {node} {'holds it now, but' if is_here else 'does not hold it now, although'} "
                 f"{service.preferred_node} is preferred: it moves there once quorate manages it and the checks pass."
             )
-    yield "Programs such as nginx and HAProxy stay with systemd on both nodes."
-    if plan.differences:
-        yield "\nDifferent here:"
-        yield from (f"  {difference}" for difference in plan.differences)
+    yield "Programs such as nginx and HAProxy stay with systemd on all nodes."
+    yield f"A silent node is replaced after {plan.settings.token_ms / 1000:g} s (token_ms, from advert_int)."
+    yield (
+        "The import assumes that keepalived serves these addresses on no other machine. A backup is silent, and would "
+        "take them after the switch: add it with another --peer and --peer-conf, or disable its keepalived first."
+    )
+    for grade, heading in _HEADINGS.items():
+        if lines := [f"  {difference}" for difference in plan.differences if difference.grade is grade]:
+            yield from (f"\n{heading}", *lines)
+    if names := [
+        service.name for service in plan.services if any(role.notifications for role in service.roles.values())
+    ]:
+        yield (
+            f"\nwarning: the notify scripts of {format_list(names)} may control data, for example by promoting a "
+            "database. As under keepalived, nothing is fenced, so after a network split two nodes can be MASTER. If they "
+            "do control data, make that service a resource with split-brain protection (docs/setup/protection.md)."
+        )
 
 
 def _format_dry_run(plan: KeepalivedPlan, request: ImportRequest) -> list[str]:
@@ -235,7 +313,7 @@ def _write_files(plan: KeepalivedPlan, settings_path: Path, force: bool) -> list
     key = None if Path(settings.key_file).exists() else new_key
     try:
         origin_text = plan.initial_cib.serialize(pretty=True).decode()
-        steps.write_initial_state(settings, plan.initial_cib, _ORIGIN_FILE, origin_text)
+        steps.write_initial_state(settings, plan.initial_cib, ORIGIN_FILE, origin_text)
         steps.write_settings(settings, settings_path, plan.settings_text, key)
     except OSError as error:
         raise CommandFailed(
@@ -247,11 +325,11 @@ def _write_files(plan: KeepalivedPlan, settings_path: Path, force: bool) -> list
 
 
 def _format_steps(plan: KeepalivedPlan) -> Iterator[str]:
-    _, peer = plan.link
+    _, *peers = plan.link
     rows = [
-        (f"quorate invite {peer}", f"here; run the command that it prints on {peer}"),
-        (manage.command_of("switch"), "on both nodes: start quorate, end keepalived, keep the addresses"),
-        (manage.command_of("manage"), "on one node: let quorate manage the addresses"),
+        (f"quorate invite {' '.join(peers)}", f"here; run the command that it prints on {format_list(peers)}"),
+        (command_of("switch"), "on all nodes: start quorate, end keepalived, keep the addresses"),
+        (command_of("manage"), "on one node: let quorate manage the addresses"),
     ]
     yield "\nThe next steps, in this order; each step of the import is reverted by the same command with --undo:"
     yield from (f"  {number}. {command:<41} {text}" for number, (command, text) in enumerate(rows, start=1))

@@ -30,7 +30,8 @@ from quorate.tools.clock_skew import CLOCK_SKEW_MS_MAX, format_duration
 from quorate.tools.enrolment.channel import TIMEOUT_SECONDS, ChannelError, EnrolmentChannel, VersionMismatchError
 from quorate.tools.enrolment.keys import engine_files, installed_fingerprints, key_path
 from quorate.tools.failure import CommandFailed, Exit, print_error_and_return
-from quorate.tools.installation.layout import start_command
+from quorate.tools.import_progress import command_of, mark_as_imported
+from quorate.tools.installation.layout import has_systemd, start_command
 from quorate.tools.node_files import (
     is_local_address,
     is_manager_running,
@@ -49,6 +50,7 @@ class JoinPlan(msgspec.Struct, frozen=True, kw_only=True):
     text: str  # The text of the new quorate.toml.
     # The settings that are replaced, if they belong to another cluster.
     replaced_settings: Settings | None = msgspec.field(default=None, name="former")
+    awaits_switch: bool = False  # The cluster is being imported from keepalived.
 
 
 class JoinOptions(msgspec.Struct, frozen=True, kw_only=True):
@@ -116,6 +118,7 @@ def plan_join(
     return JoinPlan(
         settings=settings,
         text=text,
+        awaits_switch=offer.awaits_switch,
         replaced_settings=existing_settings
         if existing_settings and existing_settings.cluster != settings.cluster
         else None,
@@ -191,6 +194,8 @@ def write_files(plan: JoinPlan, key: str, settings_path: Path) -> None:
             backup_path.unlink(missing_ok=True)
             os.link(path, backup_path)
         write_atomically(path, content, mode)
+    if plan.awaits_switch:
+        mark_as_imported(plan.settings)
 
 
 class _WrongSourceAddress(Exception):
@@ -403,6 +408,8 @@ def join(
     click.echo(
         f"{options.settings_path} and {key_path(plan.settings)}: written for node {plan.settings.node} of cluster {plan.settings.cluster}."
     )
+    if start and plan.awaits_switch:
+        click.echo(f"keepalived serves the addresses until you run this on all nodes: {command_of('switch')}")
     if start:
         return _start(plan.settings)
     click.echo("Next, in this order:")
@@ -459,4 +466,7 @@ def _next_steps(plan: JoinPlan) -> Iterator[str]:
     if plan.replaced_settings is not None and os.path.isdir(state_dir) and os.listdir(state_dir):
         yield f"mv {state_dir} {state_dir}.old      the state from cluster {plan.replaced_settings.cluster} must not be reused"
     yield "quorate check       what this machine still lacks"
-    yield start_command()
+    if not plan.awaits_switch or not has_systemd():
+        yield start_command()
+    if plan.awaits_switch:
+        yield f"{command_of('switch')}      here and on all other nodes"

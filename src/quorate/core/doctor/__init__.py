@@ -140,6 +140,7 @@ FINDING_CODES = (
     "unconfined",  # a process is not confined by SELinux or AppArmor
     "denied",  # SELinux or AppArmor has denied access
     "old-stack",  # commands or units still lead to Pacemaker
+    "import-lost-failover",
     "watchdog-missing",
     "watchdog-unfit",  # the watchdog's driver does not support the configured timeout
     "no-fencing",

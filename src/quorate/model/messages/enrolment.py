@@ -45,6 +45,7 @@ class InvitationSettings(msgspec.Struct, frozen=True, kw_only=True, tag="configu
     # The key fingerprints, for comparing with a key that the new node already has.
     key_fingerprints: tuple[str, ...] = msgspec.field(name="keys")
     wall_ms: int = 0  # The inviting node's clock; 0 from a version that does not send it.
+    awaits_switch: bool = False  # The cluster is being imported from keepalived.
 
 
 class Choice(msgspec.Struct, frozen=True, kw_only=True, tag="choice"):

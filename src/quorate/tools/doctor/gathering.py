@@ -44,7 +44,7 @@ from ..failure import CommandFailed
 from ..node_files import is_manager_running, read_settings
 from ..peer_requests import ask_peers
 from ..setup.check import examine_machine, relax_for_startup
-from . import dlm, drbd, machine, old_stack, storage_files, stored
+from . import dlm, drbd, imported_scripts, machine, old_stack, storage_files, stored
 from .machine import local_interfaces, local_zone_facts
 from .stored import read_stored_cib
 
@@ -111,7 +111,8 @@ def gather_facts(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> G
         facts, sources = _add_stored_facts(facts, uninspected)
     else:
         facts, sources = _add_cluster_facts(facts, environ, uninspected)
-    machine_facts = msgspec.structs.replace(facts.machine, drbd=drbd.read_reports(facts.cib))
+    problems = (*problems, *imported_scripts.import_problems(facts.cib, settings.node, uninspected))
+    machine_facts = msgspec.structs.replace(facts.machine, problems=problems, drbd=drbd.read_reports(facts.cib))
     facts = msgspec.structs.replace(facts, machine=machine_facts)
     return GatheredFacts(
         facts=facts,
@@ -339,6 +340,7 @@ def examine_for_peer(config: Path) -> peer_requests.NodeExamination:
         problems += [
             *machine.patching_problems(),
             *old_stack.old_stack_problems(settings),
+            *imported_scripts.script_problems_for_peer(settings),
             *dlm.dlm_problems(settings),
             *firewall.firewall_problems(settings, local_interfaces(), has_dlm=dlm.is_dlm_loaded(settings)),
             *confinement.confinement_problems(),

@@ -22,6 +22,7 @@ from quorate.model.messages import enrolment
 from quorate.model.settings import SerialLink, Settings
 
 from ..failure import CommandFailed, Exit
+from ..import_progress import awaits_switch
 from ..node_files import query_manager_status
 from .channel import TIMEOUT_SECONDS, ChannelError, EnrolmentChannel
 from .keys import TransferKey, load_transfer_key
@@ -92,7 +93,10 @@ class InvitationServer:
         settings_text: str,
         key: TransferKey,
         report: Callable[[str], None],
+        *,
+        is_import: bool = False,
     ) -> None:
+        self._is_import = is_import
         self._invitation = invitation
         self._invitees = {invitee.code: invitee for invitee in invitees}
         self._settings_text = settings_text
@@ -200,6 +204,7 @@ class InvitationServer:
             invited_nodes=(invitee.name,),
             key_fingerprints=self._key.fingerprints,
             wall_ms=int(time.time() * 1000),
+            awaits_switch=self._is_import,
         )
         await channel.send(offer)
         try:
@@ -264,7 +269,8 @@ def run_invitation(
         for name, code in codes.items()
     ]
 
-    start_option = "--start " if status is not None and _needs_no_preparation(settings) else ""
+    is_import = awaits_switch(settings)
+    start_option = "--start " if status is not None and not is_import and _needs_no_preparation(settings) else ""
 
     def print_instructions(address: str) -> None:
         join_arguments = start_option + (address if port == enrolment.PORT else f"--port {port} {address}")
@@ -281,7 +287,7 @@ def run_invitation(
             "Each code gives the cluster's key to its node, once and at the node's own address. Ctrl-C ends the invitation."
         )
 
-    server = InvitationServer(invitation, invitees, settings_text, key, click.echo)
+    server = InvitationServer(invitation, invitees, settings_text, key, click.echo, is_import=is_import)
     try:
         asyncio.run(server.serve(addresses, port, minutes * 60, print_instructions))
     except KeyboardInterrupt:

@@ -440,7 +440,15 @@ def test_every_finding_has_a_case() -> None:
         *outages.DRILL_CODES,
         dependencies.LOCAL_DATA_CODE,
     }  # these have their own test files
-    elsewhere |= {"old-stack", "port-closed", "unconfined", "denied", *promises.CODES, *drbd.CODES}
+    elsewhere |= {
+        "old-stack",
+        "import-lost-failover",
+        "port-closed",
+        "unconfined",
+        "denied",
+        *promises.CODES,
+        *drbd.CODES,
+    }
     elsewhere |= {"no-service-groups", *operation_timeouts.CODES, live.NODE_UNHEALTHY_CODE, storage.NFS_CLIENTS_CODE}
     elsewhere |= {*addresses.CODES, harmless.REFUSED_CODE}
     assert {code for code, _, _ in BITES} == set(FINDING_CODES) - elsewhere

@@ -23,21 +23,23 @@ def script(name: str, *lines: str, command: str = "/bin/true") -> str:
     return "\n".join((f"vrrp_script {name} {{", f'script "{command}"', *lines, "}\n"))
 
 
-def write_pair(directory: Path, one: str | bytes, other: str | bytes) -> None:
-    for node, text in (("n1", one), ("n2", other)):
+def write_pair(directory: Path, *texts: str | bytes) -> None:
+    for number, text in enumerate(texts, start=1):
+        node = f"n{number}"
         (directory / node).mkdir(exist_ok=True)
         (directory / node / "keepalived.conf").write_bytes(text.encode() if isinstance(text, str) else text)
 
 
-def plan_of(directory: Path, one: str | bytes, other: str | bytes) -> KeepalivedPlan:
-    write_pair(directory, one, other)
+def plan_of(directory: Path, *texts: str | bytes) -> KeepalivedPlan:
+    write_pair(directory, *texts)
+    numbers = range(2, len(texts) + 1)
     return plan_import(
         ImportRequest(
             settings_path=directory / "quorate.toml",
             node="n1=192.0.2.1",
-            peer="n2=192.0.2.2",
+            peers=tuple(f"n{number}=192.0.2.{number}" for number in numbers),
             conf=str(directory / "n1"),
-            peer_conf=str(directory / "n2"),
+            peer_confs=tuple(str(directory / f"n{number}") for number in numbers),
             paths={},
         )
     )

@@ -165,16 +165,6 @@ def test_a_script_whose_user_is_missing_is_reported(tmp_path: Path, text: str) -
     assert "no user absent7" in str(plan_of(tmp_path, text, BACKUP).differences[-1])
 
 
-def test_a_script_that_stops_keepalived_is_reported(tmp_path: Path) -> None:
-    program = tmp_path / "check.sh"
-    program.touch(0o755)
-    text = script("alive", command=str(program)) + instance(100, TRACK)
-    program.write_text("# for keepalived\ncat /etc/keepalived/state\n")
-    assert plan_of(tmp_path, text, BACKUP).differences == ()
-    program.write_text("pidof nginx || systemctl stop keepalived\n")
-    assert "exit with 1 instead" in str(plan_of(tmp_path, text, BACKUP).differences[0])
-
-
 class Command:
     """Runs the command on n1, with all its files in one directory."""
 

@@ -39,12 +39,12 @@ class Machine:
             switch: {
                 "has_systemd": lambda: True,
                 "is_manager_running": lambda _: self.has_quorate,
-                "_is_pair_formed": lambda _: True,
+                "_joined_nodes": lambda settings: {node.name for node in settings.nodes},
             },
             manage: {"cluster_cib": lambda _: self.cib, "run_cluster_command": self._run_cluster_command},
             addresses: {
                 "machine_addresses": lambda: held if self.holds else [],
-                "park_while_starting": lambda _, start: start(),
+                "park_while_starting": lambda _, start, seconds: start(),
             },
             daemon: {
                 "has_systemd": lambda: True,

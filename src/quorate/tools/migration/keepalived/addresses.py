@@ -7,6 +7,7 @@ accepts packets for any of its addresses on any interface.
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Callable, Collection
 from ipaddress import ip_address
@@ -16,8 +17,8 @@ import msgspec
 from quorate.model.untrusted import decode_json
 from quorate.tools.migration.old_cluster import COMMAND_TIMEOUT_SECONDS, run_command
 
-ELECTION_SECONDS = 30  # Enough for an advert_int of 7 s.
-_PARKING_SECONDS = 60  # The kernel removes a parked address after this time, even if this process is killed.
+START_SECONDS = 30  # What keepalived may take to start, and to see its checks pass.
+_DEFAULT_SILENCE_MS = 3000
 _POLL_SECONDS = 0.1
 _LOOPBACK = "lo"
 
@@ -29,6 +30,11 @@ class MachineAddress(msgspec.Struct, frozen=True, kw_only=True):
     prefix_length: int
     nic: str
     is_parked: bool = False
+
+
+def election_seconds(token_ms: int) -> int:
+    """Return the longest wait of a backup: four intervals, of which the imported token timeout covers at least three."""
+    return math.ceil(max(token_ms, _DEFAULT_SILENCE_MS) * 4 / 3000) + 1
 
 
 def machine_addresses() -> list[MachineAddress]:
@@ -54,12 +60,17 @@ def held_addresses(ips: Collection[str]) -> list[MachineAddress]:
     return [address for address in machine_addresses() if address.ip in ips and address.nic != _LOOPBACK]
 
 
-def park_while_starting(ips: Collection[str], start_keepalived: Callable[[], None]) -> None:
-    """Park the held addresses, and start keepalived. If that fails or is interrupted, they are put back."""
+def park_while_starting(
+    ips: Collection[str], start_keepalived: Callable[[], None], seconds: int = START_SECONDS
+) -> None:
+    """Park the held addresses, and start keepalived. If that fails or is interrupted, they are put back.
+
+    The kernel removes a parked address after twice `seconds`, even if this process is killed.
+    """
     held = held_addresses(ips)
     try:
         for address in held:
-            lifetimes = ("valid_lft", str(_PARKING_SECONDS), "preferred_lft", "0")
+            lifetimes = ("valid_lft", str(2 * seconds), "preferred_lft", "0")
             _run_ip("address", "replace", address.ip, "dev", _LOOPBACK, *lifetimes)
         for address in reversed(held):  # Secondary addresses come first, because they would go with their primary.
             _run_ip("address", "delete", f"{address.ip}/{address.prefix_length}", "dev", address.nic)
@@ -71,9 +82,9 @@ def park_while_starting(ips: Collection[str], start_keepalived: Callable[[], Non
         raise
 
 
-def wait_for_election(ips: Collection[str]) -> list[str]:
+def wait_for_election(ips: Collection[str], seconds: int = START_SECONDS) -> list[str]:
     """Wait until keepalived has added the parked addresses, and end the parking. Return those that it has not added."""
-    deadline = time.clock_gettime(time.CLOCK_BOOTTIME) + ELECTION_SECONDS
+    deadline = time.clock_gettime(time.CLOCK_BOOTTIME) + seconds
     parked = {address.ip for address in machine_addresses() if address.is_parked and address.ip in ips}
     while (missing := parked - {address.ip for address in held_addresses(ips)}) and time.clock_gettime(
         time.CLOCK_BOOTTIME

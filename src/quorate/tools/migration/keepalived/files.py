@@ -3,10 +3,6 @@
 from __future__ import annotations
 
 import os
-import pwd
-import shlex
-import shutil
-from collections.abc import Iterator
 from glob import iglob
 from itertools import islice
 from pathlib import Path
@@ -15,9 +11,9 @@ import msgspec
 
 from quorate.model.files.keepalived import FILE_BYTES_MAX, statement_tree
 from quorate.model.files.saved_text import REMEDY, NotText, decode_text
-from quorate.model.masks import mask_secrets
-from quorate.model.migration import BehaviourDifference
-from quorate.model.migration.keepalived.node import NodeConfiguration, interpret_node
+from quorate.model.migration.keepalived.differences import Difference
+from quorate.model.migration.keepalived.node import interpret_node
+from quorate.model.migration.keepalived.roles import NodeConfiguration
 from quorate.model.words import in_words
 from quorate.tools.failure import CommandFailed, Exit
 
@@ -26,7 +22,7 @@ CONF_NAME = "keepalived.conf"
 _INCLUDED_FILES_MAX = 1000
 
 
-def load_node(path: Path, node: str, peer: str, *, is_copy: bool) -> NodeConfiguration:
+def load_node(path: Path, node: str, *peers: str, is_copy: bool) -> NodeConfiguration:
     """Return what keepalived does on `node`. `path` is its keepalived.conf, or the directory of that file.
 
     In a copy, includes below /etc/keepalived are looked up beside the copied file. Raises CommandFailed, MigrationError.
@@ -34,72 +30,15 @@ def load_node(path: Path, node: str, peer: str, *, is_copy: bool) -> NodeConfigu
     conf_path = path / CONF_NAME if os.path.isdir(path) else path
     includes = _Includes(conf_path.parent.absolute() if is_copy else None)
     tree = statement_tree(_load_text(conf_path), node, file=str(conf_path), include=includes.load)
-    configuration = interpret_node(tree, str(conf_path), node, peer)
+    configuration = interpret_node(tree, str(conf_path), node, *peers)
     differences = (*configuration.differences, *includes.differences.values())
     return msgspec.structs.replace(configuration, differences=differences)
 
 
-def script_differences(configuration: NodeConfiguration) -> Iterator[BehaviourDifference]:
-    """Yield a note for each script of this machine that has a password, cannot run, or seems to depend on keepalived."""
-    commands = [
-        command
-        for role in configuration.roles
-        for command in (
-            *(track.check.command for track in role.tracks),
-            *(command for notification in role.notifications for command in notification.commands.values()),
-        )
-        if command is not None
-    ]
-    for words, user in dict.fromkeys((command.words, command.user.partition(":")[0]) for command in commands):
-        program, place = shutil.which(words[0]), " ".join(words)
-        if (masked_command := mask_secrets(shlex.join(words))) != shlex.join(words):
-            place = masked_command
-            yield BehaviourDifference(
-                place=place,
-                consequence="its password becomes part of the configuration, which the group haclient can read; "
-                "move it into a file that the program reads",
-            )
-        if user and not _is_user(user):
-            consequence = (
-                f"there is no user {user} here, so this script cannot run, and as a check it fails; create the user, "
-                "or if that word is an argument, put the whole command in quotes"
-            )
-        elif program is None:
-            consequence = "this program is missing here, or not executable; keepalived skips such a check, but under quorate it fails"
-        elif any(_mentions_daemon(text) for text in (" ".join(words[1:]), *map(_script_text, (program, *words[1:2])))):
-            consequence = (
-                "it mentions keepalived; if it stops keepalived to give up the address, make it exit with 1 instead, "
-                "and use it as a check without a weight"
-            )
-        else:
-            continue
-        yield BehaviourDifference(place=place, consequence=consequence)
-
-
-def _is_user(name: str) -> bool:
-    try:
-        pwd.getpwnam(name)
-    except KeyError:
-        return False
-    return True
-
-
-def _mentions_daemon(text: str) -> bool:
-    """Return whether a line of a script names the program, the unit or the PID file, and not just a directory."""
-    return any(
-        word.strip("\"'`();").rpartition("/")[2] in ("keepalived", "keepalived.service", "keepalived.pid")
-        for line in text.splitlines()
-        for word in line.partition("#")[0].split()
-    )
-
-
-def _script_text(path: str) -> str:
-    """Return the text of a script, or "" for a binary and for what is not a readable file."""
-    if not os.path.isfile(path) or not os.access(path, os.R_OK):
-        return ""
-    with open(path, "rb") as file:
-        data = file.read(FILE_BYTES_MAX)
-    return "" if b"\0" in data else data.decode(errors="replace")
+def locate_in_copy(copy: Path, path: str) -> str | None:
+    """Return where a copy of another node's /etc/keepalived has a file of that node, or None."""
+    directory = copy if os.path.isdir(copy) else copy.parent
+    return str(directory / Path(path).relative_to(DIRECTORY)) if Path(path).is_relative_to(DIRECTORY) else None
 
 
 class _Includes:
@@ -107,8 +46,8 @@ class _Includes:
 
     def __init__(self, copy_directory: Path | None) -> None:
         self._copy_directory = copy_directory
-        self._file_count = 0
-        self.differences: dict[str, BehaviourDifference] = {}
+        self._file_count = self._byte_count = 0
+        self.differences: dict[str, Difference] = {}
 
     def load(self, pattern: str, including_file: str) -> list[tuple[str, str]]:
         directory, relative_pattern = Path(including_file).parent, pattern
@@ -129,9 +68,16 @@ class _Includes:
                 "a file includes itself",
             )
         paths = [directory / name for name in names if not os.path.isdir(directory / name)]
+        self._byte_count += sum(os.path.getsize(path) for path in paths if os.path.isfile(path))
+        if self._byte_count > FILE_BYTES_MAX:
+            raise CommandFailed(
+                Exit.DATAERR,
+                f"{including_file}: with `include {pattern}`, the included files are longer than "
+                f"{FILE_BYTES_MAX // 1024} KiB; check what the pattern matches, and whether a file includes itself",
+            )
         if not paths:
             consequence = f"`include {pattern}` matches no file; if it does on that node, copy those files too"
-            self.differences[pattern] = BehaviourDifference(place=including_file, consequence=consequence)
+            self.differences[pattern] = Difference(place=including_file, consequence=consequence)
         return [(str(path), _load_text(path)) for path in paths]
 
 

@@ -20,11 +20,13 @@ from quorate.model.cib.document import Element
 from quorate.model.cib.resolved import resolve_resource
 from quorate.model.cib.status import get_attribute
 from quorate.model.migration.configuration import active_nodes_by_resource
-from quorate.model.migration.keepalived.resources import IMPORTED_META, IMPORTED_VALUE, NOTIFY_AGENT
+from quorate.model.migration.keepalived.resources import NOTIFY_AGENT
+from quorate.model.migration.keepalived.writer import IMPORTED_META, IMPORTED_VALUE
 from quorate.model.settings import Settings
 from quorate.model.values import is_true
 from quorate.tools.backends import open_backend
 from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.import_progress import command_of
 from quorate.tools.migration.steps import WAIT_SECONDS, local_invocation, set_cluster_option
 from quorate.tools.node_files import is_manager_running
 from quorate.tools.pacemaker_commands import execute
@@ -42,10 +44,6 @@ class ImportedGroup(msgspec.Struct, frozen=True, kw_only=True):
     ips: dict[str, str]  # By resource.
     notify_ids: tuple[str, ...]
     is_in_maintenance: bool
-
-
-def command_of(step: str) -> str:
-    return f"quorate import --from keepalived {step}".rstrip()
 
 
 def imported_groups(cib: Cib) -> list[ImportedGroup]:
@@ -85,16 +83,21 @@ def run_cluster_command(settings: Settings, name: str, *arguments: str) -> None:
         raise CommandFailed(code, f"`{name} {' '.join(arguments)}` failed: {' '.join(output.getvalue().split())}")
 
 
-def manage_services(settings: Settings, force: bool) -> list[str]:
-    """Let quorate manage the addresses. Run this once, on either node. Raises CommandFailed."""
-    cib = cluster_cib(settings)
-    groups = [group for group in imported_groups(cib) if group.is_in_maintenance]
+def check_all_switched(settings: Settings, cib: Cib, force: bool) -> None:
+    """Check that keepalived has ended on all nodes, unless quorate manages the addresses. Raises CommandFailed."""
     unswitched = [node.name for node in settings.nodes if get_attribute(cib, node.name, SWITCH_ATTRIBUTE) != ENDED]
-    if groups and unswitched and not force:
+    if any(group.is_in_maintenance for group in imported_groups(cib)) and unswitched and not force:
         raise CommandFailed(
             Exit.UNSAFE,
             f"keepalived may still run on {' and '.join(unswitched)}; run `{command_of('switch')}` there, or use --force",
         )
+
+
+def manage_services(settings: Settings, force: bool) -> list[str]:
+    """Let quorate manage the addresses. Run this once, on any node. Raises CommandFailed."""
+    cib = cluster_cib(settings)
+    check_all_switched(settings, cib, force)
+    groups = [group for group in imported_groups(cib) if group.is_in_maintenance]
     set_cluster_option(local_invocation(settings), "startup-fencing", "true")
     set_cluster_option(local_invocation(settings), "maintenance-mode", "false")
     for group in groups:  # keepalived may have moved an address since the first probes.

@@ -1,8 +1,8 @@
 """The step `quorate import --from keepalived switch`, which hands one machine from keepalived to quorate, or back.
 
-The command may be typed on the two nodes in any order. Nothing is ended until quorate runs on both. A node that holds
-an address ends its keepalived only when the other's has ended too, or is about to, because that one would take the
-address after three seconds of silence. Each part can be repeated, so running the command again resumes it.
+The command may be typed on the nodes in any order. Nothing is ended until quorate runs on all. A node that holds an
+address ends its keepalived only when all others have ended too, or are about to, because they would take the address
+after three seconds of silence. Each part can be repeated, so running the command again resumes it.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from __future__ import annotations
 import itertools
 import os
 import time
+from collections import deque
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
@@ -20,17 +21,19 @@ from quorate.model.cib.status import get_attribute
 from quorate.model.migration.configuration import active_nodes_by_resource
 from quorate.model.settings import Settings
 from quorate.model.untrusted import decode_json
+from quorate.model.words.english import format_list
 from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.import_progress import SWITCH_FILE, command_of
 from quorate.tools.installation.layout import has_systemd
 from quorate.tools.migration.steps import WAIT_SECONDS
 from quorate.tools.migration.switch import check_machine_is_ready
 from quorate.tools.node_files import is_manager_running, query_manager_status, write_atomically
 
-from . import addresses, daemon, manage
-from .manage import ENDED, SWITCH_ATTRIBUTE, ImportedGroup, command_of
+from . import addresses, daemon, manage, scripts
+from .manage import ENDED, SWITCH_ATTRIBUTE, ImportedGroup
 
-_RECORD_FILE = "keepalived-switch.json"
 _POLL_SECONDS = 0.3
+_SILENT_POLLS_MAX = 3  # After these, a waiting peer counts as interrupted.
 
 
 class SwitchRecord(msgspec.Struct, frozen=True, kw_only=True):
@@ -41,10 +44,10 @@ class SwitchRecord(msgspec.Struct, frozen=True, kw_only=True):
     is_returning: bool = False  # The undo has passed its checks, and may have stopped quorate.
 
 
-def switch_to_quorate(settings: Settings, report: Callable[[str], None]) -> list[str]:
+def switch_to_quorate(settings: Settings, report: Callable[[str], None], *, force: bool = False) -> list[str]:
     """Start quorate and end keepalived. `report` prints progress. Raises CommandFailed."""
     try:
-        return _switch(settings, report)
+        return _switch(settings, report, force)
     except OSError as error:
         raise CommandFailed(Exit.ERROR, f"{error}; correct that, then run `{command_of('switch')}` again") from None
     except KeyboardInterrupt:
@@ -61,9 +64,9 @@ def switch_back(settings: Settings, force: bool, stop_quorate: Callable[[], None
         raise CommandFailed(Exit.ERROR, "interrupted; run this again to go on") from None
 
 
-def _switch(settings: Settings, report: Callable[[str], None]) -> list[str]:
+def _switch(settings: Settings, report: Callable[[str], None], force: bool) -> list[str]:
     _check_is_root()
-    peer, earlier_record = _peer_name(settings), _load_record(settings)
+    peers, earlier_record = _peer_names(settings), _load_record(settings)
     startup = daemon.inspect_startup()
     if has_systemd():
         if not is_manager_running(settings):
@@ -74,15 +77,19 @@ def _switch(settings: Settings, report: Callable[[str], None]) -> list[str]:
             Exit.DISCONNECT,
             "systemd does not run here; start `quorate run` with your service manager, and run this again",
         )
-    _wait_until(lambda: _is_pair_formed(settings), f"quorate to run here and on {peer}", report)
-    groups = manage.imported_groups(manage.cluster_cib(settings))
+    nodes = {settings.node, *peers}
+    _wait_until(lambda: _joined_nodes(settings) >= nodes, f"quorate to run here and on {format_list(peers)}", report)
+    cib = manage.cluster_cib(settings)
+    groups = manage.imported_groups(cib)
+    warnings = scripts.check_local_scripts(settings, cib, force)
     ips = tuple(ip for group in groups for ip in group.ips.values())
     if earlier_record is not None and (earlier_record.startup.has_unit or not startup.program):
         startup = earlier_record.startup  # The first attempt saw the unit before it was masked.
     _save_record(settings, SwitchRecord(startup=startup, ips=ips))
-    lines = daemon.mask_unit(startup)
+    lines = [*warnings, *daemon.mask_unit(startup)]
     if daemon.find_processes() and addresses.held_addresses(ips):
-        _wait_until(_peer_readiness(settings, peer), f"keepalived to end on {peer}", report)
+        _wait_until(_peer_readiness(settings, peers), f"keepalived to end on {format_list(peers)}", report)
+        _publish(settings, "ending")  # A peer that has only just begun to wait needs to see a change.
     if daemon.kill_processes(startup):
         lines.append("Done: keepalived has ended")
     lines += daemon.remove_firewall_rules(ips)
@@ -95,7 +102,7 @@ def _switch(settings: Settings, report: Callable[[str], None]) -> list[str]:
         )
     lines.append(f"{settings.node} holds {' '.join(held_ips) or 'no virtual IP'}.")
     if any(group.is_in_maintenance for group in groups):
-        lines.append(f"Nothing fails over until both nodes have switched and you run: {command_of('manage')}")
+        lines.append(f"Nothing fails over until all nodes have switched and you run: {command_of('manage')}")
     return lines
 
 
@@ -109,30 +116,34 @@ def _wait_until(condition: Callable[[], bool], subject: str, report: Callable[[s
         if time.clock_gettime(time.CLOCK_BOOTTIME) > deadline:
             raise CommandFailed(
                 Exit.TIMEOUT,
-                f"waited {WAIT_SECONDS} s for {subject}, and keepalived still serves here; see `quorate doctor` on both "
+                f"waited {WAIT_SECONDS} s for {subject}, and keepalived still serves here; see `quorate doctor` on all "
                 "nodes, and run this again",
             )
         time.sleep(_POLL_SECONDS)
 
 
-def _is_pair_formed(settings: Settings) -> bool:
+def _joined_nodes(settings: Settings) -> set[str]:
     status = query_manager_status(settings)
-    joined = {node.name for node in status.nodes if node.has_manager and node.synced} if status else set()
-    return all(node.name in joined for node in settings.nodes)
+    return {node.name for node in status.nodes if node.has_manager and node.synced} if status else set()
 
 
-def _peer_readiness(settings: Settings, peer: str) -> Callable[[], bool]:
-    """Return a poll for whether the peer's keepalived has ended, or its switch is waiting for this node's.
+def _peer_readiness(settings: Settings, peers: Sequence[str]) -> Callable[[], bool]:
+    """Return a poll for whether each peer's keepalived has ended, or its switch is waiting for this node's.
 
     A waiting node counts up in its attribute, so that the last value of an interrupted command is not taken for one.
     """
-    counter, peer_values = itertools.count(), set[str | None]()
+    counter = itertools.count()
+    recent_values = {peer: deque[str | None](maxlen=_SILENT_POLLS_MAX + 1) for peer in peers}
 
     def is_ready() -> bool:
         _publish(settings, f"waiting-{next(counter)}")
-        value = get_attribute(manage.cluster_cib(settings), peer, SWITCH_ATTRIBUTE)
-        peer_values.add(value)
-        return value == ENDED or (value is not None and len(peer_values) > 1)
+        cib = manage.cluster_cib(settings)
+        for peer, values in recent_values.items():
+            values.append(get_attribute(cib, peer, SWITCH_ATTRIBUTE))
+        return all(
+            values[-1] == ENDED or (values[-1] is not None and len(set(values)) > 1)
+            for values in recent_values.values()
+        )
 
     return is_ready
 
@@ -164,8 +175,8 @@ def _switch_back(settings: Settings, force: bool, stop_quorate: Callable[[], Non
     elif record is not None and not record.is_returning and not force:
         raise CommandFailed(
             Exit.UNSAFE,
-            f"quorate does not run here, so {_peer_name(settings)} may still manage the addresses; start it and run this "
-            "again, or use --force",
+            f"quorate does not run here, so {format_list(_peer_names(settings))} may still manage the addresses; "
+            "start it and run this again, or use --force",
         )
     if record is not None:
         daemon.check_can_start(record.startup)
@@ -178,13 +189,13 @@ def _switch_back(settings: Settings, force: bool, stop_quorate: Callable[[], Non
         stop_quorate()
     lines = ["Done: quorate has stopped"]
     if record is not None:
-        lines += _return_addresses(record)
+        lines += _return_addresses(record, addresses.START_SECONDS + addresses.election_seconds(settings.token_ms))
         _record_path(settings).unlink()
     return lines
 
 
 def _check_can_leave(settings: Settings, force: bool) -> None:
-    cib, peer = manage.cluster_cib(settings), _peer_name(settings)
+    cib = manage.cluster_cib(settings)
     resources = {resource: ip for group in manage.imported_groups(cib) for resource, ip in group.ips.items()}
     if not manage.is_released(cib):
         raise CommandFailed(
@@ -194,24 +205,26 @@ def _check_can_leave(settings: Settings, force: bool) -> None:
     if force or daemon.find_processes() or addresses.held_addresses(resources.values()):
         return
     active_nodes = active_nodes_by_resource(cib)
-    has_peer_switched = _is_pair_formed(settings) and get_attribute(cib, peer, SWITCH_ATTRIBUTE) == ENDED
-    if has_peer_switched and any(peer in active_nodes.get(resource, ()) for resource in resources):
-        raise CommandFailed(
-            Exit.UNSAFE, f"{peer} holds the addresses, and keepalived would add them here too; run this on {peer} first"
-        )
+    holders = {node for resource in resources for node in active_nodes.get(resource, ())} - {settings.node}
+    for peer in sorted(holders & _joined_nodes(settings)):
+        if get_attribute(cib, peer, SWITCH_ATTRIBUTE) == ENDED:
+            raise CommandFailed(
+                Exit.UNSAFE,
+                f"{peer} holds the addresses, and keepalived would add them here too; run this on {peer} first",
+            )
 
 
-def _return_addresses(record: SwitchRecord) -> list[str]:
+def _return_addresses(record: SwitchRecord, seconds: int) -> list[str]:
     startup = record.startup
     lines = daemon.restore_unit(startup)
     if not startup.program:
         return [*lines, "warning: keepalived did not run here before the switch, and was not started"]
     if not daemon.find_processes():
-        addresses.park_while_starting(record.ips, lambda: daemon.start(startup))
-    if missing_ips := addresses.wait_for_election(record.ips):
+        addresses.park_while_starting(record.ips, lambda: daemon.start(startup), seconds)
+    if missing_ips := addresses.wait_for_election(record.ips, seconds):
         lines.append(
-            f"warning: keepalived has not taken {' '.join(missing_ips)} here within {addresses.ELECTION_SECONDS} s; "
-            "check that the other node's has, or see its log"
+            f"warning: keepalived has not taken {' '.join(missing_ips)} here within {seconds} s; "
+            "check that another node's has, or see its log"
         )
     return [*lines, "Done: keepalived runs again"]
 
@@ -221,17 +234,17 @@ def _check_is_root() -> None:
         raise CommandFailed(Exit.INSUFFICIENT_PRIV, "only root can end or start keepalived; run this as root")
 
 
-def _peer_name(settings: Settings) -> str:
+def _peer_names(settings: Settings) -> list[str]:
     peers = [node.name for node in settings.nodes if node.name != settings.node]
-    if len(peers) != 1:
+    if not peers:
         raise CommandFailed(
-            Exit.CONFIG, f"cluster {settings.cluster} is not a pair, so it was not imported from keepalived"
+            Exit.CONFIG, f"cluster {settings.cluster} has only one node, so it was not imported from keepalived"
         )
-    return peers[0]
+    return peers
 
 
 def _record_path(settings: Settings) -> Path:
-    return Path(settings.state_dir) / _RECORD_FILE
+    return Path(settings.state_dir) / SWITCH_FILE
 
 
 def _load_record(settings: Settings) -> SwitchRecord | None:

@@ -1,0 +1,99 @@
+"""Reports what the check and notify scripts will do differently, and records what --force has accepted."""
+
+from __future__ import annotations
+
+import pwd
+import shlex
+import shutil
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+
+from quorate.model.cib import Cib, apply
+from quorate.model.cib.nvpairs import resource_location, set_pair
+from quorate.model.masks import mask_secrets
+from quorate.model.migration.keepalived.differences import Difference, Grade
+from quorate.model.migration.keepalived.roles import NodeConfiguration
+from quorate.model.settings import Settings
+from quorate.model.words import in_words
+from quorate.model.words.english import format_list
+from quorate.tools.doctor.imported_scripts import USE_META, ScriptUse, find_script_uses
+from quorate.tools.failure import CommandFailed, Exit
+
+from . import manage
+
+
+def use_differences(uses_by_node: Mapping[str, Sequence[ScriptUse]]) -> Iterator[Difference]:
+    """Yield a difference for each script that uses keepalived, with the nodes that have it."""
+    for use in dict.fromkeys(use for uses in uses_by_node.values() for use in uses):
+        nodes = [node for node, uses in uses_by_node.items() if use in uses]
+        consequence = in_words(use.message)
+        if use.ban_commands:
+            commands = " and ".join(f"`{command}`" for command in use.ban_commands)
+            consequence += f": in keepalived.conf, track it without a weight in every instance; or after the import, run {commands}"
+        grade = Grade.LOSES_FAILOVER if use.loses_failover else Grade.BEHAVIOUR
+        yield Difference(place=f"{use.place} on {format_list(nodes)}", consequence=consequence, grade=grade)
+
+
+def mark_resources(cib: Cib, uses: Iterable[ScriptUse]) -> None:
+    """Record in a first CIB which scripts need keepalived."""
+    for resource, mark in _marks(uses).items():
+        apply(cib, set_pair(cib, resource_location(cib, resource, "meta_attributes"), USE_META, mark))
+
+
+def check_local_scripts(settings: Settings, cib: Cib, force: bool) -> list[str]:
+    """Check the scripts that the first step could not see from its node, and return warnings. Raises CommandFailed."""
+    uses = [use for use in find_script_uses(cib, settings.node) if use.loses_failover and not use.is_accepted]
+    texts = [str(difference) for difference in use_differences({settings.node: uses})]
+    if texts and not force:
+        raise CommandFailed(
+            Exit.UNSAFE,
+            f"{'. '.join(texts)}. keepalived was not touched here: repair that and run this again, or use --force",
+        )
+    for resource, mark in _marks(uses).items():
+        arguments = ("--resource", resource, "--meta", "--set-parameter", USE_META, "--parameter-value", mark)
+        manage.run_cluster_command(settings, "crm_resource", *arguments)
+    return [f"warning: {text}" for text in texts]
+
+
+def _marks(uses: Iterable[ScriptUse]) -> dict[str, str]:
+    """Return the gravest use of each resource."""
+    return {use.resource: use.mark for use in sorted(uses, key=lambda use: use.kind or 0) if use.loses_failover}
+
+
+def script_differences(configuration: NodeConfiguration) -> Iterator[Difference]:
+    """Yield a note for each script of this machine that has a password or cannot run."""
+    commands = [
+        command
+        for role in configuration.roles
+        for command in (
+            *(track.check.command for track in role.tracks),
+            *(command for notification in role.notifications for command in notification.commands.values()),
+        )
+        if command is not None
+    ]
+    for words, user in dict.fromkeys((command.words, command.user.partition(":")[0]) for command in commands):
+        program, place = shutil.which(words[0]), " ".join(words)
+        if (masked_command := mask_secrets(shlex.join(words))) != shlex.join(words):
+            place = masked_command
+            yield Difference(
+                place=place,
+                consequence="its password becomes part of the configuration, which the group haclient can read; "
+                "move it into a file that the program reads",
+            )
+        if user and not _is_user(user):
+            consequence = (
+                f"there is no user {user} here, so this script cannot run, and as a check it fails; create the user, "
+                "or if that word is an argument, put the whole command in quotes"
+            )
+        elif program is None:
+            consequence = "this program is missing here, or not executable; keepalived skips such a check, but under quorate it fails"
+        else:
+            continue
+        yield Difference(place=place, consequence=consequence)
+
+
+def _is_user(name: str) -> bool:
+    try:
+        pwd.getpwnam(name)
+    except KeyError:
+        return False
+    return True
