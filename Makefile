@@ -102,6 +102,7 @@ help-all:
 	@echo "make booth       booth between two clusters: a site is lost and comes back, with both loss policies"
 	@echo "make soak-store  PostgreSQL with Patroni on two nodes: ROUNDS=5 power cuts and as many cable cuts, with the store and with etcd (WITH=\"--modes sync\")"
 	@echo "make simulate-incidents  the incident record against the truth, and under random faults"
+	@echo "make soak-notify  keepalived and an imported pair must call the same notify scripts through the same faults"
 	@echo "make soak-gone   live nodes that stay away: a forced removal, and the reboot of a last survivor"
 	@echo "make soak-disks  a pair with quorum disks: pulled cables, and one of three disks lost together with a node"
 	@echo "make soak-links  live nodes behind a small MTU, and nodes whose addresses are configured late"
@@ -365,6 +366,10 @@ bench-keepalived: .venv/.ready
 
 soak-address: .venv/.ready packages
 	@$(BIN)/pytest -m "soak or not soak" tests/cluster/test_pair.py
+
+.PHONY: soak-notify
+soak-notify: .venv/.ready packages
+	@$(BIN)/pytest -m soak tests/cluster/test_notify_calls.py
 
 differential: .venv/.ready
 	@sh tests/machines/packages.sh services

@@ -152,6 +152,7 @@ def test_metadata_lists_the_actions_and_others_are_unimplemented(
     assert port("meta-data") == 0
     root = ElementTree.fromstring(capsys.readouterr().out)
     assert {action.get("name") for action in root.iter("action")} == {
+        "reload-agent",
         "start",
         "stop",
         "monitor",

@@ -63,6 +63,19 @@ def test_a_verdict_changes_after_rise_or_fall_results_in_a_row(node: Node) -> No
     assert node.run("check", "stop") == 0 and not (node.directory / "attribute-web").exists()
 
 
+def test_a_probe_and_a_changed_parameter_keep_the_verdict(node: Node) -> None:
+    assert node.verdict(script="true") == "1"
+    assert node.verdict("reload-agent", script="false") == "1"
+    (node.directory / "attribute-web").unlink()
+    assert node.verdict("monitor", script="false") == "1"
+
+
+def test_a_check_can_begin_as_failed(node: Node) -> None:
+    options = {"script": "true", "rise": "2", "init_fail": "true"}
+    assert node.verdict(**options) == "0"
+    assert node.verdict("monitor", **options, CRM_meta_interval="1000") == "1"
+
+
 def test_a_check_fails_with_its_reason(node: Node) -> None:
     assert node.verdict(script="sleep 60", timeout="1") == "0" and "no answer in 1 s" in node.log
     assert node.verdict(script="/no/such/script") == "0" and "is missing" in node.log

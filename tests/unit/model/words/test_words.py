@@ -82,6 +82,7 @@ PARTS = {
     ),
     "migration": ("model/migration", "tools/migration/unit_ties.py", "cli/import_.py"),
     "mistakes": ("model/settings", "model/arbiters", "model/files/saved_text.py", "model/files/toml.py"),
+    "notifications": ("model/migration/keepalived",),
     "outage": ("core/doctor",),
     "pages": ("console/pages",),
     "patterns": ("model/posix",),

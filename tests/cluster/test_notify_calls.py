@@ -1,0 +1,139 @@
+"""A real keepalived pair and its import go through the same faults, and must make the same calls of notify scripts."""
+
+from __future__ import annotations
+
+import dataclasses
+import shutil
+import signal
+import time
+from collections.abc import Iterator
+
+import pytest
+
+from quorate.lab import Laboratory
+from quorate.lab.lab import PATH
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
+
+from .keepalived_pair import NODES, pair_plan, switch_to_quorate
+
+pytestmark = [pytest.mark.namespaces, pytest.mark.soak]
+PRIORITIES = {"lb1": 100, "lb2": 90}
+CONF = f"""
+vrrp_script healthy {{
+    script "/usr/bin/test ! -e /var/lib/sick"
+}}
+vrrp_sync_group all {{
+    group {{
+        web
+    }}
+    notify /etc/record root
+}}
+vrrp_instance web {{
+    interface eth0
+    virtual_router_id 51
+    priority PRIORITY
+    virtual_ipaddress {{
+        {VIRTUAL_IP}
+    }}
+    track_script {{
+        healthy
+    }}
+    track_interface {{
+        uplink
+    }}
+    notify_fault "/etc/record 'a fault'" root
+    notify /etc/record root
+}}
+"""
+# The scripts run side by side, so their PIDs give their order. They are slow, and they fail.
+RECORD = '#!/bin/sh\necho "$$ $# $*" >>/var/log/calls\nsleep 20\nexit 1\n'
+BOOT = """#!/bin/sh
+ip link add uplink up type veth peer name far-end
+ip link set far-end up
+[ ! -e /etc/quorate/quorate.toml ] || exec quorate run
+sleep "$(test "$(uname -n)" = lb1 && echo 1 || echo 3)"
+exec keepalived --dont-fork --log-console
+"""
+FAULTS = {
+    "touch /var/lib/sick": "rm /var/lib/sick",
+    "ip link set far-end down": "ip link set far-end up",
+    "ip link set eth0 down": "ip link set eth0 up",
+}
+SILENT_COMMANDS = (
+    "quorate reload",
+    "crm_resource --refresh",
+    "crm resource param check-healthy set fall 2",
+    "crm resource param notifier-all set patience 2",
+    "crm resource restart notifier-all-clone",
+    "quorate import --from keepalived manage --undo",
+    "quorate import --from keepalived manage",
+)
+QUIET_SECONDS = 5  # This is longer than an election.
+
+
+@pytest.fixture
+def lab() -> Iterator[Laboratory]:
+    if not shutil.which("keepalived", path=PATH):
+        pytest.skip("keepalived is not installed")
+    if problem := QuorateStack().missing_prerequisite():
+        pytest.skip(problem)
+    confs = {node: CONF.replace("PRIORITY", str(priority)) for node, priority in PRIORITIES.items()}
+    plan = pair_plan(confs, [VIRTUAL_IP], {"/etc/record": RECORD, "/etc/boot": BOOT})
+    with Laboratory(dataclasses.replace(plan, boot=(("/etc/boot",),))) as lab:
+        lab.power_on()
+        yield lab
+
+
+def calls_of(node: str, states: str) -> Iterator[str]:
+    for state in states.split():
+        if state == "FAULT":
+            yield "1 a fault"
+        yield from (f"4 INSTANCE web {state} {PRIORITIES[node]}", f"4 GROUP all {state} 0")
+
+
+def recorded_calls(lab: Laboratory, node: str) -> list[str]:
+    lines = lab.run(node, ["sort", "-n", "/var/log/calls"], check=False).stdout.splitlines()
+    return [line.partition(" ")[2] for line in lines]
+
+
+def expect_states(lab: Laboratory, cause: str, **states: str) -> None:
+    """Check that the nodes have entered these states since the last call of this function, and no others."""
+    expected_calls = {node: list(calls_of(node, states.get(node, ""))) for node in NODES}
+    deadline = time.monotonic() + 60
+    for node, calls in expected_calls.items():
+        while len(recorded_calls(lab, node)) < len(calls) and time.monotonic() < deadline:
+            time.sleep(0.5)
+    time.sleep(QUIET_SECONDS)
+    assert {node: recorded_calls(lab, node) for node in NODES} == expected_calls, cause
+    for node in NODES:
+        lab.run(node, ["rm", "-f", "/var/log/calls"])
+
+
+def run_and_expect(lab: Laboratory, node: str, command: str, **states: str) -> None:
+    lab.run(node, ["sh", "-c", command], timeout=120)
+    expect_states(lab, f"{node}: {command}", **states)
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("is_imported", [False, True], ids=["original", "imported"])
+def test_the_calls_through_all_faults(lab: Laboratory, is_imported: bool) -> None:
+    expect_states(lab, "the first boot", lb1="BACKUP MASTER", lb2="BACKUP")
+    if is_imported:
+        switch_to_quorate(lab)
+        expect_states(lab, "the import")
+        for command in SILENT_COMMANDS:
+            run_and_expect(lab, "lb1", command)
+        assert lab.signal("lb1", signal.SIGKILL, "quorated")
+        expect_states(lab, "a killed manager")
+    stop = "quorate stop" if is_imported else "kill $(cat /run/keepalived.pid)"
+    for node, peer_gain, recovery in (
+        ("lb2", {}, {"lb2": "BACKUP"}),
+        ("lb1", {"lb2": "MASTER"}, {"lb1": "BACKUP MASTER", "lb2": "BACKUP"}),
+    ):
+        for fault, repair in FAULTS.items():
+            run_and_expect(lab, node, fault, **{node: "FAULT"}, **peer_gain)
+            run_and_expect(lab, node, repair, **recovery)
+        run_and_expect(lab, node, stop, **{node: "STOP"}, **peer_gain)
+        lab.power_off(node)
+        lab.power_on(node)
+        expect_states(lab, f"a boot of {node}", **recovery)
