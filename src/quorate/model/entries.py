@@ -100,8 +100,9 @@ CONFIGURED_TURNS = 15  # The turns of a fence race follow from the configuration
 WATCHDOGS = 16  # A leaving node stays until the members that self-fence can do without its vote.
 PATIENCE = 17  # Waits no longer grow with multiples of the token, and a member may lack a usable state disk.
 INCIDENTS = 18  # The members exchange their incident records.
+HEALING = 19  # Harmless services recover by themselves, and may be changed provisionally while a node is lost.
 # The newest rule version that this release supports. Each shared setting has a rule version too.
-RULES = max(INCIDENTS, *(key.rules for key in SHARED_KEYS.values()))
+RULES = max(HEALING, *(key.rules for key in SHARED_KEYS.values()))
 
 
 # A node that was taken for off in a view which no majority had stored: (term, node, digest of the view's members).
