@@ -20,7 +20,7 @@ from quorate.model.cib.document import Element
 from quorate.model.cib.resolved import resolve_resource
 from quorate.model.cib.status import get_attribute
 from quorate.model.migration.configuration import active_nodes_by_resource
-from quorate.model.migration.keepalived.resources import NOTIFY_AGENT
+from quorate.model.migration.keepalived.notifications import NOTIFY_AGENT
 from quorate.model.migration.keepalived.writer import IMPORTED_META, IMPORTED_VALUE
 from quorate.model.settings import Settings
 from quorate.model.values import is_true
