@@ -58,6 +58,7 @@ PARTS = {
     "forms": ("console", "peer_requests/visitors"),
     "harmless": ("core/doctor", "core/manager", "model/addresses"),
     "history": ("model/state/history.py",),
+    "imported": ("tools/doctor/imported_scripts.py",),
     "keys": (
         "model/files/authkey.py",
         "model/files/remote_key.py",
@@ -83,6 +84,7 @@ PARTS = {
     ),
     "migration": ("model/migration", "tools/migration/unit_ties.py", "cli/import_.py"),
     "mistakes": ("model/settings", "model/arbiters", "model/files/saved_text.py", "model/files/toml.py"),
+    "notifications": ("model/migration/keepalived",),
     "outage": ("core/doctor",),
     "pages": ("console/pages",),
     "patterns": ("model/posix",),
