@@ -23,20 +23,22 @@ from quorate.core.replication.guard import two_node_refusal_element
 from quorate.model.cib import Cib, apply
 from quorate.model.cib.nvpairs import cluster_options_location, set_pair
 from quorate.model.files import authkey
+from quorate.model.migration import import_error
 from quorate.model.migration.configuration import build_first_cib
 from quorate.model.migration.keepalived.conversion import Conversion, add_conversion, convert
 from quorate.model.migration.keepalived.daemon_uses import UseKind
 from quorate.model.migration.keepalived.differences import Difference, Grade
 from quorate.model.migration.keepalived.roles import NodeConfiguration
+from quorate.model.migration.keepalived.search import find_statements, place_of
 from quorate.model.migration.keepalived.services import Service, priority_cases
 from quorate.model.migration.members import ImportedNode
 from quorate.model.promises import AUTO, FAILOVER_TIME
-from quorate.model.sentences import Sentence
+from quorate.model.sentences import Sentence, say
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.options import MANAGER_GRACE_MS_DEFAULT
 from quorate.model.settings.parts import NODES_MAX
 from quorate.model.words.english import format_list
-from quorate.tools.doctor.imported_scripts import find_script_uses
+from quorate.tools.doctor.imported_scripts import Locator, find_script_uses, locate_here
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.import_progress import ORIGIN_FILE, command_of
 from quorate.tools.migration import steps
@@ -124,12 +126,18 @@ def plan_import(request: ImportRequest) -> KeepalivedPlan:
         for name, path in {node: Path(request.conf or files.DIRECTORY), **copies}.items()
     ]
     link = _build_link(configurations, given_addresses)
-    conversion = convert(configurations, link, scripts.script_differences(configurations[0]))
+    _check_no_peer_is_left_out(configurations, link)
+    locators: dict[str, Locator] = {node: locate_here}
+    locators |= {peer: partial(files.locate_in_copy, copy) for peer, copy in copies.items()}
+    found_differences = [
+        *scripts.script_differences(configurations[0]),
+        *scripts.insecure_check_differences(configurations[0]),
+        *(loss for own in configurations for loss in scripts.director_losses(own, locators[own.node])),
+    ]
+    conversion = convert(configurations, link, found_differences)
     settings, text = _build_settings(link, conversion.token_ms, request)
     cib = _build_cib(settings, conversion)
-    uses_by_node = {node: find_script_uses(cib, node)} | {
-        peer: find_script_uses(cib, peer, partial(files.locate_in_copy, copy)) for peer, copy in copies.items()
-    }
+    uses_by_node = {name: find_script_uses(cib, name, locate) for name, locate in locators.items()}
     uses = [use for node_uses in uses_by_node.values() for use in node_uses]
     scripts.mark_resources(cib, uses)
     differences = [*dict.fromkeys(scripts.use_differences(uses_by_node)), *conversion.differences]
@@ -192,6 +200,25 @@ def _build_link(configurations: Sequence[NodeConfiguration], given_addresses: Ma
                 Exit.USAGE, f"{address} is a virtual IP; give the node's own address with {option} {name}=ADDRESS"
             )
     return link
+
+
+def _check_no_peer_is_left_out(configurations: Sequence[NodeConfiguration], link: Mapping[str, str]) -> None:
+    """Check that no `unicast_peer` has more machines than were given. Raises MigrationError."""
+    known_addresses = {*link.values(), *(address for own in configurations for address in own.own_addresses)}
+    for own in configurations:
+        for statement in find_statements(own.statements, "unicast_peer"):
+            listed = {_normal_address(entry.words[0]) for entry in statement.block or ()}
+            # On a network whose addresses are not known, one entry may be the node itself.
+            peer_count = len(link) - 1 + listed.isdisjoint(known_addresses)
+            if len(listed - {link[own.node], *own.own_addresses}) > peer_count:
+                raise import_error(place_of(statement), say("conversion.many-peers"))
+
+
+def _normal_address(text: str) -> str:
+    try:
+        return str(ip_address(text.partition("/")[0]))
+    except ValueError:
+        return text
 
 
 def _configured_address(node: NodeConfiguration, configurations: Sequence[NodeConfiguration]) -> str:
@@ -268,9 +295,9 @@ def _format_summary(plan: KeepalivedPlan) -> Iterator[str]:
         priorities = ", ".join(f"{name} {priority_cases(role)[0][1]}" for name, role in service.roles.items())
         checks = dict.fromkeys(track.check.name for role in service.roles.values() for track in role.tracks)
         policy = "goes to the higher priority" if service.preempts else "stays where it is healthy"
-        yield f"  {service.name}: {' '.join(service.ips)}; {policy} ({priorities}); checks: {' '.join(checks) or 'none'}"
+        yield f"  {service.name}: {' '.join(service.ips) or 'no address'}; {policy} ({priorities}); checks: {' '.join(checks) or 'none'}"
         is_here = not held_ips.isdisjoint(service.ips)
-        if service.preempts and service.preferred_node and is_here != (service.preferred_node == node):
+        if service.ips and service.preempts and service.preferred_node and is_here != (service.preferred_node == node):
             yield (
                 f"    {node} {'holds it now, but' if is_here else 'does not hold it now, although'} "
                 f"{service.preferred_node} is preferred: it moves there once quorate manages it and the checks pass."

@@ -10,7 +10,7 @@ import os
 import shlex
 import shutil
 import stat
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 import msgspec
@@ -20,7 +20,7 @@ from quorate.model.cib.resolved import ResolvedResource, resolved
 from quorate.model.messages.peer_requests import MachineProblem
 from quorate.model.migration.keepalived.daemon_uses import DaemonUse, ScriptScanner, UseKind
 from quorate.model.migration.keepalived.differences import stored_losses
-from quorate.model.migration.keepalived.writer import IMPORTED_META, IMPORTED_VALUE
+from quorate.model.migration.keepalived.writer import CHECK_AGENT, IMPORTED_META, IMPORTED_VALUE
 from quorate.model.sentences import LocalizedText, say, with_remedy
 from quorate.model.settings import Settings
 from quorate.model.words import in_words
@@ -29,7 +29,6 @@ from .stored import read_stored_cib
 
 CODE = "import-lost-failover"
 USE_META = "used-keepalived"  # The use that --force has accepted: "stops" or "asks".
-_CHECK_AGENT = "ocf:quorate:check"
 _SCRIPT_PARAMETERS = ("script", "notify", "notify_master", "notify_backup", "notify_fault", "notify_stop")
 _SCRIPT_BYTES_MAX = 128 << 10  # For one command, with all the scripts that it calls.
 _CALL_DEPTH_MAX = 4
@@ -80,7 +79,7 @@ def find_script_uses(cib: Cib, node: str, locate: Locator = locate_here) -> list
     uses = [
         ScriptUse(
             resource=resource.id,
-            is_check=resource.agent == _CHECK_AGENT,
+            is_check=resource.agent == CHECK_AGENT,
             is_accepted=USE_META in resource.meta,
             kind=kind,
             place=place,
@@ -89,9 +88,17 @@ def find_script_uses(cib: Cib, node: str, locate: Locator = locate_here) -> list
         for resource in _imported_primitives(cib)
         if _may_run_on(cib, resource, node)
         for command in _commands(resource, node)
-        for place, kind in _CommandScan(resource.id, command, locate).gravest_uses()
+        for place, kind in CommandScan(resource.id, command, locate).gravest_uses()
     ]
     return list(dict.fromkeys(uses))
+
+
+def notifier_entries(parameters: Mapping[str, str]) -> list[tuple[str, str]]:
+    """Return the keys and values in the parameter `scripts` of a notifier, or none if the agent would reject it."""
+    try:
+        return [word.partition("=")[::2] for word in shlex.split(parameters.get("scripts", ""))]
+    except ValueError:
+        return []
 
 
 def import_problems(cib: Cib | None, node: str, uninspected: list[str]) -> Iterator[MachineProblem]:
@@ -141,14 +148,15 @@ def _may_run_on(cib: Cib, resource: ResolvedResource, node: str) -> bool:
 
 def _commands(resource: ResolvedResource, node: str) -> Iterator[str]:
     parameters = resource.parameters(node)
-    yield from (parameters[name] for name in _SCRIPT_PARAMETERS if name in parameters)
+    entries = (*parameters.items(), *notifier_entries(parameters))
+    yield from (command for name, command in entries if name in _SCRIPT_PARAMETERS)
     if "process" in parameters:
         yield shlex.join(["pidof", parameters["process"]])
 
 
 def _missing_bans(cib: Cib, check: ResolvedResource) -> tuple[str, ...]:
     """Return a command for each group that a failure of the check does not ban. All left a node with its keepalived."""
-    if check.agent != _CHECK_AGENT:
+    if check.agent != CHECK_AGENT:
         return ()
     attribute = check.parameters().get("name", "")
     banned_ids = {
@@ -167,7 +175,7 @@ def _missing_bans(cib: Cib, check: ResolvedResource) -> tuple[str, ...]:
     )
 
 
-class _CommandScan:
+class CommandScan:
     """Scans one command line, and the scripts that it leads to."""
 
     def __init__(self, resource: str, command: str, locate: Locator) -> None:

@@ -58,7 +58,7 @@ PARTS = {
     "forms": ("console", "peer_requests/visitors"),
     "harmless": ("core/doctor", "core/manager", "model/addresses"),
     "history": ("model/state/history.py",),
-    "imported": ("tools/doctor/imported_scripts.py",),
+    "imported": ("tools/doctor/imported_scripts.py", "tools/migration/keepalived/scripts.py"),
     "keys": (
         "model/files/authkey.py",
         "model/files/remote_key.py",

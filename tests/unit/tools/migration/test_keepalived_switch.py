@@ -13,16 +13,16 @@ import pytest
 from quorate.model.cib.status import delete_attributes, get_attribute, set_attribute
 from quorate.model.settings import Settings
 from quorate.tools.failure import CommandFailed
-from quorate.tools.migration.keepalived import addresses, daemon, manage, switch
+from quorate.tools.migration.keepalived import addresses, daemon, manage, mastership, switch
 
 from .keepalived_pairs import IP, instance, plan_of, with_status
 
 
 class Machine:
-    """The node n1, with systemd. `actions` lists what was done to it, and `peer_states` what n2 reports at each poll."""
+    """The node n1, with systemd. `actions` lists what was done to it, and `peer_states` what the peers report at each poll."""
 
-    def __init__(self, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-        plan = plan_of(directory, instance(100, "notify /bin/true"), instance(90, "notify /bin/true"))
+    def __init__(self, directory: Path, monkeypatch: pytest.MonkeyPatch, node_count: int = 2) -> None:
+        plan = plan_of(directory, *(instance(100 - rank, f"notify {directory}/notify") for rank in range(node_count)))
         self.settings = msgspec.structs.replace(plan.settings, state_dir=str(directory))
         self.cib = plan.initial_cib
         self.actions: list[str] = []
@@ -49,7 +49,9 @@ class Machine:
             daemon: {
                 "has_systemd": lambda: True,
                 "systemctl": self._systemctl,
-                "find_processes": lambda: [daemon.Process(pid=0, parent_pid=0)] if self.has_keepalived else [],
+                "find_processes": lambda of_director=False: (
+                    [daemon.Process(pid=0, parent_pid=0)] if self.has_keepalived and not of_director else []
+                ),
                 "kill_processes": self._kill,
                 "remove_firewall_rules": lambda _: [],
             },
@@ -69,7 +71,8 @@ class Machine:
     def _advance_peer(self, _: float) -> None:
         if not self.peer_states:
             raise KeyboardInterrupt
-        set_attribute(self.cib, "n2", "keepalived", self.peer_states.pop(0))
+        for number, state in enumerate(self.peer_states.pop(0).split(), start=2):
+            set_attribute(self.cib, f"n{number}", "keepalived", state)
 
     def _run_cluster_command(self, _: Settings, *words: str) -> None:
         if words[-1] == "--delete":
@@ -125,6 +128,34 @@ def test_a_master_waits_for_its_peer_and_resumes_after_an_interruption(machine: 
     machine.undo()
     assert machine.actions == ["disable quorate", "unmask keepalived", "enable keepalived", "start keepalived"]
     assert get_attribute(machine.cib, "n1", "keepalived") is None
+
+
+def test_a_master_waits_until_all_peers_are_ready_at_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    machine = Machine(tmp_path, monkeypatch, node_count=3)
+    machine.peer_states = ["waiting-0", *["waiting-1"] * 4, "waiting-1 ended"]  # n2 is interrupted before n3 begins.
+    with pytest.raises(CommandFailed, match="interrupted"):
+        machine.switch()
+    assert "kill" not in machine.actions
+    machine.peer_states = ["waiting-0 ended"]
+    machine.switch()
+    assert machine.actions[-1] == "kill" and (tmp_path / "adopted-notify-notify-web").read_text() == "MASTER"
+
+
+def test_a_script_that_the_first_step_has_not_seen_needs_force(machine: Machine, tmp_path: Path) -> None:
+    machine.holds = False
+    (tmp_path / "notify").write_text("killall keepalived")
+    with pytest.raises(CommandFailed, match="notify:1 on n1: this script stops"):
+        machine.switch()
+    assert machine.actions == ["enable quorate"]
+    assert "this script stops" in switch.switch_to_quorate(machine.settings, pytest.fail, force=True)[0]
+
+
+def test_the_states_are_found_in_a_dump_that_is_still_being_written() -> None:
+    dump = (
+        " VRRP Instance = a\n   VRRP Version = 2\n   State = MASTER\n VRRP Sync Group = a, BACKUP\n"
+        " VRRP Script = up\n   State = IDLE\n VRRP Instance = b\n   State = MAS"
+    )
+    assert mastership.dumped_states(dump) == {("instance", "a"): "MASTER", ("group", "a"): "BACKUP"}
 
 
 def test_the_undo_checks_before_it_stops_anything(machine: Machine, tmp_path: Path) -> None:

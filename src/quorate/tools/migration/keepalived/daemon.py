@@ -12,7 +12,7 @@ import os
 import shutil
 import signal
 import time
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 
 import msgspec
@@ -26,6 +26,7 @@ from .files import CONF_NAME, DIRECTORY
 
 PROGRAM = "keepalived"
 UNIT = "keepalived.service"
+_DIRECTOR_ARGUMENT = b"--pid=/run/keepalived-ipvs.pid"
 _EXIT_SECONDS = 10
 _POLL_SECONDS = 0.02
 
@@ -48,18 +49,23 @@ class Startup(msgspec.Struct, frozen=True, kw_only=True):
     is_unit_active: bool = False
 
 
-def find_processes() -> list[Process]:
-    """Return this user's keepalived processes in this network namespace, children before their parents."""
-    processes = list(_scan_processes())
+def find_processes(*, of_director: bool = False) -> list[Process]:
+    """Return this user's keepalived processes in this network namespace, children before their parents.
+
+    `of_director` selects the keepalived that `ocf:quorate:ipvs` runs, instead of the administrator's.
+    """
+    processes = list(_scan_processes(of_director))
     pids = {process.pid for process in processes}
     return sorted(processes, key=lambda process: process.parent_pid not in pids)
 
 
-def _scan_processes() -> Iterator[Process]:
+def _scan_processes(of_director: bool) -> Iterator[Process]:
     own_network = os.readlink("/proc/self/ns/net")
     for entry in Path("/proc").iterdir():
         try:
             if not entry.name.isdecimal() or Path(_program_of(entry)).name != PROGRAM:
+                continue
+            if (_DIRECTOR_ARGUMENT in (entry / "cmdline").read_bytes().split(b"\0")) != of_director:
                 continue
             status = _status_of(entry)
             if int(status["Uid"].split()[0]) == os.getuid() and os.readlink(entry / "ns/net") == own_network:
@@ -148,9 +154,8 @@ def mask_unit(startup: Startup) -> list[str]:
     return [f"Done: systemctl mask {UNIT}"]
 
 
-def kill_processes(startup: Startup) -> bool:
-    """Kill keepalived, and return whether it was running. Raises CommandFailed, OSError."""
-    processes = find_processes()
+def freeze_and_kill(processes: Sequence[Process]) -> None:
+    """Kill processes, which are listed children first, so that none reacts to the death of another."""
     # An interruption must not leave it frozen.
     old_mask = signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGINT, signal.SIGTERM, signal.SIGHUP))
     try:
@@ -160,6 +165,12 @@ def kill_processes(startup: Startup) -> bool:
                     os.kill(process.pid, number)
     finally:
         signal.pthread_sigmask(signal.SIG_SETMASK, old_mask)
+
+
+def kill_processes(startup: Startup) -> bool:
+    """Kill keepalived, and return whether it was running. Raises CommandFailed, OSError."""
+    processes = find_processes()
+    freeze_and_kill(processes)
     deadline = time.clock_gettime(time.CLOCK_BOOTTIME) + _EXIT_SECONDS
     while find_processes():
         if time.clock_gettime(time.CLOCK_BOOTTIME) > deadline:

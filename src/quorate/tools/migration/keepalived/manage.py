@@ -20,7 +20,7 @@ from quorate.model.cib.document import Element
 from quorate.model.cib.resolved import resolve_resource
 from quorate.model.cib.status import get_attribute
 from quorate.model.migration.configuration import active_nodes_by_resource
-from quorate.model.migration.keepalived.resources import NOTIFY_AGENT
+from quorate.model.migration.keepalived.notifications import NOTIFY_AGENT
 from quorate.model.migration.keepalived.writer import IMPORTED_META, IMPORTED_VALUE
 from quorate.model.settings import Settings
 from quorate.model.values import is_true
@@ -44,6 +44,11 @@ class ImportedGroup(msgspec.Struct, frozen=True, kw_only=True):
     ips: dict[str, str]  # By resource.
     notify_ids: tuple[str, ...]
     is_in_maintenance: bool
+
+    @property
+    def labels(self) -> dict[str, str]:
+        """The members that show where the group is, each with its name in messages."""
+        return self.ips or dict.fromkeys(self.notify_ids, self.id)
 
 
 def imported_groups(cib: Cib) -> list[ImportedGroup]:
@@ -145,10 +150,10 @@ def expected_moves(cib: Cib, now: int) -> Iterator[str]:
     targets = {resource.id: node.name for node in working_set.nodes for resource in node.assigned_resources}
     active_nodes = active_nodes_by_resource(cib)
     for group in imported_groups(cib):
-        for resource, ip in group.ips.items() if group.is_in_maintenance else ():
+        for resource, label in group.labels.items() if group.is_in_maintenance else ():
             holders, target = sorted(active_nodes.get(resource, ())), targets.get(resource)
             if holders != [target]:
-                yield f"{ip} is on {' and '.join(holders) or 'no node'}, and would be on {target or 'no node'}"
+                yield f"{label} is on {' and '.join(holders) or 'no node'}, and would be on {target or 'no node'}"
 
 
 def failed_checks(cib: Cib) -> Iterator[str]:

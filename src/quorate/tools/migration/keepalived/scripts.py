@@ -7,15 +7,19 @@ import shlex
 import shutil
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
+from quorate.checks.trusted_paths import foreign_writer
 from quorate.model.cib import Cib, apply
 from quorate.model.cib.nvpairs import resource_location, set_pair
 from quorate.model.masks import mask_secrets
+from quorate.model.migration.keepalived.daemon_uses import UseKind
 from quorate.model.migration.keepalived.differences import Difference, Grade
+from quorate.model.migration.keepalived.director import director_commands
 from quorate.model.migration.keepalived.roles import NodeConfiguration
+from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings
 from quorate.model.words import in_words
 from quorate.model.words.english import format_list
-from quorate.tools.doctor.imported_scripts import USE_META, ScriptUse, find_script_uses
+from quorate.tools.doctor.imported_scripts import USE_META, CommandScan, Locator, ScriptUse, find_script_uses
 from quorate.tools.failure import CommandFailed, Exit
 
 from . import manage
@@ -31,6 +35,29 @@ def use_differences(uses_by_node: Mapping[str, Sequence[ScriptUse]]) -> Iterator
             consequence += f": in keepalived.conf, track it without a weight in every instance; or after the import, run {commands}"
         grade = Grade.LOSES_FAILOVER if use.loses_failover else Grade.BEHAVIOUR
         yield Difference(place=f"{use.place} on {format_list(nodes)}", consequence=consequence, grade=grade)
+
+
+def director_losses(configuration: NodeConfiguration, locate: Locator) -> Iterator[Difference]:
+    """Yield the scripts of virtual servers that stop keepalived. They are not in the CIB, so a note there records them."""
+    for command in dict.fromkeys(director_commands(configuration)):
+        for place, kind in CommandScan("virtual_server", shlex.join(command.words), locate).gravest_uses():
+            if kind is UseKind.STOPS:
+                consequence = with_remedy(say("imported.script-stops"), say("imported.use-check"))
+                yield Difference(place=place, consequence=consequence, grade=Grade.LOSES_FAILOVER)
+
+
+def insecure_check_differences(configuration: NodeConfiguration) -> Iterator[Difference]:
+    """Yield a note for each check of this machine that enable_script_security keeps from running."""
+    default_user = "keepalived_script" if _is_user("keepalived_script") else "root"
+    for check in dict.fromkeys(track.check for role in configuration.roles for track in role.tracks):
+        if check.is_secure and check.command and (check.command.user.partition(":")[0] or default_user) == "root":
+            program = shutil.which(check.command.words[0])
+            if program is not None and foreign_writer([program]) is not None:
+                yield Difference(
+                    place=program,
+                    consequence="another user than root can change it; with enable_script_security keepalived skips "
+                    "such a check, but under quorate it fails",
+                )
 
 
 def mark_resources(cib: Cib, uses: Iterable[ScriptUse]) -> None:

@@ -16,12 +16,13 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.base import directories
+from quorate.model.cib import Cib
 from quorate.model.cib.status import get_attribute
 from quorate.model.migration.configuration import active_nodes_by_resource
 from quorate.model.settings import Settings
 from quorate.model.untrusted import decode_json
 from quorate.model.words.english import format_list
+from quorate.tools.doctor.stored import read_stored_cib
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.import_progress import SWITCH_FILE, command_of
 from quorate.tools.installation.layout import has_systemd
@@ -29,8 +30,8 @@ from quorate.tools.migration.steps import WAIT_SECONDS
 from quorate.tools.migration.switch import check_machine_is_ready
 from quorate.tools.node_files import is_manager_running, query_manager_status, write_atomically
 
-from . import addresses, daemon, manage, scripts
-from .manage import ENDED, SWITCH_ATTRIBUTE, ImportedGroup
+from . import addresses, daemon, director, manage, mastership, routes, scripts
+from .manage import ENDED, SWITCH_ATTRIBUTE
 
 _POLL_SECONDS = 0.3
 _SILENT_POLLS_MAX = 3  # After these, a waiting peer counts as interrupted.
@@ -85,17 +86,23 @@ def _switch(settings: Settings, report: Callable[[str], None], force: bool) -> l
     ips = tuple(ip for group in groups for ip in group.ips.values())
     if earlier_record is not None and (earlier_record.startup.has_unit or not startup.program):
         startup = earlier_record.startup  # The first attempt saw the unit before it was masked.
+    director.record_command(settings, startup)
+    states = mastership.master_states(cib, settings.node, groups)
     _save_record(settings, SwitchRecord(startup=startup, ips=ips))
     lines = [*warnings, *daemon.mask_unit(startup)]
-    if daemon.find_processes() and addresses.held_addresses(ips):
+    if daemon.find_processes() and any(states.values()):
         _wait_until(_peer_readiness(settings, peers), f"keepalived to end on {format_list(peers)}", report)
         _publish(settings, "ending")  # A peer that has only just begun to wait needs to see a change.
+        states = mastership.master_states(cib, settings.node, groups)
+    mastership.adopt_notifications(groups, states)  # If this is interrupted after the kill, nothing can be asked.
     if daemon.kill_processes(startup):
         lines.append("Done: keepalived has ended")
     lines += daemon.remove_firewall_rules(ips)
     held_ips = [address.ip for address in addresses.held_addresses(ips)]
-    _adopt_notifications(groups, held_ips)
+    mastership.adopt_notifications(groups, mastership.master_states(cib, settings.node, groups))
+    routes.adopt_routes(cib, settings.node)
     _publish(settings, ENDED)
+    lines += director.start_director(settings)
     if startup.program and not startup.is_unit_active:
         lines.append(
             "warning: systemd did not start this keepalived; make sure that it does not start at the next boot"
@@ -152,24 +159,12 @@ def _publish(settings: Settings, value: str) -> None:
     manage.run_cluster_command(settings, "attrd_updater", "--name", SWITCH_ATTRIBUTE, "--update", value)
 
 
-def _adopt_notifications(groups: Sequence[ImportedGroup], held_ips: Sequence[str]) -> None:
-    """Make ocf:quorate:notify count as running where keepalived was master, and so has called the scripts already."""
-    directory = Path(os.environ.get("HA_RSCTMP") or "/run/resource-agents")
-    for group in groups:
-        for resource in group.notify_ids if group.is_in_maintenance else ():
-            marker = directory / f"notify-{resource}"
-            if any(ip in held_ips for ip in group.ips.values()):
-                directories.make(directory, 0o755)
-                write_atomically(marker, "", 0o644)
-            else:
-                marker.unlink(missing_ok=True)
-
-
 def _switch_back(settings: Settings, force: bool, stop_quorate: Callable[[], None]) -> list[str]:
     _check_is_root()
     record, is_running = _load_record(settings), is_manager_running(settings)
     if record is None and not is_running:
         return ["This node has not switched; nothing was changed."]
+    cib = manage.cluster_cib(settings) if is_running else read_stored_cib(Path(settings.state_dir) / "cib")
     if is_running:
         _check_can_leave(settings, force)
     elif record is not None and not record.is_returning and not force:
@@ -189,23 +184,28 @@ def _switch_back(settings: Settings, force: bool, stop_quorate: Callable[[], Non
         stop_quorate()
     lines = ["Done: quorate has stopped"]
     if record is not None:
-        lines += _return_addresses(record, addresses.START_SECONDS + addresses.election_seconds(settings.token_ms))
+        lines += _return_addresses(settings, cib, record)
         _record_path(settings).unlink()
     return lines
 
 
 def _check_can_leave(settings: Settings, force: bool) -> None:
     cib = manage.cluster_cib(settings)
-    resources = {resource: ip for group in manage.imported_groups(cib) for resource, ip in group.ips.items()}
+    groups = manage.imported_groups(cib)
     if not manage.is_released(cib):
         raise CommandFailed(
             Exit.UNSAFE,
             f"quorate manages the services and would stop them when it stops; run `{command_of('manage')} --undo` first",
         )
-    if force or daemon.find_processes() or addresses.held_addresses(resources.values()):
+    if force or daemon.find_processes() or any(mastership.master_states(cib, settings.node, groups).values()):
         return
     active_nodes = active_nodes_by_resource(cib)
-    holders = {node for resource in resources for node in active_nodes.get(resource, ())} - {settings.node}
+    if any(
+        settings.node in active_nodes.get(name, ()) for group in groups if not group.ips for name in group.notify_ids
+    ):
+        return
+    holders = {node for group in groups for name in group.labels for node in active_nodes.get(name, ())}
+    holders.discard(settings.node)
     for peer in sorted(holders & _joined_nodes(settings)):
         if get_attribute(cib, peer, SWITCH_ATTRIBUTE) == ENDED:
             raise CommandFailed(
@@ -214,14 +214,25 @@ def _check_can_leave(settings: Settings, force: bool) -> None:
             )
 
 
-def _return_addresses(record: SwitchRecord, seconds: int) -> list[str]:
-    startup = record.startup
+def _return_addresses(settings: Settings, cib: Cib | None, record: SwitchRecord) -> list[str]:
+    startup, seconds = record.startup, addresses.START_SECONDS + addresses.election_seconds(settings.token_ms)
     lines = daemon.restore_unit(startup)
     if not startup.program:
+        director.kill_director(cib, settings.node)
         return [*lines, "warning: keepalived did not run here before the switch, and was not started"]
-    if not daemon.find_processes():
-        addresses.park_while_starting(record.ips, lambda: daemon.start(startup), seconds)
-    if missing_ips := addresses.wait_for_election(record.ips, seconds):
+    with routes.return_routes(cib, settings.node) as restore_routes:
+
+        def start_keepalived() -> None:
+            restore_routes()
+            director.kill_director(cib, settings.node)
+            daemon.start(startup)
+
+        if daemon.find_processes():
+            director.kill_director(cib, settings.node)
+        else:
+            addresses.park_while_starting(record.ips, start_keepalived, seconds)
+        missing_ips = addresses.wait_for_election(record.ips, seconds)
+    if missing_ips:
         lines.append(
             f"warning: keepalived has not taken {' '.join(missing_ips)} here within {seconds} s; "
             "check that another node's has, or see its log"
