@@ -35,6 +35,8 @@ for slave in hb1 hb2; do ip address flush dev $slave; ip link set $slave down; i
 ip address add 10.77.1.{number}/24 dev bond0
 ip link set bond0 up
 """
+# By default, a node that has just booted learns of a connection only at every 50th packet.
+_FREQUENT_SYNC = "modprobe ip_vs; echo 3 4 >/proc/sys/net/ipv4/vs/sync_threshold\n"
 _NODE = f"""set -e
 cat >/usr/local/sbin/pair-networks
 rm /etc/systemd/network/10-[12]-*.network
@@ -93,7 +95,7 @@ def connect_machine(site: Site, machine: str) -> None:
     """Configure a machine's interfaces. A node does so again at each boot."""
     number = MACHINES[machine].number
     if machine in site.nodes:
-        site.machines.run(machine, _NODE, data=(_VLAN + _BOND).format(number=number).encode())
+        site.machines.run(machine, _NODE, data=(_VLAN + _BOND + _FREQUENT_SYNC).format(number=number).encode())
     else:
         site.run(machine, f"set -e\n{_VLAN.format(number=number)}{_REAL_SERVERS}")
 
