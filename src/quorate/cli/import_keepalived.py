@@ -23,17 +23,15 @@ from quorate.core.replication.guard import two_node_refusal_element
 from quorate.model.cib import Cib, apply
 from quorate.model.cib.nvpairs import cluster_options_location, set_pair
 from quorate.model.files import authkey
-from quorate.model.migration import import_error
 from quorate.model.migration.configuration import build_first_cib
 from quorate.model.migration.keepalived.conversion import Conversion, add_conversion, convert
 from quorate.model.migration.keepalived.daemon_uses import UseKind
 from quorate.model.migration.keepalived.differences import Difference, Grade
 from quorate.model.migration.keepalived.roles import NodeConfiguration
-from quorate.model.migration.keepalived.search import find_statements, place_of
 from quorate.model.migration.keepalived.services import Service, priority_cases
 from quorate.model.migration.members import ImportedNode
 from quorate.model.promises import AUTO, FAILOVER_TIME
-from quorate.model.sentences import Sentence, say
+from quorate.model.sentences import Sentence
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.options import MANAGER_GRACE_MS_DEFAULT
 from quorate.model.settings.parts import NODES_MAX
@@ -126,7 +124,6 @@ def plan_import(request: ImportRequest) -> KeepalivedPlan:
         for name, path in {node: Path(request.conf or files.DIRECTORY), **copies}.items()
     ]
     link = _build_link(configurations, given_addresses)
-    _check_no_peer_is_left_out(configurations, link)
     locators: dict[str, Locator] = {node: locate_here}
     locators |= {peer: partial(files.locate_in_copy, copy) for peer, copy in copies.items()}
     found_differences = [
@@ -202,25 +199,6 @@ def _build_link(configurations: Sequence[NodeConfiguration], given_addresses: Ma
     return link
 
 
-def _check_no_peer_is_left_out(configurations: Sequence[NodeConfiguration], link: Mapping[str, str]) -> None:
-    """Check that no `unicast_peer` has more machines than were given. Raises MigrationError."""
-    known_addresses = {*link.values(), *(address for own in configurations for address in own.own_addresses)}
-    for own in configurations:
-        for statement in find_statements(own.statements, "unicast_peer"):
-            listed = {_normal_address(entry.words[0]) for entry in statement.block or ()}
-            # On a network whose addresses are not known, one entry may be the node itself.
-            peer_count = len(link) - 1 + listed.isdisjoint(known_addresses)
-            if len(listed - {link[own.node], *own.own_addresses}) > peer_count:
-                raise import_error(place_of(statement), say("conversion.many-peers"))
-
-
-def _normal_address(text: str) -> str:
-    try:
-        return str(ip_address(text.partition("/")[0]))
-    except ValueError:
-        return text
-
-
 def _configured_address(node: NodeConfiguration, configurations: Sequence[NodeConfiguration]) -> str:
     """Return the address to which all others advertise and this node does not, else its source address, else ""."""
     others = [other for other in configurations if other is not node]
@@ -263,6 +241,8 @@ def _build_settings(link: Mapping[str, str], token_ms: int, request: ImportReque
     )
     if token_ms > MANAGER_GRACE_MS_DEFAULT:  # A node whose manager restarts must not be given up before a silent one.
         text = text.replace("\ntoken_ms = ", f"\nmanager_grace_ms = {token_ms}\ntoken_ms = ", 1)
+    if len(link) > 2:  # A pair waits anyway. Nodes that have only joined would otherwise agree on an empty CIB.
+        text += "\n[quorum]\nwait_for_all = true  # until all nodes have met, only one has the imported configuration\n"
     try:
         return Settings.parse(text, str(request.settings_path)), text
     except SettingsError as error:
