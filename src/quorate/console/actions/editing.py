@@ -44,6 +44,7 @@ from ..reading.definitions import (
 )
 from .fencing_levels import set_levels
 
+VALUES_MAX = 5000  # In all edits of one request.
 _FIELDS_BY_KIND: Mapping[str, tuple[str, ...]] = {
     "primitive": ("parameters", "meta", "operations"),
     "group": ("parameters", "meta", "members"),
@@ -54,6 +55,17 @@ _FIELDS_BY_KIND: Mapping[str, tuple[str, ...]] = {
     "fencing_topology": ("levels",),
 }
 _SECTION_KINDS = {TOPOLOGY_ID: "fencing_topology", **{name: kind for kind, name in DEFAULTS_SET_IDS.items()}}
+
+
+def require_few_values(edits: Sequence[Edit]) -> None:
+    """Refuse an oversized request before any of it is applied. Raises CommandRefused."""
+    count = sum(
+        len(values or ())
+        for edit in edits
+        for values in (edit.parameters, edit.meta, edit.attributes, edit.operations, edit.members, edit.levels)
+    )
+    if count > VALUES_MAX:
+        raise CommandRefused(ExitCode.DATAERR, say("forms.many-values", most=VALUES_MAX))
 
 
 def apply_edit(cib: Cib, edit: Edit, registry: AgentRegistry) -> list[str]:
@@ -150,21 +162,27 @@ def _update(cib: Cib, obj: ConfigObject, edit: Edit) -> None:
 def set_values(cib: Cib, owner: Element, tag: str, values: Mapping[str, str]) -> None:
     """Set or remove plain name-value pairs. A value that equals its masked form stays unchanged."""
     shown_values = plain_values(masked_copy(owner), tag) if values else {}
+    pairs_by_name: dict[str | None, list[Element]] = {}
+    for pair in plain_pairs(owner, tag):
+        pairs_by_name.setdefault(pair.get("name"), []).append(pair)
+    new_pairs = []
     for name, value in values.items():
         if value and value == shown_values.get(name) and HIDDEN in value:
             continue
-        pairs = [pair for pair in plain_pairs(owner, tag) if pair.get("name") == name]
+        pairs = pairs_by_name.get(name, [])
         for pair in pairs:
             if value:
                 pair.set("value", value)
             else:
                 structure.detach(pair)
         if value and not pairs:
-            pair_set = _set_for_new_pairs(owner, tag)
-            if owner.tag in DEFAULTS_SET_IDS and pair_set.get("id") is None:  # The shell writes into this set too.
-                pair_set.set("id", unique_id(DEFAULTS_SET_IDS[owner.tag], ids_in_use(cib.configuration)))
-            pair_set.append(nvpair(name, value))
-            assign_ids(owner, ids_in_use(cib.configuration))
+            new_pairs.append(nvpair(name, value))
+    if new_pairs:
+        pair_set = _set_for_new_pairs(owner, tag)
+        if owner.tag in DEFAULTS_SET_IDS and pair_set.get("id") is None:  # The shell writes into this set too.
+            pair_set.set("id", unique_id(DEFAULTS_SET_IDS[owner.tag], ids_in_use(cib.configuration)))
+        pair_set.extend(new_pairs)
+        assign_ids(owner, ids_in_use(cib.configuration))
 
 
 def _set_for_new_pairs(owner: Element, tag: str) -> Element:

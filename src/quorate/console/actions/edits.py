@@ -28,7 +28,7 @@ from ..reading.texts import mask_secrets, message_text, plain_text
 from ..values import Text
 from .changes import StagedChange, stage_cib
 from .drafts import Draft, drafted_cib, require_bounded
-from .editing import apply_edit
+from .editing import apply_edit, require_few_values
 from .plan import PlanContext
 
 if TYPE_CHECKING:
@@ -65,6 +65,7 @@ def stage_edits(
     """
     from quorate.tools.shell.cloned_addresses import convert_addresses
 
+    require_few_values(edits.edits)
     current = context.visible_cib()
     _require_current_version(current, edits)
     start = current if draft is None else drafted_cib(context, draft)

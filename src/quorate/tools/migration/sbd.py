@@ -21,6 +21,7 @@ from ..failure import CommandFailed, Exit
 from ..installation.layout import path_in_root
 from ..node_files import write_atomically
 from . import old_cluster
+from .small_files import load_small_text
 
 _SETTINGS_FILES = (Path("/etc/default/sbd"), Path("/etc/sysconfig/sbd"))
 _SAVED_DISKS_FILE = "imported-sbd-disks"  # in the state directory
@@ -62,7 +63,7 @@ class _SavedDisks(msgspec.Struct, frozen=True, kw_only=True):
 def load_sbd_settings(root: Path) -> SbdSettings | None:
     """Return sbd's settings on the machine at `root`, or None if it has no such file. Raises OSError."""
     files = [file for file in (path_in_root(root, path) for path in _SETTINGS_FILES) if file.exists()]
-    texts = [file.read_text("utf-8-sig", errors="replace") for file in files]
+    texts = [load_small_text(file) for file in files]
     return parse_sbd_settings("\n".join(texts)) if texts else None
 
 

@@ -13,6 +13,7 @@ the CIB as numbered snapshots, called generations, in `cib/cib-N.xml` in the sta
 
 from __future__ import annotations
 
+import errno
 import hashlib
 import hmac
 import os
@@ -44,6 +45,7 @@ from ..backends import open_backend
 from ..doctor import old_stack
 from ..doctor.gathering import gather_facts
 from ..doctor.old_stack import IMPORTED_CIB_FILE
+from .small_files import load_small_file
 from ..failure import CommandFailed, Exit
 from ..first_cib import INITIAL_POSITION, write_first_cib
 from ..invocation import Invocation
@@ -63,10 +65,12 @@ def derive_key_file_text(corosync_config: Section, cluster: str) -> str | None:
     path = Path(totem.get("keyfile") or corosync_conf.KEY_FILE_DEFAULT)
     if "keyfile" in totem or not corosync_key:
         try:
-            corosync_key = path.read_bytes()
+            corosync_key = load_small_file(path)
         except FileNotFoundError:
             return None
         except OSError as error:
+            if error.errno == errno.EFBIG:
+                raise CommandFailed(Exit.DATAERR, f"{path} is too large for a key; correct totem.keyfile") from None
             raise CommandFailed(
                 Exit.INSUFFICIENT_PRIV, f"{path} cannot be read ({error.strerror}); run this as root"
             ) from None

@@ -18,6 +18,7 @@ from quorate.model.sentences import say
 
 from ..installation.layout import LOCAL_UNIT_DIR, PACEMAKER_UNIT_ALIAS, PACKAGE_UNIT_DIRS, UNIT_NAME, path_in_root
 from ..node_files import write_atomically
+from .small_files import load_small_text
 
 DROP_IN = LOCAL_UNIT_DIR / f"{UNIT_NAME}.d" / "from-pacemaker.conf"
 ENVIRONMENT_FILE = Path("/etc/quorate/pacemaker.env")  # readable only by root, because a variable may hold a password
@@ -151,7 +152,7 @@ def _assignments(root: Path, path: Path) -> list[tuple[str, str]]:
 def _read_text(root: Path, path: Path) -> str:
     """Return a file's text, or "" if it does not exist. Raises OSError."""
     file = path_in_root(root, path)
-    return file.read_text("utf-8-sig", errors="replace") if file.is_file() else ""
+    return load_small_text(file) if file.is_file() else ""
 
 
 def write_ties(ties: UnitTies, root: Path) -> list[Path]:

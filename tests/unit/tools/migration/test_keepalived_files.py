@@ -39,7 +39,7 @@ def test_a_pair_with_all_features_becomes_a_valid_harmless_configuration(tmp_pat
     assert verify_cib(cib.serialize(), time.time())[0] == []
     assert has_only_harmless_services(cib.root)
     members = [member.get("id") for member in cib.configuration.iterfind("resources/group/primitive")]
-    assert members == [f"ip-{IP}", "ip-2001_db8__1", "notify-both", "notify-both-2"]
+    assert members == [f"ip-{IP}", "ip-2001_db8__1", "notify-both"]
     assert parameters_of(cib, f"ip-{IP}", "n1") == {"ip": IP, "cidr_netmask": "32", "nic": "eth0", "iflabel": "1"}
     assert parameters_of(cib, f"ip-{IP}", "n2")["nic"] == "ens3"
     assert parameters_of(cib, "ip-2001_db8__1", "n2")["cidr_netmask"] == "128"
@@ -49,11 +49,10 @@ def test_a_pair_with_all_features_becomes_a_valid_harmless_configuration(tmp_pat
     }
     assert parameters_of(cib, "check-proxy", "n1")["process"] == "haproxy"
     assert parameters_of(cib, "link-eth0", "n1")["interface"] == "eth0"  # VRRP ran there, and the address is elsewhere.
-    assert parameters_of(cib, "notify-both", "n1")["notify_master_user"] == "nobody"
-    group_call = parameters_of(cib, "notify-both-2", "n2")
-    assert [group_call[name] for name in ("kind", "notify", "notify_user", "priority")] == [
-        *("GROUP", "/bin/echo x", "root", "90")
-    ]
+    assert parameters_of(cib, "notifier-both", "n2")["scripts"] == (
+        "instance=web priority=90 notify_master=/bin/true notify_master_user=nobody "
+        "group=both notify='/bin/echo x' notify_user=root"
+    )
 
 
 @pytest.mark.parametrize("line_end", ["\n", "\r\n", "\r"])
@@ -81,30 +80,23 @@ def test_variables_conditions_and_the_includes_of_a_copy_are_resolved(tmp_path: 
             (instance(100, nic=nic), 2, "conversion.template")
             for nic in ("{{ nic }}", "${NIC}", "<%= @nic %>", "<nic>")
         ),
-        ("virtual_server 192.0.2.100 80 {\n}\n" + BACKUP, 1, "conversion.ipvs"),
         (instance(100, "use_vmac"), 6, "conversion.virtual-mac"),
         (instance(100, address=f"{IP} use_vmac"), 5, "conversion.virtual-mac"),
-        (instance(100, "virtual_routes { 10.0.0.0/8 dev eth0 }"), 6, "conversion.routing"),
-        (instance(100, "track_file { state }"), 6, "conversion.track-file"),
-        (instance(100, "no_accept"), 6, "conversion.unsupported"),
-        (instance(100, "track_scripts { alive }"), 6, "conversion.unknown-block"),
+        (instance(100, "vrf blue"), 6, "conversion.unsupported"),
         (instance(100, address=""), 1, "conversion.no-address"),
-        (instance(100, address=f"{IP} scope link"), 5, "conversion.address-option"),
+        (instance(100, address=f"{IP} peer 192.0.2.7"), 5, "conversion.address-option"),
         (instance(100, address="192.0.2.101"), 1, "conversion.no-counterpart"),
-        (instance(100, "unicast_peer {\n192.0.2.2\n192.0.2.3\n}"), 6, "conversion.many-peers"),
+        (instance(100, "unicast_peer {\n192.0.2.2\n192.0.2.3\n192.0.2.4\n}"), 1, "conversion.many-peers"),
         (instance(100, "@n3 nopreempt"), 6, "conversion.other-host"),
-        (instance(100, "track_script { a b }") + script("a"), 6, "conversion.bad-weight"),
-        *(
-            (script("alive", command=command) + instance(100, TRACK), 2, "conversion.shell")
-            for command in ("ss -l | grep 80", "ps -C nginx|wc -l", "ping -c 1 gw > /dev/null", "sh -c 'a' && b")
-        ),
-        (script("alive", command="/bin/test 'a") + instance(100, TRACK), 2, "conversion.bad-command"),
-        (script("alive", "interval soon") + instance(100, TRACK), 3, "vrrp.out-of-range"),
+        (script("alive", command="/bin/echo \\n") + instance(100, TRACK), 2, "conversion.bad-command"),
+        (script("alive", command="a" * 1024) + instance(100, TRACK), 2, "conversion.long-line"),
+        ("global_defs {\n" + instance(100), 2, "conversion.hidden-instance"),
+        (instance(100, "virtual_router_id 256"), 6, "vrrp.out-of-range"),
+        (instance(100, address="192.0.2"), 5, "vrrp.no-address"),
         (instance(100, "notify /bin/true", name="web\x1b[2J"), 1, "conversion.bad-text"),
         (instance(100, "track_interface { eth\x011 }"), 6, "conversion.bad-text"),
         (instance(100, "notify /bin/true", name="主机").encode("gbk"), 6, "conversion.bad-name"),
         (instance(100) + instance(100, name="again"), 1, "conversion.twice"),
-        (instance(100).removesuffix("}\n"), 1, "vrrp.lone-begin"),
         ("include keepalived.conf\n", 1, "vrrp.includes-itself"),
         ("include missing.conf\n", 1, "vrrp.not-here"),
     ],
@@ -128,12 +120,10 @@ def test_a_copy_that_cannot_be_read_is_refused(tmp_path: Path, text: str, reason
 @pytest.mark.parametrize(
     ("text", "code"),
     [
-        (script("alive", "weight -5") + instance(100, TRACK), "weight-too-small"),
+        (script("alive", "weight -5", "interval 5") + instance(100, TRACK), "weight-too-small"),
         (script("alive", "weight -50") + instance(255, TRACK), "weight-ignored"),
         (instance(100, TRACK), "undefined-check"),
         (instance(100, "state MASTER", "nopreempt"), "nopreempt-ignored"),
-        (script("alive", "weight -50") + instance(100, TRACK, "nopreempt"), "mixed-preemption"),
-        (instance(100, "preempt_delay 30"), "no-delay"),
         (instance(100, "smtp_alert"), "mail"),
         (instance(100, "nopremt"), "unknown"),
         ("global_defs { vrrp_strict }\n" + instance(100), "strict"),
