@@ -36,7 +36,7 @@ from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.options import MANAGER_GRACE_MS_DEFAULT
 from quorate.model.settings.parts import NODES_MAX
 from quorate.model.words.english import format_list
-from quorate.tools.doctor.imported_scripts import find_script_uses
+from quorate.tools.doctor.imported_scripts import Locator, find_script_uses, locate_here
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.import_progress import ORIGIN_FILE, command_of
 from quorate.tools.migration import steps
@@ -124,12 +124,17 @@ def plan_import(request: ImportRequest) -> KeepalivedPlan:
         for name, path in {node: Path(request.conf or files.DIRECTORY), **copies}.items()
     ]
     link = _build_link(configurations, given_addresses)
-    conversion = convert(configurations, link, scripts.script_differences(configurations[0]))
+    locators: dict[str, Locator] = {node: locate_here}
+    locators |= {peer: partial(files.locate_in_copy, copy) for peer, copy in copies.items()}
+    found_differences = [
+        *scripts.script_differences(configurations[0]),
+        *scripts.insecure_check_differences(configurations[0]),
+        *(loss for own in configurations for loss in scripts.director_losses(own, locators[own.node])),
+    ]
+    conversion = convert(configurations, link, found_differences)
     settings, text = _build_settings(link, conversion.token_ms, request)
     cib = _build_cib(settings, conversion)
-    uses_by_node = {node: find_script_uses(cib, node)} | {
-        peer: find_script_uses(cib, peer, partial(files.locate_in_copy, copy)) for peer, copy in copies.items()
-    }
+    uses_by_node = {name: find_script_uses(cib, name, locate) for name, locate in locators.items()}
     uses = [use for node_uses in uses_by_node.values() for use in node_uses]
     scripts.mark_resources(cib, uses)
     differences = [*dict.fromkeys(scripts.use_differences(uses_by_node)), *conversion.differences]
@@ -236,6 +241,8 @@ def _build_settings(link: Mapping[str, str], token_ms: int, request: ImportReque
     )
     if token_ms > MANAGER_GRACE_MS_DEFAULT:  # A node whose manager restarts must not be given up before a silent one.
         text = text.replace("\ntoken_ms = ", f"\nmanager_grace_ms = {token_ms}\ntoken_ms = ", 1)
+    if len(link) > 2:  # A pair waits anyway. Nodes that have only joined would otherwise agree on an empty CIB.
+        text += "\n[quorum]\nwait_for_all = true  # until all nodes have met, only one has the imported configuration\n"
     try:
         return Settings.parse(text, str(request.settings_path)), text
     except SettingsError as error:
@@ -268,9 +275,9 @@ def _format_summary(plan: KeepalivedPlan) -> Iterator[str]:
         priorities = ", ".join(f"{name} {priority_cases(role)[0][1]}" for name, role in service.roles.items())
         checks = dict.fromkeys(track.check.name for role in service.roles.values() for track in role.tracks)
         policy = "goes to the higher priority" if service.preempts else "stays where it is healthy"
-        yield f"  {service.name}: {' '.join(service.ips)}; {policy} ({priorities}); checks: {' '.join(checks) or 'none'}"
+        yield f"  {service.name}: {' '.join(service.ips) or 'no address'}; {policy} ({priorities}); checks: {' '.join(checks) or 'none'}"
         is_here = not held_ips.isdisjoint(service.ips)
-        if service.preempts and service.preferred_node and is_here != (service.preferred_node == node):
+        if service.ips and service.preempts and service.preferred_node and is_here != (service.preferred_node == node):
             yield (
                 f"    {node} {'holds it now, but' if is_here else 'does not hold it now, although'} "
                 f"{service.preferred_node} is preferred: it moves there once quorate manages it and the checks pass."
