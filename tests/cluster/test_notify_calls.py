@@ -114,7 +114,6 @@ def run_and_expect(lab: Laboratory, node: str, command: str, **states: str) -> N
     expect_states(lab, f"{node}: {command}", **states)
 
 
-@pytest.mark.timeout(900)
 @pytest.mark.parametrize("is_imported", [False, True], ids=["original", "imported"])
 def test_the_calls_through_all_faults(lab: Laboratory, is_imported: bool) -> None:
     expect_states(lab, "the first boot", lb1="BACKUP MASTER", lb2="BACKUP")
