@@ -36,6 +36,7 @@ PARTS = {
     "conf": ("model/settings/corosync.py", "model/settings/corosync_change.py"),
     "configuration": ("model/cib", "model/secrets.py"),
     "conversion": ("model/migration/keepalived",),
+    "director": ("model/migration/keepalived",),
     "decisions": ("core/arbitration",),
     "detector": ("core/detector", "model/files/detector.py"),
     "devices": ("model/fencing",),
@@ -57,6 +58,7 @@ PARTS = {
     "forms": ("console", "peer_requests/visitors"),
     "harmless": ("core/doctor", "core/manager", "model/addresses"),
     "history": ("model/state/history.py",),
+    "imported": ("tools/doctor/imported_scripts.py", "tools/migration/keepalived/scripts.py"),
     "keys": (
         "model/files/authkey.py",
         "model/files/remote_key.py",
