@@ -375,7 +375,7 @@ soak-address: .venv/.ready packages
 
 .PHONY: soak-notify
 soak-notify: .venv/.ready packages
-	@$(BIN)/pytest -m soak tests/cluster/test_notify_calls.py
+	@$(BIN)/pytest -m soak tests/cluster/test_notify_calls.py tests/cluster/test_keepalived_three_nodes.py
 
 differential: .venv/.ready
 	@sh tests/machines/packages.sh services

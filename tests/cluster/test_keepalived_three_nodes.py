@@ -83,6 +83,8 @@ def switch(lab: Laboratory, peers: Sequence[str]) -> None:
             assert "keepalived switch" in lab.run(peer, ["quorate", "join", "10.77.0.1"], input=code).stdout
         assert inviting.wait(60) == 0
     for node in (*peers, "lb1"):
+        if node == "lb1" and len(peers) > 1:
+            QuorateStack().wait_until("quorum", lambda: "with quorum" in lab.run("lb2", ["crm_mon", "-1"]).stdout)
         lab.popen(node, ["systemctl", "enable", "--now", "quorate"])
         QuorateStack().wait_until("quorate runs", lambda name=node: lab.run(name, ["crm_mon", "-1"]))  # type: ignore[misc]
     switching = lab.popen("lb1", [*IMPORT, "switch"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)

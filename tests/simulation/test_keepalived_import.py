@@ -88,17 +88,6 @@ def test_the_group_is_adopted_released_and_adopted_again_and_then_fails_over(pai
     assert [pair.cluster.owners(resource) for resource in MEMBERS] == [["n2"], ["n2"]]
 
 
-def test_a_majority_that_starts_first_does_not_replace_the_imported_configuration(tmp_path: Path) -> None:
-    plan = plan_of(tmp_path, instance(100), instance(90), instance(80))
-    cluster = SimulatedCluster(World(1), manager_configurations(plan.settings), None)
-    disk = cluster.nodes["n1"].machine.disk
-    disk.cib, disk.position = plan.initial_cib.serialize(), steps.INITIAL_POSITION
-    for node in ("n3", "n2", "n1"):
-        cluster.nodes[node].boot()
-        cluster.world.run_until(cluster.world.now + 30 * SECOND)
-    assert all(ADDRESS.encode() in (node.machine.disk.cib or b"") for node in cluster.nodes.values())
-
-
 def test_a_move_is_refused_until_it_is_forced(pair: Pair) -> None:
     pair.set_attribute("n1", "check-alive", "0")
     with pytest.raises(CommandFailed, match="is on n1, and would be on n2; check-alive fails on n1"):

@@ -32,7 +32,7 @@ from quorate.model.migration.keepalived.services import Service, priority_cases
 from quorate.model.migration.members import ImportedNode
 from quorate.model.promises import AUTO, FAILOVER_TIME
 from quorate.model.sentences import Sentence
-from quorate.model.settings import Settings, SettingsError
+from quorate.model.settings import FILE_BYTES_MAX, Settings, SettingsError
 from quorate.model.settings.options import MANAGER_GRACE_MS_DEFAULT
 from quorate.model.settings.parts import NODES_MAX
 from quorate.model.words.english import format_list
@@ -241,8 +241,6 @@ def _build_settings(link: Mapping[str, str], token_ms: int, request: ImportReque
     )
     if token_ms > MANAGER_GRACE_MS_DEFAULT:  # A node whose manager restarts must not be given up before a silent one.
         text = text.replace("\ntoken_ms = ", f"\nmanager_grace_ms = {token_ms}\ntoken_ms = ", 1)
-    if len(link) > 2:  # A pair waits anyway. Nodes that have only joined would otherwise agree on an empty CIB.
-        text += "\n[quorum]\nwait_for_all = true  # until all nodes have met, only one has the imported configuration\n"
     try:
         return Settings.parse(text, str(request.settings_path)), text
     except SettingsError as error:
@@ -316,10 +314,16 @@ def _write_files(plan: KeepalivedPlan, settings_path: Path, force: bool) -> list
     conflicts = list(steps.find_conflicts(settings, settings_path, plan.settings_text, None))
     if conflicts and not force:
         raise CommandFailed(Exit.EXISTS, f"{'; '.join(conflicts)}: --force replaces that (and keeps it as *.old)")
+    origin_text = plan.initial_cib.serialize(pretty=True).decode()
+    if len(plan.link) > 2 and len(origin_text.encode()) > FILE_BYTES_MAX:
+        raise CommandFailed(
+            Exit.DATAERR,
+            f"the converted configuration is longer than the {FILE_BYTES_MAX // 1024} KiB that `quorate invite` passes "
+            "on; use fewer weighted checks or instances",
+        )
     new_key = authkey.format_key_file([authkey.AuthKey(epoch=1, secret=secrets.token_bytes(authkey.SECRET_BYTES))])
     key = None if Path(settings.key_file).exists() else new_key
     try:
-        origin_text = plan.initial_cib.serialize(pretty=True).decode()
         steps.write_initial_state(settings, plan.initial_cib, ORIGIN_FILE, origin_text)
         steps.write_settings(settings, settings_path, plan.settings_text, key)
     except OSError as error:

@@ -22,6 +22,7 @@ import msgspec
 
 from quorate.base.handshake import AuthenticationError
 from quorate.base.locations import config_path
+from quorate.model.cib import Cib, CibError
 from quorate.model.messages import enrolment
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.options import TOKEN_MS_FORMER_DEFAULT
@@ -30,7 +31,7 @@ from quorate.tools.clock_skew import CLOCK_SKEW_MS_MAX, format_duration
 from quorate.tools.enrolment.channel import TIMEOUT_SECONDS, ChannelError, EnrolmentChannel, VersionMismatchError
 from quorate.tools.enrolment.keys import engine_files, installed_fingerprints, key_path
 from quorate.tools.failure import CommandFailed, Exit, print_error_and_return
-from quorate.tools.import_progress import command_of, mark_as_imported
+from quorate.tools.import_progress import ORIGIN_FILE, command_of
 from quorate.tools.installation.layout import has_systemd, start_command
 from quorate.tools.node_files import (
     is_local_address,
@@ -194,8 +195,14 @@ def write_files(plan: JoinPlan, key: str, settings_path: Path) -> None:
             backup_path.unlink(missing_ok=True)
             os.link(path, backup_path)
         write_atomically(path, content, mode)
-    if plan.awaits_switch:
-        mark_as_imported(plan.settings)
+
+
+def _write_imported_cib(settings: Settings, cib: Cib) -> None:
+    """Give this node the same state as the node that has imported. Earlier state is kept aside. Raises OSError."""
+    from quorate.tools.migration.steps import write_initial_state
+
+    if not is_manager_running(settings):
+        write_initial_state(settings, cib, ORIGIN_FILE, cib.serialize(pretty=True).decode())
 
 
 class _WrongSourceAddress(Exception):
@@ -304,8 +311,12 @@ async def _run_exchange(
     if isinstance(key, enrolment.InvitationRefusal):
         raise CommandFailed(Exit.NOSUCH, key.reason)
     try:
+        imported_cib = Cib.parse(key.imported_cib.encode()) if key.imported_cib else None
         write_files(plan, key.text, settings_path)
-    except ValueError as error:
+        if imported_cib is not None:
+            _write_imported_cib(plan.settings, imported_cib)
+            plan = msgspec.structs.replace(plan, replaced_settings=None)
+    except (ValueError, CibError) as error:
         await _try_send(channel, _refusal(str(error)))
         raise CommandFailed(Exit.PROTOCOL, f"{endpoint}: {error}; nothing was written") from None
     except OSError as error:

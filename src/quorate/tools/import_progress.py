@@ -5,10 +5,12 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from quorate.base import atomic_file, directories
-from quorate.model.settings import Settings
+from quorate.model.settings import FILE_BYTES_MAX, Settings
 
-ORIGIN_FILE = "imported-keepalived.xml"  # The converted configuration. It is empty on a node that has joined.
+from .failure import CommandFailed, Exit
+from .node_files import is_manager_running
+
+ORIGIN_FILE = "imported-keepalived.xml"  # The converted configuration.
 SWITCH_FILE = "keepalived-switch.json"
 
 
@@ -22,8 +24,16 @@ def awaits_switch(settings: Settings) -> bool:
     return os.path.exists(state_dir / ORIGIN_FILE) and not os.path.exists(state_dir / SWITCH_FILE)
 
 
-def mark_as_imported(settings: Settings) -> None:
-    """Let the import's undo set aside the files of a node that has joined. Raises OSError."""
-    state_dir = Path(settings.state_dir)
-    directories.own(state_dir, 0o750)
-    atomic_file.write(state_dir / ORIGIN_FILE, b"", mode=0o600)
+def cib_for_invitees(settings: Settings) -> str:
+    """Return the imported configuration for the nodes that join, or "" if they get it from this node's manager.
+
+    Two of three nodes are a majority. If they started first and without it, their empty CIB would replace it. Only a
+    pair's can be too long to send. Raises CommandFailed.
+    """
+    if not awaits_switch(settings) or is_manager_running(settings):
+        return ""
+    path = Path(settings.state_dir) / ORIGIN_FILE
+    try:
+        return path.read_text("utf-8", "replace") if path.stat().st_size <= FILE_BYTES_MAX else ""
+    except OSError as error:
+        raise CommandFailed(Exit.NOINPUT, f"{path} cannot be read ({error.strerror}); run this as root") from None

@@ -58,6 +58,7 @@ class ClusterKeyMessage(msgspec.Struct, frozen=True, kw_only=True, tag="key"):
     """The cluster's key for an invited node. `text` is the key file."""
 
     text: str
+    imported_cib: str = ""  # The first CIB of an import from keepalived. Its commands may hold passwords.
 
     def __repr__(self) -> str:
         return "Key(...)"

@@ -22,7 +22,7 @@ from quorate.model.messages import enrolment
 from quorate.model.settings import SerialLink, Settings
 
 from ..failure import CommandFailed, Exit
-from ..import_progress import awaits_switch
+from ..import_progress import awaits_switch, cib_for_invitees
 from ..node_files import query_manager_status
 from .channel import TIMEOUT_SECONDS, ChannelError, EnrolmentChannel
 from .keys import TransferKey, load_transfer_key
@@ -95,8 +95,9 @@ class InvitationServer:
         report: Callable[[str], None],
         *,
         is_import: bool = False,
+        imported_cib: str = "",
     ) -> None:
-        self._is_import = is_import
+        self._is_import, self._imported_cib = is_import, imported_cib
         self._invitation = invitation
         self._invitees = {invitee.code: invitee for invitee in invitees}
         self._settings_text = settings_text
@@ -221,7 +222,7 @@ class InvitationServer:
             return
         problem = "it did not confirm that it wrote them"
         try:
-            await channel.send(enrolment.ClusterKeyMessage(text=self._key.text))
+            await channel.send(enrolment.ClusterKeyMessage(text=self._key.text, imported_cib=self._imported_cib))
             reply = await channel.receive(enrolment.FilesWritten)
             problem = reply.reason if isinstance(reply, enrolment.InvitationRefusal) else ""
         except AuthenticationError:
@@ -287,7 +288,15 @@ def run_invitation(
             "Each code gives the cluster's key to its node, once and at the node's own address. Ctrl-C ends the invitation."
         )
 
-    server = InvitationServer(invitation, invitees, settings_text, key, click.echo, is_import=is_import)
+    server = InvitationServer(
+        invitation,
+        invitees,
+        settings_text,
+        key,
+        click.echo,
+        is_import=is_import,
+        imported_cib=cib_for_invitees(settings),
+    )
     try:
         asyncio.run(server.serve(addresses, port, minutes * 60, print_instructions))
     except KeyboardInterrupt:
