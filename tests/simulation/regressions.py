@@ -109,7 +109,7 @@ def yield_behind_a_proxy() -> Mutant:
     """Give up an address for a rival's announcement although a switch answers the probes."""
 
     def on_rival_heard(original: Any, held: VirtualAddress, node: str, packet: Any, now: int) -> None:
-        with mock.patch.object(ProbeEvidence, "is_proxied", held.evidence.is_proxied and packet.kind != "announcement"):
+        with mock.patch.object(ProbeEvidence, "is_proxied", False):
             original(held, node, packet, now)
 
     return _wrap(VirtualAddress, "_on_rival_heard", on_rival_heard)

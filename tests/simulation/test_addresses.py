@@ -22,7 +22,7 @@ from quorate.simulation.campaigns.addresses.plan import (
     AddressClusterPlan,
 )
 from quorate.simulation.campaigns.addresses.scenarios import SCENARIOS
-from quorate.simulation.faults.lans import LanCut, NicDown
+from quorate.simulation.faults.lans import NicDown
 
 from . import regressions
 from .regressions import assert_catches
@@ -206,8 +206,11 @@ def test_a_deleted_address_is_removed_with_its_attributes():
 def test_a_blind_network_is_found_and_behaves_as_vrrp_does():
     cluster = formed(is_blind=True)
     assert cluster.probe_verdict == "blind"
-    inject(cluster, "heartbeat-cut")
+    node = inject(cluster, "heartbeat-cut")
     assert (len(cluster.holders), cluster.outage_ns) == (2, 0)
+    cluster.wait(2)
+    assert (cluster.serving_node, cluster.actions[node, ADDRESS, "stop"]) == (node, 0)
+    assert cluster.outage_ns <= SECOND // 10  # one sample
     assert_undisturbed(cluster)
 
 
@@ -308,9 +311,11 @@ def test_a_switch_that_answers_arp_and_has_missed_the_announcements_gets_more():
     def scenario():
         cluster = formed(proxy=Proxy.FOR_OTHERS)
         (new_node,) = set(cluster.nodes) - {cluster.serving_node}
-        LanCut(node=new_node, network=NETWORK, links=(), duration_ns=10 * SECOND).inject(cluster)
+        cluster.lan.loses_announcements = True
         crm(cluster, f"resource move {ADDRESS} {new_node}")
-        cluster.wait(25)
+        cluster.wait(15)
+        cluster.lan.loses_announcements = False
+        cluster.wait(10)
         assert cluster.serving_node == new_node, "not served"
 
     assert_catches(regressions.announce_once_behind_a_proxy(), scenario, "not served")

@@ -68,7 +68,9 @@ def test_empty_values_defaults_and_parameters_without_effect_change_nothing() ->
         ({"lvs_ipv6_addrlabel": "true"}, "no-address-label"),
         ({"unique_clone_address": "true"}, "no-unique-clone"),
         ({"network_namespace": "blue"}, "no-namespace"),
-        ({"arp_count_refresh": "2"}, "no-refresh"),
+        ({"arp_count_refresh": "1001"}, "bad-number"),
+        ({"arp_refresh": "5s"}, "bad-number"),
+        ({"arp_repeat_delay": "-1"}, "bad-number"),
         ({"table": "7"}, "no-route-lookup"),
     ],
 )

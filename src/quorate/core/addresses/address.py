@@ -2,15 +2,18 @@
 
 Start. If an absent node may still hold the address, or the cluster has never served it, the start first probes. An
 answer is an *obstacle*. The start is then refused, which is no failure. The node publishes the obstacle, so that the
-scheduler does not try again, and keeps probing until the obstacle is gone.
+scheduler does not try again, and keeps probing until the obstacle is gone. If not even the neighbours answer,
+this node may be the one that is cut off, and the start goes on probing for as long as VRRP would wait.
 
 Lifetime. A harmless, managed address has a short kernel lifetime, so it disappears if this process hangs. It outlasts
 a pause of a token timeout. A renewal would create an address that is gone, so nothing is renewed after its deadline.
 
-Two holders. A harmless holder probes while a node is absent. If both hold the address, the one that took it from the
-other announces it, and a holder that hears an announcement yields. If both have announced within the pace, the
-higher node ID yields. Between nodes that are members of one cluster, the scheduler decides instead. Where a
-switch answers the probes, both keep the address until they can talk.
+Two holders. A harmless holder probes while a node is absent, and `rivalry` decides what it does about an answer. A
+holder that was paused or had no carrier yields at once. Where a switch answers the probes, both keep the address until
+they can talk.
+
+A missing NIC. If the interface of a harmless address vanishes, that is no failure either. The start is refused until
+the interface is back.
 """
 
 from __future__ import annotations
@@ -30,6 +33,7 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.state.addresses import AddressMemory
 from quorate.model.words import in_words
 
+from .announcements import Announcer
 from .carrier import CarrierWatch
 from .evidence import TEST_INTERVAL_NS, ProbeEvidence
 from .interface import (
@@ -37,20 +41,23 @@ from .interface import (
     AddressEffect,
     ClusterNodes,
     ConfiguredAddress,
+    Network,
     Observation,
     PacketHeard,
     RemoveAddress,
     SendPacket,
     SetLifetime,
 )
-from .probing import PROBES_PER_ROUND, Announcer, ProbeRound, Purpose
+from .probing import PROBE_GAP_NS, PROBES_PER_ROUND, ProbeRound, Purpose
+from .reachability import NetworkWatch
+from .rivalry import GRACE_NS, Reaction, Rivalry
 
 LIFETIME_S_MIN = 3
 RENEWAL_INTERVAL_NS = 500 * MILLISECOND
 EXPIRY_MARGIN_NS = 200 * MILLISECOND  # the kernel may remove the address slightly early
 FIRST_TEST_DELAY_NS = SECOND
+_DOUBT_NS_MAX = 2 * SECOND  # after a token timeout of 1 s, a start is then still not later than VRRP's
 _PAUSES_NS = {Purpose.WAIT: 250 * MILLISECOND, Purpose.RIVAL: 500 * MILLISECOND}  # tests pause for TEST_INTERVAL_NS
-_RIVALRY_FORGOTTEN_NS = 2 * SECOND
 
 OCF_OK, OCF_ERROR, OCF_NOT_RUNNING = 0, 1, 7
 
@@ -82,6 +89,7 @@ class VirtualAddress:
         self.evidence = ProbeEvidence(memory, nodes.own_name)
         self.evidence.learn(address, nodes)
         self.action: fx.RunAgent | None = None  # the start or stop that is in progress
+        self.watch: NetworkWatch | None = None  # that of `watched_network`; the table sets it
         self._seen = Observation()
         self._is_observed = False
         self._carrier, self._announcer = CarrierWatch(), Announcer()
@@ -91,9 +99,11 @@ class VirtualAddress:
         self._renewed_at: int | None = None  # None while the address has no lifetime that this node has set
         self._lifetime_s = LIFETIME_S_MIN  # the lifetime that was set last; the token timeout may have changed since
         self._loss_reason: Sentence | None = None
-        self._took_over = False  # this node added the address while an absent node may have held it
+        self._is_nic_gone = False
         self._returned_nodes: set[str] = set()  # absent nodes that were heard after they had been proven off
-        self._rivalry: tuple[int, int] | None = None  # when a rival was first and last heard
+        self._rivalry = Rivalry()
+        self._changed_at = 0  # when the holders or the members last changed
+        self._refreshed_at = self._doubt_ends_at = 0
 
     def on_plan(self, address: ConfiguredAddress, nodes: ClusterNodes, now: int) -> None:
         before, nodes_before = self.address, self._nodes
@@ -106,9 +116,15 @@ class VirtualAddress:
             nodes.online,
             nodes.unproven,
         ):
+            self._changed_at = now
             self._restart_tests(now)
-        self._took_over &= bool(nodes.unproven)
-        if self.state is State.HELD and address.is_managed and address.releases - before.releases:
+        if self._has_second_holder or (before.is_managed and not address.is_managed):
+            self._announcer.cancel()
+        elif (
+            self.state is State.HELD
+            and address.is_managed
+            and (address.releases - before.releases or not before.is_managed)
+        ):
             self._announce(now)
 
     def on_tick(self, seen: Observation, now: int) -> None:
@@ -142,7 +158,7 @@ class VirtualAddress:
             self._seen = _with_presence(self._seen, is_present=True, lifetime_s=self._wanted_lifetime_s)
             self._hold(now)
             self._renewed_at = now if self._wanted_lifetime_s else None
-            self._took_over = bool(self._nodes.unproven)
+            self._rivalry.took_over = bool(self._nodes.unproven)
             self._announce(now)
             self._advance(now)
             self._finish_action(OCF_OK)
@@ -165,8 +181,8 @@ class VirtualAddress:
             self._restart_tests(now)
         if packet.kind == "probe":
             self.evidence.on_probe_heard(node, now)
-            if node and self._took_over and self._round is None and self._next_purpose() is Purpose.RIVAL:
-                # The former holder probes as soon as its carrier is back, so ask at once whether it has the address.
+            if node and not self._rivalry.has_rival and self._round is None and self._next_purpose() is Purpose.RIVAL:
+                # The split may be healing, so ask at once whether that node has the address.
                 self._round = ProbeRound(purpose=Purpose.RIVAL, due_at=now, probe_count=1)
         elif self.state is State.HELD and self._may_yield and node and self._is_out_of_touch(node, packet, now):
             self._on_rival_heard(node, packet, now)
@@ -174,7 +190,13 @@ class VirtualAddress:
             self._round.record_reply(packet.mac)
             if self._obstacle_in(self._round) is not None:
                 self._finish_round(self._round, now)
-        self._advance_packets(now)
+        self._send_probe(now)  # An announcement waits for a tick, because the address may have expired in a pause.
+
+    def on_neighbour_answered(self, now: int, *, ends_silence: bool) -> None:
+        if self.state is State.HELD:
+            self._update_rivalry(now)
+            if ends_silence and not self._is_reconnecting:
+                self._round = ProbeRound(purpose=Purpose.RECOVERED, due_at=now)
 
     def make_permanent(self, seen: Observation, now: int) -> None:
         """Let the address outlive this process, because the node stops or reloads with its services running."""
@@ -186,21 +208,27 @@ class VirtualAddress:
     def deadlines(self) -> tuple[int | None, ...]:
         return (
             self._carrier.deadline,
-            self._announcer.due_at if self._announcer.remaining_count else None,
+            None if self._is_reconnecting else self._announcer.due_at,
+            self._refresh_at,
             self._renewed_at + RENEWAL_INTERVAL_NS if self._renewed_at is not None else None,
             self._round.due_at if self._round is not None else self._next_round_at if self._next_purpose() else None,
         )
 
     @property
     def trouble(self) -> AddressTrouble | None:
-        if self._obstacle is None and not self._carrier.is_lost:
+        obstacle = Obstacle(kind="no-carrier") if self._is_nic_gone else self._obstacle
+        is_unreachable = self.watch is not None and self.watch.is_unreachable and not self._carrier.is_lost
+        if obstacle is None and not self._carrier.is_lost and not is_unreachable:
             return None
         return AddressTrouble(
             ip=self._ip,
             nic=self._seen.nic,
             has_carrier=not self._carrier.is_lost,
-            obstacle=self._obstacle,
+            obstacle=obstacle,
             has_yielded=self.state is State.YIELDED,
+            is_unreachable=is_unreachable,
+            is_nic_gone=self._is_nic_gone,
+            is_alone=self._carrier.is_lost and self._may_yield and self._nodes.online == (self._nodes.own_name,),
         )
 
     @property
@@ -213,7 +241,18 @@ class VirtualAddress:
             macs=self._seen.macs[:MACS_MAX],
             verdict=self.evidence.own_verdict if self._can_probe else "unavailable",
             foreign_mac=self.evidence.foreign_mac,
+            own_ip=self._seen.own_ip,
+            neighbours=self.watch.neighbours if self.watch is not None else (),
+            silence_id=self.watch.silence_id if self.watch is not None else None,
+            contacts=self.watch.contacts if self.watch is not None else {},
+            has_served=self._rivalry.has_served,
         )
+
+    @property
+    def watched_network(self) -> Network | None:
+        """The network on which this node must be reachable to keep the address, or None if that is not checked."""
+        is_watched = self._may_yield and self._can_probe and len(self._nodes.ids) > 1
+        return Network.of(self._seen.nic, self._ip) if is_watched else None
 
     @property
     def listening_nic(self) -> str:
@@ -253,6 +292,11 @@ class VirtualAddress:
     def _must_probe_before_start(self) -> bool:
         return self._may_absent_node_answer or (self._can_probe and not self.evidence.memory.was_served)
 
+    @property
+    def _must_wait_for_nic(self) -> bool:
+        """Whether the NIC is missing. For an address that has never run, that is a mistake, and the start fails."""
+        return not self._seen.can_add and self._may_yield and self.evidence.memory.was_served
+
     # Actions
 
     def _start(self, action: fx.RunAgent, now: int) -> None:
@@ -265,10 +309,17 @@ class VirtualAddress:
             self._refuse_start(Obstacle(kind="no-carrier"), now)
         elif self._must_probe_before_start and self._seen.has_carrier:
             self._round = ProbeRound(purpose=Purpose.START, due_at=now)
+            self._doubt_ends_at = now + _DOUBT_NS_MAX
+            if self.watch is not None:
+                self._effects += self.watch.ask_shared_neighbours(now)
         else:
             self._add()
 
     def _add(self) -> None:
+        if self._must_wait_for_nic:
+            self.state, self._is_nic_gone = State.STOPPED, True
+            self._finish_action(RC_REFUSED, say("address.nic-gone", ip=self._ip))
+            return
         self._obstacle, self._lifetime_s = None, lifetime_s_for(self._nodes.token_ms)
         self._effects.append(
             AddAddress(
@@ -286,13 +337,15 @@ class VirtualAddress:
         self._remove(State.STOPPED)
 
     def _remove(self, next_state: State) -> None:
-        self.state, self._renewed_at, self._round, self._rivalry = next_state, None, None, None
+        self.state, self._renewed_at, self._round, self._rivalry = next_state, None, None, Rivalry()
         self._announcer.cancel()
         self._effects.append(RemoveAddress(resource=self.address.resource, parameters=self.address.parameters))
 
     def _monitor(self, action: fx.RunAgent, now: int) -> None:
         if self._seen.is_present and self.state in (State.STOPPED, State.LOST):
             self._hold(now)
+        if action.interval_ms and self._may_announce and not self.address.parameters.refresh_interval_s:
+            self._announcer.refresh(self.address.parameters, now)
         # A probe must find it running too. Otherwise no stop would cancel the recurring monitor, which would then fail.
         is_stop_coming = self.state in (State.VANISHED, State.YIELDED) and self.address.is_managed
         if self.state is State.HELD or is_stop_coming:
@@ -310,13 +363,14 @@ class VirtualAddress:
 
     def _hold(self, now: int) -> None:
         self.state, self._obstacle, self._loss_reason = State.HELD, None, None
+        self._changed_at = self._refreshed_at = now
         self.evidence.record_served()
         self._restart_tests(now)
 
     # The kernel's state
 
     def _observe(self, seen: Observation, now: int) -> None:
-        had_carrier, is_first = self._seen.has_carrier, not self._is_observed
+        before, is_first = self._seen, not self._is_observed
         self._seen, self._is_observed = seen, True
         # Any other address would take a service with data along, so a short loss of the carrier must not move it.
         self._carrier.update(seen.has_carrier, self._pace_ns if self.address.is_harmless else self._token_ns, now)
@@ -329,17 +383,26 @@ class VirtualAddress:
             # The previous manager has crashed. Its address must be renewed before the cluster gets round to a probe.
             self._hold(now)
             self._renewed_at = now - RENEWAL_INTERVAL_NS
-        if seen.has_carrier != had_carrier and not is_first:
+        if seen.has_carrier != before.has_carrier and not is_first:
             self._on_carrier_changed(now)
+        if self._is_nic_gone and not self._must_wait_for_nic:
+            self._is_nic_gone = False
+            if self.state is State.YIELDED:  # It is back before the scheduler's stop.
+                self._report_loss()
         if self.state is not State.HELD:
             return
+        if not is_first and _path_of(seen) != _path_of(before) and self._may_announce:
+            self._announce(now)
         if self._renewed_at is not None and now - self._renewed_at > self._lifetime_s * SECOND - EXPIRY_MARGIN_NS:
             self._on_vanished(say("address.expired", ip=self._ip, seconds=self._lifetime_s), now)
         elif not seen.is_present:
             self._on_vanished(say("address.removed", ip=self._ip), now)
-        elif self._renewed_at is not None and now - self._renewed_at > RENEWAL_INTERVAL_NS + self._token_ns // 2:
-            # This machine may have been paused for long enough that another node has taken the address.
+        elif self._was_paused(now):
             self._round = ProbeRound(purpose=Purpose.RECONNECTED, due_at=now)
+
+    def _was_paused(self, now: int) -> bool:
+        """Return whether this holder may have stood still for long enough that another node has taken the address."""
+        return self._renewed_at is not None and now - self._renewed_at > RENEWAL_INTERVAL_NS + self._token_ns // 2
 
     def _on_carrier_changed(self, now: int) -> None:
         self._restart_tests(now)
@@ -352,7 +415,9 @@ class VirtualAddress:
         self._loss_reason = reason
         self._remove(State.VANISHED)
         self._seen = _with_presence(self._seen, is_present=False, lifetime_s=None)
-        if self._may_yield and self._can_probe and not self.evidence.is_proxied:
+        if self._must_wait_for_nic:
+            self.state, self._is_nic_gone = State.YIELDED, True
+        elif self._may_yield and self._can_probe and not self.evidence.is_proxied:
             self._round = ProbeRound(purpose=Purpose.VANISHED, due_at=now)
         else:
             self._report_loss()
@@ -384,11 +449,16 @@ class VirtualAddress:
             self._round = ProbeRound(purpose=purpose, due_at=now, probe_count=probe_count)
         if self._next_purpose() is not Purpose.STANDBY_TEST:
             self.evidence.suspend_standby_test()
-        self._advance_packets(now)
-
-    def _advance_packets(self, now: int) -> None:
-        if self._announcer.take_announcement(now) and self._seen.can_probe:
+        if self.state is State.HELD:
+            self._update_rivalry(now)
+        if (refresh_at := self._refresh_at) is not None and now >= refresh_at:
+            self._refreshed_at = now
+            self._announcer.refresh(self.address.parameters, now)
+        if not self._is_reconnecting and self._announcer.take_announcement(now) and self._seen.can_probe:
             self._effects.append(SendPacket(nic=self._seen.nic, ip=self._ip, kind="announcement"))
+        self._send_probe(now)
+
+    def _send_probe(self, now: int) -> None:
         if self._round is not None and self._round.take_probe(now) and self._can_probe:
             self._effects.append(SendPacket(nic=self._seen.nic, ip=self._ip, kind="probe"))
 
@@ -396,6 +466,8 @@ class VirtualAddress:
 
     def _restart_tests(self, now: int) -> None:
         self.evidence.restart_tests()
+        if self.watch is not None:
+            self.watch.hurry()
         if self._round is not None and self._round.purpose in (Purpose.HOLDER_TEST, Purpose.STANDBY_TEST):
             self._round = None
         self._next_round_at = now if self._obstacle or self._nodes.unproven else now + FIRST_TEST_DELAY_NS
@@ -420,28 +492,32 @@ class VirtualAddress:
             self._on_question_answered(probes, now)
         elif not self._seen.has_carrier:
             return
-        elif probes.purpose is Purpose.RECONNECTED:
-            if self._rivalry is None and self.address.is_managed:
+        elif probes.purpose in (Purpose.RECONNECTED, Purpose.RECOVERED):
+            if self._may_announce:
                 self._announce(now)  # A node that took the address meanwhile may be gone again.
         elif probes.purpose is Purpose.RELEASE_TEST:
             self.evidence.judge_release_test(probes, self._seen)
         elif probes.purpose is self._next_purpose() is Purpose.HOLDER_TEST:
             self.evidence.judge_holder_test(probes, self._seen, self.address, self._nodes, now)
-            if self.evidence.is_proxied and self._may_yield and not self._announcer.remaining_count:
+            if self.evidence.is_proxied and self._may_yield and self._announcer.due_at is None:
                 self._announce(now)  # A switch that has missed an announcement would name the wrong node for ever.
         elif probes.purpose is self._next_purpose() is Purpose.STANDBY_TEST:
             self.evidence.judge_standby_test(probes, self._seen, self.address, self._nodes)
-        if probes.purpose in (Purpose.RECONNECTED, Purpose.RELEASE_TEST):
+        if probes.purpose in (Purpose.RECONNECTED, Purpose.RECOVERED, Purpose.RELEASE_TEST):
             self._restart_tests(now)
 
     def _on_question_answered(self, probes: ProbeRound, now: int) -> None:
         """Act on a round that has asked whether another machine has the address."""
         obstacle = self._obstacle_in(probes)
         if self.state is State.STARTING:
-            if obstacle is None:
-                self._add()
-            else:
+            is_doubted = self.watch is not None and self.watch.may_be_briefly_cut_off
+            if obstacle is not None:
                 self._refuse_start(obstacle, now)
+            elif (is_doubted or probes.is_doubted) and now < self._doubt_ends_at:
+                due_at = now + (PROBE_GAP_NS * 2 if is_doubted else 0)
+                self._round = ProbeRound(purpose=Purpose.START, due_at=due_at, is_doubted=is_doubted)
+            else:
+                self._add()
         elif obstacle is not None:
             self.state = State.YIELDED if self.state is State.VANISHED else self.state
             self._set_obstacle(obstacle, now)
@@ -459,8 +535,9 @@ class VirtualAddress:
         owners = [
             (self.evidence.node_of(mac, self._nodes), mac) for mac in probes.reply_macs if mac not in self._seen.macs
         ]
+        possible_holders = self._nodes.unproven + self.address.holders  # A split may heal during a start.
         for node, mac in owners:
-            if node and (is_given_up or (node in self._nodes.unproven and not self.evidence.is_proxied)):
+            if node and (is_given_up or (node in possible_holders and not self.evidence.is_proxied)):
                 return Obstacle(kind="node", node=node, mac=mac)
         foreign_macs = [mac for node, mac in owners if not node and not self.evidence.memory.was_served]
         return Obstacle(kind="foreign", mac=foreign_macs[0]) if foreign_macs else None
@@ -481,40 +558,74 @@ class VirtualAddress:
 
     # Two holders
 
+    @property
+    def _has_second_holder(self) -> bool:
+        return len(self.address.holders) > 1
+
+    @property
+    def _is_reconnecting(self) -> bool:
+        return self._round is not None and self._round.purpose is Purpose.RECONNECTED
+
+    def _update_rivalry(self, now: int) -> None:
+        if self._nodes.unproven:
+            self._rivalry.on_split(self.watch.answered_at if self.watch is not None else None, now)
+        elif not self._has_second_holder:
+            self._rivalry.on_whole(now)
+        if self._rivalry.forget_silent_rival(now) and self._may_announce:
+            self._announce(now)
+
+    def _was_replaced(self, packet: PacketHeard) -> bool:
+        """Return whether the sender has taken the address while this node was paused or had no carrier."""
+        return self._is_reconnecting and not self._rivalry.took_over and packet.mac not in self.evidence.usual_macs
+
     def _is_out_of_touch(self, node: str, packet: PacketHeard, now: int) -> bool:
         """Return whether the scheduler cannot decide between this node and the sender of a packet.
 
-        A node that was paused still counts its peer as a member. If that peer announces an address which the status
+        A node that was paused still counts its peer as a member. If that peer has an address which the status
         has as stopped there, it has gone on alone.
         """
         if node not in self._nodes.online:
             return True
         is_known_stopped = any(node == released_by for released_by, _ in self.address.releases)
-        is_late_packet = self._announcer.has_announced_within(self._token_ns, now)  # It may predate a planned move.
-        return packet.kind == "announcement" and is_known_stopped and not is_late_packet
+        is_late_packet = now - self._changed_at < self._token_ns + GRACE_NS  # It may predate a move or a merge.
+        return is_known_stopped and (
+            self._was_replaced(packet) or (packet.kind == "announcement" and not is_late_packet)
+        )
 
     def _on_rival_heard(self, node: str, packet: PacketHeard, now: int) -> None:
         if self.evidence.is_proxied:  # A node that yields there could not find out when its rival is gone.
             return
-        is_new = self._rivalry is None or now - self._rivalry[1] > _RIVALRY_FORGOTTEN_NS
-        self._rivalry = (now if is_new or self._rivalry is None else self._rivalry[0], now)
-        if packet.kind == "announcement" and self._must_yield_to(node, now):
-            self._remove(State.YIELDED)
-            self._seen = _with_presence(self._seen, is_present=False, lifetime_s=None)
-            self._loss_reason = say("address.yielded", ip=self._ip, node=node)
-            self._set_obstacle(Obstacle(kind="node", node=node, mac=packet.mac), now)
-        # If neither holder took the address from the other, both announce it after one pace.
-        elif packet.kind == "announcement" or self._took_over or now - self._rivalry[0] >= self._pace_ns:
-            if not self._announcer.remaining_count:
-                self._announce(now, count_min=2)
+        nodes = self._nodes
+        reaction = self._rivalry.on_rival_heard(
+            is_announcement=packet.kind == "announcement", wins_tie=nodes.ids[nodes.own_name] < nodes.ids[node], now=now
+        )
+        self._announcer.cancel()
+        if reaction is Reaction.YIELD or node in nodes.online or self._was_replaced(packet):
+            self._yield_to(node, packet.mac, now)
+        elif reaction is Reaction.DEFEND and not self._was_paused(now):
+            self._effects.append(SendPacket(nic=self._seen.nic, ip=self._ip, kind="announcement"))
 
-    def _must_yield_to(self, node: str, now: int) -> bool:
-        ids = self._nodes.ids
-        return not self._announcer.has_announced_within(self._pace_ns, now) or ids[self._nodes.own_name] > ids[node]
+    def _yield_to(self, node: str, mac: str, now: int) -> None:
+        self._remove(State.YIELDED)
+        self._seen = _with_presence(self._seen, is_present=False, lifetime_s=None)
+        self._loss_reason = say("address.yielded", ip=self._ip, node=node)
+        self._set_obstacle(Obstacle(kind="node", node=node, mac=mac), now)
 
-    def _announce(self, now: int, count_min: int = 0) -> None:
-        parameters = self.address.parameters
-        self._announcer.begin(max(count_min, parameters.announcement_count), parameters.announcement_interval_ms, now)
+    # Announcements
+
+    @property
+    def _may_announce(self) -> bool:
+        """Whether this node holds the address, and would not draw the clients away from a copy that may stay."""
+        is_contested = self._rivalry.has_rival or self._has_second_holder
+        return self.state is State.HELD and self.address.is_managed and not is_contested
+
+    @property
+    def _refresh_at(self) -> int | None:
+        interval_s = self.address.parameters.refresh_interval_s
+        return self._refreshed_at + interval_s * SECOND if interval_s and self._may_announce else None
+
+    def _announce(self, now: int) -> None:
+        self._announcer.begin(self.address.parameters, now)
 
     def _report(self, severity: str, code: str, **fields: str) -> None:
         self._effects.append(
@@ -528,6 +639,11 @@ def _exit_event(action: fx.RunAgent, rc: int, reason: Sentence | None) -> ev.Age
     return ev.AgentExited(
         key=action.key, rc=rc, reason=in_words(reason or ""), localized_reason=reason, is_refused=rc == RC_REFUSED
     )
+
+
+def _path_of(seen: Observation) -> tuple[object, ...]:
+    """Return a value that changes when the neighbours or the switches must learn another way to the address."""
+    return seen.nic, seen.macs[:1], seen.path_change_count
 
 
 def _with_unproven(nodes: ClusterNodes, names: set[str]) -> ClusterNodes:

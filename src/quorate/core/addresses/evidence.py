@@ -41,6 +41,8 @@ class ProbeEvidence:
     def __init__(self, memory: AddressMemory, own_name: str) -> None:
         self.memory = memory
         self.foreign_mac = ""  # a machine that is no node has answered in the last test
+        # These answered beside this holder while all was well, as a node does that has the address on `lo`.
+        self.usual_macs: frozenset[str] = frozenset()
         self._own_name = own_name
         # The sign after a release stays until the next release, because no other test can disprove it.
         self._proxy_signs: set[_ProxySign] = {"after-release"} if own_name in memory.proxied_by else set()
@@ -100,6 +102,7 @@ class ProbeEvidence:
         self, probes: ProbeRound, seen: Observation, address: ConfiguredAddress, nodes: ClusterNodes, now: int
     ) -> None:
         self._standby_verdict = "untested"
+        self.usual_macs = frozenset(probes.reply_macs)
         self._set_sign("own-probe", _has_own_mac(probes, seen))
         self._expected_since = {
             node: self._expected_since.get(node, now)

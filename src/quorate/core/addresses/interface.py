@@ -59,6 +59,27 @@ class Observation(msgspec.Struct, frozen=True, kw_only=True):
     macs: tuple[str, ...] = ()  # the MACs with which this machine may answer, first that of `nic`
     is_present: bool = False  # the machine has the address
     lifetime_s: int | None = None  # the rest of its kernel lifetime; None means forever
+    can_add: bool = False  # the interface exists, and the prefix length is known
+    own_ip: str = ""  # an address of the interface, of the same IP version, that does not move
+    path_change_count: int = 0  # grows when the interface moves to another switch port, as in the failover of a bond
+
+
+class Network(msgspec.Struct, frozen=True, kw_only=True):
+    """What this machine reaches through one interface with one version of IP."""
+
+    nic: str
+    ip_version: int
+
+    @classmethod
+    def of(cls, nic: str, ip: str) -> Network:
+        return cls(nic=nic, ip_version=6 if ":" in ip else 4)
+
+
+class NeighbourFilter(msgspec.Struct, frozen=True, kw_only=True):
+    """The packets for which the driver must pass `NeighbourHeard`, as pairs of NIC and IP address."""
+
+    answers_from: frozenset[tuple[str, str]] = frozenset()
+    requests_for: frozenset[tuple[str, str]] = frozenset()
 
 
 class ActionRequested(msgspec.Struct, frozen=True, kw_only=True):
@@ -93,6 +114,21 @@ class PacketHeard(msgspec.Struct, frozen=True, kw_only=True):
     kind: PacketKind
 
 
+class NeighbourHeard(msgspec.Struct, frozen=True, kw_only=True):
+    """The machine with this IP address has answered a request, or is asking for a virtual IP."""
+
+    network: Network
+    ip: str
+    is_answer: bool
+
+
+class NeighboursListed(msgspec.Struct, frozen=True, kw_only=True):
+    """The answer to `ListNeighbours`. It has no virtual IPs, and the neighbour that was confirmed last is first."""
+
+    network: Network
+    ips: tuple[str, ...]
+
+
 class ChangeFinished(msgspec.Struct, frozen=True, kw_only=True):
     """The answer to `AddAddress` or `RemoveAddress`."""
 
@@ -100,7 +136,16 @@ class ChangeFinished(msgspec.Struct, frozen=True, kw_only=True):
     error: str = ""
 
 
-AddressEvent = AddressPlan | ActionRequested | ActionKilled | Tick | PacketHeard | ChangeFinished
+AddressEvent = (
+    AddressPlan
+    | ActionRequested
+    | ActionKilled
+    | Tick
+    | PacketHeard
+    | NeighbourHeard
+    | NeighboursListed
+    | ChangeFinished
+)
 
 
 class AddAddress(msgspec.Struct, frozen=True, kw_only=True):
@@ -134,6 +179,19 @@ class SendPacket(msgspec.Struct, frozen=True, kw_only=True):
     kind: Literal["probe", "announcement"]
 
 
+class AskNeighbour(msgspec.Struct, frozen=True, kw_only=True):
+    """Send one ARP request or neighbour solicitation. Its source must not be a virtual IP."""
+
+    nic: str
+    ip: str
+
+
+class ListNeighbours(msgspec.Struct, frozen=True, kw_only=True):
+    """Read the kernel's neighbour cache. The driver answers with `NeighboursListed` if it can."""
+
+    network: Network
+
+
 class Publish(msgspec.Struct, frozen=True, kw_only=True):
     """Set a transient attribute of this node. None deletes it."""
 
@@ -153,6 +211,8 @@ AddressEffect = (
     | RemoveAddress
     | SetLifetime
     | SendPacket
+    | AskNeighbour
+    | ListNeighbours
     | Publish
     | Remember
     | ev.AgentExited

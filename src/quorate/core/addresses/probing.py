@@ -1,4 +1,4 @@
-"""Rounds of ARP or NDP probes, and bursts of announcements."""
+"""Rounds of ARP or NDP probes."""
 
 from __future__ import annotations
 
@@ -21,6 +21,7 @@ class Purpose(enum.Enum):
     VANISHED = enum.auto()  # The address is gone from this node. Has another node taken it?
     RIVAL = enum.auto()  # Does an absent node hold the address too?
     RECONNECTED = enum.auto()  # The same, after the carrier has returned or this node was paused.
+    RECOVERED = enum.auto()  # The same, after a time in which no neighbour has answered.
     HOLDER_TEST = enum.auto()  # Does anything else answer for this node's address?
     STANDBY_TEST = enum.auto()  # Does the holder answer?
     RELEASE_TEST = enum.auto()  # Does anything answer in this node's name, now that it has removed the address?
@@ -32,6 +33,7 @@ class ProbeRound(msgspec.Struct, kw_only=True):
     purpose: Purpose
     due_at: int
     probe_count: int = PROBES_PER_ROUND
+    is_doubted: bool = False  # this node may have been cut off when the round began
     sent_count: int = 0
     reply_macs: list[str] = []
 
@@ -52,29 +54,3 @@ class ProbeRound(msgspec.Struct, kw_only=True):
         self.sent_count += 1
         self.due_at = now + PROBE_GAP_NS
         return True
-
-
-class Announcer(msgspec.Struct, kw_only=True):
-    """The announcements that are still to be sent for one address."""
-
-    remaining_count: int = 0
-    due_at: int = 0
-    interval_ns: int = 0
-    last_sent_at: int | None = None
-
-    def begin(self, count: int, interval_ms: int, now: int) -> None:
-        self.remaining_count, self.interval_ns, self.due_at = count, interval_ms * MILLISECOND, now
-
-    def cancel(self) -> None:
-        self.remaining_count, self.last_sent_at = 0, None
-
-    def take_announcement(self, now: int) -> bool:
-        """Return whether an announcement is due, and count it as sent."""
-        if not self.remaining_count or now < self.due_at:
-            return False
-        self.remaining_count -= 1
-        self.last_sent_at, self.due_at = now, now + self.interval_ns
-        return True
-
-    def has_announced_within(self, span_ns: int, now: int) -> bool:
-        return self.last_sent_at is not None and now - self.last_sent_at < span_ns

@@ -9,9 +9,9 @@ from __future__ import annotations
 from quorate.model.addresses.reports import AddressTrouble
 from quorate.model.ids import MILLISECOND
 
+from .announcements import Announcer
 from .carrier import CarrierWatch
 from .interface import AddressEffect, ClusterNodes, ConfiguredAddress, Observation, SendPacket
-from .probing import Announcer
 
 
 class StockAddress:
@@ -24,9 +24,7 @@ class StockAddress:
 
     def on_plan(self, address: ConfiguredAddress, nodes: ClusterNodes, now: int) -> None:
         if address.releases - self.address.releases and nodes.own_name in address.holders and address.is_managed:
-            self._announcer.begin(
-                address.parameters.announcement_count, address.parameters.announcement_interval_ms, now
-            )
+            self._announcer.begin(address.parameters, now)
         self.address, self._nodes = address, nodes
 
     def on_tick(self, seen: Observation, now: int) -> list[AddressEffect]:
@@ -41,7 +39,7 @@ class StockAddress:
 
     @property
     def deadlines(self) -> tuple[int | None, ...]:
-        return self._carrier.deadline, self._announcer.due_at if self._announcer.remaining_count else None
+        return self._carrier.deadline, self._announcer.due_at
 
     @property
     def trouble(self) -> AddressTrouble | None:

@@ -27,12 +27,17 @@ from .interface import (
     AddressPlan,
     ChangeFinished,
     ConfiguredAddress,
+    NeighbourFilter,
+    NeighbourHeard,
+    NeighboursListed,
+    Network,
     Observation,
     PacketHeard,
     Publish,
     Remember,
     Tick,
 )
+from .reachability import NetworkWatch
 from .stock import StockAddress
 
 POLL_NS = 5 * SECOND  # the longest time between two ticks, in case the kernel's notice of a change gets lost
@@ -49,6 +54,7 @@ class AddressTable:
         self._effects: list[AddressEffect] = []
         self._addresses: dict[str, VirtualAddress] = {}
         self._stock_addresses: dict[str, StockAddress] = {}
+        self._watches: dict[Network, NetworkWatch] = {}
         self._sent: dict[str, tuple[str | None, int]] = {}  # by attribute: the value that is on its way, and since when
         self._ticked_at = now - POLL_NS
         self._has_carrier: bool | None = None  # as the manager was last told
@@ -84,10 +90,24 @@ class AddressTable:
         )
 
     @property
+    def neighbour_filter(self) -> NeighbourFilter:
+        return NeighbourFilter(
+            answers_from=frozenset(
+                (network.nic, ip) for network, watch in self._watches.items() for ip in watch.asked_ips
+            ),
+            requests_for=frozenset(
+                (machine.listening_nic, machine.address.parameters.ip)
+                for machine in self._addresses.values()
+                if machine.watch is not None and machine.watch.is_helping
+            ),
+        )
+
+    @property
     def deadline(self) -> int | None:
         """The time of the next `Tick`, or None if there is nothing to watch."""
         machines: list[StockAddress | VirtualAddress] = [*self._stock_addresses.values(), *self._addresses.values()]
         times = [at for machine in machines for at in machine.deadlines if at is not None]
+        times += [watch.deadline for watch in self._watches.values()]
         times += [sent_at + REPUBLISH_NS for _, sent_at in self._sent.values() if self._is_member]
         return min([*times, self._ticked_at + POLL_NS]) if machines or times else None
 
@@ -112,6 +132,10 @@ class AddressTable:
                 for machine in self._addresses.values():
                     if (machine.listening_nic, machine.address.parameters.ip) == (event.nic, event.ip):
                         machine.on_packet(event, now)
+            case NeighbourHeard():
+                self._on_neighbour_heard(event, now)
+            case NeighboursListed():
+                self._watches[event.network].on_neighbours_listed(event.ips)
             case _:
                 assert_never(event)
         return self._take_effects(now)
@@ -170,10 +194,39 @@ class AddressTable:
             self._effects += stock_address.on_tick(observations[resource], now)
         for resource, machine in self._addresses.items():
             machine.on_tick(observations[resource], now)
+        self._advance_watches(observations, now)
         carriers = [seen.has_carrier for seen in observations.values() if seen.nic]
         if (has_carrier := any(carriers) if carriers else None) is not self._has_carrier:
             self._has_carrier = has_carrier
             self._effects.append(ev.ClientCarrierChanged(has_carrier=has_carrier))
+
+    def _advance_watches(self, observations: Mapping[str, Observation], now: int) -> None:
+        """Keep one watch for each network that needs one, and let it send its requests."""
+        by_network: dict[Network, list[VirtualAddress]] = {}
+        for machine in self._addresses.values():
+            machine.watch = None
+            if (network := machine.watched_network) is not None:
+                by_network.setdefault(network, []).append(machine)
+        self._watches = {network: self._watches.get(network) or NetworkWatch(network, now) for network in by_network}
+        for network, machines in by_network.items():
+            watch, address = self._watches[network], machines[0].address
+            reports = {
+                node: report for node, report in address.peer_reports.items() if report.ip == address.parameters.ip
+            }
+            holders = {node for machine in machines for node in machine.address.holders}
+            watch.learn(reports, holders, observations[address.resource].own_ip, self._plan.nodes)
+            self._effects += watch.on_tick(now)
+            for machine in machines:
+                machine.watch = watch
+
+    def _on_neighbour_heard(self, packet: NeighbourHeard, now: int) -> None:
+        if (watch := self._watches.get(packet.network)) is None:
+            return
+        was_silent = watch.is_silent
+        watch.on_neighbour_heard(packet, now)
+        for machine in self._addresses.values():
+            if machine.watch is watch and packet.is_answer:
+                machine.on_neighbour_answered(now, ends_silence=was_silent)
 
     def _on_action(self, event: ActionRequested, now: int) -> None:
         """Execute an action with the parameters that it carries, which may differ from the configured ones."""

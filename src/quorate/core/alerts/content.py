@@ -186,6 +186,7 @@ RULES_BY_CODE: dict[str, AlertRule] = {
     "harmless-overlap": AlertRule(kind="split-brain", task="harmless-overlap", node_field="node"),
     "address-yielded": AlertRule(kind="split-brain", task="address-yielded", node_field="node"),
     "address-awaited": AlertRule(kind="split-brain", task="address-awaited", node_field="node"),
+    "address-no-answer": AlertRule(kind="link", task="no-answer", node_field="node"),
     "address-no-carrier": AlertRule(kind="link", task="no-carrier", node_field="node"),
     "address-foreign": AlertRule(kind="configuration", task="address-in-use", node_field="node"),
     "configuration-lost": AlertRule(kind="configuration", task="lost"),

@@ -24,7 +24,7 @@ from quorate.model.addresses.reports import (
     address_trouble,
     probe_report,
 )
-from quorate.model.addresses.trouble_messages import format_no_carrier, format_trouble
+from quorate.model.addresses.trouble_messages import format_disconnection, format_trouble
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.values import INFINITY
 
@@ -52,13 +52,13 @@ class AddressState(msgspec.Struct, frozen=True, kw_only=True):
         return tuple(node.name for node in self.rsc.running_on if node.online)
 
     @property
-    def nodes_without_carrier(self) -> tuple[str, ...]:
-        return tuple(node for node, trouble in self.troubles.items() if not trouble.has_carrier)
+    def disconnected_nodes(self) -> tuple[str, ...]:
+        return tuple(node for node, trouble in self.troubles.items() if trouble.is_disconnected)
 
     @property
     def is_unreachable(self) -> bool:
-        """Whether the address is started, but only on NICs without a carrier."""
-        return bool(self.holders) and {*self.holders} <= {*self.nodes_without_carrier}
+        """Whether the address is started, but only on nodes that are cut off from its network."""
+        return bool(self.holders) and {*self.holders} <= {*self.disconnected_nodes}
 
     @property
     def waiting_node(self) -> str:
@@ -190,7 +190,7 @@ def _unreachable_point(ws: WorkingSet, address: AddressState) -> VerdictPoint:
     point = replace(
         make_point("error", "unreachable", name=rsc.id, ip=address.ip),
         services=(rsc.top.id,),
-        reason=format_no_carrier(holder, address.troubles[holder]),
+        reason=format_disconnection(holder, address.troubles[holder]),
     )
     has_other_node = any(
         node.online and not node.is_remote_or_guest and node.name not in address.troubles for node in ws.nodes
@@ -201,14 +201,14 @@ def _unreachable_point(ws: WorkingSet, address: AddressState) -> VerdictPoint:
 
 
 def standby_points(addresses: Sequence[AddressState]) -> Iterator[VerdictPoint]:
-    """Yield a point for each node that could not serve a running address, because its NIC has no carrier."""
+    """Yield a point for each node that could not serve a running address, because it is cut off from its network."""
     for address in addresses:
-        for node in address.nodes_without_carrier if address.holders else ():
+        for node in address.disconnected_nodes if address.holders else ():
             if node not in address.holders:
                 yield replace(
                     make_point("warning", "next-carrier", name=address.rsc.id, ip=address.ip, node=node),
                     services=(address.rsc.top.id,),
-                    reason=format_no_carrier(node, address.troubles[node]),
+                    reason=format_disconnection(node, address.troubles[node]),
                     next_step=say("cluster.check-cable"),
                 )
 

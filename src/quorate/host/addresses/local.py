@@ -14,7 +14,7 @@ from ipaddress import IPv4Address, IPv4Network, ip_address
 
 from msgspec.structs import replace
 
-from quorate.core.addresses.interface import Observation
+from quorate.core.addresses.interface import Network, Observation
 from quorate.host import clock
 from quorate.model.addresses.parameters import NAME_BYTES_MAX, AddressParameterError, AddressParameters
 from quorate.model.bounded import put_bounded
@@ -32,6 +32,7 @@ _INTERFACES_FRESH_NS = 5 * SECOND  # in case the kernel's notice of a change get
 _ENTRIES_FRESH_NS = 100 * MILLISECOND  # an older entry may have expired, and a renewal would bring it back
 
 _REMEMBERED_NICS_MAX = 4096
+_LISTED_NEIGHBOURS_MAX = 64
 
 
 class AddressError(LocalizedError):
@@ -49,6 +50,8 @@ class LocalAddresses:
 
     def __init__(self, protected_ips: frozenset[str] = frozenset()) -> None:
         self.protected_ips = protected_ips
+        self.virtual_ips: frozenset[str] = frozenset()
+        self._path_change_counts: dict[int, int] = {}  # by interface index
         self._interfaces: dict[int, Interface] = {}
         self._interfaces_expire_at = 0
         self._entries: list[AddressEntry] = []
@@ -59,6 +62,14 @@ class LocalAddresses:
     def forget_interfaces(self) -> None:
         """Make the next `refresh` read the interfaces too, because one has changed."""
         self._interfaces_expire_at = 0
+
+    def on_link_notice(self, body: bytes) -> None:
+        """Take in the kernel's notice that an interface has changed."""
+        self.forget_interfaces()
+        for index in rtnetlink.moved_interfaces(body):
+            put_bounded(
+                self._path_change_counts, index, self._path_change_counts.get(index, 0) + 1, _REMEMBERED_NICS_MAX
+            )
 
     def refresh(self) -> None:
         now = clock.now()
@@ -91,6 +102,30 @@ class LocalAddresses:
         own_ips = (entry.ip for entry in self._entries if entry.index == interface.index and entry.ip.version == 6)
         return next((str(own_ip) for own_ip in own_ips if own_ip.is_link_local and str(own_ip) != ip), "")
 
+    def own_ip(self, interface: Interface, neighbour_ip: str) -> str:
+        """Return an address of the interface that does not move, or "". One on the neighbour's network is preferred."""
+        neighbour = ip_address(neighbour_ip)
+        entries = [
+            entry
+            for entry in self._entries
+            if (entry.index, entry.ip.version) == (interface.index, neighbour.version)
+            and not entry.flags & (rtnetlink.IFA_F_SECONDARY | rtnetlink.IFA_F_DADFAILED)
+        ]
+        entries.sort(
+            key=lambda entry: (not (entry.ip.version == 6 and entry.ip.is_link_local), not entry.contains(neighbour))
+        )
+        return next((text for entry in entries if (text := str(entry.ip)) not in self.virtual_ips), "")
+
+    def list_neighbours(self, network: Network) -> tuple[str, ...]:
+        """Return the machines that this one has talked to on a network, such as the gateway and the clients."""
+        if (interface := self.interface(network.nic)) is None:
+            return ()
+        try:
+            ips = rtnetlink.list_neighbours(interface.index, network.ip_version, _LISTED_NEIGHBOURS_MAX)
+        except OSError as error:
+            raise AddressError(say("addressing.kernel-unreadable", error=error.strerror or str(error))) from None
+        return tuple(ip for ip in ips if ip not in self.virtual_ips)
+
     def observe(self, parameters: AddressParameters) -> Observation:
         nic = self._find_nic(parameters)
         interface = self.interface(nic)
@@ -107,6 +142,9 @@ class LocalAddresses:
             macs=tuple(dict.fromkeys(macs)),
             is_present=bool(lifetimes),
             lifetime_s=None if None in lifetimes else max(filter(None, lifetimes), default=0 if lifetimes else None),
+            can_add=bool(parameters.prefix_length or self._network_entry(parameters.ip, nic)),
+            own_ip=self.own_ip(interface, parameters.ip),
+            path_change_count=self._path_change_counts.get(interface.index, 0),
         )
 
     def add(self, parameters: AddressParameters, lifetime_s: int | None) -> None:

@@ -43,18 +43,21 @@ def run_action(action: str, values: Mapping[str, str], addresses: LocalAddresses
     addresses.check_movable(parameters)
     if action == "start":
         addresses.add(parameters, None)
-        _announce(parameters, addresses)
+        _announce(parameters, parameters.announcement_count, addresses)
     elif action != "validate-all":
         addresses.refresh()
-        return _OK if addresses.observe(parameters).is_present else _NOT_RUNNING
+        if not addresses.observe(parameters).is_present:
+            return _NOT_RUNNING
+        if values.get("CRM_meta_interval", "0") != "0":
+            _announce(parameters, parameters.refresh_count, addresses)
     return _OK
 
 
-def _announce(parameters: AddressParameters, addresses: LocalAddresses) -> None:
+def _announce(parameters: AddressParameters, count: int, addresses: LocalAddresses) -> None:
     packet = SendPacket(nic=addresses.observe(parameters).nic, ip=parameters.ip, kind="announcement")
     interval_s = parameters.announcement_interval_ms / 1000
     with closing(PacketSender(addresses)) as sender:
-        for number in range(parameters.announcement_count):
+        for number in range(count):
             if number * interval_s > _ANNOUNCING_S_MAX:
                 return
             time.sleep(interval_s if number else 0)

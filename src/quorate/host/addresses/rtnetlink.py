@@ -1,6 +1,6 @@
-"""Reads and writes the kernel's interfaces and addresses. All functions raise OSError.
+"""Reads and writes the kernel's interfaces and addresses, and reads its neighbours. All functions raise OSError.
 
-Source: rtnetlink(7); linux/if_addr.h, linux/if_link.h and linux/ip.h for the numbers.
+Source: rtnetlink(7); linux/if_addr.h, linux/if_link.h, linux/ip.h and linux/neighbour.h for the numbers.
 """
 
 from __future__ import annotations
@@ -22,6 +22,11 @@ _IFA_LABEL, _IFA_BROADCAST, _IFA_CACHEINFO, _IFA_FLAGS, _IFA_RT_PRIORITY, _IFA_P
 _FOREVER = 0xFFFFFFFF
 _LINK_HEADER = struct.Struct("=BxHiII")  # struct ifinfomsg: family, hardware type, index, flags, changed flags
 _IFLA_ADDRESS, _IFLA_IFNAME, _IFLA_AF_SPEC, _IFLA_EXT_MASK = 1, 3, 26, 29
+_IFLA_MASTER, _IFLA_EVENT, _IFLA_INET6_CONF = 10, 44, 2
+_PATH_EVENTS = (3, 4, 5)  # IFLA_EVENT_BONDING_FAILOVER, IFLA_EVENT_NOTIFY_PEERS and IFLA_EVENT_IGMP_RESEND
+_NEIGHBOUR_HEADER = struct.Struct("=BxxxiHxx")  # struct ndmsg: family, interface, state
+_RTM_GETNEIGH, _NDA_DST, _NDA_CACHEINFO, _NDA_IFINDEX = 30, 1, 3, 8
+_NUD_UNRESOLVED, _NUD_NOARP = 0x1 | 0x20, 0x40  # the former is NUD_INCOMPLETE and NUD_FAILED
 _RTEXT_FILTER_SKIP_STATS = 0x8
 _IFLA_INET_CONF, _IPV4_DEVCONF_PROMOTE_SECONDARIES = 1, 20
 _IFF_UP, _IFF_LOOPBACK, _IFF_RUNNING, _IFF_NOARP, _IFF_LOWER_UP = 0x1, 0x8, 0x40, 0x80, 0x10000
@@ -40,6 +45,7 @@ class Interface(msgspec.Struct, frozen=True, kw_only=True):
     has_carrier: bool
     is_loopback: bool
     has_arp: bool  # it finds its neighbours by ARP and NDP on Ethernet
+    is_ipv6_router: bool = False
 
 
 class AddressEntry(msgspec.Struct, frozen=True, kw_only=True):
@@ -79,6 +85,7 @@ def list_interfaces() -> list[Interface]:
                 has_carrier=flags & _CARRIER_FLAGS == _CARRIER_FLAGS,
                 is_loopback=bool(flags & _IFF_LOOPBACK),
                 has_arp=len(mac) == 6 and not flags & _IFF_NOARP,
+                is_ipv6_router=_forwards_ipv6(attributes),
             )
         )
     return interfaces
@@ -88,6 +95,31 @@ def list_addresses() -> list[AddressEntry]:
     bodies = netlink.dump(netlink.RTM_GETADDR, bytes(netlink.ADDRESS_HEADER.size))
     entries = (_address_entry(body) for body in bodies if body[0] in (socket.AF_INET, socket.AF_INET6))
     return [entry for entry in entries if entry is not None]
+
+
+def list_neighbours(index: int, ip_version: int, count_max: int) -> list[str]:
+    """Return the IP addresses in an interface's neighbour cache, beginning with the one that was confirmed last."""
+    request = _NEIGHBOUR_HEADER.pack(socket.AF_INET if ip_version == 4 else socket.AF_INET6, 0, 0)
+    neighbours = []
+    for body in netlink.dump(_RTM_GETNEIGH, request + pack_attribute(_NDA_IFINDEX, _UINT32.pack(index))):
+        _, entry_index, state = _NEIGHBOUR_HEADER.unpack_from(body)
+        if entry_index == index and not state & _NUD_NOARP:
+            attributes = netlink.split_attributes(body[_NEIGHBOUR_HEADER.size :])
+            (age,) = _UINT32.unpack_from(attributes[_NDA_CACHEINFO])
+            neighbours.append((bool(state & _NUD_UNRESOLVED), age, attributes[_NDA_DST]))
+    return [str(ip_address(packed)) for _, _, packed in sorted(neighbours)[:count_max]]
+
+
+def moved_interfaces(link_notice: bytes) -> list[int]:
+    """Return the indexes of the interfaces that an RTM_NEWLINK reports as being behind another switch port now.
+
+    The kernel reports the failover of a bond also for its VLANs. A bridge above it is found as its master.
+    """
+    attributes = netlink.split_attributes(link_notice[_LINK_HEADER.size :])
+    if _IFLA_EVENT not in attributes or _UINT32.unpack(attributes[_IFLA_EVENT])[0] not in _PATH_EVENTS:
+        return []
+    masters = _UINT32.unpack(attributes[_IFLA_MASTER]) if _IFLA_MASTER in attributes else ()
+    return [_LINK_HEADER.unpack_from(link_notice)[2], *masters]
 
 
 def add_entry(entry: AddressEntry) -> None:
@@ -108,6 +140,12 @@ def promote_secondaries(index: int) -> None:
     setting = pack_attribute(_IFLA_INET_CONF, pack_attribute(_IPV4_DEVCONF_PROMOTE_SECONDARIES, _UINT32.pack(1)))
     families = pack_attribute(_IFLA_AF_SPEC, pack_attribute(socket.AF_INET, setting))
     netlink.change(netlink.RTM_SETLINK, 0, _LINK_HEADER.pack(0, 0, index, 0, 0) + families)
+
+
+def _forwards_ipv6(link_attributes: dict[int, bytes]) -> bool:
+    families = netlink.split_attributes(link_attributes.get(_IFLA_AF_SPEC, b""))
+    settings = netlink.split_attributes(families.get(socket.AF_INET6, b"")).get(_IFLA_INET6_CONF, b"")
+    return any(settings[: _UINT32.size])  # DEVCONF_FORWARDING is the first.
 
 
 def _address_entry(body: bytes) -> AddressEntry | None:

@@ -2,7 +2,7 @@
 
 The sockets are bound to no interface, so they outlive one that goes down or is recreated. The kernel names the
 interface of each frame after it has undone bonds, bridges and VLANs, and marks the frames of unknown VLANs as meant for
-another host. A filter in the kernel drops all that is not about a listened address.
+another host. A filter in the kernel drops all that is not about a listened address or neighbour.
 
 Source: packet(7); "Linux Socket Filtering" in the kernel's documentation.
 """
@@ -14,7 +14,14 @@ import socket
 import struct
 from collections.abc import Callable, Iterable, Iterator
 
-from quorate.core.addresses.interface import PacketHeard, SendPacket
+from quorate.core.addresses.interface import (
+    AskNeighbour,
+    NeighbourFilter,
+    NeighbourHeard,
+    Network,
+    PacketHeard,
+    SendPacket,
+)
 from quorate.host.timers import Loop
 from quorate.model import network
 from quorate.model.addresses import packets
@@ -31,22 +38,25 @@ _LOAD_WORD, _LOAD_BYTE, _JUMP_IF_EQUAL, _RETURN = 0x20, 0x30, 0x15, 0x06  # linu
 _Instruction = tuple[int, int, int, int]  # the code, the jumps if true and if false, and the operand
 _ACCEPT: _Instruction = (_RETURN, 0, 0, network.FRAME_MAX)
 _DROP: _Instruction = (_RETURN, 0, 0, 0)
+_NO_NEIGHBOURS = NeighbourFilter()
 
 
 class PacketSender:
-    """Sends probes and announcements. Its socket is opened for the first one, and receives nothing."""
+    """Sends probes, requests and announcements. Its socket is opened for the first one, and receives nothing."""
 
     def __init__(self, addresses: LocalAddresses) -> None:
         self._addresses = addresses
         self._socket: socket.socket | None = None
 
-    def send(self, packet: SendPacket) -> None:
+    def send(self, packet: SendPacket | AskNeighbour) -> None:
         """Send a packet, unless its interface is gone or cannot send. Raises OSError."""
         interface = self._addresses.interface(packet.nic)
         if interface is None or not (interface.has_arp and interface.has_carrier):
             return
-        if packet.kind == "announcement":
-            frame = packets.announcement_frame(interface.mac, packet.ip)
+        if isinstance(packet, AskNeighbour):
+            frame = packets.request_frame(interface.mac, packet.ip, self._addresses.own_ip(interface, packet.ip))
+        elif packet.kind == "announcement":
+            frame = packets.announcement_frame(interface.mac, packet.ip, is_router=interface.is_ipv6_router)
         else:
             source = self._addresses.link_local_source(interface, packet.ip)
             frame = packets.probe_frame(interface.mac, packet.ip, source)
@@ -66,31 +76,47 @@ class PacketListener:
     def __init__(self, loop: Loop, addresses: LocalAddresses, on_readable: Callable[[], None]) -> None:
         self._loop, self._addresses, self._on_readable = loop, addresses, on_readable
         self._listened: frozenset[tuple[str, str]] = frozenset()
+        self._neighbours = _NO_NEIGHBOURS
         self._sockets: dict[int, socket.socket] = {}  # by EtherType
 
-    def listen(self, listened: frozenset[tuple[str, str]]) -> None:
+    def listen(self, listened: frozenset[tuple[str, str]], neighbours: NeighbourFilter = _NO_NEIGHBOURS) -> None:
         """Listen for these pairs of NIC and IP address from now on. Raises OSError."""
-        if listened == self._listened:
+        if (listened, neighbours) == (self._listened, self._neighbours):
             return
         for ethertype in (network.ETHERTYPE_ARP, packets.ETHERTYPE_IPV6):
-            if ips := {ip for _, ip in listened if _ethertype(ip) == ethertype}:
+            if any(_ethertype(ip) == ethertype for _, ip in listened):
                 if ethertype not in self._sockets:
                     self._sockets[ethertype] = socket.socket(socket.AF_PACKET, _SOCKET_TYPE, socket.htons(ethertype))
                     self._loop.add_reader(self._sockets[ethertype].fileno(), self._on_readable)
-                _attach_filter(self._sockets[ethertype], _filter_program(ethertype, ips))
+                _attach_filter(self._sockets[ethertype], _filter_program(ethertype, listened, neighbours))
             elif ethertype in self._sockets:
                 self._close_socket(ethertype)
-        self._listened = listened
+        self._listened, self._neighbours = listened, neighbours
 
-    def receive(self) -> list[PacketHeard]:
+    def receive(self) -> list[PacketHeard | NeighbourHeard]:
         """Return the packets that have arrived. A flood is read only in part, and the rest waits for the next call."""
         return [
-            PacketHeard(nic=nic, ip=packet.ip, mac=packet.mac, kind=packet.kind)
+            event
             for packet_socket in self._sockets.values()
             for nic, frame in _incoming_frames(packet_socket)
-            for packet in packets.classify_frame(frame)
-            if (nic, packet.ip) in self._listened and not self._addresses.is_other_local_mac(packet.mac, nic)
+            for event in self._events_in(nic, frame)
         ]
+
+    def _events_in(self, nic: str, frame: bytes) -> Iterator[PacketHeard | NeighbourHeard]:
+        found = [
+            packet
+            for packet in packets.classify_frame(frame)
+            if not self._addresses.is_other_local_mac(packet.mac, nic)
+        ]
+        for packet in found:
+            if (nic, packet.ip) in self._listened:
+                yield PacketHeard(nic=nic, ip=packet.ip, mac=packet.mac, kind=packet.kind)
+        sender = packets.neighbour_packet(frame, found)
+        if sender is None or (nic, sender.ip) in self._listened:
+            return
+        is_answer = not sender.wanted_ip and (nic, sender.ip) in self._neighbours.answers_from
+        if is_answer or (nic, sender.wanted_ip) in self._neighbours.requests_for:
+            yield NeighbourHeard(network=Network.of(nic, sender.ip), ip=sender.ip, is_answer=is_answer)
 
     def close(self) -> None:
         for ethertype in list(self._sockets):
@@ -116,14 +142,24 @@ def _incoming_frames(packet_socket: socket.socket) -> Iterator[tuple[str, bytes]
             yield nic, frame
 
 
-def _filter_program(ethertype: int, ips: set[str]) -> list[_Instruction]:
+def _filter_program(
+    ethertype: int, listened: frozenset[tuple[str, str]], neighbours: NeighbourFilter
+) -> list[_Instruction]:
     """Return a classic BPF program. For IPv6 it compares only the last four bytes, and `receive` compares the rest."""
-    family = socket.AF_INET if ethertype == network.ETHERTYPE_ARP else socket.AF_INET6
-    words = sorted(int.from_bytes(socket.inet_pton(family, ip)[-4:], "big") for ip in ips)
-    if family == socket.AF_INET:
-        # The clients' requests for the address are dropped. Only a probe has the sender 0.0.0.0.
-        is_probe = [(_JUMP_IF_EQUAL, 1, 0, 0), _DROP]
-        return [*_accept_if(packets.ARP_SENDER_AT, words), *is_probe, *_accept_if(packets.ARP_TARGET_AT, words), _DROP]
+    words, neighbour_words = _last_words(ethertype, listened), _last_words(ethertype, neighbours.answers_from)
+    if ethertype == network.ETHERTYPE_ARP:
+        answers = list(_accept_if(packets.ARP_SENDER_AT, neighbour_words))
+        # The clients' requests for the address are usually dropped. Only a probe has the sender 0.0.0.0.
+        is_probe = [] if neighbours.requests_for else [(_JUMP_IF_EQUAL, 1, 0, 0), _DROP]
+        return [
+            (_LOAD_BYTE, 0, 0, packets.ARP_OPERATION_AT),
+            (_JUMP_IF_EQUAL, 0, len(answers), packets.ARP_REPLY),
+            *answers,
+            *_accept_if(packets.ARP_SENDER_AT, words),
+            *is_probe,
+            *_accept_if(packets.ARP_TARGET_AT, words),
+            _DROP,
+        ]
     return [
         (_LOAD_BYTE, 0, 0, packets.NEXT_HEADER_AT),
         (_JUMP_IF_EQUAL, 0, 3, packets.PROTOCOL_ICMPV6),
@@ -131,10 +167,16 @@ def _filter_program(ethertype: int, ips: set[str]) -> list[_Instruction]:
         (_JUMP_IF_EQUAL, 2, 0, packets.SOLICITATION),
         (_JUMP_IF_EQUAL, 1, 0, packets.ADVERTISEMENT),
         _DROP,
-        *_accept_if(packets.NDP_TARGET_AT + 12, words),
+        *_accept_if(packets.NDP_TARGET_AT + 12, words + neighbour_words),
         *_accept_if(packets.IPV6_SOURCE_AT + 12, words),
         _DROP,
     ]
+
+
+def _last_words(ethertype: int, pairs: Iterable[tuple[str, str]]) -> list[int]:
+    family = socket.AF_INET if ethertype == network.ETHERTYPE_ARP else socket.AF_INET6
+    ips = {ip for _, ip in pairs if _ethertype(ip) == ethertype}
+    return sorted(int.from_bytes(socket.inet_pton(family, ip)[-4:], "big") for ip in ips)
 
 
 def _accept_if(offset: int, words: list[int]) -> Iterator[_Instruction]:

@@ -249,6 +249,7 @@ class AddressDriver:
             self._table = AddressTable(plan, self._memories, clock.now())
         else:
             return
+        self._addresses.virtual_ips = frozenset(parameters.ip for parameters in self._table.watched_addresses.values())
         self._watch_notices(self._table.watched_addresses)
         self._tick()
 
@@ -349,7 +350,7 @@ class AddressDriver:
                 notices = [(netlink.RTM_NEWLINK, 0, b"")]
             for kind, _, body in notices:
                 if kind in (netlink.RTM_NEWLINK, netlink.RTM_DELLINK):
-                    self._addresses.forget_interfaces()
+                    self._addresses.on_link_notice(body)
                 if kind != netlink.RTM_NEWADDR or netlink.local_address(body) not in watched_ips:
                     self._noticed_tick_at = self._ticked_at + GAP_MIN_NS
 
@@ -357,7 +358,7 @@ class AddressDriver:
         if self._table is None or self._is_in_signal_handler or clock.now() < self._deaf_until:
             return
         try:
-            self._listener.listen(self._table.listened_addresses)
+            self._listener.listen(self._table.listened_addresses, self._table.neighbour_filter)
         except OSError as error:  # Silence would look like a free address, so the table is told that it cannot probe.
             self._listener.close()
             self._deaf_until = clock.now() + _DEAF_NS
@@ -427,14 +428,16 @@ class AddressDriver:
             if (answer := self._perform(pending.popleft())) is not None:
                 pending += self._table.handle(answer, clock.now())
 
-    def _perform(self, effect: io.AddressEffect) -> io.ChangeFinished | None:
+    def _perform(self, effect: io.AddressEffect) -> io.ChangeFinished | io.NeighboursListed | None:
         match effect:
             case io.AddAddress() | io.RemoveAddress():
                 return self._change(effect)
             case io.SetLifetime():
                 self._set_lifetime(effect)
-            case io.SendPacket():
+            case io.SendPacket() | io.AskNeighbour():
                 self._send(effect)
+            case io.ListNeighbours():
+                return self._list_neighbours(effect.network)
             case io.Publish():
                 self._outputs.append(partial(AttributePublisher(effect.name, self._deliver).publish, effect.value))
             case io.Remember():
@@ -469,8 +472,15 @@ class AddressDriver:
         else:
             self._failures.pop(("address-not-renewed", effect.resource), None)
 
-    def _send(self, packet: io.SendPacket) -> None:
-        if packet.kind == "probe":
+    def _list_neighbours(self, network: io.Network) -> io.NeighboursListed | None:
+        try:
+            return io.NeighboursListed(network=network, ips=self._addresses.list_neighbours(network))
+        except AddressError as error:
+            self._log_failure("addresses-unread", network.nic, {"error": str(error)})
+            return None
+
+    def _send(self, packet: io.SendPacket | io.AskNeighbour) -> None:
+        if isinstance(packet, io.AskNeighbour) or packet.kind == "probe":
             self._listen()
         try:
             self._sender.send(packet)

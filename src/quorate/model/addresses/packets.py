@@ -17,12 +17,13 @@ from quorate.model import network
 
 ETHERTYPE_IPV6 = 0x86DD
 PROTOCOL_ICMPV6 = 58
+ARP_REPLY = 2
 SOLICITATION, ADVERTISEMENT = 135, 136
 # Offsets in a frame.
-ARP_SENDER_AT, ARP_TARGET_AT = 28, 38
+ARP_OPERATION_AT, ARP_SENDER_AT, ARP_TARGET_AT = 21, 28, 38
 NEXT_HEADER_AT, IPV6_SOURCE_AT, ICMPV6_AT, NDP_TARGET_AT = 20, 22, 54, 62
 _HOP_LIMIT_AT, _IPV6_DESTINATION_AT = 21, 38
-_SOLICITED_FLAG, _OVERRIDE_FLAG = 0x40, 0x20
+_ROUTER_FLAG, _SOLICITED_FLAG, _OVERRIDE_FLAG = 0x80, 0x40, 0x20
 _TARGET_LINK_OPTION = bytes((2, 1))
 _ALL_NODES = "ff02::1"
 
@@ -35,6 +36,19 @@ class AddressPacket(msgspec.Struct, frozen=True, kw_only=True):
     kind: Literal["reply", "announcement", "claim", "probe"]
 
 
+class NeighbourPacket(msgspec.Struct, frozen=True, kw_only=True):
+    """A machine's request for an address, or its answer to a request for its own."""
+
+    ip: str
+    mac: str
+    wanted_ip: str = ""  # "" in an answer
+
+
+def request_frame(mac: bytes, ip: str, own_ip: str) -> bytes:
+    """Return a frame that asks a neighbour for its MAC. Without `own_ip`, it is a probe."""
+    return network.arp_request(mac, own_ip, ip) if own_ip and ":" not in ip else probe_frame(mac, ip, own_ip)
+
+
 def probe_frame(mac: bytes, ip: str, link_local: str = "") -> bytes:
     """Return a frame that asks who has the address. Without `link_local`, an IPv6 source is derived from the MAC."""
     if ":" not in ip:
@@ -44,12 +58,16 @@ def probe_frame(mac: bytes, ip: str, link_local: str = "") -> bytes:
     return _multicast_frame(mac, source, network.solicited_node_address(ip), network.neighbour_solicitation(mac, ip))
 
 
-def announcement_frame(mac: bytes, ip: str) -> bytes:
-    """Return a frame that makes the neighbours send the address's traffic to this MAC."""
+def announcement_frame(mac: bytes, ip: str, *, is_router: bool = False) -> bytes:
+    """Return a frame that makes the neighbours send the address's traffic to this MAC.
+
+    A host deletes its routes through an IPv6 address that is announced without the Router flag (RFC 4861, 7.2.5).
+    """
     if ":" not in ip:
         return network.arp_request(mac, ip, ip)
     packed = IPv6Address(ip).packed
-    message = bytes((ADVERTISEMENT, 0, 0, 0, _OVERRIDE_FLAG, 0, 0, 0)) + packed + _TARGET_LINK_OPTION + mac
+    flags = _OVERRIDE_FLAG | (_ROUTER_FLAG if is_router else 0)
+    message = bytes((ADVERTISEMENT, 0, 0, 0, flags, 0, 0, 0)) + packed + _TARGET_LINK_OPTION + mac
     return _multicast_frame(mac, packed, _ALL_NODES, message)
 
 
@@ -70,6 +88,22 @@ def classify_frame(frame: bytes) -> list[AddressPacket]:
     # An answer to the kernel's own request is no reply, or the standby would count more answers than probes.
     is_reply = holder.is_reply and IPv4Address(target).is_unspecified
     return [AddressPacket(ip=holder.address, mac=holder.mac, kind="reply" if is_reply else "claim")]
+
+
+def neighbour_packet(frame: bytes, packets: list[AddressPacket]) -> NeighbourPacket | None:
+    """Return the request or the answer in a frame, or None. `packets` is what `classify_frame` has found in it."""
+    if not packets or (sender := packets[-1]).kind in ("probe", "announcement"):
+        return None
+    if ":" not in sender.ip:
+        is_answer = frame[ARP_OPERATION_AT] == ARP_REPLY
+        wanted_ip = "" if is_answer else str(IPv4Address(frame[ARP_TARGET_AT : ARP_TARGET_AT + 4]))
+    elif frame[ICMPV6_AT] == SOLICITATION:
+        wanted_ip = str(IPv6Address(frame[NDP_TARGET_AT : NDP_TARGET_AT + 16]))
+    elif frame[ICMPV6_AT + 4] & _SOLICITED_FLAG:
+        wanted_ip = ""
+    else:
+        return None
+    return NeighbourPacket(ip=sender.ip, mac=sender.mac, wanted_ip=wanted_ip)
 
 
 def _classify_ndp(frame: bytes) -> list[AddressPacket]:

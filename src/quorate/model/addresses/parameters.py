@@ -20,7 +20,10 @@ from quorate.model.words import LocalizedError
 NAME_BYTES_MAX = 15  # of an interface or a label (linux/if.h: IFNAMSIZ)
 ANNOUNCEMENT_COUNT_MAX, ANNOUNCEMENT_INTERVAL_MS_MAX = 1000, 60_000
 _UINT32_MAX = 2**32 - 1
-_COUNT_DEFAULT, _INTERVAL_MS_DEFAULT = 5, 200
+ANNOUNCEMENT_DELAY_S_MAX = 86_400
+_COUNT_DEFAULT, _INTERVAL_MS_DEFAULT = 5, 200  # as in IPaddr2
+_IPV6_DEFAULTS = 3, 1000  # RFC 4861: MAX_NEIGHBOR_ADVERTISEMENT and RETRANS_TIMER
+_REPEAT_DELAY_S_DEFAULT = 5  # keepalived's garp_master_delay
 _UNSUPPORTED_SWITCHES = {
     "lvs_support": say("addressing.no-lvs"),
     "lvs_ipv6_addrlabel": say("addressing.no-address-label"),
@@ -40,6 +43,9 @@ class AddressParameters(msgspec.Struct, frozen=True, kw_only=True):
     prefix_length: int | None = None  # None means that of the network
     announcement_count: int = _COUNT_DEFAULT
     announcement_interval_ms: int = _INTERVAL_MS_DEFAULT
+    repeat_delay_s: int = _REPEAT_DELAY_S_DEFAULT  # between the bursts of announcements; 0 means only one burst
+    refresh_count: int = 0  # the announcements of each refresh
+    refresh_interval_s: int = 0  # 0 means at each recurring monitor
     may_probe: bool = True
     broadcast: str = ""  # an address, "+" or "-" as in ip-address(8), or "" for that of the network
     label: str = ""  # without the interface's name and the colon
@@ -58,13 +64,19 @@ def parse_address_parameters(values: Mapping[str, str]) -> AddressParameters:
     _refuse_unsupported(values)
     count = _number(values, "arp_count", ANNOUNCEMENT_COUNT_MAX)
     interval_ms = _number(values, "arp_interval", ANNOUNCEMENT_INTERVAL_MS_MAX)
+    default_count, default_interval_ms = _IPV6_DEFAULTS if ip.version == 6 else (_COUNT_DEFAULT, _INTERVAL_MS_DEFAULT)
+    repeat_delay_s = _number(values, "arp_repeat_delay", ANNOUNCEMENT_DELAY_S_MAX)
+    refresh_interval_s = _number(values, "arp_refresh", ANNOUNCEMENT_DELAY_S_MAX) or 0
     is_preferred_forever = values.get("preferred_lft") == "forever"
     return AddressParameters(
         ip=str(ip),
         nic=nic,
         prefix_length=_prefix_length(values.get("cidr_netmask") or values.get("netmask", ""), ip),
-        announcement_count=_COUNT_DEFAULT if count is None else count,
-        announcement_interval_ms=_INTERVAL_MS_DEFAULT if interval_ms is None else interval_ms,
+        announcement_count=default_count if count is None else count,
+        announcement_interval_ms=default_interval_ms if interval_ms is None else interval_ms,
+        repeat_delay_s=_REPEAT_DELAY_S_DEFAULT if repeat_delay_s is None else repeat_delay_s,
+        refresh_count=_number(values, "arp_count_refresh", ANNOUNCEMENT_COUNT_MAX) or min(refresh_interval_s, 1),
+        refresh_interval_s=refresh_interval_s,
         may_probe=_switch(values, "probe", default=True),
         broadcast=_broadcast(values.get("broadcast", ""), ip),
         label=label,
@@ -128,8 +140,6 @@ def _refuse_unsupported(values: Mapping[str, str]) -> None:
             raise AddressParameterError(message)
     if "network_namespace" in values:
         raise AddressParameterError(say("addressing.no-namespace"))
-    if _number(values, "arp_count_refresh", _UINT32_MAX):
-        raise AddressParameterError(say("addressing.no-refresh"))
     for name in ("table", "proto"):
         if name in values and "nic" not in values:
             raise AddressParameterError(say("addressing.no-route-lookup", name=name))

@@ -2,7 +2,10 @@
 
 - `AddressTrouble` says why the node cannot serve the address. The attribute exists only while there is such a reason,
   and the scheduler acts on it. For the stock IPaddr2, only a missing carrier is reported, and nothing is moved.
-- `ProbeReport` says whether ARP or NDP probes can find a holder on this network. It does not affect scheduling.
+- `ProbeReport` says whether ARP or NDP probes can find a holder on this network. The nodes also compare in it whom
+  they reach. A change causes no scheduler run.
+
+Older releases ignore the fields that they do not know.
 """
 
 from __future__ import annotations
@@ -19,10 +22,11 @@ STOCK_ADDRESS_AGENTS = frozenset({"ocf:heartbeat:IPaddr2", "ocf:heartbeat:IPaddr
 TROUBLE_ATTRIBUTE_PREFIX = "#address-trouble-"  # followed by the resource's ID
 PROBE_ATTRIBUTE_PREFIX = "#address-probe-"
 MACS_MAX = 8
+NEIGHBOURS_MAX = 4
 
 # - "node": a node that is not known to be off answers for the address.
 # - "foreign": a machine that is no node had the address before the cluster ever served it.
-# - "no-carrier": a node may still hold the address, and this NIC cannot ask.
+# - "no-carrier": a node may still hold the address, and this NIC cannot ask. Or the NIC is gone.
 ObstacleKind = Literal["node", "foreign", "no-carrier"]
 
 # - "works": the standby's probes are answered by the holder.
@@ -49,6 +53,21 @@ class AddressTrouble(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
     has_carrier: bool = True  # False once the NIC has been down, missing or without a carrier for a token timeout
     obstacle: Obstacle | None = None
     has_yielded: bool = False  # this node had the address, and has lost it to the obstacle
+    is_unreachable: bool = False  # the NIC has a carrier, but gets no answer from a neighbour that another node reaches
+    is_nic_gone: bool = False  # the address cannot be added until its interface is back
+    is_alone: bool = False  # a harmless address has no carrier, and this node cannot see who else could serve it
+
+    @property
+    def is_disconnected(self) -> bool:
+        """Whether clients cannot reach this node."""
+        return self.is_unreachable or not self.has_carrier
+
+
+class Contact(msgspec.Struct, frozen=True, kw_only=True):
+    """A neighbour that has answered this node during another node's silence (`core/addresses/reachability.py`)."""
+
+    silence_id: int
+    ip: str
 
 
 class ProbeReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -59,6 +78,12 @@ class ProbeReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     macs: tuple[str, ...] = ()  # the MACs with which this node may answer, first that of `nic`
     verdict: ProbeVerdict = "untested"
     foreign_mac: str = ""  # a machine that is no node answers for the address as well
+    own_ip: str = ""  # an address of `nic` that does not move
+    neighbours: tuple[str, ...] = ()  # the IP addresses of some machines that are no nodes
+    silence_id: int | None = None  # set while no neighbour answers, and different each time
+    contacts: dict[str, Contact] = {}  # by silent node
+    # Whether neighbours answered this holder while a node was absent. It is None if the node's release cannot tell.
+    has_served: bool | None = None
 
 
 def address_trouble(attributes: Mapping[str, str], resource: str) -> AddressTrouble | None:

@@ -10,16 +10,19 @@ from .reports import AddressTrouble
 def format_trouble(node: str, trouble: AddressTrouble) -> Sentence:
     """Return why `node` cannot serve the address."""
     obstacle = trouble.obstacle
-    if obstacle is None:
-        return format_no_carrier(node, trouble)
+    if obstacle is None or trouble.is_nic_gone:
+        return format_disconnection(node, trouble)
     if obstacle.kind == "node":
         return say("harmless.node-answers", holder=obstacle.node, ip=trouble.ip, node=node)
     if obstacle.kind == "foreign":
         return say("harmless.foreign-answers", mac=obstacle.mac, ip=trouble.ip)
-    return say("harmless.cannot-ask", why=format_no_carrier(node, trouble), ip=trouble.ip)
+    return say("harmless.cannot-ask", why=format_disconnection(node, trouble), ip=trouble.ip)
 
 
-def format_no_carrier(node: str, trouble: AddressTrouble) -> Sentence:
-    if trouble.nic:
+def format_disconnection(node: str, trouble: AddressTrouble) -> Sentence:
+    """Return why clients cannot reach `node`."""
+    if trouble.is_unreachable:
+        return say("address.no-answer", nic=trouble.nic, node=node)
+    if trouble.nic and not trouble.is_nic_gone:
         return say("harmless.no-carrier", nic=trouble.nic, node=node)
     return say("harmless.no-interface", ip=trouble.ip, node=node)

@@ -6,6 +6,7 @@ The table lives in the manager's process: it hangs, dies and restarts with it. T
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import Protocol, assert_never
 
 import msgspec
@@ -23,7 +24,7 @@ from quorate.simulation.observers import Observer
 from quorate.simulation.services import OCF_UNCONFIGURED
 from quorate.simulation.world import Violation, World
 
-from .lan import Lans, Nic
+from .lan import Lan, Lans, Nic
 
 EXPIRY_DELAY_NS = 250 * MILLISECOND  # Linux removes an expired address up to 0.3 s late
 _INBOX_MAX = 256  # the packets that the socket holds while the process hangs
@@ -65,7 +66,8 @@ class SimulatedAddressDriver:
         self._planner = AddressPlanner(node.machine.name)
         self._table: AddressTable | None = None
         self._configuration_changes: object = None  # of the last configuration that had no address
-        self._inbox: list[addresses.PacketHeard] = []
+        self._inbox: list[addresses.PacketHeard | addresses.NeighbourHeard] = []
+        self._lans: dict[addresses.Network, Lan] = {}
         self._actions: dict[str, tuple[fx.RunAgent, int]] = {}  # by key, with the time at which each began
         self._tick_at: int | None = None
         self._ticks_at_once = (0, 0)  # the time of the last tick, and the number of ticks at that time
@@ -124,10 +126,17 @@ class SimulatedAddressDriver:
 
     def _observe(self, parameters: AddressParameters) -> addresses.Observation:
         nic, address = self._nic(parameters.ip), self._machine.addresses.get(parameters.ip)
-        nic.on_packet = self._on_packet
+        lan = self._cluster.lans.of(parameters.ip)
+        network = addresses.Network.of(parameters.nic or lan.name, parameters.ip)
+        self._lans[network] = lan
+        nic.on_packet, nic.on_neighbour = self._on_packet, partial(self._on_neighbour, lan)
+        if not nic.exists:
+            return addresses.Observation(nic=network.nic)
         expires_at = None if address is None else address.expires_at
         return addresses.Observation(
-            nic=parameters.nic or self._cluster.lans.of(parameters.ip).name,
+            nic=network.nic,
+            can_add=True,
+            own_ip=nic.own_ip,
             has_carrier=nic.has_carrier,
             can_probe=True,
             macs=(nic.mac,),
@@ -143,6 +152,15 @@ class SimulatedAddressDriver:
         for nic, listened_ip in sorted(self._table.listened_addresses):
             if listened_ip == ip and len(self._inbox) < _INBOX_MAX:
                 self._inbox.append(addresses.PacketHeard(nic=nic, ip=ip, mac=mac, kind=kind))
+                self._later(self._read_packets)
+
+    def _on_neighbour(self, lan: Lan, ip: str, wanted_ip: str) -> None:
+        assert self._table is not None
+        heard = self._table.neighbour_filter
+        pairs = heard.requests_for if wanted_ip else heard.answers_from
+        for network, network_lan in self._lans.items():
+            if network_lan is lan and (network.nic, wanted_ip or ip) in pairs and len(self._inbox) < _INBOX_MAX:
+                self._inbox.append(addresses.NeighbourHeard(network=network, ip=ip, is_answer=not wanted_ip))
                 self._later(self._read_packets)
 
     def _later(self, action: Callable[[], None], delay: int = 0) -> None:
@@ -176,13 +194,15 @@ class SimulatedAddressDriver:
         for effect in self._table.handle(event, self._node.now):
             self._execute(effect)
         deadline = self._table.deadline
-        if deadline is not None and (self._tick_at is None or deadline < self._tick_at):
+        if deadline is not None and deadline != self._tick_at:
             self._tick_at = deadline
             self._later(lambda: self._on_timer(deadline), deadline - self._node.now)
 
     def _execute(self, effect: addresses.AddressEffect) -> None:
         node, name = self._node, self._machine.name
         match effect:
+            case addresses.AddAddress() if not self._nic(effect.parameters.ip).exists:
+                self._handle(addresses.ChangeFinished(resource=effect.resource, error="No such device"))
             case addresses.AddAddress():
                 self._set_address(effect)
                 self._handle(addresses.ChangeFinished(resource=effect.resource))
@@ -196,6 +216,13 @@ class SimulatedAddressDriver:
             case addresses.SendPacket():
                 lan = self._cluster.lans.of(effect.ip)
                 (lan.probe if effect.kind == "probe" else lan.announce)(self._nic(effect.ip), effect.ip)
+            case addresses.AskNeighbour():
+                lan = self._lans[addresses.Network.of(effect.nic, effect.ip)]
+                lan.ask(lan.nic(self._machine), effect.ip)
+            case addresses.ListNeighbours():
+                lan = self._lans[effect.network]
+                ips = (lan.client_ip,) if lan.nic(self._machine).knows_client else ()
+                self._handle(addresses.NeighboursListed(network=effect.network, ips=ips))
             case addresses.Publish():
                 self._later(lambda: node.set_attribute("address", effect.name, effect.value))
             case addresses.Remember():

@@ -9,7 +9,7 @@ from __future__ import annotations
 import enum
 import ipaddress
 from collections.abc import Callable
-from functools import partial
+from functools import cached_property, partial
 
 import msgspec
 
@@ -54,9 +54,13 @@ class Nic(msgspec.Struct, kw_only=True):
 
     machine: SimulatedMachine
     mac: str
+    own_ip: str
+    exists: bool = True
     has_carrier: bool = True
+    knows_client: bool = False  # the client is in the kernel's neighbour cache
     partition: int = 0  # packets pass only within a partition; the client is in partition 0
     on_packet: Callable[[str, str, PacketKind], None] | None = None  # takes the IP address, the MAC and the kind
+    on_neighbour: Callable[[str, str], None] | None = None  # takes the sender and what it asks for; "" in an answer
 
     def has_address(self, ip: str) -> bool:
         machine = self.machine
@@ -75,6 +79,7 @@ class Lan:
         self.is_blind = False  # the nodes' ports are isolated from each other, and the client reaches all of them
         self.proxy = Proxy.NONE
         self.foreign_ips: set[str] = set()  # the addresses for which a machine that is no node answers
+        self.loses_announcements = False  # on their way to the client and to the switch's table
         self._switch_table: dict[str, str] = {}
         self._client_cache: dict[str, tuple[str, int]] = {}  # by IP address: the MAC, and when it last worked
 
@@ -82,8 +87,16 @@ class Lan:
         nic = self.nics.get(machine.name)
         if nic is None or nic.machine is not machine:
             mac = f"02:00:00:00:{machine.id >> 8 & 255:02x}:{machine.id & 255:02x}"
-            nic = self.nics[machine.name] = Nic(machine=machine, mac=mac)
+            nic = self.nics[machine.name] = Nic(machine=machine, mac=mac, own_ip=self._host_ip(machine.id))
         return nic
+
+    @cached_property
+    def client_ip(self) -> str:
+        return self._host_ip(0)
+
+    def _host_ip(self, number: int) -> str:
+        """Return an address outside the LAN's own range, so that it cannot be a virtual IP."""
+        return str(ipaddress.ip_address("fe80::1:0" if ":" in self.name else "169.254.1.0") + number)
 
     @property
     def reachable_nodes(self) -> list[str]:
@@ -102,6 +115,10 @@ class Lan:
         if not mac or (mac not in holders and now - worked_at > ARP_CACHE_NS):
             mac = self._proxied_mac(ip) or (FOREIGN_MAC if ip in self.foreign_ips else next(iter(holders), ""))
             worked_at = now
+            for name in self.reachable_nodes:
+                self._receive_from_neighbour(self.nics[name], self.client_ip, ip)
+        if mac in holders:
+            self.nics[holders[mac]].knows_client = True
         self._client_cache[ip] = (mac, now if mac in holders else worked_at)
         return holders.get(mac, "")
 
@@ -109,7 +126,7 @@ class Lan:
         """Broadcast a gratuitous ARP."""
         if not self._is_connected(sender):
             return
-        if self._reaches_client(sender) and not self._is_lost():
+        if self._reaches_client(sender) and not self.loses_announcements and not self._is_lost():
             self._switch_table[ip] = sender.mac
             self._client_cache[ip] = (sender.mac, self._world.now)
         for peer in self._peers(sender):
@@ -129,6 +146,17 @@ class Lan:
         for peer in self._peers(sender):
             self._transmit(partial(self._answer, peer, sender, ip))
 
+    def ask(self, sender: Nic, ip: str) -> None:
+        """Broadcast a request for the client's address, or for a node's own."""
+        is_there = any(peer.own_ip == ip and self._is_connected(peer) for peer in self._peers(sender))
+        is_there |= ip == self.client_ip and sender.partition == 0
+        if is_there and self._is_connected(sender) and not self._is_lost():
+            self._transmit(partial(self._receive_from_neighbour, sender, ip, ""))
+
+    def _receive_from_neighbour(self, nic: Nic, ip: str, wanted_ip: str) -> None:
+        if self._is_connected(nic) and nic.on_neighbour is not None:
+            nic.on_neighbour(ip, wanted_ip)
+
     def _proxied_mac(self, ip: str) -> str:
         return "" if self.proxy is Proxy.NONE else self._switch_table.get(ip, "")
 
@@ -147,7 +175,7 @@ class Lan:
         return [nic for nic in self.nics.values() if nic is not sender and nic.partition == sender.partition]
 
     def _is_connected(self, nic: Nic) -> bool:
-        return nic.has_carrier and nic.machine.is_on and nic.machine.paused_until <= self._world.now
+        return nic.exists and nic.has_carrier and nic.machine.is_on and nic.machine.paused_until <= self._world.now
 
     def _reaches_client(self, nic: Nic) -> bool:
         return nic.partition == 0 and self._is_connected(nic)

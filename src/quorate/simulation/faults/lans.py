@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from quorate.model.ids import MILLISECOND
-from quorate.simulation.addresses.lan import Nic
+from quorate.simulation.addresses.lan import Nic, network_of
 from quorate.simulation.cluster import SimulatedCluster
 
 from . import Fault, NodeFault
@@ -47,6 +47,35 @@ class NicDown(LanCut, frozen=True, kw_only=True):
     def _set_broken(self, cluster: SimulatedCluster, is_broken: bool) -> None:
         self._nic(cluster).has_carrier = not is_broken
         cluster.nodes[self.node].on_interface_changed()
+
+
+class NicRemoval(LanCut, frozen=True, kw_only=True):
+    """A node's interface is deleted with its addresses, as a bridge is when the network is restarted."""
+
+    def _set_broken(self, cluster: SimulatedCluster, is_broken: bool) -> None:
+        node = cluster.nodes[self.node]
+        self._nic(cluster).exists = not is_broken
+        for ip, address in list(node.machine.addresses.items()):
+            if is_broken and network_of(ip) == self.network:
+                cluster.crash_service(self.node, address.resource)
+        node.on_interface_changed()
+
+
+class DeadSwitch(Fault, frozen=True, kw_only=True):
+    """Nothing passes on the LAN, although all NICs keep their carrier."""
+
+    network: str
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        for node in cluster.nodes:
+            LanCut(node=node, network=self.network).begin(cluster)
+
+    def end(self, cluster: SimulatedCluster) -> None:
+        for node in cluster.nodes:
+            LanCut(node=node, network=self.network).end(cluster)
+
+    def fenceable_nodes(self, cluster: SimulatedCluster) -> Collection[str]:
+        return ()
 
 
 class LossyLan(Fault, frozen=True, kw_only=True):

@@ -3,7 +3,7 @@
 When networkd starts, it deletes all addresses that are not in its own files. That includes the addresses that the
 cluster has added, and it can happen at any time, because needrestart and `netplan apply` restart networkd.
 `KeepConfiguration=static` preserves the addresses. It does not preserve one with a lifetime, such as a harmless
-`ocf:quorate:address`. That takes `KeepConfiguration=yes`, which is not advised here because it is unsafe with DHCP.
+`ocf:quorate:address`. That takes `KeepConfiguration=yes`, which is advised only without DHCP: it ignores the end of a lease.
 
 Sources: systemd.network(5), and networkd's state files, which name the network file of each interface.
 """
@@ -35,10 +35,13 @@ def examine_networkd() -> Iterator[MachineProblem]:
     )
     for name in names:
         drop_in = f"/etc/systemd/network/{name}.d/keep.conf"
-        message = with_remedy(say("machine.drops-addresses", name=name), say("machine.keep-addresses"))
+        uses_dhcp = _setting(name, "DHCP") not in ("", "no", "n", "false", "f", "off", "0", "none")
+        value = "static" if uses_dhcp else "yes"
+        remedy = say("machine.keep-addresses") if uses_dhcp else say("machine.keep-all-addresses")
+        message = with_remedy(say("machine.drops-addresses", name=name), remedy)
         fix_commands = (
             f"mkdir -p {shlex.quote(str(Path(drop_in).parent))}",
-            f"printf '[Network]\\nKeepConfiguration=static\\n' >{shlex.quote(drop_in)}",
+            f"printf '[Network]\\nKeepConfiguration={value}\\n' >{shlex.quote(drop_in)}",
         )
         yield MachineProblem(is_fatal=False, place="systemd-networkd", localized_message=message, lines=fix_commands)
 
@@ -54,7 +57,13 @@ def _network_file_name(link_state_file: Path) -> str:
 
 
 def _keeps_foreign_addresses(name: str) -> bool:
-    """Return whether a network file tells networkd to keep addresses that other programs added.
+    """Return whether a network file tells networkd to keep addresses that other programs added."""
+    setting = _setting(name, "KeepConfiguration")
+    return setting in ("static", "t") or is_true(setting)
+
+
+def _setting(name: str, wanted_key: str) -> str:
+    """Return the value of a key in a network file, in lower case, or "".
 
     The file and its drop-ins are read in order, and the last setting wins. A drop-in overrides those with the same name
     in later directories.
@@ -69,9 +78,9 @@ def _keeps_foreign_addresses(name: str) -> bool:
     for path in (*((main_file,) if main_file else ()), *(drop_ins[key] for key in sorted(drop_ins))):
         for line in _read_text(path).splitlines():
             key, _, value = line.partition("=")
-            if key.strip() == "KeepConfiguration":
+            if key.strip() == wanted_key:
                 setting = value.strip().lower()
-    return setting in ("static", "t") or is_true(setting)
+    return setting
 
 
 def _children(directory: Path) -> list[Path]:

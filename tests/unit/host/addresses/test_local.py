@@ -53,7 +53,15 @@ def test_an_address_gets_its_parameters_and_keeps_them_when_it_is_renewed(first:
     shown = [entry[name] for name in ("label", "prefixlen", "broadcast", "metric", "valid_life_time")]
     assert shown == ["eth0:web", 25, "192.0.2.127", 77, FOREVER]
     seen = observe(first, addresses, address)
-    assert seen == Observation(nic="eth0", has_carrier=True, can_probe=True, macs=(mac_of(1),), is_present=True)
+    assert seen == Observation(
+        nic="eth0",
+        has_carrier=True,
+        can_probe=True,
+        macs=(mac_of(1),),
+        is_present=True,
+        can_add=True,
+        own_ip="192.0.2.1",
+    )
 
 
 @pytest.mark.parametrize(

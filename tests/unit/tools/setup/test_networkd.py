@@ -33,7 +33,7 @@ def test_the_commands_of_the_finding_fix_it(machine: Path) -> None:
     assert NAME in str(finding) and not finding.is_fatal
     for line in finding.lines:
         subprocess.run(["sh", "-c", line.replace("/etc/", f"{machine}/etc/")], check=True)
-    assert (machine / f"etc/systemd/network/{NAME}.d/keep.conf").read_text() == "[Network]\nKeepConfiguration=static\n"
+    assert (machine / f"etc/systemd/network/{NAME}.d/keep.conf").read_text() == "[Network]\nKeepConfiguration=yes\n"
     assert list(networkd.examine_networkd()) == []
 
 
@@ -44,9 +44,10 @@ def test_the_last_drop_in_wins(machine: Path, word: str, is_told: bool) -> None:
     assert bool(list(networkd.examine_networkd())) is is_told
 
 
-def test_the_advice_says_what_a_harmless_address_needs(machine: Path) -> None:
+def test_with_dhcp_the_advice_says_what_a_harmless_address_needs(machine: Path) -> None:
+    write(machine, f"etc/systemd/network/{NAME}.d/a.conf", "[Network]\nDHCP=ipv4\n")
     (finding,) = networkd.examine_networkd()
-    assert "overlap=harmless needs `yes`" in str(finding)
+    assert "overlap=harmless needs `yes`" in str(finding) and "=static" in finding.lines[1]
 
 
 def test_a_machine_without_networkd_has_no_finding(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -12,10 +12,11 @@ from .colocations import is_node_available
 
 
 def apply_address_troubles(ws: WorkingSet) -> None:
-    """Ban each address from the nodes that have met an obstacle, and from those without a carrier.
+    """Ban each address from the nodes that have met an obstacle, and from those that are cut off from its network.
 
-    A missing carrier counts only if the service could run on a node that has one. Otherwise a move would gain nothing,
-    and a stop would take down whatever depends on the address.
+    Being cut off counts only if the service could run on a node that is not. Otherwise a move would gain nothing, and a
+    stop would take down whatever depends on the address. But a node that is alone gives up a harmless address without a
+    carrier, because an absent node has probably taken it.
 
     A foreign machine's answer counts for all nodes. Otherwise the address's group would move, only to hear it again.
     """
@@ -34,15 +35,22 @@ def apply_address_troubles(ws: WorkingSet) -> None:
         foreign = next(filter(_hears_foreign_machine, troubles.values()), None)
         for node in ws.nodes:
             trouble = troubles.get(node.index)
-            if trouble is not None and (trouble.obstacle is not None or has_alternative):
+            if trouble is not None and (
+                trouble.obstacle is not None or has_alternative or _must_release(node, trouble)
+            ):
                 _ban(rsc, node, trouble)
             elif foreign is not None and node.online and node not in rsc.running_on:
                 _ban(rsc, node, foreign)
 
 
+def _must_release(node: Node, trouble: AddressTrouble) -> bool:
+    """Return whether a lone node gives up its address. A service with data is never stopped for that."""
+    return trouble.is_alone and all(rsc.is_harmless or rsc.is_fencing_device for rsc in node.running_resources)
+
+
 def _hears_foreign_machine(trouble: AddressTrouble) -> bool:
     """Return whether the node still hears one. Without a carrier, it would never notice that the machine has gone."""
-    return trouble.has_carrier and trouble.obstacle is not None and trouble.obstacle.kind == "foreign"
+    return not trouble.is_disconnected and trouble.obstacle is not None and trouble.obstacle.kind == "foreign"
 
 
 def _companions(address: Resource) -> list[Resource]:

@@ -11,6 +11,8 @@ SENTENCES: Mapping[str, str] = {
         "如果网络对所有地址都会应答，请设置 probe=false"
     ),
     "obstacle-no-carrier": "{nic} 没有载波，因此无法得知离线节点是否仍持有 {ip}",
+    "nic-gone": "没有网卡位于 {ip} 所在的网络；等网卡恢复后才会启动",
+    "no-answer": "{node} 的网卡 {nic} 有载波，但另一个节点已联系上的邻居对它没有应答",
     "refused-by-kernel": "{error}",
     "expired": "{ip} 已过期，因为本节点的集群软件停顿了 {seconds} 秒",
     "removed": "{ip} 被集群以外的程序从网卡上删除了",

@@ -34,6 +34,7 @@ SENTENCES: Mapping[str, str] = {
     "no-updater": "它会同时重启所有节点，而让重启排队的单元没有运行",
     "let-reboots-wait": "让重启排队",
     "drops-addresses": "它在重新启动时（例如更新之后）会删除浮动地址（{name}）",
+    "keep-all-addresses": "请用以下命令让它保留这些地址",
     "keep-addresses": "请用以下命令让它保留这些地址（带 overlap=harmless 的 ocf:quorate:address "
     "需要把 `static` 换成 `yes`，这只在不使用 DHCP 时才安全）",
     "strange-address": "{address} 不是这台机器的地址",

@@ -11,6 +11,8 @@ SENTENCES: Mapping[str, str] = {
         "another one, or set probe=false if the network answers for every address"
     ),
     "obstacle-no-carrier": "{nic} has no carrier, so it is unknown whether an absent node still has {ip}",
+    "nic-gone": "no interface is on the network of {ip}; the start waits until one is back",
+    "no-answer": "the interface {nic} of {node} has a carrier, but gets no answer from a neighbour that another node has reached",
     "refused-by-kernel": "{error}",
     "expired": "{ip} has expired, because the cluster software on this node stood still for {seconds} s",
     "removed": "{ip} was removed from its interface by something other than the cluster",

@@ -51,6 +51,7 @@ SENTENCES: Mapping[str, str] = {
     "no-updater": "it reboots all nodes at the same time, and the unit that lets a reboot wait for its turn does not run",
     "let-reboots-wait": "let the reboots wait",
     "drops-addresses": "it removes virtual IPs when it is restarted, for example after an update ({name})",
+    "keep-all-addresses": "let it keep them, with these commands",
     "keep-addresses": (
         "let it keep them, with these commands (an ocf:quorate:address with overlap=harmless needs `yes` instead of "
         "`static`, which is safe only without DHCP)"

@@ -74,6 +74,10 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "{node} cannot serve {ip} ({resource}), because {nic} has no carrier; check its cable and its switch port",
         "{node} cannot serve {ip} ({resource}), because none of its interfaces is on that network",
     ),
+    "address-no-answer": (
+        "{node} cannot serve {ip} ({resource}), because nothing answers on {nic} although it has a carrier; check its "
+        "switch port and its VLAN",
+    ),
     "address-foreign": (
         "{resource} is not started on {node}, because a machine that is not a node ({mac}) already answers for {ip}; "
         "remove the address there or choose another one",

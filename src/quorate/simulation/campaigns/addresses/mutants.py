@@ -16,8 +16,10 @@ from quorate.core.addresses.address import VirtualAddress
 from quorate.core.addresses.carrier import CarrierWatch
 from quorate.core.addresses.evidence import ProbeEvidence
 from quorate.core.addresses.interface import ClusterNodes, ConfiguredAddress
+from quorate.core.addresses.reachability import NetworkWatch
+from quorate.core.addresses.rivalry import Rivalry
 from quorate.core.scheduler import pipeline
-from quorate.core.scheduler.facts import activity
+from quorate.core.scheduler.facts import activity, overlaps
 from quorate.model.cib import overlap
 from quorate.simulation.campaigns.runner import ScenarioMutant, register_mutant
 
@@ -42,7 +44,7 @@ def late_renewal() -> list[Any]:
 
 @bug("of two holders that cannot talk, neither yields", "heartbeat-cut pause-with-clock")
 def nobody_yields() -> list[Any]:
-    return [mock.patch.object(VirtualAddress, "_must_yield_to", lambda *_: False)]
+    return [mock.patch.object(VirtualAddress, "_yield_to", lambda *_: None)]
 
 
 @bug("both copies are stopped when a split heals", "partition")
@@ -53,7 +55,7 @@ def both_restarted() -> list[Any]:
     ]
 
 
-@bug("the copy that stays is not announced after the other has gone", "all-cables")
+@bug("the copy that stays is not announced after the other has gone", "heartbeat-cut")
 def no_reannouncement() -> list[Any]:
     original = VirtualAddress.on_plan
 
@@ -71,3 +73,29 @@ def carrier_ignored() -> list[Any]:
 @bug("the answers of a switch count as the holder's", "power-cut")
 def proxy_believed() -> list[Any]:
     return [mock.patch.object(ProbeEvidence, "is_proxied", False)]
+
+
+@bug("a carrier is taken for reachability", "dead-port")
+def silence_ignored() -> list[Any]:
+    return [mock.patch.object(NetworkWatch, "_learn_contacts", lambda *_: None)]
+
+
+@bug("a node counts as unreachable although no other node gets an answer", "dead-switch")
+def silence_believed() -> list[Any]:
+    original = NetworkWatch._count_silence
+
+    def count_silence(self: NetworkWatch) -> None:
+        original(self)
+        self.is_unreachable = self.is_silent
+
+    return [mock.patch.object(NetworkWatch, "_count_silence", count_silence)]
+
+
+@bug("after a split, the node that took the address last keeps it", "partition")
+def last_taker_kept() -> list[Any]:
+    return [mock.patch.object(overlaps, "_do_all_report", lambda *_: False)]
+
+
+@bug("a holder does not notice that it serves during a split", "partition")
+def service_unnoticed() -> list[Any]:
+    return [mock.patch.object(Rivalry, "on_split", lambda *_: None)]

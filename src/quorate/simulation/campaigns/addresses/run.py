@@ -22,8 +22,12 @@ SERVED_AFTER_REPAIR_S = 15  # a node that boots alone waits for 5 s, and a fence
 RECOVERY_S_MAX = 180
 REST_S = 25  # longer than a monitor's interval, and long enough for the tests of the probe
 # The longest outage for a single fault. A manager that hangs alone is replaced after 10 s.
-OUTAGE_S_MAX = {"blackout": 9, "manager-hang": 13}
+OUTAGE_S_MAX = {"blackout": 9, "manager-hang": 13, "dead-switch": max(DURATIONS_MS) // 1000 + 1}
 DEFAULT_OUTAGE_S_MAX = 6
+# After these faults no node is better off than the holder. The same is true of any fault of a standby's port.
+_COMMON_FAULTS = ("dead-switch", "lossy-lan", "heartbeat-cut")
+_PORT_FAULTS = ("dead-port", "partition", "nic-down", "nic-removal", "all-cables")
+_PROVEN_SERVICE_NS = 2 * SECOND  # a node that has held the address for less may have no evidence that it has served
 
 
 class AddressOutcome(msgspec.Struct, kw_only=True):
@@ -67,7 +71,7 @@ class AddressRun:
         names = rng.sample(self._scenario_names, count)
         cluster.start_measuring()
         self._checker.fenceable_nodes.clear()
-        repaired_at = 0
+        repaired_at, holder, node = 0, cluster.serving_node, ""
         for name in names:
             cluster.wait(rng.uniform(0, 4))
             node = rng.choice([*cluster.nodes, *cluster.owners(ADDRESS)])
@@ -86,12 +90,24 @@ class AddressRun:
         self._await_recovery()
         if len(names) == 1 and not self._plan.database and not cluster.reset_nodes:
             self._check_single_fault(names[0], new_holders, cluster.actions - actions_before)
+            must_stay = names[0] in _COMMON_FAULTS or (names[0] in _PORT_FAULTS and node != holder)
+            if must_stay and cluster.actions[holder, ADDRESS, "stop"]:
+                raise Violation("holder-displaced", f"{names[0]} of {node} has stopped the address on {holder}")
 
     def _new_holders(self) -> list[str]:
-        """Return the nodes that have taken the address over with its server. On a blind LAN there may be two."""
+        """Return the nodes that serve the address with its server, if one has taken it over and has served for a while.
+
+        On a blind LAN there may be two.
+        """
         cluster = self._cluster
         servers = cluster.nodes if self._plan.layout == "alone" else cluster.owners(SERVER)
-        return [node for node in cluster.holders if cluster.actions[node, ADDRESS, "start"] and node in servers]
+        holders = [node for node in cluster.holders if node in servers]
+        starts = [
+            cluster.nodes[node].machine.services[ADDRESS].started_at
+            for node in holders
+            if cluster.actions[node, ADDRESS, "start"]
+        ]
+        return holders if any(cluster.world.now - at >= _PROVEN_SERVICE_NS for at in starts) else []
 
     def _check_served(self, names: list[str]) -> None:
         cluster = self._cluster

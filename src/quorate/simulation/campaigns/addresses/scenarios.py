@@ -7,7 +7,7 @@ from collections.abc import Callable
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.faults import Fault, NodeFault
-from quorate.simulation.faults.lans import LanCut, LossyLan, NicDown
+from quorate.simulation.faults.lans import DeadSwitch, LanCut, LossyLan, NicDown, NicRemoval
 from quorate.simulation.faults.nodes import Blackout, KillEngine, KillManager, MachinePause, PowerCut, StopProcess
 from quorate.simulation.faults.surroundings import OneWayCut
 
@@ -42,6 +42,13 @@ SCENARIOS: dict[str, Callable[[AddressCluster, str, int], Fault]] = {
         node=node, network=NETWORK, links=cluster.plan.links, duration_ns=ns
     ),
     "partition": lambda cluster, node, ns: LanCut(node=node, network=NETWORK, links=cluster.plan.links, duration_ns=ns),
+    "dead-port": lambda cluster, node, ns: LanCut(
+        node=node, network=NETWORK, links=cluster.plan.nic_links, duration_ns=ns
+    ),
+    "dead-switch": lambda _, __, ns: DeadSwitch(network=NETWORK, duration_ns=ns),
+    "nic-removal": lambda cluster, node, ns: NicRemoval(
+        node=node, network=NETWORK, links=cluster.plan.nic_links, duration_ns=ns
+    ),
     "heartbeat-cut": lambda cluster, _, ns: cluster.heartbeat_cut(ns),
     "one-way-cut": _one_way_cut,
     "lossy-lan": lambda _, __, ns: LossyLan(network=NETWORK, loss=0.3, delay_ns_max=40 * MILLISECOND, duration_ns=ns),

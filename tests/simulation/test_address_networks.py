@@ -1,0 +1,148 @@
+"""Test that a harmless address goes where clients reach it, and stays there, when its network fails."""
+
+from __future__ import annotations
+
+from unittest import mock
+
+import pytest
+
+from quorate.core.addresses import announcements
+from quorate.core.addresses.address import VirtualAddress
+from quorate.core.addresses.reachability import NetworkWatch
+from quorate.core.doctor.address_states import address_states, standby_points
+from quorate.core.scheduler import unpack
+from quorate.model.ids import SECOND
+from quorate.simulation.campaigns.addresses.cluster import AddressCluster
+from quorate.simulation.campaigns.addresses.plan import ADDRESS, NETWORK
+from quorate.simulation.faults.lans import LanCut, NicRemoval
+from quorate.simulation.faults.nodes import PowerCut
+
+from .regressions import assert_catches
+from .test_addresses import assert_undisturbed, crm, formed, inject
+
+
+def standby_of(cluster: AddressCluster) -> str:
+    return next(node for node in cluster.nodes if node != cluster.serving_node)
+
+
+def warning_reasons(cluster: AddressCluster) -> list[str]:
+    node = cluster.nodes["n1"]
+    ws = unpack(node.manager.state.cib.root, node.wall_time)
+    return [point.reason.code for point in standby_points(address_states(ws))]
+
+
+@pytest.mark.parametrize("fields", [{}, {"node_count": 3}, {"is_blind": True}], ids=str)
+def test_it_leaves_a_dead_port_and_the_status_says_why(fields):
+    cluster = formed(**fields)
+    old_node = inject(cluster, "dead-port")
+    assert cluster.serving_node not in ("", old_node)
+    assert cluster.outage_ns <= 3.6 * SECOND
+    assert warning_reasons(cluster) == ["address.no-answer"]
+    assert_undisturbed(cluster, 3)
+    assert warning_reasons(cluster) == []
+
+
+def test_a_client_that_no_node_knows_is_evidence_when_it_asks_for_the_address():
+    with mock.patch.object(NetworkWatch, "on_neighbours_listed"):
+        cluster = formed()
+        old_node = inject(cluster, "dead-port", 46)  # The client first waits for its ARP entry to expire.
+    assert cluster.serving_node not in ("", old_node)
+
+
+def test_a_dead_port_of_the_standby_is_reported_and_draws_no_address():
+    cluster = formed()
+    standby = standby_of(cluster)
+    LanCut(node=standby, network=NETWORK).inject(cluster)
+    cluster.wait(5)
+    crm(cluster, f"configure location home {ADDRESS} 1000: {standby}")
+    assert (cluster.actions, warning_reasons(cluster)) == ({}, ["address.no-answer"])
+
+
+def test_port_isolation_a_short_cut_and_a_dead_switch_move_nothing():
+    cluster = formed()
+    holder, standby = cluster.serving_node, standby_of(cluster)
+    for is_blind in (False, True):
+        cluster.lan.is_blind = is_blind
+        LanCut(node=holder, network=NETWORK, duration_ns=2 * SECOND).inject(cluster)
+        cluster.wait(5)
+        LanCut(node=standby, network=NETWORK, duration_ns=6 * SECOND).inject(cluster)
+        LanCut(node=holder, network=NETWORK, duration_ns=8 * SECOND).inject(cluster)
+        cluster.wait(10)
+    assert (cluster.actions, cluster.serving_node) == ({}, holder)
+
+
+@pytest.mark.parametrize("holder", ["n1", "n2"])
+@pytest.mark.parametrize("do_heartbeats_return", [True, False])
+def test_a_standby_that_was_cut_off_does_not_displace_the_holder(holder, do_heartbeats_return):
+    cluster = formed(layout="group")
+    crm(cluster, f"resource move web {holder}")
+    crm(cluster, "resource clear web")
+    cluster.heartbeat_cut(6 * SECOND if do_heartbeats_return else None).inject(cluster)
+    inject(cluster, "dead-port", 6, standby_of(cluster))
+    assert (len(cluster.owners(ADDRESS)), cluster.serving_node) == (2, holder)
+    assert_undisturbed(cluster, 5)
+
+
+def test_a_standby_sits_out_a_short_cut_of_its_own():
+    def scenario():
+        cluster = formed()
+        standby = standby_of(cluster)
+        inject(cluster, "partition", 2, standby)
+        assert standby not in cluster.owners(ADDRESS), "taken"
+        cluster.wait(3)
+        assert (cluster.overlap_ns, cluster.fail_counts) == (0, [])
+        assert not any(operation == "stop" for _, _, operation in cluster.actions)
+
+    assert_catches(mock.patch.object(NetworkWatch, "may_be_briefly_cut_off", False), scenario, "taken")
+
+
+def test_a_lone_node_gives_it_up_without_a_carrier_and_takes_it_back():
+    cluster = formed()
+    PowerCut(node=standby_of(cluster), is_unplugged=True, duration_ns=60 * SECOND).inject(cluster)
+    node = inject(cluster, "nic-down", 4)
+    assert cluster.owners(ADDRESS) == []
+    cluster.wait(0.7)
+    assert (cluster.serving_node, cluster.fail_counts) == (node, [])
+
+
+def test_it_returns_with_its_interface():
+    def scenario():
+        cluster = formed()
+        for node in cluster.nodes:
+            NicRemoval(node=node, network=NETWORK, duration_ns=5 * SECOND).inject(cluster)
+        cluster.wait(5.5)
+        assert cluster.serving_node and not cluster.fail_counts, "not back"
+
+    assert_catches(mock.patch.object(VirtualAddress, "_must_wait_for_nic", False), scenario, "not back")
+
+
+def test_a_client_that_misses_what_keepalived_would_repeat_is_healed():
+    def scenario():
+        cluster = formed()
+        cluster.lan.loses_announcements = True
+        cluster.world.after(9 * SECOND, lambda: setattr(cluster.lan, "loses_announcements", False))
+        inject(cluster, "power-cut", 13)
+        assert cluster.serving_node, "not served"
+
+    assert_catches(mock.patch.object(announcements, "REPETITION_COUNT", 1), scenario, "not served")
+
+
+def test_a_new_mac_is_announced():
+    cluster = formed()
+    cluster.wait(10)
+    cluster.lan.nics[cluster.serving_node].mac = "02:00:00:00:aa:aa"
+    cluster.nodes[cluster.serving_node].on_interface_changed()
+    assert_undisturbed(cluster, 1)
+
+
+@pytest.mark.parametrize("setting", ["arp_refresh 10", "arp_count_refresh 1"])
+def test_a_refresh_heals_a_client_that_has_missed_everything(setting):
+    cluster = formed()
+    crm(cluster, f"resource param {ADDRESS} set {setting}")
+    cluster.lan.loses_announcements = True
+    crm(cluster, f"resource move {ADDRESS} {standby_of(cluster)}")
+    cluster.wait(12)
+    assert not cluster.serving_node
+    cluster.lan.loses_announcements = False
+    cluster.wait(11)
+    assert cluster.serving_node
