@@ -37,7 +37,7 @@ def test_it_leaves_a_dead_port_and_the_status_says_why(fields):
     old_node = inject(cluster, "dead-port")
     assert cluster.serving_node not in ("", old_node)
     assert cluster.outage_ns <= 3.6 * SECOND
-    assert warning_reasons(cluster) == ["address.no-answer"]
+    assert warning_reasons(cluster) == ["address.no-answer"] and "address-no-answer" in cluster.report_codes
     assert_undisturbed(cluster, 3)
     assert warning_reasons(cluster) == []
 
@@ -55,6 +55,7 @@ def test_a_dead_port_of_the_standby_is_reported_and_draws_no_address():
     LanCut(node=standby, network=NETWORK).inject(cluster)
     cluster.wait(5)
     crm(cluster, f"configure location home {ADDRESS} 1000: {standby}")
+    inject(cluster, "reload", 5, standby)
     assert (cluster.actions, warning_reasons(cluster)) == ({}, ["address.no-answer"])
 
 
@@ -75,12 +76,33 @@ def test_port_isolation_a_short_cut_and_a_dead_switch_move_nothing():
 @pytest.mark.parametrize("do_heartbeats_return", [True, False])
 def test_a_standby_that_was_cut_off_does_not_displace_the_holder(holder, do_heartbeats_return):
     cluster = formed(layout="group")
-    crm(cluster, f"resource move web {holder}")
-    crm(cluster, "resource clear web")
+    if cluster.serving_node != holder:
+        crm(cluster, f"resource move web {holder}")
+        crm(cluster, "resource clear web")
     cluster.heartbeat_cut(6 * SECOND if do_heartbeats_return else None).inject(cluster)
     inject(cluster, "dead-port", 6, standby_of(cluster))
     assert (len(cluster.owners(ADDRESS)), cluster.serving_node) == (2, holder)
     assert_undisturbed(cluster, 5)
+
+
+@pytest.mark.parametrize("fault", ["partition", "heartbeat-cut"])
+def test_a_preferred_node_keeps_its_copy_instead_of_starting_it_again(fault):
+    cluster = formed(layout="group", is_blind=True)
+    crm(cluster, f"configure location home web 1000: {cluster.serving_node}")
+    node = inject(cluster, fault, 5)
+    cluster.wait(3)
+    assert cluster.holders == [cluster.serving_node] == [node]
+    assert not [action for action in cluster.actions if action[0] == node]
+
+
+def test_a_failback_waits_until_the_port_forwards():
+    cluster = formed()
+    crm(cluster, f"configure location home {ADDRESS} 1000: {cluster.serving_node}")
+    node = inject(cluster, "nic-down", 5)
+    inject(cluster, "dead-port", 2, node)
+    assert (cluster.outage_ns, cluster.actions) == (0, {})
+    cluster.wait(1)
+    assert cluster.serving_node == node and "address-no-answer" not in cluster.report_codes
 
 
 def test_a_standby_sits_out_a_short_cut_of_its_own():

@@ -217,13 +217,15 @@ class VirtualAddress:
     @property
     def trouble(self) -> AddressTrouble | None:
         obstacle = Obstacle(kind="no-carrier") if self._is_nic_gone else self._obstacle
-        is_unreachable = self.watch is not None and self.watch.is_unreachable and not self._carrier.is_lost
-        if obstacle is None and not self._carrier.is_lost and not is_unreachable:
+        is_unreachable, has_carrier = False, not self._carrier.is_lost
+        if has_carrier and self.watch is not None and self.watch.is_unreachable:
+            is_unreachable = has_carrier = not self.watch.is_port_starting  # Until then, it is still the same fault.
+        if obstacle is None and has_carrier and not is_unreachable:
             return None
         return AddressTrouble(
             ip=self._ip,
             nic=self._seen.nic,
-            has_carrier=not self._carrier.is_lost,
+            has_carrier=has_carrier,
             obstacle=obstacle,
             has_yielded=self.state is State.YIELDED,
             is_unreachable=is_unreachable,
@@ -311,6 +313,7 @@ class VirtualAddress:
             self._round = ProbeRound(purpose=Purpose.START, due_at=now)
             self._doubt_ends_at = now + _DOUBT_NS_MAX
             if self.watch is not None:
+                self._round.is_doubted = self.watch.is_port_starting
                 self._effects += self.watch.ask_shared_neighbours(now)
         else:
             self._add()
@@ -406,6 +409,8 @@ class VirtualAddress:
 
     def _on_carrier_changed(self, now: int) -> None:
         self._restart_tests(now)
+        if self.watch is not None and self._seen.has_carrier:
+            self.watch.on_carrier_returned()
         if self._round is not None:  # Probes may have been lost, so silence would mean nothing.
             self._round = ProbeRound(purpose=self._round.purpose, due_at=now)
         if self.state is State.HELD and self._seen.has_carrier:

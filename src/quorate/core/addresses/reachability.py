@@ -39,9 +39,9 @@ _SEARCH_LISTING_NS, _FIRST_LISTING_NS, _USUAL_LISTING_NS = 500 * MILLISECOND, 2 
 class NetworkWatch:
     """Whether anybody answers this node on one network. All addresses on that network share it."""
 
-    def __init__(self, network: Network, now: int) -> None:
+    def __init__(self, network: Network, now: int, *, is_unreachable: bool = False) -> None:
         self._network = network
-        self.is_unreachable = False
+        self.is_unreachable = is_unreachable
         self.contacts: dict[str, Contact] = {}  # what this node has found for each silent node
         self._patience_ns = PATIENCE_NS_MIN
         self._own_ip = ""
@@ -61,6 +61,7 @@ class NetworkWatch:
         self._answered_at: int | None = None
         self._unanswered_since: int | None = None
         self._silence_ns = 0
+        self._carrier_silence_ns: int | None = None  # the part of the silence before the carrier has returned
         self._silence_ns_max: int | None = None  # set while another node has contact
         self._retry_count = _RETRY_COUNT
 
@@ -91,7 +92,13 @@ class NetworkWatch:
     def may_be_briefly_cut_off(self) -> bool:
         """Whether machines that are no nodes have stopped answering, for a time that VRRP would still sit out."""
         is_brief = self._unanswered_since is not None and self._silence_ns < PATIENCE_NS_MIN
-        return is_brief and any(self._shared_ips.values())
+        knows_neighbours = any(self._shared_ips.values()) or (self.is_port_starting and bool(self._cached_ips))
+        return (is_brief or self.is_port_starting) and knows_neighbours
+
+    @property
+    def is_port_starting(self) -> bool:
+        """Whether the carrier has just returned, and nobody has answered yet."""
+        return self._carrier_silence_ns is not None and self._silence_ns - self._carrier_silence_ns < PATIENCE_NS_MIN
 
     @property
     def asked_ips(self) -> Collection[str]:
@@ -132,6 +139,9 @@ class NetworkWatch:
     def hurry(self) -> None:
         """Ask at the short interval again if an answer is missing, because something has changed."""
         self._retry_count = _RETRY_COUNT
+
+    def on_carrier_returned(self) -> None:
+        self._carrier_silence_ns = self._silence_ns if self.is_silent else None
 
     def ask_shared_neighbours(self, now: int) -> list[AskNeighbour]:
         """Return requests to machines that have answered before. They tell a lost node from a fault of this one's port."""
@@ -212,6 +222,7 @@ class NetworkWatch:
             self._usual_ip = ip
         self._answered_at, self._unanswered_since, self._confirmed_ips = now, None, []
         self._silence_ns, self._silence_ns_max, self.is_unreachable = 0, None, False
+        self._carrier_silence_ns = None
         if ip in self._shared_ips:
             self._shared_ips[ip] = True
         for node, silence_id in self._peer_silences.items():

@@ -14,7 +14,12 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.model.addresses.parameters import AddressParameters
-from quorate.model.addresses.reports import PROBE_ATTRIBUTE_PREFIX, TROUBLE_ATTRIBUTE_PREFIX, attribute_value
+from quorate.model.addresses.reports import (
+    PROBE_ATTRIBUTE_PREFIX,
+    TROUBLE_ATTRIBUTE_PREFIX,
+    address_trouble,
+    attribute_value,
+)
 from quorate.model.ids import SECOND
 from quorate.model.state.addresses import AddressMemory
 
@@ -207,7 +212,10 @@ class AddressTable:
             machine.watch = None
             if (network := machine.watched_network) is not None:
                 by_network.setdefault(network, []).append(machine)
-        self._watches = {network: self._watches.get(network) or NetworkWatch(network, now) for network in by_network}
+        self._watches = {
+            network: self._watches.get(network) or self._new_watch(network, machines[0], now)
+            for network, machines in by_network.items()
+        }
         for network, machines in by_network.items():
             watch, address = self._watches[network], machines[0].address
             reports = {
@@ -218,6 +226,13 @@ class AddressTable:
             self._effects += watch.on_tick(now)
             for machine in machines:
                 machine.watch = watch
+
+    def _new_watch(self, network: Network, machine: VirtualAddress, now: int) -> NetworkWatch:
+        """Return a watch that keeps the verdict of the previous manager, so that a reload causes no failback."""
+        trouble = address_trouble(self._plan.published, machine.address.resource)
+        return NetworkWatch(
+            network, now, is_unreachable=trouble is not None and trouble.is_unreachable and trouble.nic == network.nic
+        )
 
     def _on_neighbour_heard(self, packet: NeighbourHeard, now: int) -> None:
         if (watch := self._watches.get(packet.network)) is None:

@@ -12,8 +12,9 @@ from collections.abc import Iterator
 from quorate.core.scheduler import unpack
 from quorate.core.scheduler.facts.resource_options import parameters
 from quorate.core.scheduler.working_set import WorkingSet
-from quorate.model.addresses.reports import combined_verdict
+from quorate.model.addresses.reports import ADDRESS_AGENT, combined_verdict
 from quorate.model.cib import Cib
+from quorate.model.cib.overlap import cached_overlap_declarations
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.values import is_true
 
@@ -54,6 +55,13 @@ def findings(facts: DoctorFacts) -> Iterator[Finding]:
                 location=location_in_configuration(address.rsc.id),
                 remedy=say("harmless.manage-again"),
             )
+
+
+def has_expiring_address(cib: Cib) -> bool:
+    """Return whether the cluster has an address with a kernel lifetime."""
+    harmless_ids = cached_overlap_declarations(cib).harmless_ids
+    primitives = (primitive for primitive in all_primitives(cib) if primitive.get("id") in harmless_ids)
+    return any(":".join(filter(None, agent_spec_of(cib, primitive))) == ADDRESS_AGENT for primitive in primitives)
 
 
 def _has_network_rule(cib: Cib) -> bool:
@@ -118,6 +126,8 @@ def _probe_findings(ws: WorkingSet, address: AddressState) -> Iterator[Finding]:
                 remedy=say("harmless.await-test"),
             )
             return
+        case "blind" if address.disconnected_nodes:
+            return  # The health summary names the port that is dead.
         case "blind":
             cause, remedy = say("harmless.blind"), say("harmless.open-ports")
         case "proxied":

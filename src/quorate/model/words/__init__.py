@@ -29,6 +29,7 @@ LANGUAGES = ("english", "chinese")
 # Released codes that nothing produces any more. Their texts stay for the messages of earlier releases, and quorate.toml
 # may still accept such a finding.
 RETIRED_CODES = (
+    "addressing.no-refresh",
     "advice.longer-watchdog",
     "advice.watchdog-short",
     "doctor.lengthen-lead-not-delays",

@@ -11,7 +11,7 @@ Sources: systemd.network(5), and networkd's state files, which name the network 
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from quorate.model.messages.peer_requests import MachineProblem
@@ -26,16 +26,30 @@ _FILE_BYTES_MAX = 64 * 1024
 
 def examine_networkd() -> Iterator[MachineProblem]:
     """Yield a problem for each network file in use that would let networkd remove virtual IPs."""
-    names = sorted(
-        {
-            name
-            for link in _children(ROOT / _LINK_STATE_DIR)
-            if (name := _network_file_name(link)) and not _keeps_foreign_addresses(name)
-        }
+    return _problems(name for name in _network_file_names() if not _keeps_foreign_addresses(name))
+
+
+def examine_networkd_for_lifetimes() -> Iterator[MachineProblem]:
+    """Yield a problem for each further file that would let networkd remove an address with a lifetime, and need not."""
+    return _problems(
+        name
+        for name in _network_file_names()
+        if _setting(name, "KeepConfiguration") == "static" and not _uses_dhcp(name)
     )
+
+
+def _network_file_names() -> list[str]:
+    return sorted({_network_file_name(link) for link in _children(ROOT / _LINK_STATE_DIR)} - {""})
+
+
+def _uses_dhcp(name: str) -> bool:
+    return _setting(name, "DHCP") not in ("", "no", "n", "false", "f", "off", "0", "none")
+
+
+def _problems(names: Iterable[str]) -> Iterator[MachineProblem]:
     for name in names:
         drop_in = f"/etc/systemd/network/{name}.d/keep.conf"
-        uses_dhcp = _setting(name, "DHCP") not in ("", "no", "n", "false", "f", "off", "0", "none")
+        uses_dhcp = _uses_dhcp(name)
         value = "static" if uses_dhcp else "yes"
         remedy = say("machine.keep-addresses") if uses_dhcp else say("machine.keep-all-addresses")
         message = with_remedy(say("machine.drops-addresses", name=name), remedy)

@@ -5,14 +5,15 @@ from __future__ import annotations
 import socket
 import time
 from collections.abc import Callable, Iterator
+from pathlib import Path
 
 import pytest
 
-from quorate.core.addresses.interface import SendPacket
+from quorate.core.addresses.interface import AskNeighbour, NeighbourFilter, NeighbourHeard, Network, SendPacket
 from quorate.host.addresses.local import LocalAddresses
 from quorate.host.addresses.wire import PacketListener, PacketSender
 from quorate.model import network
-from quorate.model.addresses.packets import announcement_frame
+from quorate.model.addresses.packets import announcement_frame, request_frame
 from tests.waiting import until
 
 from .network_helpers import NEEDS_ROOT, Machine, mac_of
@@ -26,6 +27,7 @@ class Station:
     def __init__(self, machine: Machine, ip: str) -> None:
         self.machine, self.ip = machine, ip
         self.heard: list[tuple[str, str]] = []
+        self.neighbours: list[tuple[str, bool]] = []
         self.wakeup_count = 0
         self.addresses = LocalAddresses()
         self.sender = PacketSender(self.addresses)
@@ -35,7 +37,11 @@ class Station:
 
     def _receive(self) -> None:
         self.wakeup_count += 1
-        self.heard += [(packet.kind, packet.mac) for packet in self.listener.receive()]
+        for packet in self.listener.receive():
+            if isinstance(packet, NeighbourHeard):
+                self.neighbours.append((packet.ip, packet.is_answer))
+            else:
+                self.heard.append((packet.kind, packet.mac))
 
     def send(self, kind: str) -> None:
         self.addresses.forget_interfaces()
@@ -118,3 +124,34 @@ def test_other_traffic_does_not_wake_the_listener(first, second, station, vip) -
     send_frames(second, *others * 20, network.arp_request(raw_mac(2), "192.0.2.2", "192.0.2.100"))
     time.sleep(0.1)
     assert listener.wakeup_count == 0
+
+
+def test_a_neighbour_is_heard_when_it_answers_and_when_it_asks_for_the_address(first, second, station, vip) -> None:
+    asker, neighbour = station(first, vip), vip.replace("100", "2")
+    listened = frozenset({("eth0", vip)})
+    wanted = NeighbourFilter(answers_from=frozenset({("eth0", neighbour)}), requests_for=listened)
+    first.call(asker.listener.listen, listened, wanted)
+    first.call(asker.sender.send, AskNeighbour(nic="eth0", ip=neighbour))
+    assert until(lambda: asker.neighbours) == [(neighbour, True)]
+    send_frames(second, request_frame(raw_mac(2), vip, neighbour))
+    until(lambda: (neighbour, False) in asker.neighbours)
+
+
+def test_a_virtual_ip_is_neither_a_neighbour_nor_the_source_of_a_request(first, station, vip) -> None:
+    addresses, neighbour = station(first, vip).addresses, vip.replace("100", "7")
+    addresses.virtual_ips = frozenset({vip})
+    first.ip("address flush dev eth0")
+    first.hold(vip)
+    first.ip(*(f"neighbour add {ip} lladdr {mac_of(7)} dev eth0" for ip in (vip, neighbour)))
+    first.call(addresses.refresh)
+    assert {vip, neighbour} & {*first.call(addresses.list_neighbours, Network.of("eth0", vip))} == {neighbour}
+    assert addresses.own_ip(addresses.interface("eth0"), neighbour) != vip
+
+
+@pytest.mark.parametrize("forwards", [True, False])
+def test_an_announcement_has_the_router_flag_if_the_interface_forwards(first, second, station, forwards) -> None:
+    ip = "2001:db8::100"
+    first.call(Path("/proc/sys/net/ipv6/conf/eth0/forwarding").write_text, str(int(forwards)))
+    second.ip(f"neighbour add {ip} lladdr {mac_of(7)} dev eth0 nud stale {'' if forwards else 'router'}")
+    station(first, ip).send("announcement")
+    until(lambda: ("router" in second.ip(f"neighbour show {ip}")) is forwards)

@@ -42,6 +42,7 @@ def test_the_last_drop_in_wins(machine: Path, word: str, is_told: bool) -> None:
     write(machine, f"etc/systemd/network/{NAME}.d/a.conf", "[Network]\nKeepConfiguration=static\n")
     write(machine, f"usr/lib/systemd/network/{NAME}.d/b.conf", f"[Network]\nKeepConfiguration = {word}\n")
     assert bool(list(networkd.examine_networkd())) is is_told
+    assert bool(list(networkd.examine_networkd_for_lifetimes())) is (word == "static")
 
 
 def test_with_dhcp_the_advice_says_what_a_harmless_address_needs(machine: Path) -> None:

@@ -1,0 +1,28 @@
+"""Tests of the times at which an address is announced."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorate.core.addresses.announcements import Announcer
+from quorate.model.addresses.parameters import parse_address_parameters
+from quorate.model.ids import SECOND
+
+
+@pytest.mark.parametrize(
+    ("values", "seconds"),
+    [
+        ({"arp_count": "2"}, [0, 0.2, 2, 5, 5.2, 10, 10.2]),
+        ({"ip": "2001:db8::1"}, [0, 1, 2, 5, 6, 7, 10, 11, 12]),
+        ({"ip": "2001:db8::1", "arp_repeat_delay": "1"}, list(range(9))),
+        ({"arp_repeat_delay": "0"}, [0, 0.2, 0.4, 0.6, 0.8]),
+        ({"arp_count": "0"}, []),
+    ],
+)
+def test_the_series_after_a_start(values, seconds):
+    announcer, times = Announcer(), []
+    announcer.begin(parse_address_parameters({"ip": "192.0.2.1", **values}), 0)
+    while (now := announcer.due_at) is not None:
+        assert announcer.take_announcement(now)
+        times.append(now / SECOND)
+    assert times == seconds
