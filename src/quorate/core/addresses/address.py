@@ -219,7 +219,8 @@ class VirtualAddress:
         obstacle = Obstacle(kind="no-carrier") if self._is_nic_gone else self._obstacle
         is_unreachable, has_carrier = False, not self._carrier.is_lost
         if has_carrier and self.watch is not None and self.watch.is_unreachable:
-            is_unreachable = has_carrier = not self.watch.is_port_starting  # Until then, it is still the same fault.
+            # While the port starts, the fault is still that of the carrier.
+            is_unreachable = has_carrier = self._seen.has_carrier and not self.watch.is_port_starting
         if obstacle is None and has_carrier and not is_unreachable:
             return None
         return AddressTrouble(

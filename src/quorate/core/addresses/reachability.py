@@ -39,9 +39,9 @@ _SEARCH_LISTING_NS, _FIRST_LISTING_NS, _USUAL_LISTING_NS = 500 * MILLISECOND, 2 
 class NetworkWatch:
     """Whether anybody answers this node on one network. All addresses on that network share it."""
 
-    def __init__(self, network: Network, now: int, *, is_unreachable: bool = False) -> None:
+    def __init__(self, network: Network, now: int) -> None:
         self._network = network
-        self.is_unreachable = is_unreachable
+        self.is_unreachable = False
         self.contacts: dict[str, Contact] = {}  # what this node has found for each silent node
         self._patience_ns = PATIENCE_NS_MIN
         self._own_ip = ""
@@ -139,6 +139,10 @@ class NetworkWatch:
     def hurry(self) -> None:
         """Ask at the short interval again if an answer is missing, because something has changed."""
         self._retry_count = _RETRY_COUNT
+
+    def adopt_verdict(self) -> None:
+        """Count as unreachable until the first answer, as the previous manager did. A reload must cause no failback."""
+        self.is_unreachable |= self._answered_at is None
 
     def on_carrier_returned(self) -> None:
         self._carrier_silence_ns = self._silence_ns if self.is_silent else None

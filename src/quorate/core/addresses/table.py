@@ -212,10 +212,7 @@ class AddressTable:
             machine.watch = None
             if (network := machine.watched_network) is not None:
                 by_network.setdefault(network, []).append(machine)
-        self._watches = {
-            network: self._watches.get(network) or self._new_watch(network, machines[0], now)
-            for network, machines in by_network.items()
-        }
+        self._watches = {network: self._watches.get(network) or NetworkWatch(network, now) for network in by_network}
         for network, machines in by_network.items():
             watch, address = self._watches[network], machines[0].address
             reports = {
@@ -223,16 +220,12 @@ class AddressTable:
             }
             holders = {node for machine in machines for node in machine.address.holders}
             watch.learn(reports, holders, observations[address.resource].own_ip, self._plan.nodes)
+            trouble = address_trouble(self._plan.published, address.resource)
+            if trouble is not None and trouble.is_unreachable and trouble.nic == network.nic:
+                watch.adopt_verdict()
             self._effects += watch.on_tick(now)
             for machine in machines:
                 machine.watch = watch
-
-    def _new_watch(self, network: Network, machine: VirtualAddress, now: int) -> NetworkWatch:
-        """Return a watch that keeps the verdict of the previous manager, so that a reload causes no failback."""
-        trouble = address_trouble(self._plan.published, machine.address.resource)
-        return NetworkWatch(
-            network, now, is_unreachable=trouble is not None and trouble.is_unreachable and trouble.nic == network.nic
-        )
 
     def _on_neighbour_heard(self, packet: NeighbourHeard, now: int) -> None:
         if (watch := self._watches.get(packet.network)) is None:

@@ -44,7 +44,6 @@ from ..failure import CommandFailed
 from ..node_files import is_manager_running, read_settings
 from ..peer_requests import ask_peers
 from ..setup.check import examine_machine, relax_for_startup
-from ..setup.networkd import examine_networkd_for_lifetimes
 from . import dlm, drbd, machine, old_stack, storage_files, stored
 from .machine import local_interfaces, local_zone_facts
 from .stored import read_stored_cib
@@ -113,9 +112,6 @@ def gather_facts(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> G
     else:
         facts, sources = _add_cluster_facts(facts, environ, uninspected)
     machine_facts = msgspec.structs.replace(facts.machine, drbd=drbd.read_reports(facts.cib))
-    if facts.cib is not None and has_expiring_address(facts.cib):
-        problems = (*machine_facts.problems, *examine_networkd_for_lifetimes())
-        machine_facts = msgspec.structs.replace(machine_facts, problems=problems)
     facts = msgspec.structs.replace(facts, machine=machine_facts)
     return GatheredFacts(
         facts=facts,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import struct
 
 import pytest
 
@@ -166,3 +167,12 @@ def test_the_program_adds_an_address_for_ever_and_updates_the_neighbours(
     until(lambda: mac_of(1) in second.ip(f"neighbour show {vip}"))
     assert [run("stop", cidr_netmask="wrong", lvs_support="true"), run("stop"), run("monitor")] == [0, 0, 7]
     assert run("stop", ip="nonsense") == 0
+
+
+def test_the_notice_of_a_bonds_failover_counts_for_the_bridge_above_it(first) -> None:
+    addresses, parameters = LocalAddresses(), parse_address_parameters({"ip": "192.0.2.100"})
+    first.call(addresses.refresh)
+    notice = struct.pack("=BxHiII", 0, 1, 99, 0, 0) + struct.pack("=HHI", 8, 10, addresses.interface("eth0").index)
+    for event, count in ((2, 0), (3, 1)):  # IFLA_EVENT_FEATURES and IFLA_EVENT_BONDING_FAILOVER
+        addresses.on_link_notice(notice + struct.pack("=HHI", 8, 44, event))
+        assert addresses.observe(parameters).path_change_count == count
