@@ -15,7 +15,7 @@ from quorate.model.ids import SECOND
 from quorate.simulation.campaigns.addresses.cluster import AddressCluster
 from quorate.simulation.campaigns.addresses.plan import ADDRESS, NETWORK
 from quorate.simulation.faults.lans import LanCut, NicRemoval
-from quorate.simulation.faults.nodes import PowerCut
+from quorate.simulation.faults.nodes import MachinePause, PowerCut
 
 from .regressions import assert_catches
 from .test_addresses import assert_undisturbed, crm, formed, inject
@@ -147,6 +147,27 @@ def test_a_client_that_misses_what_keepalived_would_repeat_is_healed():
         assert cluster.serving_node, "not served"
 
     assert_catches(mock.patch.object(announcements, "REPETITION_COUNT", 1), scenario, "not served")
+
+
+def test_after_a_pause_of_all_nodes_it_is_back_without_a_recovery():
+    def scenario():
+        cluster = formed(layout="group")
+        holder = cluster.serving_node
+        for node in cluster.nodes:
+            MachinePause(node=node, duration_ns=8 * SECOND).inject(cluster)
+        cluster.wait(12)
+        assert not cluster.fail_counts and not cluster.actions[holder, ADDRESS, "stop"], "recovered"
+        assert cluster.outage_ns <= 8.3 * SECOND and "address-restored" in cluster.report_codes
+
+    assert_catches(mock.patch.object(VirtualAddress, "_may_restore", False), scenario, "recovered")
+
+
+def test_a_holder_that_was_paused_briefly_is_not_touched():
+    cluster = formed(layout="group")
+    node = inject(cluster, "pause", 1.6)
+    cluster.wait(4)
+    assert cluster.actions and not [action for action in cluster.actions if action[0] == node]
+    assert cluster.holders == [cluster.serving_node] == [node]
 
 
 def test_a_new_mac_is_announced():

@@ -352,13 +352,16 @@ def test_a_holder_whose_cables_return_gives_way_within_one_exchange(seconds):
     assert cluster.overlap_ns <= SECOND // 10  # one sample
 
 
-def test_a_holder_that_was_paused_gives_way_before_it_notices_the_split():
+def test_after_a_pause_one_holder_gives_way_although_the_heartbeats_stay_cut():
     cluster = formed()
     old_node = cluster.serving_node
     cluster.network.partition([1], [2])  # A paused virtual machine loses its heartbeats.
     SCENARIOS["pause"](cluster, old_node, 2 * SECOND).inject(cluster)
-    cluster.wait(2.3)
-    assert cluster.holders == [cluster.serving_node] != [old_node]
+    cluster.wait(1.9)
+    assert cluster.serving_node not in ("", old_node)
+    cluster.start_measuring()
+    cluster.wait(5)
+    assert (cluster.holders, cluster.outage_ns) == ([cluster.serving_node], 0)
 
 
 def test_an_address_that_was_deleted_is_not_taken_back_from_its_new_owner():

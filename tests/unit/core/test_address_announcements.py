@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.addresses.announcements import Announcer
+from quorate.core.addresses.rivalry import Reaction, Rivalry
 from quorate.model.addresses.parameters import parse_address_parameters
 from quorate.model.ids import SECOND
 
@@ -26,3 +27,10 @@ def test_the_series_after_a_start(values, seconds):
         assert announcer.take_announcement(now)
         times.append(now / SECOND)
     assert times == seconds
+
+
+def test_a_holder_yields_only_to_the_announcement_of_a_rival_that_hears_it():
+    rivalry = Rivalry()
+    kinds = ["announcement"] * 5 + ["reply", "announcement"]
+    reactions = [rivalry.on_rival_heard(kind, second * SECOND, wins_tie=False) for second, kind in enumerate(kinds)]
+    assert reactions.index(Reaction.YIELD) == 6

@@ -7,10 +7,10 @@ this node may be the one that is cut off, and the start goes on probing for as l
 
 Lifetime. A harmless, managed address has a short kernel lifetime, so it disappears if this process hangs. It outlasts
 a pause of a token timeout. A renewal would create an address that is gone, so nothing is renewed after its deadline.
+An address that has expired is added again if a probe finds that no other node has taken it.
 
-Two holders. A harmless holder probes while a node is absent, and `rivalry` decides what it does about an answer. A
-holder that was paused or had no carrier yields at once. Where a switch answers the probes, both keep the address until
-they can talk.
+Two holders. A harmless holder probes while a node is absent, and `rivalry` decides what it does about an answer.
+Where a switch answers the probes, both keep the address until they can talk.
 
 A missing NIC. If the interface of a harmless address vanishes, that is no failure either. The start is refused until
 the interface is back.
@@ -50,7 +50,7 @@ from .interface import (
 )
 from .probing import PROBE_GAP_NS, PROBES_PER_ROUND, ProbeRound, Purpose
 from .reachability import NetworkWatch
-from .rivalry import GRACE_NS, Reaction, Rivalry
+from .rivalry import Reaction, Rivalry
 
 LIFETIME_S_MIN = 3
 RENEWAL_INTERVAL_NS = 500 * MILLISECOND
@@ -68,12 +68,13 @@ def lifetime_s_for(token_ms: int) -> int:
 
 
 class State(enum.Enum):
-    """Where the address stands on this node. In the last four states, the cluster has it as running here."""
+    """Where the address stands on this node. In the last five states, the cluster has it as running here."""
 
     STOPPED = enum.auto()
     STARTING = enum.auto()
     HELD = enum.auto()
     VANISHED = enum.auto()  # It is gone, and a round of probes asks whether another node has it.
+    RESTORING = enum.auto()  # It has expired, nobody else has it, and the kernel is adding it again.
     YIELDED = enum.auto()  # It is gone because of an obstacle. The scheduler will stop it, and no failure is recorded.
     LOST = enum.auto()  # It is gone, and the next monitor fails.
 
@@ -102,7 +103,7 @@ class VirtualAddress:
         self._is_nic_gone = False
         self._returned_nodes: set[str] = set()  # absent nodes that were heard after they had been proven off
         self._rivalry = Rivalry()
-        self._changed_at = 0  # when the holders or the members last changed
+        self._expired_at: int | None = None  # set if the address has vanished because of its lifetime
         self._refreshed_at = self._doubt_ends_at = 0
 
     def on_plan(self, address: ConfiguredAddress, nodes: ClusterNodes, now: int) -> None:
@@ -116,7 +117,6 @@ class VirtualAddress:
             nodes.online,
             nodes.unproven,
         ):
-            self._changed_at = now
             self._restart_tests(now)
         if self._has_second_holder or (before.is_managed and not address.is_managed):
             self._announcer.cancel()
@@ -148,19 +148,17 @@ class VirtualAddress:
         self.state, self.action, self._round = State.STOPPED, None, None
 
     def on_change_finished(self, error: str, now: int) -> None:
-        if self.action is None:
+        if self.state is State.RESTORING:
+            self._on_restored(error, now)
+        elif self.action is None:
             if error:  # The address was to be given up. Its lifetime will end it.
                 self._report("error", "address-not-removed", error=error)
         elif error:
             self.state = State.STOPPED
             self._finish_action(OCF_ERROR, say("address.refused-by-kernel", error=error))
         elif self.action.operation == "start":
-            self._seen = _with_presence(self._seen, is_present=True, lifetime_s=self._wanted_lifetime_s)
-            self._hold(now)
-            self._renewed_at = now if self._wanted_lifetime_s else None
             self._rivalry.took_over = bool(self._nodes.unproven)
-            self._announce(now)
-            self._advance(now)
+            self._on_added(now)
             self._finish_action(OCF_OK)
         else:
             if self._seen.is_present and self._can_probe and not self._nodes.unproven:
@@ -184,7 +182,7 @@ class VirtualAddress:
             if node and not self._rivalry.has_rival and self._round is None and self._next_purpose() is Purpose.RIVAL:
                 # The split may be healing, so ask at once whether that node has the address.
                 self._round = ProbeRound(purpose=Purpose.RIVAL, due_at=now, probe_count=1)
-        elif self.state is State.HELD and self._may_yield and node and self._is_out_of_touch(node, packet, now):
+        elif self.state is State.HELD and self._may_yield and node and self._is_out_of_touch(node):
             self._on_rival_heard(node, packet, now)
         elif self._round is not None and self._round.purpose in (Purpose.START, Purpose.WAIT, Purpose.VANISHED):
             self._round.record_reply(packet.mac)
@@ -331,6 +329,13 @@ class VirtualAddress:
             )
         )
 
+    def _on_added(self, now: int) -> None:
+        self._seen = _with_presence(self._seen, is_present=True, lifetime_s=self._wanted_lifetime_s)
+        self._hold(now)
+        self._renewed_at = now if self._wanted_lifetime_s else None
+        self._announce(now)
+        self._advance(now)
+
     def _refuse_start(self, obstacle: Obstacle, now: int) -> None:
         self.state = State.STOPPED
         self._set_obstacle(obstacle, now)
@@ -366,8 +371,8 @@ class VirtualAddress:
         self.action, self._loss_reason = None, None
 
     def _hold(self, now: int) -> None:
-        self.state, self._obstacle, self._loss_reason = State.HELD, None, None
-        self._changed_at = self._refreshed_at = now
+        self.state, self._obstacle, self._loss_reason, self._expired_at = State.HELD, None, None, None
+        self._refreshed_at = now
         self.evidence.record_served()
         self._restart_tests(now)
 
@@ -398,6 +403,7 @@ class VirtualAddress:
         if not is_first and _path_of(seen) != _path_of(before) and self._may_announce:
             self._announce(now)
         if self._renewed_at is not None and now - self._renewed_at > self._lifetime_s * SECOND - EXPIRY_MARGIN_NS:
+            self._expired_at = min(now, self._renewed_at + self._lifetime_s * SECOND)
             self._on_vanished(say("address.expired", ip=self._ip, seconds=self._lifetime_s), now)
         elif not seen.is_present:
             self._on_vanished(say("address.removed", ip=self._ip), now)
@@ -427,6 +433,22 @@ class VirtualAddress:
             self._round = ProbeRound(purpose=Purpose.VANISHED, due_at=now)
         else:
             self._report_loss()
+
+    @property
+    def _may_restore(self) -> bool:
+        """Whether an unanswered probe lets this node add an expired address again, without a recovery by the cluster."""
+        is_held_elsewhere = any(node != self._nodes.own_name for node in self.address.holders)
+        is_possible = self._may_yield and self._seen.can_add
+        return self._expired_at is not None and is_possible and not (self.evidence.is_blind or is_held_elsewhere)
+
+    def _on_restored(self, error: str, now: int) -> None:
+        assert self._expired_at is not None
+        if error:
+            self._loss_reason = say("address.refused-by-kernel", error=error)
+            self._report_loss()
+        else:
+            self._report("warning", "address-restored", seconds=f"{(now - self._expired_at) / SECOND:.1f}")
+            self._on_added(now)
 
     def _report_loss(self) -> None:
         self.state, self._obstacle = State.LOST, None
@@ -527,6 +549,9 @@ class VirtualAddress:
         elif obstacle is not None:
             self.state = State.YIELDED if self.state is State.VANISHED else self.state
             self._set_obstacle(obstacle, now)
+        elif self.state is State.VANISHED and self._may_restore:
+            self.state = State.RESTORING
+            self._add()
         elif self.state in (State.VANISHED, State.YIELDED):
             self._report_loss()
         elif self._obstacle is not None:
@@ -580,33 +605,20 @@ class VirtualAddress:
         if self._rivalry.forget_silent_rival(now) and self._may_announce:
             self._announce(now)
 
-    def _was_replaced(self, packet: PacketHeard) -> bool:
-        """Return whether the sender has taken the address while this node was paused or had no carrier."""
-        return self._is_reconnecting and not self._rivalry.took_over and packet.mac not in self.evidence.usual_macs
+    def _is_out_of_touch(self, node: str) -> bool:
+        """Return whether the scheduler may not know that both nodes hold the address.
 
-    def _is_out_of_touch(self, node: str, packet: PacketHeard, now: int) -> bool:
-        """Return whether the scheduler cannot decide between this node and the sender of a packet.
-
-        A node that was paused still counts its peer as a member. If that peer has an address which the status
-        has as stopped there, it has gone on alone.
+        A node that was paused still counts its peer as a member, although that peer may have gone on alone.
         """
-        if node not in self._nodes.online:
-            return True
-        is_known_stopped = any(node == released_by for released_by, _ in self.address.releases)
-        is_late_packet = now - self._changed_at < self._token_ns + GRACE_NS  # It may predate a move or a merge.
-        return is_known_stopped and (
-            self._was_replaced(packet) or (packet.kind == "announcement" and not is_late_packet)
-        )
+        return node not in self._nodes.online or self._is_reconnecting
 
     def _on_rival_heard(self, node: str, packet: PacketHeard, now: int) -> None:
         if self.evidence.is_proxied:  # A node that yields there could not find out when its rival is gone.
             return
-        nodes = self._nodes
-        reaction = self._rivalry.on_rival_heard(
-            is_announcement=packet.kind == "announcement", wins_tie=nodes.ids[nodes.own_name] < nodes.ids[node], now=now
-        )
+        ids = self._nodes.ids
+        reaction = self._rivalry.on_rival_heard(packet.kind, now, wins_tie=ids[self._nodes.own_name] < ids[node])
         self._announcer.cancel()
-        if reaction is Reaction.YIELD or node in nodes.online or self._was_replaced(packet):
+        if reaction is Reaction.YIELD:
             self._yield_to(node, packet.mac, now)
         elif reaction is Reaction.DEFEND and not self._was_paused(now):
             self._effects.append(SendPacket(nic=self._seen.nic, ip=self._ip, kind="announcement"))

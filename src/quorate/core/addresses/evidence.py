@@ -41,8 +41,7 @@ class ProbeEvidence:
     def __init__(self, memory: AddressMemory, own_name: str) -> None:
         self.memory = memory
         self.foreign_mac = ""  # a machine that is no node has answered in the last test
-        # These answered beside this holder while all was well, as a node does that has the address on `lo`.
-        self.usual_macs: frozenset[str] = frozenset()
+        self.is_blind = False  # according to the last reports of other nodes
         self._own_name = own_name
         # The sign after a release stays until the next release, because no other test can disprove it.
         self._proxy_signs: set[_ProxySign] = {"after-release"} if own_name in memory.proxied_by else set()
@@ -66,6 +65,8 @@ class ProbeEvidence:
     def learn(self, address: ConfiguredAddress, nodes: ClusterNodes) -> None:
         """Remember the reports of the online nodes, because they are needed when those nodes are gone."""
         reports = {node: report for node, report in address.peer_reports.items() if report.ip == address.parameters.ip}
+        if reports:
+            self.is_blind = any(report.verdict == "blind" for report in reports.values())
         macs = self.memory.macs | {node: report.macs[:MACS_MAX] for node, report in reports.items() if report.macs}
         proxied_by = {node for node in self.memory.proxied_by if node not in reports}
         proxied_by |= {node for node, report in reports.items() if report.verdict == "proxied"}
@@ -102,7 +103,6 @@ class ProbeEvidence:
         self, probes: ProbeRound, seen: Observation, address: ConfiguredAddress, nodes: ClusterNodes, now: int
     ) -> None:
         self._standby_verdict = "untested"
-        self.usual_macs = frozenset(probes.reply_macs)
         self._set_sign("own-probe", _has_own_mac(probes, seen))
         self._expected_since = {
             node: self._expected_since.get(node, now)

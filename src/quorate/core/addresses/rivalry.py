@@ -6,7 +6,8 @@ announces the address at once. Any other keeps quiet, so that it draws no client
 
 If the heartbeats stay cut, the holders decide after a grace period. First one that has served insists by announcing,
 then the one that had the address before the split, then the one that took it. A holder that hears an announcement
-before its own turn yields. If both insist, the higher node ID yields.
+before its own turn yields. If both insist, the higher node ID yields. Nobody yields to a rival that does not answer
+probes, as in a one-way cut, because it would take the address again at once.
 """
 
 from __future__ import annotations
@@ -14,6 +15,8 @@ from __future__ import annotations
 import enum
 
 from quorate.model.ids import MILLISECOND, SECOND
+
+from .interface import PacketKind
 
 GRACE_NS = 2 * SECOND  # nodes that hear each other's heartbeats have merged by then
 _TURN_NS = 600 * MILLISECOND  # longer than the time between two probes for a rival
@@ -40,6 +43,7 @@ class Rivalry:
         self._first_answer_at: int | None = None  # in this split
         self._split: tuple[int, int] | None = None  # when it began, and when it was last seen
         self._heard: tuple[int, int] | None = None  # when a rival was first and last heard
+        self._has_replied = False
         self._defended_at: int | None = None
 
     @property
@@ -69,12 +73,13 @@ class Rivalry:
         self._heard = None
         return True
 
-    def on_rival_heard(self, *, is_announcement: bool, wins_tie: bool, now: int) -> Reaction:
-        is_new = self._heard is None
+    def on_rival_heard(self, kind: PacketKind, now: int, *, wins_tie: bool) -> Reaction:
+        is_new, is_announcement = self._heard is None, kind == "announcement"
+        self._has_replied = kind == "reply" or (self._has_replied and not is_new)
         self._heard = (now if self._heard is None else self._heard[0], now)
         overtime_ns = now - self._heard[0] - GRACE_NS
         insists = overtime_ns >= _TURN_NS * (0 if self.has_served else 2 if self.took_over else 1)
-        if is_announcement and overtime_ns >= 0 and not (insists and wins_tie):
+        if is_announcement and self._has_replied and overtime_ns >= 0 and not (insists and wins_tie):
             return Reaction.YIELD
         has_just_defended = self._defended_at is not None and now - self._defended_at < _DEFENCE_GAP_NS
         if has_just_defended or not (insists or (self.has_served and (is_new or is_announcement))):

@@ -84,6 +84,10 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     ),
     "address-awaited": ("{resource} is not started on {node} while {holder} still answers for {ip}",),
     "address-yielded": ("{node} has given up {ip} ({resource}), because {holder} has taken it over",),
+    "address-restored": (
+        "{ip} ({resource}) had expired and was gone for {seconds} s, because the cluster software on this node stood "
+        "still. No other node answers for it, so it was added again",
+    ),
     "address-free": ("Nothing answers for {ip} any more, so {resource} may start here",),
     "address-not-removed": ("Cannot remove {ip} ({resource}): {error}",),
     "found-twice": ("{resource} was found running on several nodes at once ({nodes}): its data may be damaged",),
