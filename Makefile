@@ -365,6 +365,7 @@ bench-keepalived: .venv/.ready
 
 soak-address: .venv/.ready packages
 	@$(BIN)/pytest -m "soak or not soak" tests/cluster/test_pair.py
+	@$(BIN)/pytest -m soak tests/simulation/test_healing.py
 
 differential: .venv/.ready
 	@sh tests/machines/packages.sh services

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 
 from quorate.core.doctor import summarize_health
 from quorate.core.scheduler import WorkingSet, schedule, unpack
+from quorate.core.scheduler.conditions import format_retry
 from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.working_set import Role
 from quorate.model.cib import Cib
@@ -158,6 +159,8 @@ def _format_repair(incident: Incident, failures: list[Fact], ws: WorkingSet) -> 
     parts = [part for rsc in ws.resources for part in primitives(rsc) if primitive_name(part.id) == name]
     if any(outage.is_promoted and outage.resource == name for outage in incident.interruptions):
         parts = [part for part in parts if part.role is Role.PROMOTED]
+    if parts and (retry := format_retry(ws, parts[0], ws.nodes)):
+        return f"{fix}; {in_words(retry)}"
     hosts = {node.name for part in parts for node in part.running_on}
     caution = ", which may move it back" if not incident.is_ongoing and hosts and not hosts.issuperset(nodes) else ""
     return f"{fix}, then run `crm resource cleanup {name}`{caution}"

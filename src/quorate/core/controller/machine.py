@@ -431,6 +431,8 @@ class Controller(ManagerPart):
             # It was unknown whether the resource ran on that node. This stop or probe has settled that.
             if f"{requests.META_PREFIX}{RESOLVES_NEVER_SEEN_META}" in in_flight_action.action.attributes:
                 self._request_schedule(f"{entry.node} is no longer in doubt about {entry.resource}", ABORT_AFTER_WAIT)
+            if requests.is_awaited(in_flight_action.action):
+                self._request_schedule(f"{entry.resource} runs on {entry.node}", ABORT_AFTER_WAIT)
             if in_flight_action.has_outdated_parameters:
                 self._request_schedule(
                     f"{entry.resource} {entry.operation} ran with former parameters", ABORT_AFTER_WAIT
@@ -786,7 +788,10 @@ class Controller(ManagerPart):
         is_graph_current = self._dispatcher.begin_transition(
             self.transition, situation, state, frozenset(self._completed_keys)
         )
-        if not is_graph_current:
+        if not is_graph_current or any(
+            action.in_flight_key in self._completed_keys and requests.is_awaited(action)
+            for action in (self.transition.inherited_actions() if self._completed_keys else ())
+        ):
             self._schedule_reason = self._schedule_reason or "an operation finished during scheduling"
         self._set_recheck(graph, now, state)
         causes, self._causes = self._causes, []

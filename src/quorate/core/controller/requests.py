@@ -15,6 +15,7 @@ from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.failures import describe_failure, failed_resource
+from quorate.model.cib.healing import AWAITED_META
 from quorate.model.cib.holdings import possibly_active_resources
 from quorate.model.cib.overlap import HARMLESS_META
 from quorate.model.cib.remotes import CONNECTION_AGENT, remote_names
@@ -60,6 +61,11 @@ def is_harmless(action: Action) -> bool:
 
 def is_harmless_start(action: Action) -> bool:
     return action.operation == "start" and is_harmless(action)
+
+
+def is_awaited(action: Action) -> bool:
+    """Return whether the action's success may let a harmless resource start or move."""
+    return f"{META_PREFIX}{AWAITED_META}" in action.attributes
 
 
 def is_remote_connect(action: Action) -> bool:

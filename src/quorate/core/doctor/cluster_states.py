@@ -20,6 +20,7 @@ from quorate.core.scheduler.facts.unseen import UnseenResource, unseen_resources
 from quorate.core.scheduler.outcome import will_run
 from quorate.core.scheduler.placement.colocations import is_node_available
 from quorate.core.scheduler.placement.promotable import promotion_score_on
+from quorate.core.scheduler.placement.readiness import find_awaited_service
 from quorate.core.scheduler.working_set import Node, Operation, Resource, Role
 from quorate.core.scheduler.working_set.reasons import Cause
 from quorate.core.scheduler.working_set.terms import MultipleActive
@@ -351,6 +352,8 @@ def format_planned_start(cluster: ClusterStates, rsc: Resource) -> LocalizedText
         ),
         "",
     )
+    if not node and parts and parts[0] is not None and (service := find_awaited_service(parts[0])) is not None:
+        return say("healing.awaits", resource=service.id)
     return say("cluster.starts-soon", node=node, dc=cluster.reply.dc or cluster.reply.node) if node else ""
 
 

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
+from quorate.core.scheduler.conditions import format_retry
 from quorate.core.scheduler.working_set import Operation, Resource, ResourceVariant
 from quorate.model.ids import SECOND
 from quorate.model.incidents import Fact, FactKind, Incident, primitive_name
@@ -104,7 +105,9 @@ def with_details(cluster: ClusterStates, services: Sequence[Resource], point: Ve
             return replace(point, next_step=UNDO_STEP, commands=cluster.resume_commands())
     elif point.reason and len(services) > 1:
         point = replace(point, reason=say("cluster.of-one", name=member.id, why=point.reason))
-    if failures and not is_serving(member.top) and (nodes := untried_nodes(cluster, member)):
+    if failures and not timeout_advice(member) and (retry := format_retry(cluster.ws, member, cluster.ws.nodes)):
+        point = replace(point, next_step=say("healing.fix", retry=retry), needs_cleanup=False)
+    elif failures and not is_serving(member.top) and (nodes := untried_nodes(cluster, member)):
         point = replace(point, next_step=say("cluster.not-tried", nodes=nodes))
     elif failures and not point.cause and (advice := timeout_advice(member)):
         point = replace(point, next_step=advice)

@@ -181,6 +181,8 @@ def _is_pinned_by_leader(point: VerdictPoint, facts: DoctorFacts) -> bool:
 def _remedy(code: str, point: VerdictPoint) -> LocalizedText:
     if code in _CODES_WITH_OWN_STEP or point.next_step == say("outage.let-recover"):
         return point.next_step
+    if isinstance(point.next_step, Sentence) and point.next_step.code == "healing.fix":
+        return point.next_step
     if point.code == "next-failed":
         return say("doctor.mend-there", command=point.command_line)
     return (

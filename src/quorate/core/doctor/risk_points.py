@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Sequence
 
 from msgspec.structs import replace
 
+from quorate.core.scheduler.conditions import format_retry
 from quorate.core.scheduler.facts.drbd import find_obstacles
 from quorate.core.scheduler.working_set import Resource
 from quorate.model.fencing.configuration import disabled_devices, read_devices
@@ -244,6 +245,9 @@ def _pinned_points(cluster: ClusterStates, pinned_services: Sequence[PinnedServi
                 )
             step: LocalizedText = say("cluster.if-unwanted") if reason == "banned" else ""
             step = say("cluster.mend-there", name=matching_services[0].service) if reason == "failed" else step
+            services = [cluster.ws.resource_by_id[pinned.service] for pinned in matching_services if reason == "failed"]
+            if (retries := [format_retry(cluster.ws, rsc, cluster.ws.nodes) for rsc in services]) and all(retries):
+                step = say("healing.fix", retry=retries[0] or "")
             yield replace(
                 point,
                 services=_service_names(matching_services),

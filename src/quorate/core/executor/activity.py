@@ -279,6 +279,10 @@ class ResourceActivity:
         """Return the reason why this node may not run the action, or "" if it may."""
         return self._held_resources.refusal_reason(request, resource_key)
 
+    def last_request(self, resource_key: ResourceKey) -> ActionRequest | None:
+        """Return the request with which the resource was last monitored, started or reloaded here."""
+        return self._last_requests.get(resource_key)
+
     def begin_action(self, request: ActionRequest, resource_key: ResourceKey) -> ActionRequest:
         """Record that an action begins, and return the request to execute (see `with_running_parameters`)."""
         if request.operation == "monitor" and not request.interval_ms:

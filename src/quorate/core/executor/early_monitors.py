@@ -104,6 +104,19 @@ def find_monitor(queue: ResourceQueue) -> RecurringMonitor | None:
     return min(monitors, key=lambda monitor: monitor.request.interval_ms, default=None)
 
 
+def is_seen_down(queue: ResourceQueue, since: int) -> bool:
+    """Return whether early monitors show that the service has been down since that time.
+
+    The monitor of a systemd unit gives no result while the unit is stopping or starting, so its silence counts too.
+    """
+    for monitor in queue.recurring_monitors.values():
+        check = monitor.early_check or monitor.deferred_check
+        is_unit_changing = monitor.has_job and monitor.request.agent_class == "systemd"
+        if check is not None and check.at <= since and (check.ignored_failures > 1 or is_unit_changing):
+            return True
+    return False
+
+
 def accept_result(monitor: RecurringMonitor, has_failed: bool, is_system_shutdown: bool, is_held: bool) -> bool:
     """Update the monitor's early-run state with a result, and return whether the result counts for the log.
 

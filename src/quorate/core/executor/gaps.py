@@ -324,8 +324,7 @@ class ServiceGapTracker:
             return
         if is_active or gap.has_come_back:
             gap.has_come_back = True
-            self._effects.report("warning", "service-came-back", resource=resource)
-            self._effects.log(self._build_refresh(resource))
+            self.report_comeback(resource)
         if gap.probe_count is None:
             return
         gap.probe_count += 1
@@ -333,6 +332,11 @@ class ServiceGapTracker:
             self._effects.set_timer(PROBE_TIMER + resource, now + PROBE_PAUSES_NS[gap.probe_count])
         else:
             gap.probe_count = None
+
+    def report_comeback(self, resource: str) -> None:
+        """Clear the history of a failed service that was found running."""
+        self._effects.report("warning", "service-came-back", resource=resource)
+        self._effects.log(self._build_refresh(resource))
 
     def on_history_cleared(self, cleanup: HistoryCleared) -> None:
         """Cancel the bans and probes that are obsolete now that failures or history were cleared, at the request of any

@@ -21,11 +21,14 @@ from __future__ import annotations
 from collections import OrderedDict, deque
 from collections.abc import Callable, Collection, Mapping, Sequence
 
+import msgspec
+
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.parts import EventContext, ManagerPart
 from quorate.core.replication.outbox import NO_ROOM_CAUSES
 from quorate.model.bounded import put_bounded
+from quorate.model.cib.healing import PROBE_FIRST_META
 from quorate.model.cib.recovery import RecoveryKind
 from quorate.model.cib.remotes import is_connection
 from quorate.model.cib.status import CANCELLED, COMPLETE, TIMEOUT, effective_rc, is_failed_result
@@ -62,6 +65,7 @@ IDLE_SEEN_KEYS_MAX = 1024  # the same while all results are in the log, so that 
 _TIMER_PREFIX = "executor-"
 RESUBMIT_TIMER = f"{_TIMER_PREFIX}again"
 RESUBMIT_NS = 200 * MILLISECOND
+PROBE_TIMEOUT_MS = 20_000  # for `probe_service`; this is the default timeout of an operation
 STOPPING_ALL_REASON = "this node stops all its resources"
 
 
@@ -127,6 +131,8 @@ class Executor(ManagerPart):
         self._failure_onsets = FailureOnsetTracker()
         self._bursts = FailureBursts(node)
         self._gaps = gaps.ServiceGapTracker(node, self._effects, can_clear=not is_remote)
+        # the exit code of this node's own last probe of each resource, until the cluster requests an action for it
+        self._probe_codes: dict[str, int] = {}
         self._seen_keys: OrderedDict[str, None] = OrderedDict()
         # results that were submitted to the log and are not applied yet
         self._unapplied_results: dict[ActionResult, None] = {}
@@ -230,6 +236,32 @@ class Executor(ManagerPart):
             and resource_queue.current_job.request.operation in ACTIVATING_OPERATIONS
         }
         return self._activity.possibly_active(starting)
+
+    def probe_service(self, resource: str, now: int) -> list[fx.Effect]:
+        """Probe a service without logging the result, unless one of its actions is under way."""
+        resource_queue = self._get_or_create_queue((self.node, resource))
+        request = self._activity.last_request(resource_queue.resource_key)
+        if request is not None and not (resource_queue.current_job or resource_queue.jobs or self.is_stopping_all):
+            # The last request may be a probe before a stop, whose short timeout must not be inherited.
+            self._queue_probe(resource_queue, msgspec.structs.replace(request, timeout_ms=PROBE_TIMEOUT_MS), now)
+            self._advance_queue(resource_queue, now)
+        self._forget_if_idle(resource_queue)
+        return self._effects.take()
+
+    def last_probe_code(self, resource: str) -> int | None:
+        """Return the exit code of the last `probe_service`, or None if the cluster has acted on the service since."""
+        return self._probe_codes.get(resource)
+
+    def has_early_monitor(self, resource: str) -> bool:
+        """Return whether an event has put the service in doubt, and no result has settled that."""
+        resource_queue = self._queues.get((self.node, resource))
+        monitors = resource_queue.recurring_monitors.values() if resource_queue is not None else ()
+        return any(monitor.early_check or monitor.deferred_check for monitor in monitors)
+
+    def is_seen_down(self, resource: str, since: int) -> bool:
+        """Return whether the service has been down since that time, although no failure is in the log."""
+        resource_queue = self._queues.get((self.node, resource))
+        return resource_queue is not None and early_monitors.is_seen_down(resource_queue, since)
 
     def mark_remote_request(self, request: ActionRequest, now: int) -> ActionRequest:
         """Return a request for a remote node, with what that node must know of a burst of failures."""
@@ -347,6 +379,7 @@ class Executor(ManagerPart):
         self._awaiting_metadata.request_metadata(request, now)
         resource_queue = self._get_or_create_queue((request.node, request.resource))
         self._drop_own_probe(resource_queue, now)
+        self._probe_codes.pop(request.resource, None)
         if self._stop_all_handled is not None and request.operation not in DEACTIVATING_OPERATIONS:
             job = AgentJob(request=request, call_id=self._last_call_id, queued_at=now)
             self._submit_result(job, results.refused_outcome(STOPPING_ALL_REASON), now)
@@ -367,6 +400,9 @@ class Executor(ManagerPart):
             call_id, not_before = self._last_call_id, now + request.start_delay_ms * MILLISECOND
             if (monitor := self._gaps.take_pre_stop_probe(request)) is not None:
                 self._queue_probe(resource_queue, monitor, now)
+            elif PROBE_FIRST_META in request.meta:
+                short_request = msgspec.structs.replace(request, timeout_ms=gaps.PRE_STOP_PROBE_TIMEOUT_MS)
+                self._queue_probe(resource_queue, short_request, now)
             resource_queue.jobs.append(AgentJob(request=request, call_id=call_id, queued_at=now, not_before=not_before))
             self._advance_queue(resource_queue, now)
 
@@ -880,7 +916,14 @@ class Executor(ManagerPart):
         is_active = outcome[1] == COMPLETE and outcome[0] in results.ACTIVE_CODES
         if is_active:
             self._activity.record_outcome(resource_queue.resource_key, job.request, outcome)
-        self._gaps.record_probe_result(resource_queue.resource_key[1], is_active, now)
+        resource, jobs = resource_queue.resource_key[1], resource_queue.jobs
+        if not jobs:
+            put_bounded(self._probe_codes, resource, outcome[0], gaps.GAPS_MAX)
+        elif is_active and PROBE_FIRST_META in jobs[0].request.meta and not self.is_stopping_all:
+            self._gaps.report_comeback(resource)
+            self._on_job_finished(resource_queue, jobs.popleft(), results.refused_outcome(say("healing.runs")), now)
+            return
+        self._gaps.record_probe_result(resource, is_active, now)
 
     def _drop_own_probe(self, resource_queue: ResourceQueue, now: int) -> None:
         """Cancel the executor's own probes of a resource, so that no action has to wait for a probe that the cluster

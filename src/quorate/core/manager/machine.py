@@ -65,6 +65,7 @@ from .effective_token import EffectiveTokenTimeout
 from .engine_restarts import HEARTBEAT_REFUSED_CODE
 from .feeder_terms import FeederLink, is_promise_covered_start
 from .fork_adoption import ForkAdoption
+from .healing import Healer
 from .incidents import IncidentKeeper
 from .last_survivor import LastSurvivor
 from .leave_consent import has_quorum_without
@@ -128,6 +129,7 @@ class Manager:
         self.absent = OfflineRemotePoller(node, self.hosts)  # polls remote nodes that are offline
         self.fencer = Fencer(node, token_ms=token_ms)
         self.controller = Controller(node, grace_ms=configuration.grace_ms, token_ms=token_ms, fencer=self.fencer)
+        self.healer = Healer(cluster, self.executor)
         self.alerts = Alerts(node, _node_ids(configuration))
         self.arbitration_inputs = ArbitrationInputs(cluster, self.executor, self.fencer.load_tracker)
         arbitration, engine_restarts = self.arbitration_inputs.arbitration, self.arbitration_inputs.engine_restarts

@@ -29,6 +29,7 @@ from .departure import NodeDeparture
 from .disk_probes import DiskProber
 from .feeder_terms import FeederLink
 from .fork_adoption import ForkAdoption
+from .healing import Healer
 from .incidents import IncidentKeeper
 from .last_survivor import LastSurvivor
 from .link_facts import EngineLinkReports
@@ -70,6 +71,7 @@ PARTS: Mapping[str, type[ManagerPart]] = {  # the keys are attribute names of `M
     "owner_notes": NodeLoadRecorder,
     "fencer": Fencer,  # before the controller, which asks it for fencings while handling the same event
     "controller": Controller,
+    "healer": Healer,
     "alerts": Alerts,
     "waiting_for": WaitReporter,
     "losses": NodeLossHistory,

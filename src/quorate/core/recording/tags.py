@@ -68,6 +68,7 @@ from quorate.core.manager import (
     engine_restarts,
     feeder_terms,
     fork_adoption,
+    healing,
     last_survivor,
     leave_consent,
     link_facts,
@@ -112,6 +113,7 @@ from quorate.core.quorum import conditions, rights
 from quorate.core.remotes import hosts, offline
 from quorate.core.replication import commits, disk_writes, establish, notices, outbox, replica, saving, state, unsaved
 from quorate.core.replication import machine as replication_machine
+from quorate.core.scheduler import conditions as scheduler_conditions
 from quorate.model import (
     alerts,
     arbiters,
@@ -310,6 +312,8 @@ CLASSES: dict[str, type] = {
     "hang-up": fx.HangUp,
     "heartbeat-refused": ev.HeartbeatRefused,
     "held-request": liveness_checks._HeldRequest,
+    "healer": healing.Healer,
+    "healer-recovery": healing.Recovery,
     "hello": entries.Hello,
     "here": remote.RemoteHello,
     "history-cleared": entries.HistoryCleared,
@@ -500,6 +504,7 @@ CLASSES: dict[str, type] = {
     "service-event": entries.ServiceEvent,
     "service-burst": bursts.FailureBurst,
     "service-bursts": bursts.FailureBursts,
+    "service-condition": scheduler_conditions.ServiceCondition,
     "service-gap": executor_gaps.ServiceGap,
     "service-gaps": executor_gaps.ServiceGapTracker,
     "service-news": ev.ServiceStopHint,

@@ -22,6 +22,7 @@ from .actions.collectives import (
     primitive_flags,
 )
 from .actions.fencing import schedule_fencing_and_shutdowns
+from .actions.healing import mark_healing_actions, narrow_clone_orderings
 from .actions.parameter_changes import (
     clear_removed_fail_counts,
     run_deferred_parameter_checks,
@@ -126,6 +127,9 @@ def run_scheduler_stages(ws: WorkingSet) -> Schedule:
     schedule_actions(ws)
     order_connection_actions(ws)
     schedule_fencing_and_shutdowns(ws)
+    if ws.overlaps.harmless_ids:
+        narrow_clone_orderings(ws)
+        mark_healing_actions(ws)
     apply_orderings(ws)
     schedule_surplus_stops(ws)
     in_flight.adopt_in_flight(ws)

@@ -10,7 +10,9 @@ from collections.abc import Iterator
 from quorate.model.graph import PlacementProblem
 from quorate.model.values import INFINITY
 
+from .facts.healing import can_heal
 from .outcome import primitives, will_run
+from .placement.readiness import find_awaited_service
 from .working_set import Colocation, Node, Resource, ResourceVariant, Role, WorkingSet
 from .working_set.actions import find_actions, op_key
 from .working_set.reasons import Cause, Reason
@@ -31,7 +33,7 @@ def find_placement_problems(ws: WorkingSet) -> list[PlacementProblem]:
         (rsc.history_id, reason.node): PlacementProblem(
             resource=rsc.history_id,
             node=ws.nodes[reason.node].name,
-            why=f"{_format_ban(reason)}. Fix the cause, then run `crm resource cleanup {rsc.top_with_bundle.id}`",
+            why=f"{_format_ban(reason)}. {_format_remedy(ws, rsc, ws.nodes[reason.node])}",
         )
         for rsc in ws.all_resources
         for reason in rsc.reasons
@@ -43,6 +45,13 @@ def find_placement_problems(ws: WorkingSet) -> list[PlacementProblem]:
                 why = _explain_unplaced(ws, member)
                 problems[member.history_id, -1] = PlacementProblem(resource=member.history_id, why=why)
     return list(problems.values())[:_PROBLEMS_MAX]
+
+
+def _format_remedy(ws: WorkingSet, rsc: Resource, node: Node) -> str:
+    command = f"`crm resource cleanup {rsc.top_with_bundle.id}`"
+    if not node.is_remote_or_guest and all(can_heal(ws, member) for member in primitives(rsc)):
+        return f"Fix the cause. The ban expires by itself, or with {command}"
+    return f"Fix the cause, then run {command}"
 
 
 def _find_unplaced(ws: WorkingSet, top: Resource) -> Resource | None:
@@ -64,6 +73,8 @@ def _find_unplaced(ws: WorkingSet, top: Resource) -> Resource | None:
 
 def _is_start_deferred(ws: WorkingSet, rsc: Resource) -> bool:
     node = rsc.assigned_node
+    if find_awaited_service(rsc) is not None:
+        return True
     if node is None or _find_cluster_obstacle(ws, rsc):
         return False
     return not node.online or _find_missing_prerequisite(rsc) is None

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from quorate.core.scheduler.conditions import format_retry
 from quorate.core.scheduler.facts.failcounts import fail_count, fail_count_name
 from quorate.core.scheduler.outcome import primitives, will_run
 from quorate.core.scheduler.pipeline import Schedule
@@ -236,6 +237,11 @@ def _rate_node(
     return NodeRating(node=node.name, verdict="possible", score=score, causes=node_causes)
 
 
+def _retry_causes(ws: WorkingSet, rsc: Resource, node: Node) -> Iterator[ExplainedCause]:
+    if (retry := format_retry(ws, rsc, [node])) is not None:
+        yield explanation.with_detail(ExplainedCause(kind="retry", resource=rsc.id, node=node.name), retry)
+
+
 def _to_causes(ws: WorkingSet, rsc: Resource, reason: Reason) -> Iterator[ExplainedCause]:
     """Convert one of the scheduler's reasons to the causes that are shown for it."""
     node = ws.nodes[reason.node].name if reason.node >= 0 else None
@@ -273,6 +279,7 @@ def _to_causes(ws: WorkingSet, rsc: Resource, reason: Reason) -> Iterator[Explai
             else say("why.threshold", count=count, threshold=failed_resource.migration_threshold),
         )
         yield from explanation.newest_failures(explanation.resources_sharing_failures(failed_resource), reason.node)
+        yield from _retry_causes(ws, failed_resource, ws.nodes[reason.node])
     elif reason.cause is Cause.FAILURE:
         parts, related_primitives = explanation.resources_sharing_failures(rsc), primitives(rsc.top)
         failures = (
@@ -283,6 +290,7 @@ def _to_causes(ws: WorkingSet, rsc: Resource, reason: Reason) -> Iterator[Explai
         yield from failures or [
             ExplainedCause(kind=kind, subject=str(subject), resource=rsc.id, node=node, score=score)
         ]
+        yield from _retry_causes(ws, rsc, ws.nodes[reason.node])
     elif reason.cause is Cause.LOCATION and node is not None:
         # not a configured constraint, so it comes from node-health-strategy
         if explanation.find_constraint(ws, str(subject)) is None:

@@ -164,6 +164,12 @@ def cause_message(cause: ExplainedCause) -> Sentence:
             return say("why.utilization", detail=detail)
         case "promotion":
             return say("why.promotion", points=score_text)
+        case "service-down":
+            return say("healing.service-down", resource=resource, node=node)
+        case "service-unstable":
+            return say("healing.service-unstable", resource=resource, node=node)
+        case "retry" if isinstance(cause.localized_detail, Sentence):
+            return cause.localized_detail
         case "no-node":
             return say("why.no-node")
         case "waiting":

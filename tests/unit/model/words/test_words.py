@@ -56,6 +56,7 @@ PARTS = {
     "flaws": ("model/reports.py", "model/sentences.py", "model/cib", "model/settings", "core/arbitration"),
     "forms": ("console", "peer_requests/visitors"),
     "harmless": ("core/doctor", "core/manager", "model/addresses"),
+    "healing": ("core/doctor", "core/executor", "core/scheduler/conditions.py", "tools/explain"),
     "history": ("model/state/history.py",),
     "keys": (
         "model/files/authkey.py",

@@ -31,6 +31,7 @@ from .activity import (
 )
 from .failcounts import FailCountFlags, fail_count, parse_score_integer
 from .fencing import can_fence
+from .healing import can_heal, is_free_of_data
 from .history_entries import (
     CANCELLED,
     DEGRADED,
@@ -364,7 +365,8 @@ class _HistoryReader:
                 self.on_fail = recovery
             return
         self._on_failure(op, recovery, settings.role_after_failure)
-        if op.status == ERROR_HARD:
+        # A harmless service is configured by each node's own files, so the copies on other nodes are left alone.
+        if op.status == ERROR_HARD or (op.status == ERROR_FATAL and is_free_of_data(ws, rsc)):
             ban_from_node(ws, hard_error_scope(rsc), node, "hard-error")
         elif op.status == ERROR_FATAL:
             for target in ws.nodes:
@@ -446,7 +448,7 @@ class _HistoryReader:
             op.status = ERROR
 
     def _block_if_unrecoverable(self, op: Operation) -> None:
-        if op.expired or op.task != "stop" or can_fence(self.ws, self.node):
+        if op.expired or op.task != "stop" or can_fence(self.ws, self.node) or can_heal(self.ws, self.rsc):
             return
         self.rsc.mark_blocked()
 

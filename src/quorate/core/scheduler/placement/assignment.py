@@ -28,6 +28,7 @@ from .colocations import (
     has_available_node,
     is_node_available,
 )
+from .readiness import ban_unready_nodes
 from .utilization import ban_insufficient_capacity, compare_capacity, consume_capacity, release_capacity
 
 
@@ -277,6 +278,8 @@ def _assign_best_node(ws: WorkingSet, rsc: Resource, preferred_node: Node | None
     emptiest_node = ban_insufficient_capacity(ws, rsc)
     if ws.score_ledger is not None and previous_scores is not None:
         ws.score_ledger.record_changes(rsc, Cause.UTILIZATION, None, previous_scores)
+    if rsc.is_harmless:
+        ban_unready_nodes(ws, rsc)
     if preferred_node is None and emptiest_node is not None:
         preferred_node = emptiest_node
     allowed = rsc.allowed_node_scores

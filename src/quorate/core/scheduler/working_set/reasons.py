@@ -47,6 +47,8 @@ class Cause(enum.IntEnum):
     ASYMMETRIC = 31
     UNDEFENDED = 32  # The resource could run twice, because this two-node cluster has no split-brain protection.
     ADDRESS = 33  # The node cannot serve the address. `Reason.subject` is its `AddressTrouble`.
+    SERVICE_DOWN = 34  # The clone in `Reason.subject` is not seen to run on the node.
+    SERVICE_UNSTABLE = 35  # The resource in `Reason.subject` has failed on the node, and has not proved itself since.
 
 
 class _ScoredResource(Protocol):

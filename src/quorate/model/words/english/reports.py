@@ -469,6 +469,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "failed-start-forgotten": (
         "The start of {resource} had failed right after an event; this node may be tried again",
     ),
+    "failures-expired": ("The failures of {resource} on this node have expired, because it has overlap=harmless",),
     "service-came-back": ("{resource} was started here outside the cluster, after its failure; it is probed again",),
     "no-service-groups": (
         "Services have no control groups here ({why}): only the main process of each service is known",

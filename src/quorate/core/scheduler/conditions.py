@@ -1,0 +1,93 @@
+"""Describes the condition of the harmless services on one node, for that node's healer and for the status."""
+
+from __future__ import annotations
+
+import msgspec
+
+from quorate.model.sentences import Sentence, say
+
+from .facts.failcounts import fail_count, fail_count_name
+from .facts.healing import can_heal, history_on, is_changing_on, is_free_of_data, is_running_on, marks_on
+from .facts.history_entries import PENDING
+from .placement.colocations import is_node_available
+from .placement.criteria import SHIPPED_PROVIDER
+from .working_set import Node, Resource, Role, WorkingSet
+from .working_set.reasons import Cause
+
+_ADDRESS_TYPES = ("address", "IPaddr", "IPaddr2", "IPv6addr")
+
+
+class ServiceCondition(msgspec.Struct, frozen=True, kw_only=True):
+    """What the status section says about one harmless primitive on one node."""
+
+    is_cloned: bool
+    may_heal: bool  # The node may clear its failures.
+    is_wanted: bool  # Neither its target role nor the node's state keeps it stopped.
+    is_running: bool
+    is_changing: bool  # It is starting or stopping.
+    is_at_rest: bool  # It counts as stopped, and no operation is in flight.
+    has_failures: bool
+    has_failed_stop: bool
+    is_banned: bool  # Its failures keep it off this node.
+    runs_elsewhere: bool  # It is not cloned, and another node has it.
+    would_disturb: bool  # A try here would move members of its group that serve on another node.
+
+
+def find_conditions(ws: WorkingSet, node: Node) -> dict[str, ServiceCondition]:
+    """Return the conditions of the managed services that are free of data, by history ID."""
+    instances_by_name: dict[str, list[Resource]] = {}
+    for rsc in () if node.maintenance or node.unclean else ws.all_resources:
+        if is_free_of_data(ws, rsc) and (rsc.managed or rsc.blocked) and not rsc.maintenance:
+            instances_by_name.setdefault(fail_count_name(rsc), []).append(rsc)
+    return {name: _condition(ws, instances, node) for name, instances in instances_by_name.items()}
+
+
+def format_retry(ws: WorkingSet, rsc: Resource, nodes: list[Node]) -> Sentence | None:
+    """Return when the first of the resource's bans on these nodes expires, or None if no node has announced that."""
+    retries = [
+        (mark.retry_at, node.name) for node in nodes if node.online for mark in marks_on(rsc, node) if mark.retry_at
+    ]
+    if not retries:
+        return None
+    retry_at, name = min(retries, key=lambda retry: (retry[0] < ws.now, retry))
+    if retry_at < ws.now - 1:
+        return say("healing.overdue", node=name)
+    return say("healing.retry", node=name, seconds=max(1, retry_at - ws.now))
+
+
+def _condition(ws: WorkingSet, instances: list[Resource], node: Node) -> ServiceCondition:
+    rsc = next((instance for instance in instances if node in instance.running_on), instances[0])
+    history, count = history_on(ws, rsc, node), fail_count(ws, node, rsc).count
+    failures = [op for op in history if op.failed]
+    has_failed_stop = any(op.task == "stop" for op in failures)
+    has_hard_error = bool(failures) and any(
+        reason.cause is Cause.FAILURE and reason.node == node.index for reason in rsc.reasons + rsc.top.reasons
+    )
+    runs_elsewhere = rsc.unique and _runs_elsewhere(rsc, node)
+    return ServiceCondition(
+        is_cloned=rsc.enclosing_clone is not None,
+        # With a fence device, a failed stop is resolved by fencing.
+        may_heal=can_heal(ws, rsc) and not (has_failed_stop and ws.fencing_enabled and ws.have_fencing_device),
+        is_wanted=rsc.target_role is not Role.STOPPED and is_node_available(node) and not ws.stop_all,
+        is_running=is_running_on(ws, rsc, node),
+        is_changing=is_changing_on(ws, rsc, node),
+        is_at_rest=(node not in rsc.running_on or rsc.blocked) and all(op.status != PENDING for op in history),
+        has_failures=bool(count) or has_hard_error or rsc.failed and node in rsc.running_on,
+        has_failed_stop=has_failed_stop,
+        is_banned=has_hard_error or 0 < rsc.migration_threshold <= count,
+        runs_elsewhere=runs_elsewhere,
+        would_disturb=_serves_without(rsc, node) and not any(is_running_on(ws, rsc, host) for host in rsc.running_on),
+    )
+
+
+def _runs_elsewhere(rsc: Resource, node: Node) -> bool:
+    return any(host is not node and host.online for host in rsc.running_on)
+
+
+def _serves_without(rsc: Resource, node: Node) -> bool:
+    """Return whether the resource's group serves on another node. An address without its server serves nobody."""
+    return rsc.enclosing_clone is None and any(
+        _runs_elsewhere(member, node)
+        and (member.agent_type not in _ADDRESS_TYPES or rsc.agent_provider == SHIPPED_PROVIDER)
+        for member in rsc.top.children
+    )
