@@ -164,7 +164,7 @@ def test_after_a_pause_of_all_nodes_it_is_back_without_a_recovery():
 
 def test_a_holder_that_was_paused_briefly_is_not_touched():
     cluster = formed(layout="group")
-    node = inject(cluster, "pause", 1.6)
+    node = inject(cluster, "pause", 2)
     cluster.wait(4)
     assert cluster.actions and not [action for action in cluster.actions if action[0] == node]
     assert cluster.holders == [cluster.serving_node] == [node]

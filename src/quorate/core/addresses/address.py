@@ -310,7 +310,7 @@ class VirtualAddress:
             self._refuse_start(Obstacle(kind="no-carrier"), now)
         elif self._must_probe_before_start and self._seen.has_carrier:
             self._round = ProbeRound(purpose=Purpose.START, due_at=now)
-            self._doubt_ends_at = now + _DOUBT_NS_MAX
+            self._doubt_ends_at = now + (_DOUBT_NS_MAX if self.address.may_start_late else 0)
             if self.watch is not None:
                 self._round.is_doubted = self.watch.is_port_starting
                 self._effects += self.watch.ask_shared_neighbours(now)

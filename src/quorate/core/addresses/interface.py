@@ -26,6 +26,7 @@ class ConfiguredAddress(msgspec.Struct, frozen=True, kw_only=True):
     is_stock: bool = False  # IPaddr2 adds and removes it; the table only watches the carrier and announces
     is_harmless: bool = False
     is_managed: bool = True
+    may_start_late: bool = False  # the cluster has no service with data, which might wait for this start
     holders: tuple[str, ...] = ()  # the online nodes on which the status has it as running
     # (node, call ID) for each other online node whose last result says that it does not have the address
     releases: frozenset[tuple[str, int]] = frozenset()

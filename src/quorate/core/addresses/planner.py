@@ -43,6 +43,7 @@ _AGENTS = STOCK_ADDRESS_AGENTS | {ADDRESS_AGENT}
 _ADDRESS_TEST = " or ".join(f"@type='{agent.rpartition(':')[2]}'" for agent in sorted(_AGENTS))
 _top_level_candidates = element_xpath(f"resources/primitive[@template or {_ADDRESS_TEST}]")
 _grouped_candidates = element_xpath(f"resources/group/primitive[@template or {_ADDRESS_TEST}]")
+_services = element_xpath("resources//primitive[not(@class='stonith')] | resources/bundle")
 
 
 class AddressPlanner:
@@ -129,6 +130,7 @@ class AddressPlanner:
         )
         unmanaged = filter_unmanaged(cib.root, wall_time, self._node, self._tracked) if self._tracked else ()
         self._has_date_rules = bool(found) and cib.configuration.find(".//date_expression") is not None
+        has_no_data = bool(harmless_ids) and all(rsc.get("id") in harmless_ids for rsc in _services(cib.configuration))
         self._addresses = tuple(
             ConfiguredAddress(
                 resource=resource,
@@ -136,6 +138,7 @@ class AddressPlanner:
                 is_stock=is_stock,
                 is_harmless=resource in harmless_ids,
                 is_managed=resource not in unmanaged,
+                may_start_late=has_no_data,
             )
             for resource, parameters, is_stock in found
         )
