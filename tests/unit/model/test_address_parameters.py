@@ -6,7 +6,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.model.addresses.packets import AddressPacket, announcement_frame, classify_frame, probe_frame
+from quorate.model.addresses.packets import (
+    AddressPacket,
+    announcement_frame,
+    classify_frame,
+    neighbour_packet,
+    probe_frame,
+)
 from quorate.model.addresses.parameters import (
     AddressParameterError,
     AddressParameters,
@@ -40,7 +46,9 @@ def test_all_parameters_are_read() -> None:
 def test_empty_values_defaults_and_parameters_without_effect_change_nothing() -> None:
     values = {"ip": "2001:DB8:0::1", "nic": "", "network_namespace": "", "preferred_lft": "forever", "nodad": "true"}
     values |= {"lvs_support": "false", "arp_count_refresh": "0", "arp_bg": "true", "run_arping": "true"}
-    assert parse_address_parameters(values) == AddressParameters(ip="2001:db8::1")
+    assert parse_address_parameters(values) == AddressParameters(
+        ip="2001:db8::1", announcement_count=3, announcement_interval_ms=1000
+    )
 
 
 @pytest.mark.parametrize(
@@ -107,3 +115,4 @@ def test_a_damaged_frame_names_only_whole_macs(ip: str, is_probe: bool, at: int,
     frame = probe_frame(MAC, ip) if is_probe else announcement_frame(MAC, ip)
     damaged = frame[:at] + damage + (b"" if is_cut else frame[at + len(damage) :])
     assert all(len(packet.mac) == 17 for packet in classify_frame(damaged))
+    assert (sender := neighbour_packet(damaged, classify_frame(damaged))) is None or len(sender.mac) == 17

@@ -32,7 +32,16 @@ _SHARED_HASH_BY_STOCK_HASH = {
 _DISPENSABLE_PARAMETERS = frozenset(
     {
         *("arp_interval", "arp_count", "arp_count_refresh", "arp_bg", "arp_sender", "send_arp_opts", "run_arping"),
-        *("broadcast", "iflabel", "flush_routes", "nodad", "probe", "monitor_retries"),
+        *(
+            "broadcast",
+            "iflabel",
+            "flush_routes",
+            "nodad",
+            "probe",
+            "monitor_retries",
+            "arp_repeat_delay",
+            "arp_refresh",
+        ),
         *("trace_ra", "trace_file", "trace_dir"),
     }
 )
