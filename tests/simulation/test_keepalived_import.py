@@ -88,6 +88,13 @@ def test_the_group_is_adopted_released_and_adopted_again_and_then_fails_over(pai
     assert [pair.cluster.owners(resource) for resource in MEMBERS] == [["n2"], ["n2"]]
 
 
+def test_a_notifier_that_does_not_run_is_refused(pair: Pair) -> None:
+    arguments = ("--resource=notifier-web-clone", "--meta", "--set-parameter=target-role", "--parameter-value=Stopped")
+    manage.run_cluster_command(pair.settings, "crm_resource", *arguments)
+    with pytest.raises(CommandFailed, match="notifier-web does not run on n1"):
+        manage.manage_services(pair.settings, force=False)
+
+
 def test_a_move_is_refused_until_it_is_forced(pair: Pair) -> None:
     pair.set_attribute("n1", "check-alive", "0")
     with pytest.raises(CommandFailed, match="is on n1, and would be on n2; check-alive fails on n1"):

@@ -24,6 +24,7 @@ from quorate.core.doctor import (
     Unmeasured,
     disk_space_problem,
     find_unmeasured,
+    has_expiring_address,
     run_directory_problem,
 )
 from quorate.model.cib import Cib, CibError
@@ -44,6 +45,7 @@ from ..failure import CommandFailed
 from ..node_files import is_manager_running, read_settings
 from ..peer_requests import ask_peers
 from ..setup.check import examine_machine, relax_for_startup
+from ..setup.networkd import examine_networkd_for_lifetimes
 from . import dlm, drbd, imported_scripts, machine, old_stack, storage_files, stored
 from .machine import local_interfaces, local_zone_facts
 from .stored import read_stored_cib
@@ -112,6 +114,8 @@ def gather_facts(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> G
     else:
         facts, sources = _add_cluster_facts(facts, environ, uninspected)
     problems = (*problems, *imported_scripts.import_problems(facts.cib, settings.node, uninspected))
+    if facts.cib is not None and has_expiring_address(facts.cib):
+        problems = (*problems, *examine_networkd_for_lifetimes())
     machine_facts = msgspec.structs.replace(facts.machine, problems=problems, drbd=drbd.read_reports(facts.cib))
     facts = msgspec.structs.replace(facts, machine=machine_facts)
     return GatheredFacts(

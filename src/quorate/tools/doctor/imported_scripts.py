@@ -85,8 +85,8 @@ def find_script_uses(cib: Cib, node: str, locate: Locator = locate_here) -> list
             place=place,
             ban_commands=_missing_bans(cib, resource) if kind is UseKind.STOPS else (),
         )
-        for resource in _imported_primitives(cib)
-        if _may_run_on(cib, resource, node)
+        for resource in imported_primitives(cib)
+        if may_run_on(cib, resource, node)
         for command in _commands(resource, node)
         for place, kind in CommandScan(resource.id, command, locate).gravest_uses()
     ]
@@ -109,7 +109,7 @@ def import_problems(cib: Cib | None, node: str, uninspected: list[str]) -> Itera
     uninspected += (f"{use.place}: {in_words(use.message)}" for use in uses if use.kind is None)
     yield from (_problem(use.place, use.message, use.ban_commands) for use in uses if use.loses_failover)
     unrepaired_ids = {use.resource for use in uses if use.ban_commands}
-    for resource in _imported_primitives(cib):
+    for resource in imported_primitives(cib):
         if resource.meta.get(USE_META) == "stops" and resource.id not in unrepaired_ids:
             if commands := _missing_bans(cib, resource):
                 yield _problem(resource.id, with_remedy(say("imported.only-weight"), say("imported.ban")), commands)
@@ -134,11 +134,11 @@ def _problem(place: str, message: LocalizedText, commands: tuple[str, ...]) -> M
     return MachineProblem(code=CODE, is_fatal=False, place=place, localized_message=message, lines=commands)
 
 
-def _imported_primitives(cib: Cib) -> Iterator[ResolvedResource]:
+def imported_primitives(cib: Cib) -> Iterator[ResolvedResource]:
     return (resource for resource in resolved(cib).primitives() if resource.meta.get(IMPORTED_META) == IMPORTED_VALUE)
 
 
-def _may_run_on(cib: Cib, resource: ResolvedResource, node: str) -> bool:
+def may_run_on(cib: Cib, resource: ResolvedResource, node: str) -> bool:
     """Return False for a clone that the import has made only for other nodes."""
     return resource.lineage[-1].xml.tag != "clone" or not any(
         (ban.get("rsc"), ban.get("node")) == (resource.lineage[-1].id, node)
@@ -165,7 +165,7 @@ def _missing_bans(cib: Cib, check: ResolvedResource) -> tuple[str, ...]:
         for expression in location.iterfind("rule[@score='-INFINITY']/expression")
         if expression.get("attribute") == attribute
     }
-    parents = (resource.lineage[-1] for resource in _imported_primitives(cib))
+    parents = (resource.lineage[-1] for resource in imported_primitives(cib))
     return tuple(
         shlex.join(
             ["crm", "configure", "location", f"{group}-needs-{check.id}", group, "rule", "-inf:", attribute, "eq", "0"]

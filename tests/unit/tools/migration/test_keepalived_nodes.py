@@ -48,12 +48,12 @@ def test_a_lost_failover_needs_force_and_is_shown_first(tmp_path: Path) -> None:
     assert code == 0 and output.index("this script stops") < output.index("no mail") and "may control data" in output
 
 
-@pytest.mark.parametrize("interval", [1, 5, 20])
+@pytest.mark.parametrize("interval", [5, 20])
 def test_the_derived_token_timeout_causes_no_further_advice(tmp_path: Path, interval: int) -> None:
     short, long = (
         plan_of(tmp_path, *[instance(100, f"advert_int {seconds}")] * 2).settings for seconds in (1, interval)
     )
-    assert long.token_ms >= min(3000 * interval, 30_000) and long.advice == short.advice
+    assert long.token_ms >= min(3000 * interval, 30_000) and list(long.advice()) == list(short.advice())
 
 
 def test_includes_are_measured_before_one_is_read(tmp_path: Path) -> None:

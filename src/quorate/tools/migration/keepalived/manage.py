@@ -17,7 +17,7 @@ from quorate.core.scheduler import schedule
 from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.cib import Cib, options_at
 from quorate.model.cib.document import Element
-from quorate.model.cib.resolved import resolve_resource
+from quorate.model.cib.resolved import resolve_resource, resolved
 from quorate.model.cib.status import get_attribute
 from quorate.model.migration.configuration import active_nodes_by_resource
 from quorate.model.migration.keepalived.notifications import NOTIFY_AGENT
@@ -25,6 +25,7 @@ from quorate.model.migration.keepalived.writer import IMPORTED_META, IMPORTED_VA
 from quorate.model.settings import Settings
 from quorate.model.values import is_true
 from quorate.tools.backends import open_backend
+from quorate.tools.doctor.imported_scripts import imported_primitives, may_run_on
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.import_progress import command_of
 from quorate.tools.migration.steps import WAIT_SECONDS, local_invocation, set_cluster_option
@@ -109,18 +110,19 @@ def manage_services(settings: Settings, force: bool) -> list[str]:
         run_cluster_command(settings, "crm_resource", "--refresh", "--resource", group.id)
     run_cluster_command(settings, "crm_resource", "--wait", f"--timeout={WAIT_SECONDS}")
     cib = cluster_cib(settings)
-    failures, moves = list(failed_checks(cib)), list(expected_moves(cib, int(time.time())))
-    if moves and not force:
+    failures, obstacles = list(failed_checks(cib)), list(expected_moves(cib, int(time.time())))
+    obstacles += stopped_clones(cib) if groups else ()
+    if obstacles and not force:
         raise CommandFailed(
             Exit.UNSAFE,
-            f"{'; '.join((*moves, *failures))}. Nothing has moved, and nothing fails over yet: correct that and run "
+            f"{'; '.join((*obstacles, *failures))}. Nothing has moved, and nothing fails over yet: correct that and run "
             "this again, or accept it with --force",
         )
     for group in groups:
         run_cluster_command(
             settings, "crm_resource", "--resource", group.id, "--meta", "--delete-parameter", "maintenance"
         )
-    return [*(f"warning: {text}" for text in (*moves, *failures)), "quorate manages the addresses."]
+    return [*(f"warning: {text}" for text in (*obstacles, *failures)), "quorate manages the addresses."]
 
 
 def release_services(settings: Settings) -> list[str]:
@@ -154,6 +156,15 @@ def expected_moves(cib: Cib, now: int) -> Iterator[str]:
             holders, target = sorted(active_nodes.get(resource, ())), targets.get(resource)
             if holders != [target]:
                 yield f"{label} is on {' and '.join(holders) or 'no node'}, and would be on {target or 'no node'}"
+
+
+def stopped_clones(cib: Cib) -> Iterator[str]:
+    """Describe each imported check, notifier or director that does not run where it should."""
+    active_nodes, nodes = active_nodes_by_resource(cib), resolved(cib).cluster_nodes()
+    for resource in imported_primitives(cib):
+        for node in nodes if resource.lineage[-1].xml.tag == "clone" else ():
+            if may_run_on(cib, resource, node) and node not in active_nodes.get(resource.id, ()):
+                yield f"{resource.id} does not run on {node} (see `quorate explain {resource.id}`)"
 
 
 def failed_checks(cib: Cib) -> Iterator[str]:
