@@ -49,7 +49,7 @@ SAMPLES = {
 }
 HERE = {
     "import_.py": {"name": "hold"},
-    "manage.py": {"step": "switch"},
+    "import_progress.py": {"step": "switch"},
     "lab.py": {"name": "hold", "words": "list"},
     "advice.py": {"first": "net0 n1=10.0.0.9"},
 }

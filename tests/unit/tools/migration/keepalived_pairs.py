@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from click.testing import CliRunner
 from lxml import etree
 
+from quorate.cli.import_ import import_
 from quorate.cli.import_keepalived import ImportRequest, KeepalivedPlan, plan_import
 from quorate.model.cib import Cib
 from quorate.model.cib.status import ensure_node_state, set_attribute
@@ -43,6 +45,22 @@ def plan_of(directory: Path, *texts: str | bytes) -> KeepalivedPlan:
             paths={},
         )
     )
+
+
+class Command:
+    """Runs the command on n1, with all its files in one directory."""
+
+    def __init__(self, directory: Path) -> None:
+        self._options = ["--from", "keepalived", "--node", "n1"]
+        names = {"keepalived-conf": "n1", "peer-conf": "n2", "config": "quorate.toml", "key-file": "key"}
+        for option, name in {**names, "state-dir": "state", "run-dir": "run"}.items():
+            self._options += [f"--{option}", str(directory / name)]
+
+    def __call__(self, *arguments: str) -> tuple[int, str]:
+        result = CliRunner().invoke(
+            import_, [*self._options, *arguments], standalone_mode=False, catch_exceptions=False
+        )
+        return result.return_value, result.output
 
 
 def parameters_of(cib: Cib, resource: str, node: str) -> dict[str, str]:

@@ -6,9 +6,7 @@ import time
 from pathlib import Path
 
 import pytest
-from click.testing import CliRunner
 
-from quorate.cli.import_ import import_
 from quorate.model.cib.overlap import has_only_harmless_services
 from quorate.model.migration import MigrationError
 from quorate.tools.failure import CommandFailed, Exit
@@ -16,7 +14,7 @@ from quorate.tools.migration.keepalived import addresses
 from quorate.tools.pacemaker_commands.crm_verify import verify_cib
 from tests.messages import has_message
 
-from .keepalived_pairs import IP, instance, parameters_of, plan_of, script, write_pair
+from .keepalived_pairs import IP, Command, instance, parameters_of, plan_of, script, write_pair
 
 BACKUP = instance(90)
 TRACK = "track_script { alive }"
@@ -153,22 +151,6 @@ def test_shell_syntax_that_all_versions_treat_alike_is_imported(tmp_path: Path, 
 )
 def test_a_script_whose_user_is_missing_is_reported(tmp_path: Path, text: str) -> None:
     assert "no user absent7" in str(plan_of(tmp_path, text, BACKUP).differences[-1])
-
-
-class Command:
-    """Runs the command on n1, with all its files in one directory."""
-
-    def __init__(self, directory: Path) -> None:
-        self._options = ["--from", "keepalived", "--node", "n1"]
-        names = {"keepalived-conf": "n1", "peer-conf": "n2", "config": "quorate.toml", "key-file": "key"}
-        for option, name in {**names, "state-dir": "state", "run-dir": "run"}.items():
-            self._options += [f"--{option}", str(directory / name)]
-
-    def __call__(self, *arguments: str) -> tuple[int, str]:
-        result = CliRunner().invoke(
-            import_, [*self._options, *arguments], standalone_mode=False, catch_exceptions=False
-        )
-        return result.return_value, result.output
 
 
 @pytest.fixture

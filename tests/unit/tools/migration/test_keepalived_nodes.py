@@ -16,8 +16,7 @@ from quorate.tools.import_progress import SWITCH_FILE, cib_for_invitees
 from quorate.tools.migration.keepalived import addresses, manage
 from quorate.tools.node_files import read_settings
 
-from .keepalived_pairs import IP, NODES, instance, plan_of, write_pair
-from .test_keepalived_files import Command
+from .keepalived_pairs import IP, NODES, Command, instance, plan_of, write_pair
 
 
 @pytest.fixture(autouse=True)

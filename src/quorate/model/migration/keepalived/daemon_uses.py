@@ -16,7 +16,7 @@ from quorate.model.patterns import lazy_pattern
 
 _DAEMON = "keepalived"
 _NESTING_MAX = 3
-_VALUE_WORDS_MAX = 32
+_VALUE_WORDS_MAX, _VALUE_CHARS_MAX = 32, 256
 _PIPELINE_CHARS_MAX = 4096
 _STRING = r"""'[^']*+'|"(?:\$\([^()]*+\)|[^"\\]|\\.)*+\""""
 _TOKEN = lazy_pattern(
@@ -25,6 +25,7 @@ _TOKEN = lazy_pattern(
     rf"|(?P<end>[\n;]|&&|\|\||(?<=\s)&(?=\s))|{_STRING}|[|,\[]\s+|(?<=\w)\(\s+|\\.|\w+|.",
     re.DOTALL,
 )
+_LONE_WORD = lazy_pattern(r"^\t*(\w+)$", re.MULTILINE)
 _QUOTED = lazy_pattern(_STRING, re.DOTALL)
 _SUBSTITUTION = lazy_pattern(r"`([^`]*)`|\$\(([^()]*)")
 _PREFIX = lazy_pattern(
@@ -103,7 +104,8 @@ class ScriptScanner:
         if is_message and not runs_strings:
             code = _substitutions(pipeline)
         else:
-            code = _QUOTED.sub(self._code_in_string, pipeline)
+            is_process = not _PROCESS_TOOLS.isdisjoint(bare_names)
+            code = _QUOTED.sub(lambda string: self._code_in_string(string[0][1:-1], is_process), pipeline)
         words = self._words(code)
         if "kill" in bare_names and "PPID" in code:
             words.append(_DAEMON)
@@ -121,11 +123,9 @@ class ScriptScanner:
         if kind in (None, UseKind.NAMES):
             yield from _calls(words[1:] if assignment else words)
 
-    def _code_in_string(self, string: re.Match[str]) -> str:
+    def _code_in_string(self, text: str, is_process: bool) -> str:
         """Return what counts of a quoted string. One with blanks is a message, unless it stands for a process."""
-        text = string[0][1:-1]
         words = self._words(text)
-        is_process = not _PROCESS_TOOLS.isdisjoint(map(_base_name, _WORD.findall(string.string[: string.start()])))
         is_pid = _VARIABLE.fullmatch(text) is not None and any(_QUERY.fullmatch(_base_name(word)) for word in words)
         if len(words) < 2 or is_process or is_pid or "dirname" in words:
             return text
@@ -133,7 +133,7 @@ class ScriptScanner:
 
     def _words(self, code: str) -> list[str]:
         def expand(use: re.Match[str]) -> str:
-            return self._variables.get(use[1] or use[3], use[2] or "")[:_PIPELINE_CHARS_MAX]
+            return self._variables.get(use[1] or use[3], use[2] or "")[:_VALUE_CHARS_MAX]
 
         code = _VARIABLE.sub(expand, code)[:_PIPELINE_CHARS_MAX]
         return _WORD.findall(_BRACKETED_LETTER.sub(lambda match: match[1].lower(), _EXCLUSION.sub("", code)))
@@ -144,13 +144,15 @@ def _pipelines(text: str) -> Iterator[tuple[int, str]]:
     parts: list[str] = []
     position, line, first_line, delimiter = 0, 1, 1, ""
     text += "\n"
+    last_offsets = {word[1]: word.start() for word in _LONE_WORD.finditer(text)}  # Where a here document can end.
     while token := _TOKEN.match(text, position):
         position = token.end()
         if token["delimiter"]:
             delimiter = "" if any(map(_RUNNER.fullmatch, parts[:_VALUE_WORDS_MAX])) else token["delimiter"]
         elif token[0] == "\n" and delimiter:
-            end = re.compile(rf"^\t*{delimiter}$", re.MULTILINE).search(text, position)
-            position, delimiter = end.end() if end else position, ""
+            if last_offsets.get(delimiter, -1) >= position:
+                position = next(word.end() for word in _LONE_WORD.finditer(text, position) if word[1] == delimiter)
+            delimiter = ""
         line += text.count("\n", token.start(), position)
         if token["end"] or position == len(text):
             if pipeline := "".join(parts).strip():

@@ -12,7 +12,7 @@ import time
 from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 
-from quorate.base import directories
+from quorate.base import directories, kernel
 from quorate.model.cib import Cib
 from quorate.model.cib.resolved import resolved
 from quorate.model.migration.keepalived.notifications import NOTIFIER_AGENT
@@ -73,7 +73,7 @@ def dumped_states(dump: str) -> dict[tuple[str, str], str]:
 
 
 def _query_states(pid: int, sections: Collection[tuple[str, str]]) -> dict[tuple[str, str], str]:
-    variables = os.fsdecode(Path(f"/proc/{pid}/environ").read_bytes()).split("\0")
+    variables = kernel.decode_name(Path(f"/proc/{pid}/environ").read_bytes()).split("\0")
     directory = next((text.partition("=")[2] for text in variables if text.startswith("TMPDIR=/")), "/tmp")
     path = Path(f"/proc/{pid}/root{directory}/keepalived.data")  # Its unit may have a private /tmp.
     path.unlink(missing_ok=True)
