@@ -160,6 +160,7 @@ def test_bad_edits_get_one_clear_message(site: Site) -> None:
             422,
             "no-quorum-policy",
         ),
+        ({"do": "update", "id": "web", "meta": {f"m{number}": "1" for number in range(5001)}}, 422, "at most"),
         ({"do": "update", "id": "web", "params": {}}, 422, "params"),
     ]
     answers = [(edit, status, words, site.edit(edit)) for edit, status, words in cases]

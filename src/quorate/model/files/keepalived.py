@@ -25,7 +25,7 @@ import msgspec
 from quorate.model.escaping import invisible_character_names
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
-from quorate.model.values import parse_digits
+from quorate.model.values import INTEGER_MAX, parse_digits
 
 FILE_BYTES_MAX = 1 << 20
 INSTANCES_MAX = 512
@@ -233,7 +233,7 @@ def _sequence_values(arguments: str, *, is_hexadecimal: bool) -> Iterator[dict[s
     """Return the variable's values for `VARIABLE, [START, [STEP,]] END`. Raises ValueError."""
     name, *numbers = (part.strip() for part in arguments.split(","))
     values = [int(number, 0) for number in numbers]
-    if not name or not 1 <= len(values) <= 3:
+    if not name or not 1 <= len(values) <= 3 or max(map(abs, values)) > INTEGER_MAX:
         raise ValueError(arguments)
     end = values[-1]
     start = values[0] if len(values) > 1 else (1 if end > 0 else -1)

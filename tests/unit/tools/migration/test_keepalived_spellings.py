@@ -1,4 +1,4 @@
-"""The import reads odd files as keepalived does. keepalived 2.2.7 dumps the same state for both texts of each pair."""
+"""The import reads odd files as keepalived does. The pairs were compared in the state dumps of keepalived 2.2.7."""
 
 from __future__ import annotations
 
@@ -51,8 +51,9 @@ SPELLINGS = [
     (script("alive", "interval 2.5") + TRACKING, script("alive", "interval 2") + TRACKING, "replaced"),
     (script("alive", command="echo a|b") + TRACKING, script("alive", command="echo 'a|b'") + TRACKING, "shell"),
     (script("alive", command="echo '\\x41\\.'") + TRACKING, script("alive", command="echo A.") + TRACKING, ""),
-    (script("alive") + TRACKING + "global_defs { script_user nobody }", script("alive") + TRACKING, ""),
-    (PLAIN + "global_defs { vrrp_garp_master_refresh 9 }", PLAIN, ""),
+    (script("alive") + TRACKING + "global_defs { script_user nobody }", script("alive", "user nobody") + TRACKING, ""),
+    (PLAIN + "global_defs { vrrp_garp_master_refresh 9 }", instance(100, "garp_master_refresh 9"), ""),
+    ("global_defs {\n" + script("first") + script("alive") + "}\n" + TRACKING, PLAIN, "undefined-check"),
     ("global_defs { vrrp_min_garp }\n" + PLAIN, instance(100, "garp_master_repeat 1", "garp_master_delay 0"), ""),
     ("vrrp_sync_group both { group { web absent } }\n" + PLAIN, GROUP % "" + PLAIN, "no-member"),
     (script("alive", "weight -20") + GROUP % "" + TRACKING, GROUP % "" + PLAIN, "weight-ignored"),
@@ -129,6 +130,12 @@ def test_a_brief_drop_of_the_priority_is_passed_over(options: str, counts: tuple
     assert (parameters["fall"], parameters["rise"]) == counts
 
 
+def test_instances_without_an_address_are_matched_by_their_router_id() -> None:
+    texts = [instance(rank, "notify /bin/true", name=name, address="") for rank, name in ((100, "one"), (90, "two"))]
+    members = cib_of(conversion_of(*texts)).configuration.iterfind("resources/group/primitive")
+    assert [member.get("id") for member in members] == ["notify-one"]
+
+
 def test_announcements_are_inherited_and_overridden() -> None:
     defaults = "global_defs {\nvrrp_garp_master_delay 9\nvrrp_garp_master_refresh_repeat 2\n}\n"
     own = instance(100, "garp_master_delay 1", "garp_master_refresh 60")
@@ -181,8 +188,9 @@ def test_a_tracked_file_fails_unless_it_holds_zero(tmp_path: Path, content: str 
         ("virtual_server {\n" * 2000, "vrrp.too-deep"),
         (instance(100, "track_interface {\n~SEQ(n, 9000) eth$n\n}"), "conversion.many-objects"),
         ('a"\n' * 100 + "include absent\n" + PLAIN, "vrrp.not-here"),
+        ("~SEQ(n, N, N) a".replace("N", "0x" + "f" * 9000), "vrrp.no-sequence"),
     ],
-    ids=["variables", "braces", "remarks", "depth", "objects", "many problems"],
+    ids=["variables", "braces", "remarks", "depth", "objects", "many problems", "number"],
 )
 def test_oversized_input_is_refused(text: str, code: str) -> None:
     with pytest.raises(MigrationError) as refusal:

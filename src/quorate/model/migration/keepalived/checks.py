@@ -31,7 +31,7 @@ class Definitions:
 
     def __init__(self, defaults: Defaults, remarks: Remarks) -> None:
         self._defaults, self._remarks = defaults, remarks
-        self._sections: dict[tuple[str, str], tuple[Statement, str]] = {}
+        self._sections: dict[tuple[str, str], Statement] = {}
         self._tracks: dict[tuple[str, str], Track | None] = {}
 
     def define(self, section: Statement) -> None:
@@ -39,7 +39,7 @@ class Definitions:
         if key in self._sections:
             self._remarks.add_ignored(section, section.words)
         else:
-            self._sections[key] = (section, self._defaults.user(section))
+            self._sections[key] = section
 
     def tracks_of(self, section: Statement) -> list[Track]:
         """Return what an instance or a sync group tracks. Raises MigrationError."""
@@ -62,16 +62,16 @@ class Definitions:
             self._remarks.add(entry, say("conversion.undefined-check", name=name))
             return None
         if key not in self._tracks:
-            self._tracks[key] = self._interpret(keyword, *self._sections[key])
+            self._tracks[key] = self._interpret(keyword, self._sections[key])
         return self._tracks[key]
 
-    def _interpret(self, keyword: str, section: Statement, user: str) -> Track | None:
+    def _interpret(self, keyword: str, section: Statement) -> Track | None:
         subject = last_child(section, "script") or next(iter(children(section, "process", "file")), None)
         if subject is None:
             self._remarks.add_ignored(section, section.words)
             return None
         if keyword == "track_script":
-            check = self._script_check(section, subject, user)
+            check = self._script_check(section, subject)
         elif keyword == "track_process":
             check = self._process_check(section, subject)
         else:
@@ -83,7 +83,7 @@ class Definitions:
         valid = _SCRIPT_WEIGHTS if keyword == "track_script" else _WEIGHTS
         return self._with_weight(track, weight, weight.words[1:], valid) if weight else track
 
-    def _script_check(self, section: Statement, script: Statement, user: str) -> Check | None:
+    def _script_check(self, section: Statement, script: Statement) -> Check | None:
         words, rest = split_command(script, self._remarks)
         if not words:
             return None
@@ -92,7 +92,7 @@ class Definitions:
         interval_s = self._count(section, "interval", 1)
         return Check(
             name=section.words[1],
-            command=Command(words=words, user=user),
+            command=Command(words=words, user=self._defaults.user(section)),
             interval_s=interval_s,
             timeout_s=self._count(section, "timeout", interval_s),
             rise=self._count(section, "rise", 1),

@@ -18,15 +18,35 @@ from . import keywords
 from .statements import Remarks, error_at, is_switched_off
 
 
+class _Pieces:
+    """The rest of a file, and the number of braces that are open before it."""
+
+    def __init__(self, pieces: Iterable[Statement]) -> None:
+        self._rest = deque(pieces)
+        self.depth = 0
+
+    def __bool__(self) -> bool:
+        return bool(self._rest)
+
+    @property
+    def is_at_opening(self) -> bool:
+        return bool(self._rest) and self._rest[0].words[0] == "{"
+
+    def take(self) -> Statement:
+        piece = self._rest.popleft()
+        self.depth += {"{": 1, "}": -1}.get(piece.words[0], 0)
+        return piece
+
+
 def nest_statements(pieces: Iterable[Statement], remarks: Remarks) -> list[Statement]:
     """Return the statements that keepalived acts on, and report those that are left out. Raises MigrationError."""
-    return _take_section(deque(pieces), keywords.TOP, remarks)
+    return _take_section(_Pieces(pieces), keywords.TOP, remarks)
 
 
-def _take_section(pieces: deque[Statement], section: str, remarks: Remarks) -> list[Statement]:
+def _take_section(pieces: _Pieces, section: str, remarks: Remarks) -> list[Statement]:
     statements = []
     while pieces:
-        piece = pieces.popleft()
+        piece = pieces.take()
         keyword = piece.words[0]
         if keyword == "}" and section != keywords.TOP:
             break
@@ -34,44 +54,52 @@ def _take_section(pieces: deque[Statement], section: str, remarks: Remarks) -> l
             statement = msgspec.structs.replace(piece, block=_take_block(pieces, section, keyword, remarks))
             _account_for(statement, remarks)
             statements.append(statement)
-        elif section != keywords.TOP and _is_opened(pieces) and keyword != "{":
+        elif section != keywords.TOP and pieces.is_at_opening and keyword != "{":
             remarks.add(piece, say("conversion.unknown-block", keyword=keyword, section=section))
         elif keyword not in ("{", "}"):
             remarks.add(piece, say("conversion.unknown", keyword=keyword))
     return statements
 
 
-def _take_block(pieces: deque[Statement], section: str, keyword: str, remarks: Remarks) -> list[Statement] | None:
+def _take_block(pieces: _Pieces, section: str, keyword: str, remarks: Remarks) -> list[Statement] | None:
     if keyword in keywords.FOREIGN_BLOCKS:
         return _take_braces(pieces, 0)
+    if keyword == "global_defs":
+        return _take_global_section(pieces, remarks)
     # `track_file` is a section at the top, and a list elsewhere.
     if keyword in keywords.SECTIONS and (section == keywords.TOP or keyword not in keywords.LISTS):
         return _take_section(pieces, keyword, remarks)
     if keyword not in keywords.LISTS:
         return None
     entries = []
-    while pieces and (piece := pieces.popleft()).words[0] != "}":
+    while pieces and (piece := pieces.take()).words[0] != "}":
         if piece.words[0] != "{":
             entries.append(piece)
     return entries
 
 
-def _take_braces(pieces: deque[Statement], depth: int) -> list[Statement] | None:
+def _take_global_section(pieces: _Pieces, remarks: Remarks) -> list[Statement]:
+    """Take `global_defs`. The VRRP process skips it by counting braces, and so misses all that is within them."""
+    depth = pieces.depth
+    statements = _take_section(pieces, "global_defs", remarks)
+    while pieces and pieces.depth > depth:
+        if (piece := pieces.take()).words[0] not in ("{", "}"):
+            remarks.add(piece, say("conversion.unknown", keyword=piece.words[0]))
+    return statements
+
+
+def _take_braces(pieces: _Pieces, depth: int) -> list[Statement] | None:
     """Take a block whose keywords are not known here, by counting its braces."""
-    if not _is_opened(pieces):
+    if not pieces.is_at_opening:
         return None
-    brace, statements = pieces.popleft(), []
+    brace, statements = pieces.take(), []
     if depth == DEPTH_MAX:
         raise error_at(brace.line, say("vrrp.too-deep"))
-    while pieces and (piece := pieces.popleft()).words[0] != "}":
+    while pieces and (piece := pieces.take()).words[0] != "}":
         if piece.words[0] == "{":
             raise error_at(piece.line, say("vrrp.nameless-block"))
         statements.append(msgspec.structs.replace(piece, block=_take_braces(pieces, depth + 1)))
     return statements
-
-
-def _is_opened(pieces: deque[Statement]) -> bool:
-    return bool(pieces) and pieces[0].words[0] == "{"
 
 
 def _account_for(statement: Statement, remarks: Remarks) -> None:

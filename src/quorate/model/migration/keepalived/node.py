@@ -90,9 +90,7 @@ def _interpret_roles(statements: Sequence[Statement], remarks: Remarks) -> list[
     groups = []
     for statement in statements:
         keyword = statement.words[0]
-        if keyword == "global_defs":
-            defaults.load(statement)
-        elif keyword in DEFINITIONS:
+        if keyword in DEFINITIONS:
             definitions.define(statement)
         elif keyword == "vrrp_instance":
             free_roles[statement.words[1]] = interpret_instance(statement, defaults, definitions, remarks)

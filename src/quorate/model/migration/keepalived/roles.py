@@ -60,6 +60,8 @@ class Address(msgspec.Struct, frozen=True, kw_only=True):
     def parameters(self) -> dict[str, str]:
         values = {"ip": self.ip, "cidr_netmask": str(self.prefix_length), "nic": self.nic}
         values |= {"iflabel": self.label, "broadcast": self.broadcast}
+        if "." in self.ip and self.prefix_length < 31 and not self.broadcast:
+            values["broadcast"] = "0.0.0.0"  # keepalived sets none, and the agent's default is that of the network.
         if self.prefix_length == 128:  # keepalived deprecates such an address, so that it is never chosen as a source.
             values["preferred_lft"] = "0"
         return {name: value for name, value in (*values.items(), *self.options) if value}

@@ -120,7 +120,7 @@ def election_differences(service: Service) -> Iterator[Difference]:
 def _check_size(roles: Sequence[Role]) -> None:
     total = 0
     for role in roles:
-        if not role.addresses:
+        if not role.addresses and (not role.notifications or role.routes or role.rules):
             raise import_error(role.place, say("conversion.no-address", name=role.name))
         if len(role.addresses) > ADDRESSES_MAX or len(role.weighted_tracks) > WEIGHTED_TRACKS_MAX:
             problem = say("conversion.too-large", addresses=ADDRESSES_MAX, checks=WEIGHTED_TRACKS_MAX)

@@ -16,7 +16,7 @@ SENTENCES: Mapping[str, str] = {
     "unknown-block": "keepalived 在此处无法识别块 {keyword}，并在它的右花括号处结束 {section}；导入时同样处理",
     "twice": "{name} 定义了两次；请删除其中一个",
     "no-member": "成员 {name} 不是 vrrp_instance、已属于某个同步组或位于第二个列表中，keepalived 会忽略它；导入时同样忽略",
-    "no-address": "{name} 没有虚拟 IP，而 quorate 只导入带虚拟 IP 的实例；请继续用 keepalived 运行它，或将其删除",
+    "no-address": "{name} 没有虚拟 IP，这样的实例只有带 notify 脚本且没有路由时才能导入；请为它添加地址，或将其删除",
     "many-peers": "unicast_peer 列出的机器（{addresses}）多于导入的文件所涵盖的机器，遗漏的机器也会持有该地址；请为每台机器指定 --peer 和 --peer-conf，或将其从列表中删除",
     "address-option": "该地址的选项 {option} 不完整或不能导入；请更正或删除",
     "no-interface": "{address} 没有指定接口；请为它加上 `dev 名称`",

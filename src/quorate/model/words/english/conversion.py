@@ -42,8 +42,8 @@ SENTENCES: Mapping[str, str] = {
         " second list; so does the import"
     ),
     "no-address": (
-        "{name} has no virtual IP, and quorate imports only instances that have one; keep keepalived for it, or "
-        "remove it"
+        "{name} has no virtual IP, and such an instance is imported only with a notify script and without routes; "
+        "give it an address, or remove it"
     ),
     "many-peers": (
         "unicast_peer names more machines ({addresses}) than the imported files cover, and one that is left out would"
