@@ -372,10 +372,11 @@ bench-keepalived: .venv/.ready
 
 soak-address: .venv/.ready packages
 	@$(BIN)/pytest -m "soak or not soak" tests/cluster/test_pair.py
+	@$(BIN)/pytest -m soak tests/simulation/test_healing.py
 
 .PHONY: soak-notify
 soak-notify: .venv/.ready packages
-	@$(BIN)/pytest -m soak tests/cluster/test_notify_calls.py
+	@$(BIN)/pytest -m soak tests/cluster/test_notify_calls.py tests/cluster/test_keepalived_three_nodes.py
 
 differential: .venv/.ready
 	@sh tests/machines/packages.sh services
