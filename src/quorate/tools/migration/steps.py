@@ -13,7 +13,6 @@ the CIB as numbered snapshots, called generations, in `cib/cib-N.xml` in the sta
 
 from __future__ import annotations
 
-import errno
 import hashlib
 import hmac
 import os
@@ -69,8 +68,6 @@ def derive_key_file_text(corosync_config: Section, cluster: str) -> str | None:
         except FileNotFoundError:
             return None
         except OSError as error:
-            if error.errno == errno.EFBIG:
-                raise CommandFailed(Exit.DATAERR, f"{path} is too large for a key; correct totem.keyfile") from None
             raise CommandFailed(
                 Exit.INSUFFICIENT_PRIV, f"{path} cannot be read ({error.strerror}); run this as root"
             ) from None

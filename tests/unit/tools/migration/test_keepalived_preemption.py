@@ -57,7 +57,7 @@ def weighted(priority: int, line: str, weight: int = -20) -> str:
         ("", {}, "n1", "n1"),  # The first election does not wait.
         ("n2", {"n1": f"{TIMER}=0"}, "n2", "n1"),
         ("n2", {"n1": f"{TIMER}=1"}, "n1", "n1"),
-        ("n2", {"n1": "link-eth0=0"}, "n2", "n2"),
+        ("n1", {"n1": f"link-eth0=0 {TIMER}=1"}, "n2", "n2"),
         ("n1", {"n1": f"check-alive=0 {TIMER}=1"}, "n1", "n2"),  # A lower priority starts the delay too.
         ("n1", {"n1": "check-alive=0", "n2": f"{TIMER}=1"}, "n2", "n2"),
     ],

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from quorate.tools.failure import CommandFailed
 from quorate.tools.migration.sbd import load_sbd_settings
 from quorate.tools.migration.small_files import FILE_BYTES_MAX
 
@@ -13,5 +14,5 @@ from quorate.tools.migration.small_files import FILE_BYTES_MAX
 def test_oversized_sbd_settings_are_refused(tmp_path: Path) -> None:
     (tmp_path / "etc/default").mkdir(parents=True)
     (tmp_path / "etc/default/sbd").write_text("#" * (FILE_BYTES_MAX + 1))
-    with pytest.raises(OSError, match="too large.*default/sbd"):
+    with pytest.raises(CommandFailed, match="default/sbd is longer"):
         load_sbd_settings(tmp_path)

@@ -30,10 +30,10 @@ def stickiness(service: Service, member_count: int) -> int:
     return math.ceil(total / member_count)
 
 
-def timer_tracks(service: Service, role: Role) -> list[Track]:
-    """Return the checks that only the timer needs. Unlike an address, it does not follow the carrier by itself."""
+def placement_tracks(service: Service, role: Role) -> list[Track]:
+    """Return all checks that the rules use. With a timer, a lost carrier bans the node, so that its delay begins anew."""
     nics = dict.fromkeys(address.nic for address in role.addresses) if _needs_timer(service) else {}
-    return [Track(check=Check(name=nic, interface=nic)) for nic in nics]
+    return list(dict.fromkeys((*role.tracks, *(Track(check=Check(name=nic, interface=nic)) for nic in nics))))
 
 
 def add_placement(writer: ResourceWriter, group: str, service: Service, tie_order: Sequence[str]) -> None:
@@ -41,7 +41,7 @@ def add_placement(writer: ResourceWriter, group: str, service: Service, tie_orde
     tied_nodes = sorted(_tied_nodes(service), key=tie_order.index)
     for node, role in service.roles.items():
         _add_scores(writer, group, node, role, tied_nodes.index(node) if node in tied_nodes else 0)
-        _add_bans(writer, group, node, role.tracks)
+        _add_bans(writer, group, node, service)
     writer.confine(group, service.roles)
     if _needs_timer(service):
         _add_timer(writer, group, service)
@@ -77,7 +77,7 @@ def _add_timer(writer: ResourceWriter, group: str, service: Service) -> None:
     writer.append(writer.constraints, "rsc_colocation", f"{name}-with-{group}", tie)
     for node, role in service.roles.items():
         _add_scores(writer, name, node, role, 0)
-        _add_bans(writer, name, node, list(dict.fromkeys((*role.tracks, *timer_tracks(service, role)))))
+        _add_bans(writer, name, node, service)
         if role.preempts:
             conditions = [("#uname", "eq", node), (name, "eq", "1")]
             writer.add_location(f"{group}-preempted-by-{node}", group, str(2 * _STAY_SCORE), conditions)
@@ -96,8 +96,8 @@ def _add_scores(writer: ResourceWriter, resource: str, node: str, role: Role, ra
         writer.add_location(name, resource, str(score), [("#uname", "eq", node), *conditions])
 
 
-def _add_bans(writer: ResourceWriter, resource: str, node: str, tracks: Sequence[Track]) -> None:
-    for track in tracks:
+def _add_bans(writer: ResourceWriter, resource: str, node: str, service: Service) -> None:
+    for track in placement_tracks(service, service.roles[node]):
         if not track.weight:
             attribute = writer.attributes[track.check]
             conditions = [("#uname", "eq", node), (attribute, "ne", "0" if track.is_reversed else "1")]

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from quorate.model.addresses.reports import ADDRESS_AGENT
 
 from .notifications import SCRIPT_META, add_notifications
-from .placement import stickiness, timer_tracks
+from .placement import placement_tracks, stickiness
 from .roles import Check, NodeConfiguration
 from .routes import add_routes
 from .services import Service
@@ -26,7 +26,7 @@ def add_checks(writer: ResourceWriter, services: Sequence[Service]) -> None:
     nodes_by_check: dict[Check, dict[str, None]] = {}
     for service in services:
         for node, role in service.roles.items():
-            for track in (*role.tracks, *timer_tracks(service, role)):
+            for track in placement_tracks(service, role):
                 nodes_by_check.setdefault(track.check, {})[node] = None
     for check, nodes in nodes_by_check.items():
         _add_check(writer, check, list(nodes))
