@@ -131,6 +131,8 @@ def main(argv: Sequence[str] | None = None) -> int:
     print(f"\n{totals}. Timelines and logs are in {arguments.directory}/runs.")
     if unserved_names := [result.scenario.name for result in results if not all(run.is_served for run in result.peer)]:
         print(f"The peer's service stays down in: {' '.join(unserved_names)}")
+    if down_names := [result.scenario.name for result in results if not all(run.is_served for run in result.candidate)]:
+        print(f"The candidate's service stays down in: {' '.join(down_names)}")
     if failed_names := [result.scenario.name for result in results if result.failure]:
         print(f"FAILED: {' '.join(failed_names)}")
     return int(bool(failed_names))

@@ -30,12 +30,15 @@ def draw_scenario(seed: int, peer: str | None = None) -> str:
     """Return the scenario of this seed. With `peer`, only the set-ups of that peer are drawn."""
     rng = random.Random(seed)
     kind = rng.choice([kind for kind in get_args(Protection) if peer in (None, Setup(kind).peer)])
-    setup = Setup(kind, {"watchdog": 3, "import": 2}.get(kind) or rng.choice((2, 3)))
+    setup = Setup(kind, 3 if kind == "watchdog" else rng.choice((2, 3)))
     lines = [
         f"[drawn-{seed}]",
         f"setup {kind} nodes={setup.node_count}{rng.choice(('', '', ' failback'))}",
         f"workload {rng.choice(CLUSTER_WORKLOADS if setup.peer == 'pacemaker' else ADDRESS_WORKLOADS)}",
     ]
+    if setup.peer == "keepalived":
+        lines[1] += rng.choice(("", "", " private-link"))
+        lines += ["configure notify /etc/notify"] if kind == "import" else []
     if rng.random() < 0.4:
         lines += [f"on {rng.choice(setup.nodes)}: {rng.choice(COMMANDS[setup.peer])}", "wait 8s"]
     first_name, second_name = rng.sample([name for name, trouble in TROUBLES.items() if trouble.fits(setup)], 2)
@@ -47,6 +50,8 @@ def draw_scenario(seed: int, peer: str | None = None) -> str:
         lines += [*first_lines[:2], *second_lines, *first_lines[2:]]
     else:
         lines += [*first_lines, f"wait {RECOVERY_S}s", *second_lines]
+    if setup.peer == "keepalived" and any(line.startswith("crash") for line in lines):
+        lines.append("on all: /etc/init.d/web start &")  # keepalived restarts nothing, so this is the repair.
     return "\n".join(lines) + "\n"
 
 

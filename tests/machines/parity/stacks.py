@@ -314,16 +314,30 @@ class Quorate(Stack):
         raise ScenarioError(f"{page} has no commands under {heading!r}")
 
     def _import_keepalived(self, lab: Laboratory) -> None:
-        """Run keepalived, and move n1 and n2 to quorate as docs/recipes/keepalived-import.md says."""
+        """Run keepalived, and move all nodes to quorate as docs/recipes/keepalived-import.md says."""
         Keepalived(self.scenario).install(lab, "", "")
-        command, pair = "quorate import --from keepalived", ("n1", "n2")
-        run_script(lab, "n1", "mkdir /var/lib/n2; cat >/var/lib/n2/keepalived.conf", lab.read("n2", KEEPALIVED_CONF))
-        run_script(lab, "n1", f"{command} --peer n2={lab.plan.address('n2', self._network)} --peer-conf /var/lib/n2")
-        self._enrol(lab, pair[1:])
-        self._start(lab, pair)
-        STATUS.wait_until_online(lab, pair)
-        for node, step in (("n2", "switch"), ("n1", "switch"), ("n1", "manage")):
-            run_script(lab, node, f"{command} {step}")
+        command, nodes, options = "quorate import --from keepalived", self.setup.nodes, ""
+        for node in nodes[1:]:
+            copy = f"/var/lib/{node}"
+            run_script(lab, "n1", f"mkdir {copy}; cat >{copy}/keepalived.conf", lab.read(node, KEEPALIVED_CONF))
+            options += f" --peer {node}={lab.plan.address(node, self._network)} --peer-conf {copy}"
+        if self.scenario.workload.kind == "killing-check":
+            self._repair_check_if_refused(lab, command + options)
+        run_script(lab, "n1", command + options)
+        self._enrol(lab, nodes[1:])
+        self._start(lab, nodes)
+        STATUS.wait_until_online(lab, nodes)
+        for node in reversed(nodes):
+            run_script(lab, node, f"{command} switch")
+        run_script(lab, "n1", f"{command} manage")
+
+    def _repair_check_if_refused(self, lab: Laboratory, command: str) -> None:
+        """If the import refuses the check that stops keepalived, follow its advice: let it fail, without a weight."""
+        if "--force" not in lab.run("n1", [*command.split(), "--dry-run"], check=False).stderr:
+            return
+        for node in self.setup.nodes:
+            run_script(lab, node, f"sed -i 's/kill .*/exit 1/' /etc/killing-check; sed -i /weight/d {KEEPALIVED_CONF}")
+        run_script(lab, "n1", "sed -i /weight/d /var/lib/n?/keepalived.conf")
 
 
 def make_stack(name: str, scenario: Scenario, checkout: Path) -> Stack:

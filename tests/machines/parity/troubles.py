@@ -27,7 +27,7 @@ from .observer import ADDRESS, MACHINE, Period
 from .scenario import Setup
 from .shortages import exhaust_descriptors, leak_memory, occupy_cpus
 from .stacks import START_IN_BACKGROUND, run_script
-from .workloads import format_inside_command
+from .workloads import BROKEN_MARK, format_inside_command
 
 CRASH_AFTER_NS = 4 * SECOND
 LOSS_PERCENT = 10
@@ -234,6 +234,20 @@ def _crash_repeatedly(cluster: Cluster, node: str) -> Iterator[Poll]:
     yield poll
 
 
+def _stop_server(cluster: Cluster, node: str, *, is_broken: bool) -> AbstractContextManager[None]:
+    """Stop nginx by hand, and start it by hand as the repair. A broken one cannot be started meanwhile."""
+    cluster.observer.excuse(node, "nginx")
+    stop = f"{f'touch {BROKEN_MARK}; ' if is_broken else ''}setsid --fork /etc/init.d/web stop >/dev/null 2>&1"
+    return _run_scripts(
+        stop, f"rm -f {BROKEN_MARK}; setsid --fork /etc/init.d/web start >/dev/null 2>&1", cluster, node
+    )
+
+
+def _change_mac(cluster: Cluster, node: str) -> AbstractContextManager[None]:
+    interface = "br0" if cluster.scenario.setup.bridge else "eth0"
+    return _run_scripts(f"ip link set {interface} address 02:00:5e:10:00:0{node[1]}", "true", cluster, node)
+
+
 @contextmanager
 def _crash_kernel(cluster: Cluster, node: str) -> Iterator[None]:
     """Boot the crash kernel. If the node is powered off during the dump, it counts as lost."""
@@ -291,6 +305,10 @@ def _is_beside_pacemaker(setup: Setup) -> bool:
     return setup.peer == "pacemaker"
 
 
+def _is_beside_keepalived(setup: Setup) -> bool:
+    return setup.peer == "keepalived"
+
+
 def _has_power_device(setup: Setup) -> bool:
     return setup.kind in ("switch", "pdu") or "bmc" in setup.kind
 
@@ -344,6 +362,9 @@ TROUBLES = {
     "frozen-engine": TroubleKind(partial(_inject, Kind.FREEZE, "engine"), ends_with_boot=True),
     "crash": TroubleKind(_crash, is_instant=True),
     "crash-loop": TroubleKind(_crash_repeatedly),
+    "stopped-service": TroubleKind(partial(_stop_server, is_broken=False), _is_beside_keepalived, ends_with_boot=True),
+    "broken-service": TroubleKind(partial(_stop_server, is_broken=True), _is_beside_keepalived, ends_with_boot=True),
+    "new-mac": TroubleKind(_change_mac, _is_beside_keepalived, is_instant=True, ends_with_boot=True),
     "dead-bmc": TroubleKind(_silence_bmc, lambda setup: "bmc" in setup.kind),
     "fence-failure": TroubleKind(_fail_fencing, _has_power_device),
 }

@@ -19,6 +19,7 @@ from .scenario import Scenario
 
 INSIDE = Path(__file__).parent / "inside"
 CALLS_FILE = "/var/lib/calls"
+BROKEN_MARK = "/run/web-is-broken"  # While this file exists, nginx cannot start.
 GATEWAY, INNER_IP = "fe80::1", "10.78.0.100"
 # A shell function that appends the time, the node and its arguments. It starts no process.
 RECORD_CALL = f"""record_call() {{
@@ -35,10 +36,11 @@ stop) tmux kill-session -t =$name || true ;;
 status) tmux has-session -t =$name || exit 3 ;;
 esac"""
 # The lab has no systemd, so this script stands in for nginx's unit. /etc/start-seconds makes its start slow.
-_WEB = """is_running() { [ -s /run/nginx.pid ] && read -r pid </run/nginx.pid && kill -0 $pid 2>/dev/null; }
+_WEB = f"""is_running() {{ [ -s /run/nginx.pid ] && read -r pid </run/nginx.pid && kill -0 $pid 2>/dev/null; }}
 record_call nginx $1
 case $1 in
-start) is_running || { sleep "$(cat /etc/start-seconds)"; nginx && until is_running; do sleep 0.05; done; } ;;
+start) is_running && exit
+    sleep "$(cat /etc/start-seconds)"; [ ! -e {BROKEN_MARK} ] && nginx && until is_running; do sleep 0.05; done ;;
 stop) ! is_running || kill $pid; while is_running; do sleep 0.05; done ;;
 status) is_running || exit 3 ;;
 esac"""
