@@ -2,6 +2,8 @@
 
 It submits one run at a time, answers each run exactly once, and kills a run that takes too long. If the worker dies,
 the supervisor (the node's parent process) restarts it. Runs wait for that, within their time limit.
+
+It connects before it has a run, because a node that becomes the DC in a failover may have no descriptor to spare.
 """
 
 from __future__ import annotations
@@ -33,6 +35,7 @@ from quorate.model.untrusted import decode_msgpack
 
 RUN_TIMEOUT_SECONDS = 120.0
 _RETRY_SECONDS = 0.05
+_IDLE_RETRY_SECONDS = 1.0
 _OUTPUT_BYTES_MAX = 2 * protocol.FRAME_BYTES_MAX
 
 LogCallback = Callable[[str, str, dict[str, str]], None]
@@ -66,7 +69,7 @@ class SchedulerClient:
         self._queued_jobs: deque[SchedulerJob] = deque()
         self._current_job: SchedulerJob | None = None
         self._timeout_timer: asyncio.TimerHandle | None = None
-        self._retry_timer: asyncio.TimerHandle | None = None
+        self._retry_timer = self._loop.call_later(_IDLE_RETRY_SECONDS, self._submit)
 
     def run(self, effect: effects.RunScheduler) -> None:
         """Queue a scheduler run. The CIB is serialized before this returns."""
@@ -90,15 +93,18 @@ class SchedulerClient:
         self._submit()
 
     def _submit(self) -> None:
-        """Send the current job to the worker, once it is connected and has sent its PID."""
-        self._retry_timer = None
-        if self._current_job is None:
-            return
+        """Connect, and send the current job, if any, once the worker has sent its PID."""
+        self._retry_timer.cancel()
         if self._connection is None and not self._connect():
-            self._retry_timer = self._loop.call_later(_RETRY_SECONDS, self._submit)
-        elif self._worker_pid:
+            self._retry_later()
+        elif self._worker_pid and self._current_job is not None:
             self._writer.put(msgspec.msgpack.encode(self._current_job))
             self._flush()
+
+    def _retry_later(self) -> None:
+        self._retry_timer.cancel()
+        seconds = _IDLE_RETRY_SECONDS if self._current_job is None else _RETRY_SECONDS
+        self._retry_timer = self._loop.call_later(seconds, self._submit)
 
     def _connect(self) -> bool:
         try:
@@ -169,20 +175,15 @@ class SchedulerClient:
         """
         was_submitted = bool(self._worker_pid)
         self._disconnect()
-        if self._current_job is None:
-            return
-        if not was_submitted:
-            self._retry_timer = self._loop.call_later(_RETRY_SECONDS, self._submit)
-        else:
+        self._retry_later()
+        if self._current_job is not None and was_submitted:
             self._report("error", "scheduler-died", {"cause": cause})
             self._fail_and_save_input(self._current_job, f"the scheduler's process ended: {cause}")
 
     def _on_timeout(self) -> None:
         assert self._current_job is not None
+        self._retry_later()
         if not self._worker_pid:
-            if self._retry_timer is not None:
-                self._retry_timer.cancel()
-                self._retry_timer = None
             self._disconnect()
             error = f"there has been no scheduler process for {self._timeout_seconds:g} s"
             self._report("error", "scheduler-died", {"cause": error})

@@ -158,12 +158,12 @@ class InputArchive:
             self._last_number_file.write_text(str(number))
 
     def _remove_excess(self, limit: int) -> None:
-        """Remove the inputs beyond the number that is kept."""
-        for path in self._directory.glob("pe-input-*.bz2"):
-            number = path.name.removeprefix("pe-input-").removesuffix(".bz2")
-            if number.isdecimal() and int(number) >= limit:
-                with contextlib.suppress(OSError):
-                    path.unlink()
+        """Remove the inputs beyond the number that is kept. An error must not end the writer's thread."""
+        with contextlib.suppress(OSError):
+            for path in self._directory.glob("pe-input-*.bz2"):
+                number = path.name.removeprefix("pe-input-").removesuffix(".bz2")
+                if number.isdecimal() and int(number) >= limit:
+                    path.unlink(missing_ok=True)
 
 
 def _effective_limit(series_max: int) -> int:

@@ -197,6 +197,21 @@ def test_runs_are_answered_one_after_the_other_and_their_inputs_kept(tmp_path: P
     asyncio.run(main())
 
 
+def test_the_first_run_needs_no_new_connection(tmp_path: Path) -> None:
+    async def main() -> None:
+        path = tmp_path / "scheduler.sock"
+        start_worker(path, tmp_path, lambda cib, wall: (GRAPH, ()))
+        rig = Scheduling(path)
+        await until(lambda: bool(rig.client._worker_pid))
+        path.unlink()
+        rig.run(1)
+        await until(lambda: bool(rig.posted))
+        assert rig.posted[0].graph == GRAPH
+        rig.client.close()
+
+    asyncio.run(main())
+
+
 def test_an_error_in_the_scheduler_is_an_answer(tmp_path: Path) -> None:
     def fails(cib: bytes, wall: int) -> tuple[Graph, tuple[str, ...]]:
         raise ValueError("odd input")
