@@ -24,7 +24,7 @@ TOLERANCE_NS, TOLERANCE_SHARE = SECOND, 0.2
 CLIENT_SERVICES = re.compile(f"service|vip|nginx|ip-{VIRTUAL_IP}")
 PLANNED_GAP_NS = 32 * SECOND  # The manual calls a planned interruption an outage after 30 whole seconds.
 # With these troubles, a service can run well and still not reach the client.
-_CLIENT_TROUBLES = ("client-cut", "dead-network", "nic-loss")
+_CLIENT_TROUBLES = ("client-cut", "dead-network", "nic-loss", "isolation n1,n2")
 Span = tuple[int, int]
 
 

@@ -201,6 +201,8 @@ def _remove_bridge(cluster: Cluster, node: str) -> AbstractContextManager[None]:
 
 def _stop_stack(cluster: Cluster, node: str, *, is_cluster_wide: bool = False) -> AbstractContextManager[None]:
     """Stop the cluster software cleanly. The repair starts it again as soon as that stop has finished."""
+    if (cluster.scenario.setup.kind, cluster.scenario.workload.kind) == ("recipe", "proxy"):
+        cluster.observer.excuse(node, "nginx")  # The recipe makes it a part of the stack, so this command stops it.
     script = cluster.stack.cluster_stop_script if is_cluster_wide else cluster.stack.stop_script
     stop = f"rm -f /run/stopped; (set +e; {script}; touch /run/stopped) >/dev/null 2>&1 &"
     start = f"(until [ -e /run/stopped ]; do sleep 0.2; done; {START_IN_BACKGROUND}) >/dev/null 2>&1 &"
