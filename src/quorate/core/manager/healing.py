@@ -21,7 +21,6 @@ from quorate.core.effects import ManagerOutput
 from quorate.core.executor import Executor
 from quorate.core.executor.results import ACTIVE_CODES, OCF_NOT_INSTALLED, OCF_NOT_RUNNING
 from quorate.core.parts import ClusterEventContext, ManagerPart
-from quorate.core.scheduler import unpack
 from quorate.core.scheduler.conditions import ServiceCondition, find_conditions
 from quorate.model import entries
 from quorate.model.cib import status
@@ -80,14 +79,14 @@ class Healer(ManagerPart):
         match event:
             case ev.EntryApplied():
                 self._on_applied(event, now)
-            case ev.ServiceStopHint() if self._is_harmless(event.name):
+            case ev.ServiceStopHint() if self._looks_after(event.name):
                 self._recoveries.setdefault(event.name, Recovery(failed_at=now))
                 self._check_by(now + CHECK_INTERVAL_NS)
             case ev.ClusterSituation():
                 self._on_cluster_changed(now)
             case ev.TimerFired():
                 self._check_at = None
-                if self._is_enabled:
+                if self._cluster.log.is_synced:  # Otherwise the next situation sets the timer again.
                     self._check_services(moment)
             case _:
                 pass
@@ -96,15 +95,15 @@ class Healer(ManagerPart):
     @property
     def _is_enabled(self) -> bool:
         replica = self._cluster.replica
-        return replica is not None and replica.is_synced and not replica.members_older_than(entries.HEALING)
+        return replica is not None and not replica.members_older_than(entries.HEALING)
 
-    def _is_harmless(self, resource: str) -> bool:
-        return cached_overlap_declarations(self._cluster.state.cib).is_harmless(resource)
+    def _looks_after(self, resource: str) -> bool:
+        return cached_overlap_declarations(self._cluster.state.cib).is_harmless(resource) and self._is_enabled
 
     def _on_applied(self, event: ev.EntryApplied, now: int) -> None:
         entry = event.entry
         match entry:
-            case entries.ActionRequest() | entries.ActionResult() if self._is_harmless(entry.resource):
+            case entries.ActionRequest() | entries.ActionResult() if self._looks_after(entry.resource):
                 self._conditions = None
                 if entry.node == self._cluster.node:
                     self._on_own_action(entry, now)
@@ -135,11 +134,12 @@ class Healer(ManagerPart):
 
     def _on_cluster_changed(self, now: int) -> None:
         self._conditions = None
-        if self._recoveries or cached_overlap_declarations(self._cluster.state.cib).harmless_ids:
+        has_services = bool(cached_overlap_declarations(self._cluster.state.cib).harmless_ids)
+        if self._recoveries or (has_services and self._is_enabled and self._cluster.log.is_synced):
             self._check_by(now + CHECK_INTERVAL_NS)
 
     def _check_by(self, at: int) -> None:
-        if self._is_enabled and (self._check_at is None or at < self._check_at):
+        if self._check_at is None or at < self._check_at:
             self._check_at = at
             self._effects.set_timer(HEALING_TIMER, at)
 
@@ -148,8 +148,8 @@ class Healer(ManagerPart):
         attributes = status.transient_attributes(cib, node)
         self._adopt_failures(attributes, now)
         if self._recoveries and self._conditions is None:
-            ws = unpack(cib.root, moment.wall)
-            self._conditions = find_conditions(ws, ws.node_by_name[node]) if node in ws.node_by_name else {}
+            # When an older member joins, the marks are withdrawn.
+            self._conditions = find_conditions(cib, node, moment.wall) if self._is_enabled else {}
         for name, recovery in list(self._recoveries.items()):
             condition = (self._conditions or {}).get(name)
             mark = None if condition is None else self._check_service(name, recovery, condition, moment)
@@ -175,7 +175,7 @@ class Healer(ManagerPart):
                 for record in state.iter("lrm_rsc_op")
                 if record.get("id", "").endswith("_last_failure_0") and record.get("rc-code") != "0"
             ]
-        for name in (*names, *filter(self._is_harmless, failed_names)):
+        for name in (*names, *filter(self._looks_after, failed_names)):
             self._recoveries.setdefault(
                 name, Recovery(failed_at=now, was_banned=healing_mark(attributes, name) is not None)
             )

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import msgspec
 
+from quorate.model.cib import Cib
 from quorate.model.sentences import Sentence, say
 
+from . import unpack
 from .facts.failcounts import fail_count, fail_count_name
 from .facts.healing import can_heal, history_on, is_changing_on, is_free_of_data, is_running_on, marks_on
 from .facts.history_entries import PENDING
@@ -33,10 +35,14 @@ class ServiceCondition(msgspec.Struct, frozen=True, kw_only=True):
     would_disturb: bool  # A try here would move members of its group that serve on another node.
 
 
-def find_conditions(ws: WorkingSet, node: Node) -> dict[str, ServiceCondition]:
+def find_conditions(cib: Cib, node_name: str, now: int) -> dict[str, ServiceCondition]:
     """Return the conditions of the managed services that are free of data, by history ID."""
+    ws = unpack(cib.root, now)
+    node = ws.node_by_name.get(node_name)
+    if node is None or node.maintenance or node.unclean:
+        return {}
     instances_by_name: dict[str, list[Resource]] = {}
-    for rsc in () if node.maintenance or node.unclean else ws.all_resources:
+    for rsc in ws.all_resources:
         if is_free_of_data(ws, rsc) and (rsc.managed or rsc.blocked) and not rsc.maintenance:
             instances_by_name.setdefault(fail_count_name(rsc), []).append(rsc)
     return {name: _condition(ws, instances, node) for name, instances in instances_by_name.items()}
