@@ -74,12 +74,20 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "{node} cannot serve {ip} ({resource}), because {nic} has no carrier; check its cable and its switch port",
         "{node} cannot serve {ip} ({resource}), because none of its interfaces is on that network",
     ),
+    "address-no-answer": (
+        "{node} cannot serve {ip} ({resource}), because nothing answers on {nic} although it has a carrier; check its "
+        "switch port and its VLAN",
+    ),
     "address-foreign": (
         "{resource} is not started on {node}, because a machine that is not a node ({mac}) already answers for {ip}; "
         "remove the address there or choose another one",
     ),
     "address-awaited": ("{resource} is not started on {node} while {holder} still answers for {ip}",),
     "address-yielded": ("{node} has given up {ip} ({resource}), because {holder} has taken it over",),
+    "address-restored": (
+        "{ip} ({resource}) had expired and was gone for {seconds} s, because the cluster software on this node stood "
+        "still. No other node answers for it, so it was added again",
+    ),
     "address-free": ("Nothing answers for {ip} any more, so {resource} may start here",),
     "address-not-removed": ("Cannot remove {ip} ({resource}): {error}",),
     "found-twice": ("{resource} was found running on several nodes at once ({nodes}): its data may be damaged",),
