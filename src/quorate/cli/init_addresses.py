@@ -96,9 +96,11 @@ def build_first_cib(settings: Settings, addresses: Sequence[VirtualIp], unit: st
 def _configuration_lines(addresses: Sequence[VirtualIp], unit: str | None) -> Iterator[str]:
     names = [f"{ADDRESS_ID}-{number}" for number in range(1, len(addresses) + 1)] if addresses[1:] else [ADDRESS_ID]
     for name, address in zip(names, addresses, strict=True):
+        # A deprecated address does not become the source of the node's own connections.
+        lifetime = "preferred_lft=0 " if address.version == 6 else ""
         yield (
             f"primitive {name} {ADDRESS_AGENT} params ip={address.ip} cidr_netmask={address.network.prefixlen} "
-            "meta overlap=harmless op monitor interval=10s"
+            f"{lifetime}meta overlap=harmless op monitor interval=10s"
         )
     if addresses[1:]:
         yield f"group {ADDRESS_ID} {' '.join(names)}"

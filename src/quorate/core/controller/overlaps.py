@@ -50,6 +50,10 @@ def trouble_report(update: entries.AttributeUpdate) -> fx.Report | None:
     fields = {"resource": resource, "node": update.node, "ip": trouble.ip}
     obstacle = trouble.obstacle
     if obstacle is None or obstacle.kind == "no-carrier":
+        if trouble.is_unreachable:
+            return fx.Report(severity="warning", code="address-no-answer", fields={**fields, "nic": trouble.nic})
+        if trouble.is_nic_gone:
+            return fx.Report(severity="warning", code="address-no-carrier", fields={**fields, "nic": ""})
         if trouble.has_carrier:
             return None
         return fx.Report(severity="warning", code="address-no-carrier", fields={**fields, "nic": trouble.nic})

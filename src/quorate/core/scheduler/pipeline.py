@@ -49,7 +49,7 @@ from .constraints.structure import (
 from .constraints.tickets import unpack_ticket
 from .facts import configuration
 from .facts.fencing import fence_action
-from .facts.overlaps import resolve_overlaps
+from .facts.overlaps import keep_assigned_copies, keep_preferred_copies, resolve_overlaps
 from .graph import build_graph
 from .placement import utilization
 from .placement.addresses import apply_address_troubles
@@ -110,6 +110,7 @@ def run_scheduler_stages(ws: WorkingSet) -> Schedule:
     ws.can_create_actions = True
     apply_node_health(ws)
     unpack_constraints(ws)
+    keep_preferred_copies(ws)
     apply_node_criteria(ws)
     # A resource is "unseen" on a node if every call of its agent there has failed since boot, so its state is unknown.
     fence_for_unseen_resources(ws)
@@ -121,6 +122,7 @@ def run_scheduler_stages(ws: WorkingSet) -> Schedule:
     mark_refused_resources(ws)  # resources that must not start in a cluster without split-brain protection
     schedule_definition_changes(ws)
     assign_resources(ws)
+    keep_assigned_copies(ws)
     # Operations of an earlier transition may still be running. They are scheduled again, so that later actions wait for
     # them. `adopt_in_flight` then links them to the new actions, so that they are not executed twice.
     in_flight.revert_in_flight(ws)
