@@ -180,8 +180,9 @@ class FaultyPair(Pair):
         site.wait_until_online()
         site.say(f"the address is on {' and '.join(self._holders())}")
         site.run_on_all("echo broken >/etc/nginx/conf.d/broken.conf; ! systemctl restart nginx")
-        has_failed = "[[ $(crm_mon -1 --output-as=xml | grep -c '<failure op_key=\"nginx_start_0') = 2 ]]"
-        site.wait("c1", "the cluster's start of nginx has failed on both nodes", f"{has_failed} || ! sleep 3")
+        for node in CONTROLLERS:
+            has_failed = f"[[ $(crm_mon -1) = *'nginx start on {node} '* ]]"
+            site.wait(node, "the cluster's start of nginx has failed", f"{has_failed} || ! sleep 2")
         with self._step("nginx is repaired by hand on c2", _FAILOVER_SECONDS):
             site.run("c2", "rm /etc/nginx/conf.d/broken.conf; systemctl reset-failed nginx; systemctl start nginx")
         print(site.run("c1", "crm_mon -1"))
