@@ -40,7 +40,9 @@ def routers(lab: Laboratory, network: str) -> list[str]:
 
 
 def wait_for_router(lab: Laboratory, node: str, network: str = "10.1.0.0/16") -> None:
-    QuorateStack().wait_until(f"only {node} routes", lambda: holders(lab, VIRTUAL_IP) == routers(lab, network) == [node])
+    QuorateStack().wait_until(
+        f"only {node} routes", lambda: holders(lab, VIRTUAL_IP) == routers(lab, network) == [node]
+    )
 
 
 def directors(lab: Laboratory) -> list[str]:
@@ -58,7 +60,9 @@ def test_routes_follow_the_address_and_the_director_runs_beside_them() -> None:
         wait_for_router(lab, "lb1")
         switch_to_quorate(lab)
         assert routers(lab, "10.1.0.0/16") == ["lb1"] and directors(lab) == list(NODES)
-        QuorateStack().wait_until("the refusal is shown", lambda: "10.2.0.0/16" in lab.run("lb1", ["crm_mon", "-1"]).stdout)
+        QuorateStack().wait_until(
+            "the refusal is shown", lambda: "10.2.0.0/16" in lab.run("lb1", ["crm_mon", "-1"]).stdout
+        )
         lab.run("lb1", ["ip", "address", "add", "192.0.2.1/24", "dev", "eth0"])
         wait_for_router(lab, "lb1", "10.2.0.0/16")
 

@@ -78,7 +78,9 @@ class Pair:
 
     def _holders(self) -> list[str]:
         nodes = filter(self.site.is_on, CONTROLLERS)
-        return [node for node in nodes if self.site.run(node, f"ip -o address show to {VIRTUAL_IP} scope global").strip()]
+        return [
+            node for node in nodes if self.site.run(node, f"ip -o address show to {VIRTUAL_IP} scope global").strip()
+        ]
 
     def _start_keepalived(self) -> None:
         for node, priority in zip(CONTROLLERS, (100, 90), strict=True):
