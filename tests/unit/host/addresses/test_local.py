@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import struct
 
 import pytest
 
@@ -53,7 +54,15 @@ def test_an_address_gets_its_parameters_and_keeps_them_when_it_is_renewed(first:
     shown = [entry[name] for name in ("label", "prefixlen", "broadcast", "metric", "valid_life_time")]
     assert shown == ["eth0:web", 25, "192.0.2.127", 77, FOREVER]
     seen = observe(first, addresses, address)
-    assert seen == Observation(nic="eth0", has_carrier=True, can_probe=True, macs=(mac_of(1),), is_present=True)
+    assert seen == Observation(
+        nic="eth0",
+        has_carrier=True,
+        can_probe=True,
+        macs=(mac_of(1),),
+        is_present=True,
+        can_add=True,
+        own_ip="192.0.2.1",
+    )
 
 
 @pytest.mark.parametrize(
@@ -158,3 +167,12 @@ def test_the_program_adds_an_address_for_ever_and_updates_the_neighbours(
     until(lambda: mac_of(1) in second.ip(f"neighbour show {vip}"))
     assert [run("stop", cidr_netmask="wrong", lvs_support="true"), run("stop"), run("monitor")] == [0, 0, 7]
     assert run("stop", ip="nonsense") == 0
+
+
+def test_the_notice_of_a_bonds_failover_counts_for_the_bridge_above_it(first) -> None:
+    addresses, parameters = LocalAddresses(), parse_address_parameters({"ip": "192.0.2.100"})
+    first.call(addresses.refresh)
+    notice = struct.pack("=BxHiII", 0, 1, 99, 0, 0) + struct.pack("=HHI", 8, 10, addresses.interface("eth0").index)
+    for event, count in ((2, 0), (3, 1)):  # IFLA_EVENT_FEATURES and IFLA_EVENT_BONDING_FAILOVER
+        addresses.on_link_notice(notice + struct.pack("=HHI", 8, 44, event))
+        assert addresses.observe(parameters).path_change_count == count
