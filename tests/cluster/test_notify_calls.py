@@ -11,8 +11,10 @@ from collections.abc import Iterator
 import pytest
 
 from quorate.lab import Laboratory
+from quorate.lab.kernel import boottime_ns
 from quorate.lab.lab import PATH
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
+from quorate.model.ids import SECOND
 
 from .keepalived_pair import NODES, pair_plan, switch_to_quorate
 
@@ -99,9 +101,9 @@ def recorded_calls(lab: Laboratory, node: str) -> list[str]:
 def expect_states(lab: Laboratory, cause: str, **states: str) -> None:
     """Check that the nodes have entered these states since the last call of this function, and no others."""
     expected_calls = {node: list(calls_of(node, states.get(node, ""))) for node in NODES}
-    deadline = time.monotonic() + 60
+    deadline = boottime_ns() + 60 * SECOND
     for node, calls in expected_calls.items():
-        while len(recorded_calls(lab, node)) < len(calls) and time.monotonic() < deadline:
+        while len(recorded_calls(lab, node)) < len(calls) and boottime_ns() < deadline:
             time.sleep(0.5)
     time.sleep(QUIET_SECONDS)
     assert {node: recorded_calls(lab, node) for node in NODES} == expected_calls, cause

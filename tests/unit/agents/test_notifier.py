@@ -16,6 +16,7 @@ import pytest
 
 from quorate.host.agents.resident_program import load_agent
 from tests import REPO_ROOT
+from tests.unit.tools.migration.keepalived_pairs import instance, parameters_of, plan_of
 
 AGENTS = REPO_ROOT / "agents/resource/quorate"
 IDS = {"notifier": "notifier", "notify": "member", "check": "alive"}
@@ -138,6 +139,16 @@ def test_the_weights_of_scripts_count_from_the_second_call_to_the_last(node: Nod
 def test_an_owner_is_backup_only_after_a_fault(node: Node) -> None:
     node.parameters |= {"owner": "true", "scripts": "instance=web priority=255 notify=any"}
     assert node.play("start monitor gain eth0 lose eth0 gain") == "MASTER 255, FAULT 255, BACKUP 255, MASTER 255"
+
+
+def test_an_imported_owner_calls_its_script_with_the_same_words(node: Node, tmp_path: Path) -> None:
+    lines = ("""notify "/bin/echo 'a b' c=d" nobody root""", "notify_master_rx_lower_pri /bin/true")
+    plan = plan_of(tmp_path, instance(255, *lines), instance(90, *lines))
+    assert any("is never called" in str(difference) for difference in plan.differences)
+    node.parameters = {**parameters_of(plan.initial_cib, "notifier-web", "n1"), "member": "member"}
+    node.play("start gain")
+    words = ["/bin/echo", "a b", "c=d", "INSTANCE", "web", "MASTER", "255"]
+    assert [call[1:] for call in node.started] == [(words, "nobody:root")]
 
 
 def test_the_order_of_a_sync_group(node: Node) -> None:
