@@ -44,13 +44,13 @@ from ..backends import open_backend
 from ..doctor import old_stack
 from ..doctor.gathering import gather_facts
 from ..doctor.old_stack import IMPORTED_CIB_FILE
-from .small_files import load_small_file
 from ..failure import CommandFailed, Exit
 from ..first_cib import INITIAL_POSITION, write_first_cib
 from ..invocation import Invocation
 from ..node_files import is_manager_running, read_settings, require_manager_access, write_atomically
 from . import old_cluster
 from .sbd import DiskHandover, load_saved_disks, save_disks
+from .small_files import load_small_file
 
 # The files of a migrated node: quorate.toml, the key, and the configuration with which its manager starts. The key is
 # derived from Corosync's, which all nodes share, so it need not be copied between them. Existing files are kept as

@@ -8,6 +8,7 @@ from collections.abc import Iterable
 import msgspec
 
 from quorate.model.cib.document import Element
+from quorate.model.cib.resolved import resolve_resource
 from quorate.model.migration import BehaviourDifference
 
 _LOSS_META_PREFIX = "lost-failover-"
@@ -44,8 +45,8 @@ def loss_attributes(differences: Iterable[Difference]) -> dict[str, str]:
 def stored_losses(root: Element) -> list[StoredLoss]:
     """Return the losses that a CIB still records."""
     return [
-        StoredLoss(group=group.get("id", ""), attribute=pair.get("name", ""), text=pair.get("value", ""))
+        StoredLoss(group=group.get("id", ""), attribute=name, text=value)
         for group in root.iterfind("configuration/resources/group")
-        for pair in group.iterfind("meta_attributes/nvpair")
-        if pair.get("name", "").startswith(_LOSS_META_PREFIX)
+        for name, value in resolve_resource(group).own_values("meta_attributes").items()
+        if name.startswith(_LOSS_META_PREFIX)
     ]

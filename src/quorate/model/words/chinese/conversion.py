@@ -17,7 +17,10 @@ SENTENCES: Mapping[str, str] = {
     "twice": "{name} 定义了两次；请删除其中一个",
     "no-member": "成员 {name} 不是 vrrp_instance、已属于某个同步组或位于第二个列表中，keepalived 会忽略它；导入时同样忽略",
     "no-address": "{name} 没有虚拟 IP，这样的实例只有带 notify 脚本且没有路由时才能导入；请为它添加地址，或将其删除",
-    "many-peers": "unicast_peer 列出的机器（{addresses}）多于导入的文件所涵盖的机器，遗漏的机器也会持有该地址；请为每台机器指定 --peer 和 --peer-conf，或将其从列表中删除",
+    "many-peers": (
+        "unicast_peer 列出的机器（{addresses}）多于导入的文件所涵盖的机器，遗漏的机器也会持有该地址；"
+        "请为每台机器指定 --peer 和 --peer-conf，或将其从列表中删除"
+    ),
     "address-option": "该地址的选项 {option} 不完整或不能导入；请更正或删除",
     "no-interface": "{address} 没有指定接口；请为它加上 `dev 名称`",
     "no-value": "缺少 {keyword}，或它没有值；请补上",
@@ -58,11 +61,17 @@ SENTENCES: Mapping[str, str] = {
     "hidden-instance": "该实例位于另一个块中或名称不是恰好一个，keepalived 看不到它；请更正它的名称或前面的花括号",
     "ignored": "此处的 {words!r} 无效或重复，keepalived 会忽略它；导入时同样忽略",
     "replaced": "keepalived 把 {text!r} 当作 {value}；导入时同样处理",
-    "no-program": "第 {line} 行的命令没有指定程序或引号不成对，keepalived 2 从不运行它，因此不会导入；如需 shell 语法，请写成 /bin/sh -c '...'",
+    "no-program": (
+        "第 {line} 行的命令没有指定程序或引号不成对，keepalived 2 从不运行它，因此不会导入；"
+        "如需 shell 语法，请写成 /bin/sh -c '...'"
+    ),
     "delay-ignored": "状态为 MASTER、设置了 nopreempt 或处于严格模式时 keepalived 会忽略 preempt_delay，导入时同样忽略",
     "weight-partial": "{name} 的权重只作用于该同步组的部分实例，而它们不能单独迁移；不会导入。请改在同步组中跟踪它",
     "alone": "只有 {node} 有该实例，因此它不会故障切换；如果其他机器也有该实例，请一并导入其文件",
     "strangers": "各节点的 virtual_router_id 或 advert_int 不同，在 keepalived 下可能各自成为主节点；quorate 只选择一个",
-    "other-silence": "按照 advert_int，keepalived 在主节点静默 {silence_ms} 毫秒后接管；quorate 则在 {token_ms} 毫秒后接管，这是所有地址共用的令牌超时",
+    "other-silence": (
+        "按照 advert_int，keepalived 在主节点静默 {silence_ms} 毫秒后接管；"
+        "quorate 则在 {token_ms} 毫秒后接管，这是所有地址共用的令牌超时"
+    ),
     "patient-check": "{name} 的 fall 设为 {fall}，rise 设为 {rise}，因为 keepalived 要经过数次通告才会响应优先级的变化",
 }
