@@ -43,6 +43,7 @@ SPELLINGS = [
     (PLAIN.replace(" {", "\n"), PLAIN, ""),
     (instance(100, "track_scripts { alive }", "nopreempt"), PLAIN, "unknown-block"),
     (instance(100, script("alive"), TRACK), PLAIN, "unknown-block"),
+    (f"virtual_server {IP} 80\nha_suspend\n}}\n{PLAIN}", f"virtual_server {IP} 80 {{ ha_suspend }}\n{PLAIN}", ""),
     (PLAIN + instance(50), PLAIN, "ignored"),
     (TRACKING + script("alive"), PLAIN, "undefined-check"),
     (script("alive") + instance(100, "track_script { alive too }"), PLAIN, "ignored"),

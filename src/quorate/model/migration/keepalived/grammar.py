@@ -29,8 +29,8 @@ class _Pieces:
         return bool(self._rest)
 
     @property
-    def is_at_opening(self) -> bool:
-        return bool(self._rest) and self._rest[0].words[0] == "{"
+    def next_word(self) -> str:
+        return self._rest[0].words[0] if self._rest else ""
 
     def take(self) -> Statement:
         piece = self._rest.popleft()
@@ -54,7 +54,7 @@ def _take_section(pieces: _Pieces, section: str, remarks: Remarks) -> list[State
             statement = msgspec.structs.replace(piece, block=_take_block(pieces, section, keyword, remarks))
             _account_for(statement, remarks)
             statements.append(statement)
-        elif section != keywords.TOP and pieces.is_at_opening and keyword != "{":
+        elif section != keywords.TOP and pieces.next_word == "{" and keyword != "{":
             remarks.add(piece, say("conversion.unknown-block", keyword=keyword, section=section))
         elif keyword not in ("{", "}"):
             remarks.add(piece, say("conversion.unknown", keyword=keyword))
@@ -63,7 +63,7 @@ def _take_section(pieces: _Pieces, section: str, remarks: Remarks) -> list[State
 
 def _take_block(pieces: _Pieces, section: str, keyword: str, remarks: Remarks) -> list[Statement] | None:
     if keyword in keywords.FOREIGN_BLOCKS:
-        return _take_braces(pieces, 0)
+        return _take_braces(pieces, 0) if pieces.next_word == "{" else _take_unopened_block(pieces)
     if keyword == "global_defs":
         return _take_global_section(pieces, remarks)
     # `track_file` is a section at the top, and a list elsewhere.
@@ -88,9 +88,18 @@ def _take_global_section(pieces: _Pieces, remarks: Remarks) -> list[Statement]:
     return statements
 
 
+def _take_unopened_block(pieces: _Pieces) -> list[Statement]:
+    """Take another process's block without its opening brace. That process reads it, and VRRP does not skip it."""
+    statements = []
+    while pieces and pieces.next_word != "}" and pieces.next_word not in keywords.SECTIONS[keywords.TOP]:
+        piece = pieces.take()
+        statements.append(msgspec.structs.replace(piece, block=_take_braces(pieces, 1)))
+    return statements
+
+
 def _take_braces(pieces: _Pieces, depth: int) -> list[Statement] | None:
     """Take a block whose keywords are not known here, by counting its braces."""
-    if not pieces.is_at_opening:
+    if pieces.next_word != "{":
         return None
     brace, statements = pieces.take(), []
     if depth == DEPTH_MAX:
