@@ -128,7 +128,7 @@ def plan_import(request: ImportRequest) -> KeepalivedPlan:
     locators |= {peer: partial(files.locate_in_copy, copy) for peer, copy in copies.items()}
     found_differences = [
         *scripts.script_differences(configurations[0]),
-        *scripts.insecure_check_differences(configurations[0]),
+        *scripts.security_differences(configurations[0]),
         *(loss for own in configurations for loss in scripts.director_losses(own, locators[own.node])),
     ]
     conversion = convert(configurations, link, found_differences)

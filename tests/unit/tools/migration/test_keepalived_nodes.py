@@ -13,7 +13,7 @@ from quorate.model.addresses.reports import PROBE_ATTRIBUTE_PREFIX, ProbeReport,
 from quorate.model.cib.status import set_attribute
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.import_progress import SWITCH_FILE, cib_for_invitees
-from quorate.tools.migration.keepalived import addresses, manage
+from quorate.tools.migration.keepalived import addresses, manage, scripts
 from quorate.tools.node_files import read_settings
 
 from .keepalived_pairs import IP, NODES, Command, instance, plan_of, write_pair
@@ -53,6 +53,16 @@ def test_the_derived_token_timeout_causes_no_further_advice(tmp_path: Path, inte
         plan_of(tmp_path, *[instance(100, f"advert_int {seconds}")] * 2).settings for seconds in (1, interval)
     )
     assert long.token_ms >= min(3000 * interval, 30_000) and list(long.advice()) == list(short.advice())
+
+
+@pytest.mark.parametrize("has_user", [True, False])
+def test_scripts_that_keepalived_skips_for_lack_of_its_user_are_listed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, has_user: bool
+) -> None:
+    monkeypatch.setattr(scripts, "_is_user", lambda _: has_user)
+    text = "global_defs {\nenable_script_security\n}\n" + instance(100, "notify /bin/true")
+    differences = plan_of(tmp_path, text, text).differences
+    assert any("runs them as root" in str(difference) for difference in differences) is not has_user
 
 
 def test_includes_are_measured_before_one_is_read(tmp_path: Path) -> None:

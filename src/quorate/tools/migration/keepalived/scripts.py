@@ -46,11 +46,23 @@ def director_losses(configuration: NodeConfiguration, locate: Locator) -> Iterat
                 yield Difference(place=place, consequence=consequence, grade=Grade.LOSES_FAILOVER)
 
 
-def insecure_check_differences(configuration: NodeConfiguration) -> Iterator[Difference]:
-    """Yield a note for each check of this machine that enable_script_security keeps from running."""
-    default_user = "keepalived_script" if _is_user("keepalived_script") else "root"
-    for check in dict.fromkeys(track.check for role in configuration.roles for track in role.tracks):
-        if check.is_secure and check.command and (check.command.user.partition(":")[0] or default_user) == "root":
+def security_differences(configuration: NodeConfiguration) -> Iterator[Difference]:
+    """Yield a note for the scripts of this machine that keepalived skips because of enable_script_security."""
+    checks = dict.fromkeys(track.check for role in configuration.roles for track in role.tracks)
+    notifications = [item for role in configuration.roles for item in role.notifications if item.is_secure]
+    commands = [
+        *(check.command for check in checks if check.is_secure and check.command),
+        *(command for notification in notifications for command in notification.commands.values()),
+    ]
+    programs = dict.fromkeys(command.words[0] for command in commands if not command.user)
+    if programs and not _is_user("keepalived_script"):
+        yield Difference(
+            place=", ".join(programs),
+            consequence="keepalived runs none of these scripts, because enable_script_security is set and there is no "
+            "user keepalived_script here; quorate runs them as root. Create that user, set script_user, or remove them",
+        )
+    for check in checks:
+        if check.is_secure and check.command and check.command.user.partition(":")[0] == "root":
             program = shutil.which(check.command.words[0])
             if program is not None and foreign_writer([program]) is not None:
                 yield Difference(
