@@ -135,6 +135,7 @@ def test_instances_without_an_address_are_matched_by_their_router_id() -> None:
     texts = [instance(rank, "notify /bin/true", name=name, address="") for rank, name in ((100, "one"), (90, "two"))]
     members = cib_of(conversion_of(*texts)).configuration.iterfind("resources/group/primitive")
     assert [member.get("id") for member in members] == ["notify-one"]
+    assert grades_of(conversion_of(*texts), "no-probe") == {Grade.BEHAVIOUR}
 
 
 def test_announcements_are_inherited_and_overridden() -> None:

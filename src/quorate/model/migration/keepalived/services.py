@@ -100,6 +100,8 @@ def election_differences(service: Service) -> Iterator[Difference]:
         return
     if len({(role.router_id, 0 if role.timers.is_version_3 else role.timers.interval_ms) for role in roles}) > 1:
         yield Difference(place=service.name, consequence=say("conversion.strangers"))
+    if not service.ips:
+        yield Difference(place=service.name, consequence=say("conversion.no-probe"))
     rivals = [
         role
         for leader in service.leaders

@@ -68,6 +68,10 @@ SENTENCES: Mapping[str, str] = {
     "delay-ignored": "状态为 MASTER、设置了 nopreempt 或处于严格模式时 keepalived 会忽略 preempt_delay，导入时同样忽略",
     "weight-partial": "{name} 的权重只作用于该同步组的部分实例，而它们不能单独迁移；不会导入。请改在同步组中跟踪它",
     "alone": "只有 {node} 有该实例，因此它不会故障切换；如果其他机器也有该实例，请一并导入其文件",
+    "no-probe": (
+        "没有虚拟 IP 时，被隔离或拔掉网线的节点无法探测主节点，恢复时可能短暂成为主节点；"
+        "两个节点的脚本都可能因此以 MASTER 被调用"
+    ),
     "strangers": "各节点的 virtual_router_id 或 advert_int 不同，在 keepalived 下可能各自成为主节点；quorate 只选择一个",
     "other-silence": (
         "按照 advert_int，keepalived 在主节点静默 {silence_ms} 毫秒后接管；"

@@ -152,6 +152,10 @@ SENTENCES: Mapping[str, str] = {
         "only {node} has this instance, so it never fails over; if another machine has it too, import that one's file"
         " as well"
     ),
+    "no-probe": (
+        "without a virtual IP, a node that was cut off or unplugged cannot probe for the master, and may be master for "
+        "a moment when it returns; both nodes' scripts may then be called with MASTER"
+    ),
     "strangers": (
         "the nodes differ in virtual_router_id or advert_int, so under keepalived each may be master; quorate chooses"
         " one"
