@@ -62,5 +62,5 @@ def _mark_awaited(instance: Resource) -> None:
         and action.meta.get("interval", "0") != "0"
         and action.meta.get("start-delay", "0") == "0"
     ]
-    for action in monitors or instance.actions_by_task.get("start", ()):
+    for action in monitors or instance.actions_by_task.get("start", []):
         action.meta[AWAITED_META] = "true"
