@@ -17,8 +17,8 @@ from quorate.simulation.campaigns.addresses.plan import ADDRESS, NETWORK
 from quorate.simulation.faults.lans import LanCut, NicRemoval
 from quorate.simulation.faults.nodes import MachinePause, PowerCut
 
+from .address_helpers import assert_undisturbed, crm, formed, inject
 from .regressions import assert_catches
-from .test_addresses import assert_undisturbed, crm, formed, inject
 
 
 def standby_of(cluster: AddressCluster) -> str:

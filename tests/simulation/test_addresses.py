@@ -4,12 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.model.ids import SECOND
 from quorate.simulation.addresses.lan import Proxy
 from quorate.simulation.campaigns.addresses.campaign import run_seed
-from quorate.simulation.campaigns.addresses.checkers import AddressChecker
-from quorate.simulation.campaigns.addresses.cluster import FORMATION_S, AddressCluster
+from quorate.simulation.campaigns.addresses.cluster import AddressCluster
 from quorate.simulation.campaigns.addresses.mutants import BUGS
 from quorate.simulation.campaigns.addresses.plan import (
     ADDRESS,
@@ -25,9 +23,9 @@ from quorate.simulation.campaigns.addresses.scenarios import SCENARIOS
 from quorate.simulation.faults.lans import NicDown
 
 from . import regressions
+from .address_helpers import assert_undisturbed, crm, formed, inject
 from .regressions import assert_catches
 
-FAULT_S = 8
 # One plan for each defence. Together they have each layout and each size.
 PLANS = {
     "none": {"layout": "group"},
@@ -35,39 +33,6 @@ PLANS = {
     "watchdog": {"defence": "watchdog"},
     "three": {"node_count": 3, "layout": "group"},
 }
-
-
-def formed(**fields) -> AddressCluster:
-    cluster = AddressCluster(1, AddressClusterPlan(**fields))
-    cluster.observers.append(AddressChecker(cluster))
-    cluster.form(6 if cluster.plan.do_probes_work else FORMATION_S)
-    assert cluster.holders == [cluster.serving_node]
-    return cluster
-
-
-def inject(cluster: AddressCluster, name: str, seconds: int = FAULT_S, node: str = "") -> str:
-    """Inject a fault, by default into the serving node, and wait until just before it ends. Return that node."""
-    node = node or cluster.serving_node
-    cluster.start_measuring()
-    SCENARIOS[name](cluster, node, seconds * SECOND).inject(cluster)
-    cluster.wait(seconds - 0.1)
-    return node
-
-
-def assert_undisturbed(cluster: AddressCluster, seconds: int = 12) -> None:
-    """Assert that the serving node serves on, alone, and that nothing of it is stopped and no failure is recorded."""
-    node = cluster.serving_node
-    cluster.start_measuring()
-    cluster.wait(seconds)
-    assert (cluster.holders, cluster.serving_node, cluster.outage_ns) == ([node], node, 0)
-    assert not [action for action in cluster.actions if (action[0], action[2]) == (node, "stop")]
-    assert (cluster.fail_counts, cluster.reset_nodes) == ([], [])
-
-
-def crm(cluster: AddressCluster, line: str) -> None:
-    code, output = run_crm(cluster, "n1", line)
-    assert code == 0, output
-    cluster.wait(2)
 
 
 def lifetime_ends(cluster: AddressCluster) -> int | None:
@@ -331,10 +296,14 @@ CATCHING_SEEDS = {
     "database-freed": (2, "two-owners"),
     "late-renewal": (1, "address-revived"),
     "nobody-yields": (13, "two-holders"),
-    "both-restarted": (1, "survivor-stopped"),
+    "both-restarted": (1, "holder-displaced"),
     "no-reannouncement": (25, "not-served"),
     "carrier-ignored": (1, "long-outage"),
     "proxy-believed": (1, "long-outage"),
+    "silence-ignored": (1, "long-outage"),
+    "silence-believed": (3, "holder-displaced"),
+    "last-taker-kept": (1, "holder-displaced"),
+    "service-unnoticed": (1, "survivor-stopped"),
 }
 
 

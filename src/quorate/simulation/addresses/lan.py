@@ -87,7 +87,7 @@ class Lan:
         nic = self.nics.get(machine.name)
         if nic is None or nic.machine is not machine:
             mac = f"02:00:00:00:{machine.id >> 8 & 255:02x}:{machine.id & 255:02x}"
-            nic = self.nics[machine.name] = Nic(machine=machine, mac=mac, own_ip=self._host_ip(machine.id))
+            nic = self.nics[machine.name] = Nic(machine=machine, mac=mac, own_ip=self._host_ip(machine.id & 0xFFFF))
         return nic
 
     @cached_property
@@ -96,7 +96,7 @@ class Lan:
 
     def _host_ip(self, number: int) -> str:
         """Return an address outside the LAN's own range, so that it cannot be a virtual IP."""
-        return str(ipaddress.ip_address("fe80::1:0" if ":" in self.name else "169.254.1.0") + number)
+        return str(ipaddress.ip_address("fe80::1:0" if ":" in self.name else "169.254.0.0") + number)
 
     @property
     def reachable_nodes(self) -> list[str]:

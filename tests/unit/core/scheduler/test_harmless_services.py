@@ -6,13 +6,21 @@ import pytest
 from lxml import etree
 
 from quorate.core.scheduler import schedule
-from quorate.model.addresses.reports import TROUBLE_ATTRIBUTE_PREFIX, AddressTrouble, Obstacle, attribute_value
+from quorate.model.addresses.reports import (
+    PROBE_ATTRIBUTE_PREFIX,
+    TROUBLE_ATTRIBUTE_PREFIX,
+    AddressTrouble,
+    Obstacle,
+    ProbeReport,
+    attribute_value,
+)
 from quorate.model.cib.overlap import FAILOVER_ATTRIBUTE_PREFIX, POSTPONED_ATTRIBUTE
 from tests.build import NOW, clone, device, history, live_cib, meta, primitive
 
 LOST = 'in_ccm="false" crmd="offline" join="down" expected="member"'
 RUNS, IDLE = (("monitor", 0, 7), ("start", 0, 0)), (("monitor", 0, 7),)
 HARMLESS = meta("web", overlap="harmless")
+STICKY = meta("web", overlap="harmless", **{"resource-stickiness": "100"})
 VIP = primitive("vip", agent="ocf:quorate:address")
 WEB = f'<group id="web">{HARMLESS}{VIP}{primitive("server")}</group>'
 NO_CARRIER = AddressTrouble(ip="10.0.0.9", nic="eth0", has_carrier=False)
@@ -198,3 +206,48 @@ def test_a_foreign_machine_counts_for_all_nodes_while_it_can_be_heard(has_carrie
     root = pair(WEB, "", "")
     report(root, "n1", AddressTrouble(ip="10.0.0.9", has_carrier=has_carrier, obstacle=Obstacle(kind="foreign")))
     assert steps(root) == (set() if has_carrier else {"start vip n2", "start server n2"})
+
+
+@pytest.mark.parametrize(
+    ("served", "score_of_n1", "loser"),
+    [
+        ((True, False), 0, "n2"),
+        ((False, True), 10, "n1"),
+        ((True, True), 0, "n1"),
+        ((False, False), 0, "n1"),
+        ((True, True), 10, "n2"),
+        ((False, True), 1000, "n2"),  # It would fail back.
+        ((None, True), 0, "n2"),  # n1 runs an older release.
+    ],
+)
+def test_after_n1_has_taken_it_in_a_split_one_copy_is_only_stopped(served, score_of_n1, loser):
+    resources = primitive("cache", meta("cache", overlap="harmless"))
+    resources += f'<group id="web">{STICKY}{VIP}{primitive("server")}</group>'
+    constraints = f'<rsc_location id="home" rsc="web" node="n1" score="{score_of_n1}"/>'
+    constraints += '<rsc_colocation id="together" rsc="cache" with-rsc="web" score="INFINITY"/>'
+    root = pair(resources, "vip server cache", "vip server cache", constraints)
+    for node, has_served in zip(("n1", "n2"), served, strict=True):
+        value = attribute_value(ProbeReport(ip="10.0.0.9", has_served=has_served))
+        set_attribute(root, node, PROBE_ATTRIBUTE_PREFIX + "vip", value)
+    for name in ("vip", "server", "cache"):
+        attributes = root.find(".//instance_attributes[@id='status-n1']")
+        etree.SubElement(attributes, "nvpair", id=f"took-{name}", name=FAILOVER_ATTRIBUTE_PREFIX + name, value="100")
+    assert steps(root) == {f"stop {name} {loser}" for name in ("vip", "server", "cache")}
+
+
+@pytest.mark.parametrize("database", ["", "db"])
+def test_a_lone_node_without_a_carrier_stops_it_unless_it_runs_a_database(database):
+    down = 'in_ccm="false" crmd="offline" join="down" expected="down"'
+    root = pair(WEB + (database and primitive(database)), f"vip server {database}", "", state_of_n2=down, fencing=False)
+    report(root, "n1", AddressTrouble(ip="10.0.0.9", has_carrier=False, is_alone=True))
+    assert steps(root) == (set() if database else {"stop vip n1", "stop server n1"})
+
+
+@pytest.mark.parametrize(("on_n1", "expected"), [("", set()), ("server", {"stop vip n2", "start vip n1"})])
+def test_it_leaves_a_dead_port_only_for_a_node_whose_server_runs(on_n1, expected):
+    resources = primitive("vip", meta("vip", overlap="harmless"), "ocf:quorate:address")
+    resources += clone("servers", primitive("server"), overlap="harmless")
+    colocation = '<rsc_colocation id="together" rsc="vip" with-rsc="servers" score="INFINITY"/>'
+    root = pair(resources, on_n1, "vip server", colocation)
+    report(root, "n2", AddressTrouble(ip="10.0.0.9", nic="eth0", is_unreachable=True))
+    assert {step for step in steps(root) if "vip" in step} == expected

@@ -14,7 +14,7 @@ from quorate.model.values import score_or_zero
 
 from ..working_set import Node, Resource, ResourceVariant, WorkingSet
 from .failcounts import parse_score_integer
-from .in_flight import pending_operations
+from .healing import is_changing_on
 
 
 def is_history_void(ws: WorkingSet, node: Node, resource: str) -> bool:
@@ -112,7 +112,7 @@ def _best_host(ws: WorkingSet, members: list[Resource], nodes: list[Node]) -> No
         nodes,
         key=lambda node: (
             sum(address_trouble(node.attributes, member.id) is not None for member in members),
-            -sum(node in rsc.running_on + rsc.surplus_nodes and not _is_changing(ws, rsc, node) for rsc in members),
+            -sum(node in rsc.running_on + rsc.surplus_nodes and not is_changing_on(ws, rsc, node) for rsc in members),
             _claim_rank(ws, members, node, nodes),
             score_or_zero(node.id),
         ),
@@ -144,7 +144,7 @@ def _change_survivor(ws: WorkingSet, unit: Resource, members: list[Resource], no
         if node not in member.surplus_nodes or member.failed or not _do_all_report(ws.all_resources, hosts):
             return
         if any(failure.node is node for failure in member.failures) or any(
-            _is_changing(ws, member, host) for host in hosts
+            is_changing_on(ws, member, host) for host in hosts
         ):
             return
     for member in members:
@@ -152,14 +152,6 @@ def _change_survivor(ws: WorkingSet, unit: Resource, members: list[Resource], no
     if node not in unit.running_on:
         unit.running_on = [*unit.running_on, node]
     _keep_only(ws, unit, members, node)
-
-
-def _is_changing(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
-    """Return whether the copy on this node is only starting, or is already stopping."""
-    return any(
-        pending.rsc is rsc and pending.node is node and pending.op.task in ("start", "stop")
-        for pending in pending_operations(ws)
-    )
 
 
 def _keep_only(ws: WorkingSet, unit: Resource, members: list[Resource], survivor: Node) -> None:
@@ -174,6 +166,6 @@ def _keep_only(ws: WorkingSet, unit: Resource, members: list[Resource], survivor
                 for task, rsc, node, text in ws.early_actions
                 if not (task == "stop" and rsc is member and node in other_hosts)
             ]
-        member.start_pending &= _is_changing(ws, member, survivor)
+        member.start_pending &= is_changing_on(ws, member, survivor)
     if unit.children:
         unit.running_on = [node for node in unit.running_on if any(node in rsc.running_on for rsc in unit.children)]

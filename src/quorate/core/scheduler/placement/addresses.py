@@ -6,9 +6,11 @@ from quorate.model.addresses.reports import ADDRESS_AGENT, AddressTrouble, addre
 from quorate.model.values import INFINITY
 
 from ..facts.activity import add_node_score
+from ..facts.healing import is_free_of_data, is_running_on
 from ..working_set import Node, Resource, ResourceVariant, WorkingSet
 from ..working_set.reasons import Cause, Reason
 from .colocations import is_node_available
+from .readiness import awaited_clones, required_clones
 
 
 def apply_address_troubles(ws: WorkingSet) -> None:
@@ -31,7 +33,15 @@ def apply_address_troubles(ws: WorkingSet) -> None:
         if not troubles:
             continue
         companions = _companions(rsc)
-        has_alternative = any(node.index not in troubles and _can_run_all(companions, node) for node in ws.nodes)
+        clones = required_clones(rsc) if is_free_of_data(ws, rsc) else []
+        has_alternative = any(
+            node.index not in troubles
+            and _can_run_all(companions, node)
+            and all(is_running_on(ws, clone, node) for clone in clones)
+            for node in ws.nodes
+        )
+        if not has_alternative:
+            awaited_clones(ws).extend(clones)
         foreign = next(filter(_hears_foreign_machine, troubles.values()), None)
         for node in ws.nodes:
             trouble = troubles.get(node.index)
