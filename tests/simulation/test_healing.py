@@ -25,6 +25,7 @@ from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
+from quorate.simulation.agent_runner import SimulatedAgentRunner
 from quorate.simulation.campaigns.addresses.cluster import POLL_NS, AddressCluster
 from quorate.simulation.campaigns.addresses.plan import ADDRESS, IP, SERVER, AddressClusterPlan
 from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_primitive
@@ -218,6 +219,21 @@ def stop_by_hand() -> None:
     assert all(resource != SERVER for _, resource, _ in cluster.actions)
 
 
+def crash_without_an_event() -> None:
+    usual_event = SimulatedAgentRunner._exit_event
+
+    def exit_event(*args, **kwargs) -> ev.AgentExited:
+        event = usual_event(*args, **kwargs)
+        return msgspec.structs.replace(event, is_polled=event.rc == 0)
+
+    with mock.patch.object(SimulatedAgentRunner, "_exit_event", exit_event):
+        cluster = WebCluster()
+        cluster.wait(6)  # The regular monitor has just run.
+        cluster.crash_service("n1", SERVER)
+        cluster.wait(5)
+    cluster.expect("n1", outage_s=2.6)
+
+
 def crash_in_a_loop() -> None:
     cluster = WebCluster()
     for _ in range(5):
@@ -295,6 +311,11 @@ MUTANTS: dict[str, tuple[object, Callable[[], None], str]] = {
     ),
     "a held failure keeps the address": (constant(early_monitors, "is_seen_down", False), stop_by_hand, "not served"),
     "every event moves the address": (constant(early_monitors, "is_seen_down", True), restart_quickly, "disturbed"),
+    "nothing stands in for events": (
+        mock.patch.object(executor, "TRACKED_META", "-"),
+        crash_without_an_event,
+        "not served",
+    ),
     "a crash loop keeps the address": (
         mock.patch.object(healing, "UNSTABLE_CRASHES", 99),
         crash_in_a_loop,

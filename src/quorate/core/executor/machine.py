@@ -28,7 +28,7 @@ from quorate.core import events as ev
 from quorate.core.parts import EventContext, ManagerPart
 from quorate.core.replication.outbox import NO_ROOM_CAUSES
 from quorate.model.bounded import put_bounded
-from quorate.model.cib.healing import PROBE_FIRST_META
+from quorate.model.cib.healing import PROBE_FIRST_META, TRACKED_META
 from quorate.model.cib.recovery import RecoveryKind
 from quorate.model.cib.remotes import is_connection
 from quorate.model.cib.status import CANCELLED, COMPLETE, TIMEOUT, effective_rc, is_failed_result
@@ -65,6 +65,8 @@ IDLE_SEEN_KEYS_MAX = 1024  # the same while all results are in the log, so that 
 _TIMER_PREFIX = "executor-"
 RESUBMIT_TIMER = f"{_TIMER_PREFIX}again"
 RESUBMIT_NS = 200 * MILLISECOND
+POLL_TIMER = f"{_TIMER_PREFIX}poll:"
+POLL_INTERVAL_NS = SECOND  # between the probes that stand in for events, if an address follows the service
 PROBE_TIMEOUT_MS = 20_000  # for `probe_service`; this is the default timeout of an operation
 STOPPING_ALL_REASON = "this node stops all its resources"
 
@@ -133,6 +135,7 @@ class Executor(ManagerPart):
         self._gaps = gaps.ServiceGapTracker(node, self._effects, can_clear=not is_remote)
         # the exit code of this node's own last probe of each resource, until the cluster requests an action for it
         self._probe_codes: dict[str, int] = {}
+        self._polled_outages: dict[str, None] = {}
         self._seen_keys: OrderedDict[str, None] = OrderedDict()
         # results that were submitted to the log and are not applied yet
         self._unapplied_results: dict[ActionResult, None] = {}
@@ -251,6 +254,12 @@ class Executor(ManagerPart):
     def last_probe_code(self, resource: str) -> int | None:
         """Return the exit code of the last `probe_service`, or None if the cluster has acted on the service since."""
         return self._probe_codes.get(resource)
+
+    def take_polled_outages(self) -> list[str]:
+        """Return the services that polling has found down since the last call."""
+        resources = list(self._polled_outages)
+        self._polled_outages.clear()
+        return resources
 
     def has_early_monitor(self, resource: str) -> bool:
         """Return whether an event has put the service in doubt, and no result has settled that."""
@@ -737,6 +746,8 @@ class Executor(ManagerPart):
             return
         if monitor is not None and event is not None:
             self._early_monitors.record_monitor_run(resource_queue.resource_key, event)
+            if event.is_polled and TRACKED_META in job.request.meta:
+                self._effects.set_timer(POLL_TIMER + job.request.resource, now + POLL_INTERVAL_NS)
         if monitor is None and event is not None and not job.is_local and not event.is_refused:
             may_retry = is_failure and not (
                 self.is_stopping_all or resource_queue.jobs or event.is_still_alive or event.is_system_shutdown
@@ -899,6 +910,28 @@ class Executor(ManagerPart):
         self._queue_probe(resource_queue, monitor, now)
         self._advance_queue(resource_queue, now)
 
+    def _poll_service(self, resource: str, now: int) -> None:
+        """Probe a running service whose exit would raise no event, as after a start by hand."""
+        resource_queue = self._queues.get((self.node, resource))
+        if resource_queue is None or resource_queue.resource_key not in self._early_monitors.polled_only_services:
+            return
+        monitor = early_monitors.find_monitor(resource_queue)
+        if monitor is None or monitor.has_job or TRACKED_META not in monitor.request.meta:
+            return  # The next successful monitor resumes the polling.
+        if self._predict_recovery(monitor.request) in ("restart", "move"):
+            short_request = msgspec.structs.replace(monitor.request, timeout_ms=gaps.PRE_STOP_PROBE_TIMEOUT_MS)
+            self._queue_probe(resource_queue, short_request, now)
+            self._advance_queue(resource_queue, now)
+
+    def _on_polled(self, resource: str, outcome: results.ActionOutcome, now: int) -> None:
+        if outcome[1] != COMPLETE:
+            return  # The agent is too slow for this, so its regular monitor decides.
+        if outcome[0] in results.ACTIVE_CODES:
+            self._effects.set_timer(POLL_TIMER + resource, now + POLL_INTERVAL_NS)
+        else:  # Whoever has started the service outside the cluster may be restarting it.
+            put_bounded(self._polled_outages, resource, None, gaps.GAPS_MAX)
+            self._on_service_event(ev.ServiceStopHint(subject_kind="service", name=resource, is_supervised=True), now)
+
     def _queue_probe(self, resource_queue: ResourceQueue, monitor: ActionRequest, now: int) -> None:
         self._last_call_id += 1
         resource_queue.jobs.append(
@@ -914,6 +947,9 @@ class Executor(ManagerPart):
         self, resource_queue: ResourceQueue, job: AgentJob, outcome: results.ActionOutcome, now: int
     ) -> None:
         is_active = outcome[1] == COMPLETE and outcome[0] in results.ACTIVE_CODES
+        if any(TRACKED_META in monitor.request.meta for monitor in resource_queue.recurring_monitors.values()):
+            self._on_polled(resource_queue.resource_key[1], outcome, now)
+            return
         if is_active:
             self._activity.record_outcome(resource_queue.resource_key, job.request, outcome)
         resource, jobs = resource_queue.resource_key[1], resource_queue.jobs
@@ -948,6 +984,9 @@ class Executor(ManagerPart):
             return
         if name.startswith(gaps.PROBE_TIMER):
             self._probe_stopped_service(name.removeprefix(gaps.PROBE_TIMER), now)
+            return
+        if name.startswith(POLL_TIMER):
+            self._poll_service(name.removeprefix(POLL_TIMER), now)
             return
         if name.startswith(gaps.BAN_TIMER):
             self._gaps.lift_ban(name.removeprefix(gaps.BAN_TIMER), now)

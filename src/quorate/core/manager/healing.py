@@ -21,10 +21,10 @@ from quorate.core.effects import ManagerOutput
 from quorate.core.executor import Executor
 from quorate.core.executor.results import ACTIVE_CODES, OCF_NOT_INSTALLED, OCF_NOT_RUNNING
 from quorate.core.parts import ClusterEventContext, ManagerPart
-from quorate.core.scheduler.conditions import ServiceCondition, find_conditions
+from quorate.core.scheduler.conditions import find_conditions
 from quorate.model import entries
 from quorate.model.cib import status
-from quorate.model.cib.healing import HEALING_ATTRIBUTE_PREFIX, HealingMark, healing_mark
+from quorate.model.cib.healing import HEALING_ATTRIBUTE_PREFIX, HealingMark, ServiceCondition, healing_mark
 from quorate.model.cib.overlap import cached_overlap_declarations
 from quorate.model.ids import MILLISECOND, SECOND
 
@@ -32,7 +32,7 @@ from .cluster import ClusterKnowledge
 
 HEALING_TIMER = "healing"
 CHECK_INTERVAL_NS = 500 * MILLISECOND
-RETURN_CHECK_NS = 100 * MILLISECOND  # A service that was reported down is checked this soon after a result.
+URGENT_CHECK_NS = 100 * MILLISECOND  # This applies while an address may be waiting for the verdict.
 PROBE_INTERVAL_NS = SECOND  # With the check that reads the result, this stays below keepalived's usual 2 s.
 RESTART_GRACE_NS = SECOND  # A restart in place that is quicker than this moves no address.
 RETRY_PAUSES_S = (2, 4, 8, 16, 30)  # The last pause repeats.
@@ -64,7 +64,7 @@ class Recovery(msgspec.Struct, kw_only=True):
 class Healer(ManagerPart):
     """Expires the failures of this node's harmless services. It sets no timer while all of them are well."""
 
-    EVENTS = (ev.EntryApplied, ev.ClusterSituation, ev.ServiceStopHint)
+    EVENTS = (ev.EntryApplied, ev.ClusterSituation, ev.ServiceStopHint, ev.AgentExited)
     TIMERS = (HEALING_TIMER,)
 
     def __init__(self, cluster: ClusterKnowledge, executor: Executor) -> None:
@@ -79,9 +79,11 @@ class Healer(ManagerPart):
         match event:
             case ev.EntryApplied():
                 self._on_applied(event, now)
-            case ev.ServiceStopHint() if self._looks_after(event.name):
-                self._recoveries.setdefault(event.name, Recovery(failed_at=now))
-                self._check_by(now + CHECK_INTERVAL_NS)
+            case ev.ServiceStopHint():
+                self._on_suspected(event.name, now)
+            case ev.AgentExited() if event.rc:
+                for name in self._executor.take_polled_outages():
+                    self._on_suspected(name, now)
             case ev.ClusterSituation():
                 self._on_cluster_changed(now)
             case ev.TimerFired():
@@ -100,6 +102,11 @@ class Healer(ManagerPart):
     def _looks_after(self, resource: str) -> bool:
         return cached_overlap_declarations(self._cluster.state.cib).is_harmless(resource) and self._is_enabled
 
+    def _on_suspected(self, name: str, now: int) -> None:
+        if self._looks_after(name):
+            self._recoveries.setdefault(name, Recovery(failed_at=now))
+            self._check_by(now + CHECK_INTERVAL_NS)
+
     def _on_applied(self, event: ev.EntryApplied, now: int) -> None:
         entry = event.entry
         match entry:
@@ -108,7 +115,7 @@ class Healer(ManagerPart):
                 if entry.node == self._cluster.node:
                     self._on_own_action(entry, now)
                 if (recovery := self._recoveries.get(entry.resource)) is not None:
-                    self._check_by(now + (RETURN_CHECK_NS if _is_long_down(recovery, now) else CHECK_INTERVAL_NS))
+                    self._check_by(now + (URGENT_CHECK_NS if _is_long_down(recovery, now) else CHECK_INTERVAL_NS))
             case entries.HistoryCleared(fences=False) if entry.node in (None, self._cluster.node):
                 if entry.request_id and not entry.exact:  # An administrator says that the cause is gone.
                     for name in filter(entry.applies_to, self._recoveries):
@@ -192,7 +199,7 @@ class Healer(ManagerPart):
         if not condition.is_cloned:
             return HealingMark(is_down=True, retry_at=retry_at) if recovery.was_banned else None
         if self._executor.has_early_monitor(name) or not (recovery.down_since is None or _is_long_down(recovery, now)):
-            self._check_by(now + CHECK_INTERVAL_NS)
+            self._check_by(now + URGENT_CHECK_NS)
         if (
             recovery.was_banned
             or _is_long_down(recovery, now)

@@ -113,7 +113,6 @@ from quorate.core.quorum import conditions, rights
 from quorate.core.remotes import hosts, offline
 from quorate.core.replication import commits, disk_writes, establish, notices, outbox, replica, saving, state, unsaved
 from quorate.core.replication import machine as replication_machine
-from quorate.core.scheduler import conditions as scheduler_conditions
 from quorate.model import (
     alerts,
     arbiters,
@@ -132,6 +131,7 @@ from quorate.model import incidents as model_incidents
 from quorate.model import settings as model_settings
 from quorate.model import update as model_update
 from quorate.model.agents import waits as agents_waits
+from quorate.model.cib import healing as cib_healing
 from quorate.model.engine import group
 from quorate.model.fencing import devices as fencing_devices
 from quorate.model.fencing import stored_times
@@ -504,7 +504,7 @@ CLASSES: dict[str, type] = {
     "service-event": entries.ServiceEvent,
     "service-burst": bursts.FailureBurst,
     "service-bursts": bursts.FailureBursts,
-    "service-condition": scheduler_conditions.ServiceCondition,
+    "service-condition": cib_healing.ServiceCondition,
     "service-gap": executor_gaps.ServiceGap,
     "service-gaps": executor_gaps.ServiceGapTracker,
     "service-news": ev.ServiceStopHint,

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import msgspec
-
 from quorate.model.cib import Cib
+from quorate.model.cib.healing import ServiceCondition
 from quorate.model.sentences import Sentence, say
 
 from . import unpack
@@ -17,22 +16,6 @@ from .working_set import Node, Resource, Role, WorkingSet
 from .working_set.reasons import Cause
 
 _ADDRESS_TYPES = ("address", "IPaddr", "IPaddr2", "IPv6addr")
-
-
-class ServiceCondition(msgspec.Struct, frozen=True, kw_only=True):
-    """What the status section says about one harmless primitive on one node."""
-
-    is_cloned: bool
-    may_heal: bool  # The node may clear its failures.
-    is_wanted: bool  # Neither its target role nor the node's state keeps it stopped.
-    is_running: bool
-    is_changing: bool  # It is starting or stopping.
-    is_at_rest: bool  # It counts as stopped, and no operation is in flight.
-    has_failures: bool
-    has_failed_stop: bool
-    is_banned: bool  # Its failures keep it off this node.
-    runs_elsewhere: bool  # It is not cloned, and another node has it.
-    would_disturb: bool  # A try here would move members of its group that serve on another node.
 
 
 def find_conditions(cib: Cib, node_name: str, now: int) -> dict[str, ServiceCondition]:

@@ -1,6 +1,6 @@
-"""The transient attribute by which a node reports that a harmless service does not work there.
+"""The condition of a harmless service on a node, and the attribute by which the node reports that it does not work.
 
-The node's healer writes it (`core/manager/healing`). The scheduler and the status read it.
+The node's healer writes the attribute (`core/manager/healing`). The scheduler and the status read it.
 """
 
 from __future__ import annotations
@@ -16,6 +16,8 @@ HEALING_ATTRIBUTE_PREFIX = "#healing-"
 AWAITED_META = "awaited"
 # A meta attribute of the stop after a failed start. The node refuses that stop if a probe finds the service running.
 PROBE_FIRST_META = "probe_first"
+# A meta attribute of the monitors of a clone that an address follows. If it raises no events, the node polls it often.
+TRACKED_META = "tracked"
 
 _VALUE = lazy_pattern(r"(down|unstable) ([0-9]{1,12})")
 
@@ -29,6 +31,22 @@ class HealingMark(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def value(self) -> str:
         return f"{'down' if self.is_down else 'unstable'} {self.retry_at}"
+
+
+class ServiceCondition(msgspec.Struct, frozen=True, kw_only=True):
+    """What the status section says about one harmless primitive on one node."""
+
+    is_cloned: bool
+    may_heal: bool  # The node may clear its failures.
+    is_wanted: bool  # Neither its target role nor the node's state keeps it stopped.
+    is_running: bool
+    is_changing: bool  # It is starting or stopping.
+    is_at_rest: bool  # It counts as stopped, and no operation is in flight.
+    has_failures: bool
+    has_failed_stop: bool
+    is_banned: bool  # Its failures keep it off this node.
+    runs_elsewhere: bool  # It is not cloned, and another node has it.
+    would_disturb: bool  # A try here would move members of its group that serve on another node.
 
 
 def healing_mark(attributes: Mapping[str, str], resource: str) -> HealingMark | None:

@@ -38,7 +38,7 @@ TAKEN, UNPROBED = "10.0.0.77", "10.0.0.78"
 
 
 class Machine:
-    """The node n1. Its "cluster" is the stored first CIB, on which the scheduler's first transition is simulated."""
+    """The node n1. Its "cluster" is the stored first CIB, on which the scheduler's transitions are simulated."""
 
     def __init__(self, home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         self.root = home / "machine"
@@ -95,7 +95,7 @@ class Machine:
         if self.trouble is not None:
             set_attribute(cib, "n1", f"{TROUBLE_ATTRIBUTE_PREFIX}vip", attribute_value(self.trouble))
         self._scratch.write_bytes(cib.serialize())
-        if self.trouble is None:
+        for _ in range(2 if self.trouble is None else 0):  # The address starts when its service runs.
             path = str(self._scratch)
             assert (
                 pacemaker_commands.execute(capturing_invocation("crm_simulate", "-S", "-x", path, "-O", path)[0]) == 0
@@ -136,6 +136,7 @@ def test_several_addresses_move_together_in_front_of_a_cloned_service(machine: M
     assert result.return_value == 0 and "2001:db8::100 is served by n1." in result.output
     root = machine.first_cib().root
     assert root.xpath("//group[@id='vip']//nvpair[@name='cidr_netmask']/@value") == ["32", "64"]
+    assert root.xpath("//primitive[*/nvpair[@name='preferred_lft'][@value='0']]/@id") == ["vip-2"]
     assert root.xpath("//clone/primitive[@class='systemd']/@type") == ["nginx"] and has_only_harmless_services(root)
     assert root.xpath("//rsc_colocation[@rsc='vip'][@score='INFINITY']/@with-rsc") == ["nginx-clone"]
 

@@ -64,7 +64,7 @@ ADDRESS_AGENTS = {
         for name in "ip nic cidr_netmask mac clusterip_hash arp_count lvs_support unique_clone_address".split()
     ),
     ("heartbeat", "Filesystem"): (("device", False),),
-    ("quorate", "address"): (("ip", True), ("nic", False), ("cidr_netmask", False)),
+    ("quorate", "address"): (("ip", True), ("nic", False), ("cidr_netmask", False), ("preferred_lft", False)),
     ("quorate", "SharedAddress"): tuple((name, name == "ip") for name in "ip nic cidr_netmask mac hash".split()),
 }
 

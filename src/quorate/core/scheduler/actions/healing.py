@@ -5,10 +5,11 @@ Source: docs/decisions/0631-harmless-services-heal.md.
 
 from __future__ import annotations
 
-from quorate.model.cib.healing import AWAITED_META, PROBE_FIRST_META
+from quorate.model.cib.healing import AWAITED_META, PROBE_FIRST_META, TRACKED_META
 
 from ..facts.healing import can_heal, history_on, is_free_of_data
 from ..facts.history_entries import TIMEOUT
+from ..placement.criteria import SHIPPED_PROVIDER
 from ..placement.readiness import awaited_clones, required_clones
 from ..working_set import Node, Operation, Resource, WorkingSet
 from ..working_set.actions import op_key
@@ -38,8 +39,14 @@ def _local_instance(ws: WorkingSet, clone: Resource, dependent: Resource, node: 
 
 
 def mark_healing_actions(ws: WorkingSet) -> None:
-    """Mark the actions that a placement waits for, and the stops that follow a failed start."""
+    """Mark the actions that a placement waits for or relies on, and the stops that follow a failed start."""
+    followers = [rsc for rsc in ws.all_resources if rsc.enclosing_clone is None and is_free_of_data(ws, rsc)]
+    tracked_clones = {clone for rsc in followers for clone in required_clones(rsc)}
     for rsc in ws.all_resources:
+        # quorate's own checks count their runs, so they keep their intervals.
+        if rsc.top in tracked_clones and rsc.agent_provider != SHIPPED_PROVIDER:
+            for monitor in rsc.actions_by_task.get("monitor", ()):
+                monitor.meta[TRACKED_META] = "true"
         if rsc.is_harmless and rsc.top in awaited_clones(ws):
             _mark_awaited(rsc)
         for stop in rsc.actions_by_task.get("stop", ()) if rsc.failed and can_heal(ws, rsc) else ():
