@@ -167,6 +167,10 @@ def _is_step_informational(point: VerdictPoint) -> bool:
     return isinstance(point.next_step, Sentence) and point.next_step.code == "cluster.not-tried"
 
 
+def _heals_by_itself(point: VerdictPoint) -> bool:
+    return isinstance(point.next_step, Sentence) and point.next_step.code == "healing.fix"
+
+
 def _awaits_fencing(point: VerdictPoint, fence_targets: Collection[str]) -> bool:
     """Return whether the point is about a quorum risk from a node that is being fenced right now."""
     return point.code == "next-quorum" and any(name in fence_targets for name in point.message.fields["nodes"])  # type: ignore[union-attr]  # names
@@ -181,7 +185,7 @@ def _is_pinned_by_leader(point: VerdictPoint, facts: DoctorFacts) -> bool:
 def _remedy(code: str, point: VerdictPoint) -> LocalizedText:
     if code in _CODES_WITH_OWN_STEP or point.next_step == say("outage.let-recover"):
         return point.next_step
-    if isinstance(point.next_step, Sentence) and point.next_step.code == "healing.fix":
+    if _heals_by_itself(point):
         return point.next_step
     if point.code == "next-failed":
         return say("doctor.mend-there", command=point.command_line)
@@ -217,6 +221,8 @@ def _commands(code: str, point: VerdictPoint) -> tuple[str, ...]:
     The explain command comes first, and a cleanup is offered only after a failure. A command that appears in the
     remedy's text is not repeated.
     """
+    if _heals_by_itself(point):
+        return point.commands
     if point.code == "perhaps-twice":
         return (f"crm resource cleanup {point.services[0]}",)
     if point.code == "found-twice":

@@ -239,7 +239,9 @@ def _rate_node(
 
 def _retry_causes(ws: WorkingSet, rsc: Resource, node: Node) -> Iterator[ExplainedCause]:
     if (retry := format_retry(ws, rsc, [node])) is not None:
-        yield explanation.with_detail(ExplainedCause(kind="retry", resource=rsc.id, node=node.name), retry)
+        yield explanation.with_detail(
+            ExplainedCause(kind="retry", resource=fail_count_name(rsc), node=node.name), retry
+        )
 
 
 def _to_causes(ws: WorkingSet, rsc: Resource, reason: Reason) -> Iterator[ExplainedCause]:

@@ -46,7 +46,8 @@ def mark_healing_actions(ws: WorkingSet) -> None:
         # quorate's own checks count their runs, so they keep their intervals.
         if rsc.top in tracked_clones and rsc.agent_provider != SHIPPED_PROVIDER:
             for monitor in rsc.actions_by_task.get("monitor", ()):
-                monitor.meta[TRACKED_META] = "true"
+                if "op_target_rc" not in monitor.meta:  # Probes and monitors of the stopped role have one.
+                    monitor.meta[TRACKED_META] = "true"
         if rsc.is_harmless and rsc.top in awaited_clones(ws):
             _mark_awaited(rsc)
         for stop in rsc.actions_by_task.get("stop", ()) if rsc.failed and can_heal(ws, rsc) else ():
