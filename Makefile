@@ -391,7 +391,7 @@ simulate-incidents: .venv/.ready
 
 .PHONY: soak-gone
 soak-gone: .venv/.ready packages
-	@$(BIN)/pytest -m soak tests/cluster/test_gone_nodes.py $(patsubst %,tests/simulation/test_%.py,forced_removal last_survivor overlap_changes)
+	@$(BIN)/pytest -m soak tests/cluster/test_gone_nodes.py $(patsubst %,tests/simulation/test_%.py,forced_removal last_survivor overlap_changes provisional_changes)
 
 .PHONY: soak-disks
 soak-disks: .venv/.ready packages

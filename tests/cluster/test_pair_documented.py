@@ -120,12 +120,14 @@ def test_the_probe_can_be_turned_off(pair: Pair) -> None:
     pair.type("n1", "crm resource param vip delete probe && crm_resource --wait")
 
 
-def test_the_configuration_can_be_changed_once_the_lost_peer_is_confirmed_off(pair: Pair) -> None:
+def test_the_configuration_can_be_changed_before_and_after_the_lost_peer_is_confirmed_off(pair: Pair) -> None:
     pair.type("n1", "crm -w resource move vip n2")
     pair.await_holder("n2")
     pair.lab.power_off("n2")
     pair.await_holder("n1")
     until(lambda: "UNCLEAN" in pair.type("n1", "crm_mon -1"), "the lost peer is unclean")
+    pair.type("n1", "crm resource meta vip set priority 1")
+    assert "PROVISIONAL" in pair.type("n1", "crm status")
     (line,) = pair.commands("Change the configuration while the peer is lost")
     pair.type("n1", line, stdin="y\n")
     until(lambda: pair.lab.run("n1", ["crm", "resource", "clear", "vip"], check=False).returncode == 0)

@@ -30,9 +30,8 @@ class Outage(Observer):
         if "[[arbiters]]" in tables:
             text = text.replace("two_node = true", "")
         web = ConfigurationPiece(id="web", xml=format_primitive("web", "Service"))
-        self.cluster = SimulatedCluster.from_settings(
-            World(1), Settings.parse(text + tables, "quorate.toml"), format_cib(names, [web], {}, 100)
-        )
+        self.settings = Settings.parse(text + tables, "quorate.toml")
+        self.cluster = SimulatedCluster.from_settings(World(1), self.settings, format_cib(names, [web], {}, 100))
         self.nodes = self.cluster.nodes
         self.fenced: list[str] = []
         self.has_run_twice = False

@@ -59,13 +59,14 @@ def test_the_status_follows_a_failover(fencing: str) -> None:
     if fencing == "true":
         assert codes == ["lost", "question"]
         (line,) = lines
-        assert line.startswith("n2 was lost. These have failed over: front. The configuration cannot be changed")
+        assert line.startswith("n2 was lost. These have failed over: front. Changes to the services are provisional")
     else:
         assert (codes, lines) == (
             ["next-alone"],
             ("front runs on n1 alone: n2 is not in the cluster. Power on n2, or start quorate there",),
         )
-    assert (run_crm(day.cluster, "n1", "resource meta front set priority 1")[0] == 0) == (fencing == "false")
+    code, output = run_crm(day.cluster, "n1", "resource meta front set priority 1")
+    assert (code, "provisional" in output) == (0, fencing == "true")
 
 
 @pytest.mark.parametrize("fencing", ["true", "false"])
@@ -75,7 +76,7 @@ def test_a_node_that_boots_alone_says_that_it_serves(fencing: str) -> None:
     assert day.cluster.owners("front") == ["n1"]
     codes, (line,) = status(day)
     assert codes[0] == "lost"
-    assert line.startswith("n2 is not in the cluster. The services start without it. The configuration cannot be")
+    assert line.startswith("n2 is not in the cluster. The services start without it. Changes to the services are")
 
 
 def test_a_node_that_boots_alone_says_that_other_services_wait() -> None:

@@ -123,7 +123,7 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     incarnation: int
     feature_set: str
     promised: int  # The highest epoch that it has taken part in.
-    position: Position
+    position: Position  # Provisional changes do not count.
     cib_version: tuple[int, int, int]
     config_digest: str
     state_digest: str
@@ -174,6 +174,8 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     # The highest lineage that it presents to an arbiter until its disk works again.
     lineage_ceiling: int | msgspec.UnsetType = msgspec.UNSET
     unstored_expiries: tuple[UnstoredExpiry, ...] | msgspec.UnsetType = msgspec.UNSET
+    # Its configuration and lineages (zlib), if the last changes are provisional (`core/replication/provisional`).
+    provisional_cib: bytes | msgspec.UnsetType = msgspec.UNSET
 
 
 class Snapshot(msgspec.Struct, frozen=True, kw_only=True, tag="snapshot"):
@@ -279,6 +281,8 @@ class Change(msgspec.Struct, frozen=True, kw_only=True, tag="change"):
     at: int = 0  # Wall-clock seconds at the origin, for cib-last-written.
     command: str = ""  # The command as it was typed, without secrets, for the history.
     groups: tuple[str, ...] = ()  # The user's groups at the origin. Every node evaluates the ACLs with them.
+    # It is `forced` only as far as it changes harmless services. This needs the rule version `HEALING`.
+    is_provisional: bool | msgspec.UnsetType = msgspec.UNSET
 
     @property
     def changes_only_status(self) -> bool:

@@ -28,6 +28,7 @@ from quorate.core.prediction.text import format_failure
 from quorate.core.scheduler import unpack
 from quorate.core.scheduler.outcome import primitives
 from quorate.model.cib import Cib, options_at
+from quorate.model.cib.fencing_needs import PEER_WAIT_CODE, fencing_needs, is_free_of_data
 from quorate.model.cib.remotes import remote_names
 from quorate.model.messages import protocol
 from quorate.model.messages.protocol import StatusReply
@@ -176,8 +177,12 @@ def objection_to_reload(cib: Cib, status: protocol.StatusReply, settings: Settin
     joining_nodes = [node.name for node in nodes if node.in_view and not (node.has_manager and node.synced)]
     if joining_nodes:
         return say("doctor.just-coming", nodes=tuple(joining_nodes))
-    if status.wait_reasons:
-        return status.wait_reasons[0].localized_text or status.wait_reasons[0].text
+    has_store = settings is None or bool(settings.store.nodes)
+    has_data = has_store or not (fencing_needs(cib).are_all_exempt and is_free_of_data(cib))
+    if waits := [wait for wait in status.wait_reasons if has_data or wait.code != PEER_WAIT_CODE]:
+        return waits[0].localized_text or waits[0].text
+    if not has_data and options_at(cib, now).effective_no_quorum_policy not in ("suicide", "fence"):
+        return ""  # Harmless services keep running without quorum.
     members = [node for node in nodes if node.has_manager]
     remaining_nodes = [node.name for node in members if node.name != status.node]
     arbiter_votes = 0 if settings is None else sum(arbiter.quorum_votes for arbiter in settings.arbiters)

@@ -59,6 +59,7 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     engine_change: tuple[str, ...] = msgspec.field(default=(), name="between")
     network_links: tuple[str, ...] = ()  # the names of the heartbeat links that use a NIC
     pace_limit_ms: int = PACE_MS_MAX  # a slow serial line raises it
+    has_store: bool = False  # The cluster has a key-value store, whose leader keys and claims need a single owner.
 
     @classmethod
     def from_settings(cls, settings: Settings, version: str) -> ManagerConfiguration:
@@ -73,6 +74,7 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
             stall_ms=settings.manager_stall_ms,
             version=version,
             file_settings=file_settings,
+            has_store=bool(settings.store.nodes),
         )
         return local_configuration.with_agreed(file_settings)
 

@@ -10,9 +10,6 @@ from quorate.model.words import problem_and_remedy
 
 from .signs_of_life import SignOfLife
 
-# The code of a wait that holds up no service, because all are harmless. The cluster only misses a node.
-PEER_WAIT_CODE = "peer"
-
 
 def with_exception(message: Sentence) -> Sentence:
     """Add to the message of a wait that it does not concern harmless services. The message keeps its fields."""
@@ -25,7 +22,9 @@ def with_exception(message: Sentence) -> Sentence:
     return Sentence(wrapper.code, {**message.fields, **wrapper.fields})
 
 
-def format_consequences(moved: Sentence | None, pending: Sentence | None, *, may_write: bool) -> Sentence:
+def format_consequences(
+    moved: Sentence | None, pending: Sentence | None, *, may_write: bool, is_provisional: bool
+) -> Sentence:
     """Return what has become of an absent node's harmless services, and whether the configuration can be changed.
 
     `moved` lists the services that now run on another node, and `pending` those that do not.
@@ -34,7 +33,7 @@ def format_consequences(moved: Sentence | None, pending: Sentence | None, *, may
         "harmless.consequences",
         moved="" if moved is None else say("harmless.moved", services=moved),
         pending="" if pending is None else say("harmless.pending", services=pending),
-        frozen="" if may_write else say("harmless.frozen"),
+        frozen="" if may_write else say("provisional.possible" if is_provisional else "harmless.frozen"),
     )
 
 

@@ -35,6 +35,7 @@ from quorate.model.update import CHANGE_ID_PREFIX, PAUSED_STEPS, RESULT_ATTRIBUT
 from quorate.model.words import in_words
 
 from .cluster import ClusterKnowledge
+from .provisional_changes import is_cluster_without_data
 
 UPDATE_CHECK_TIMER = "update-look"
 CHECK_INTERVAL_NS = SECOND  # the interval between checks
@@ -112,7 +113,12 @@ class RollingUpdateCoordinator(ManagerPart):
         if updates is None or older_members:
             return say("update.too-old", nodes=older_members or (self._cluster.node,))
         result = requests.apply_request(updates, request, self._update_facts(is_idle=True), user)
-        return self._cib_change_entry(request.request, result) if isinstance(result, Updates) else result
+        if isinstance(result, Updates):
+            return self._cib_change_entry(request.request, result)
+        absent_nodes = self._cluster.situation.absent
+        if request.verb == "plan" and absent_nodes and is_cluster_without_data(self._cluster):
+            return say("provisional.upgrade-in-place", problem=result, nodes=absent_nodes)
+        return result
 
     def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         match event:

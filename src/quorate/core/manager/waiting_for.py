@@ -36,7 +36,7 @@ from quorate.core.replication.remotes import unreachable_remotes
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.arbiters import Verdict
 from quorate.model.cib.failures import describe_failure, failed_resource
-from quorate.model.cib.fencing_needs import FencingNeeds, fencing_needs
+from quorate.model.cib.fencing_needs import PEER_WAIT_CODE, FencingNeeds, fencing_needs
 from quorate.model.cib.holdings import connection_host, possibly_active_resources
 from quorate.model.cib.private import get_any_attribute
 from quorate.model.cib.remotes import is_connected, remote_names
@@ -50,7 +50,8 @@ from quorate.model.words import in_words
 from .cluster import ClusterKnowledge
 from .engine_restarts import EngineRestarts
 from .fencing_hints import fencing_hint, safe_command_of
-from .harmless_waits import PEER_WAIT_CODE, format_absence, format_consequences, with_exception
+from .harmless_waits import format_absence, format_consequences, with_exception
+from .provisional_changes import may_write_provisionally
 from .signs_of_life import SignOfLife, SignsOfLife
 
 
@@ -401,6 +402,7 @@ class WaitReporter(ManagerPart):
                     format_with_commas(moved, LISTED_SERVICES_MAX) if moved else None,
                     format_with_commas(pending, LISTED_SERVICES_MAX) if pending else None,
                     may_write=situation.rights.may_write,
+                    is_provisional=may_write_provisionally(self._cluster),
                 )
                 hint = fencing_hint(state, self._fencer, name, last_failure[1]) if last_failure else ""
                 command = f"{CONFIRM_COMMAND} {name}" if sign is None else ""

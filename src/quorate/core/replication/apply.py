@@ -244,7 +244,7 @@ def _apply_change(state: ReplicatedState, entry: entries.Change, rules: ApplyCon
             write_node_state(state, name)
     if outcome.rc == RC_OK and outcome.config_changed:
         state.position = Position(state.position.lineage, state.position.index + 1)
-        if entry.forced and not rules.can_commit_configuration:
+        if entry.forced and entry.is_provisional is not True and not rules.can_commit_configuration:
             state.fork_name = f"{entry.origin} by {entry.user or entry.client} at {_format_ctime(entry.at)}"
     state.record_request_outcome(entry.request_id, outcome.rc, outcome.localized_message)
     # restoring the histories may have added to the document

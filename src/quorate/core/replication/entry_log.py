@@ -27,12 +27,13 @@ from quorate.core import events as ev
 from quorate.model import entries
 from quorate.model.cib.uncommitted_overlaps import read_suspended_ids, write_suspended_ids
 from quorate.model.entries import Ack, Position
+from quorate.model.sentences import say
 from quorate.model.settings.agreed import agreed_settings
 from quorate.model.store import won
 from quorate.model.words import in_words
 
 from . import apply as rules
-from . import overlap_permits
+from . import overlap_permits, provisional
 from .commits import NEEDS_ACK, RECEIPT_DELAY_NS, RECEIPT_TIMER, UncommittedEntry
 from .membership import apply_with_membership
 from .replica import Phase, Replica
@@ -93,12 +94,13 @@ class EntryLog(Replica):
         else:
             # A lineage is like a Raft term. In a view without a majority, a new one begins only with the first
             # configuration change.
-            if outcome.changes_configuration and self._is_lineage_due:
+            is_provisional = outcome.changes_configuration and self._is_provisional(entry)
+            if outcome.changes_configuration and self._is_lineage_due and not is_provisional:
                 self._begin_lineage(index=1)
             forced = isinstance(entry, entries.Change) and entry.forced
             self._commits.add(UncommittedEntry(index, entry, is_own, outcome.changes_configuration, forced))
             if outcome.changes_configuration and isinstance(entry, entries.Change):
-                self._disk_saver.save_change(index, entry, self._now)
+                self._disk_saver.save_change(index, entry, self._now, is_provisional=is_provisional)
                 if self.state.position.index % DIGEST_CHECK_INTERVAL == 0:
                     self._digest_check = (index, self.state.cib.config_digest())
                 self._note_settings_change(index)
@@ -133,16 +135,24 @@ class EntryLog(Replica):
         self._acknowledge()
         self._commit_ready_entries()
 
+    def _is_provisional(self, entry: entries.Entry) -> bool:
+        """Return whether an entry is a provisional change. In a view that has begun a lineage, none is."""
+        has_own_lineage = self.may_commit_config and not self._is_lineage_due
+        return isinstance(entry, entries.Change) and entry.is_provisional is True and not has_own_lineage
+
     def _apply_change(self, change: entries.Change, shared_rules: rules.ApplyContext) -> rules.EntryOutcome:
         """Apply a change, and note which services it allows to overlap. No client can begin or end a suspension."""
         state = self.state
+        if change.is_provisional is True and not provisional.is_in_scope(state.cib, change):
+            # Another change has been applied since its origin judged it.
+            return rules.EntryOutcome(is_void=True, message=say("provisional.out-of-scope"))
         suspended_ids, permits = read_suspended_ids(state.cib.root), overlap_permits.find_permits(state.cib)
         outcome = apply_with_membership(state, change, shared_rules)
         write_suspended_ids(state.cib, frozenset() if self.may_commit_config else suspended_ids)
         if suspended_ids:
             state.cib.note_configuration_change()  # The change itself may have deleted the mark.
             self.change_counter += 1
-        if outcome.changes_configuration:
+        if outcome.changes_configuration and not self._is_provisional(change):  # That frees no service with data.
             for resource in overlap_permits.find_newly_permitted_ids(state.cib, permits):
                 self._disk_saver.pending_permits[resource] = self.applied_index
         return outcome

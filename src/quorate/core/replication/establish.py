@@ -162,9 +162,9 @@ def source_rank(hello: Hello) -> tuple[object, ...]:
     The log position is compared first. It begins with the last epoch in which the configuration could be changed, so a
     minority does not win merely by having a higher CIB version.
 
-    Equal positions mean equal configurations. A member that held the state of its last view then wins, because it also
-    knows the status, which a member that started from its disk does not. The remaining criteria are the later CIB
-    version and the lowest node id.
+    Equal positions mean equal configurations, apart from provisional changes. A member that held the state of its last
+    view then wins, because it also knows the status, which a member that started from its disk does not. The remaining
+    criteria are the later CIB version and the lowest node id.
     """
     return (hello.position, hello.synced, hello.cib_version, -hello.node_id)
 

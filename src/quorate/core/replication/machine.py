@@ -46,6 +46,7 @@ from quorate.model.ids import SECOND
 from quorate.model.settings.agreed import agreed_settings
 
 from . import apply as rules
+from . import provisional
 from .commits import ACK_DELAY_NS, ACK_RETRY_NS, ACK_TIMER, RECEIPT_TIMER
 from .disk_writes import DISK_DEADLINE_NS, DISK_TIMER
 from .entry_log import EntryLog
@@ -242,7 +243,7 @@ class ReplicationMachine(EntryLog):
             incarnation=self.identity.incarnation,
             feature_set=self.identity.feature_set,
             promised=self.promised_epoch,
-            position=self.state.position,
+            position=self.state.confirmed_position,
             cib_version=cib_version_tuple(self.state.cib),
             config_digest=self.state.cib.config_digest(),
             state_digest=self.state.digest(),
@@ -270,6 +271,7 @@ class ReplicationMachine(EntryLog):
             may_forget_lineage=self.state.position.lineage > self.stored_epoch or msgspec.UNSET,
             lineage_ceiling=self.presentable_lineage if self.own_disk_problem else msgspec.UNSET,
             unstored_expiries=self.unstored_expiries or msgspec.UNSET,
+            provisional_cib=provisional.build_offer(self.state),
             **self._hello_settings_fields(),
         )
         self._send(hello)
@@ -437,7 +439,12 @@ class ReplicationMachine(EntryLog):
         if own_name in plan.needs_snapshot:
             self.phase = Phase.AWAITING_SNAPSHOT
         else:
+            self._accept_provisional_changes(self.state, plan)
             self._start_view_from(self.state)
+
+    def _accept_provisional_changes(self, source_state: ReplicatedState, plan: SyncPlan) -> None:
+        if plan.needs_snapshot and plan.rules_version >= entries.HEALING:
+            self._outputs += provisional.accept_offers(source_state, self._hellos.values())
 
     def _normalize_status_marks(self, plan: SyncPlan) -> None:
         """Rewrite the "never seen running" marks in the status section so that members with different releases read
@@ -495,6 +502,7 @@ class ReplicationMachine(EntryLog):
             )
             self._leave_and_rejoin("the snapshot is damaged")
             return
+        self._accept_provisional_changes(state, self._plan)
         self._outputs += fork_effects(self.state, state, dirty=self._disk_saver.dirty, source=self._plan.source)
         self.state.adopt(state)
         self._disk_saver.dirty = False

@@ -372,7 +372,8 @@ class Replica:
         again.
         """
         self.change_counter += 1
-        if self._commits.has_uncommitted_configuration:
+        is_only_provisional = self.state.is_provisional and not self.state.fork_name  # That must begin no lineage.
+        if self._commits.has_uncommitted_configuration and not is_only_provisional:
             self._disk_saver.dirty = True
             write_suspended_ids(self.state.cib, self._disk_saver.find_uncommitted_ids())
             self._disk_saver.pending_permits = {}

@@ -35,7 +35,13 @@ from quorate.model.cib.holdings import holder_boot_ids, keep_only_histories, mar
 from quorate.model.cib.migrations import assume_migrations_arrived
 from quorate.model.cib.uncommitted_overlaps import read_suspended_ids, write_suspended_ids
 from quorate.model.entries import Position
-from quorate.model.state.history import changes_since, common_ancestor, contains_all_changes, with_change
+from quorate.model.state.history import (
+    changes_since,
+    common_ancestor,
+    contains_all_changes,
+    with_change,
+    with_provisional_change,
+)
 from quorate.model.values import parse_integer
 
 from .commits import ACK_DELAY_NS, ACK_TIMER
@@ -201,7 +207,7 @@ class DiskSaver:
             key=key, promised_epoch=self.promised_epoch, position=state.position, cib=cib, lineages=state.lineages
         )
 
-    def save_change(self, index: int, entry: entries.Change, now: int) -> None:
+    def save_change(self, index: int, entry: entries.Change, now: int, *, is_provisional: bool = False) -> None:
         """Save a configuration change that was applied as entry `index` of the view."""
         state, key = self._state, self._begin_write(now)
         if not self.disk.has_pending_journal_records:
@@ -209,10 +215,14 @@ class DiskSaver:
         self.disk.note_journal_record(key, index)
         self._saved_position = state.position
         self._saved_digest = ""
-        state.lineages = with_change(state.lineages, state.position, entry.request_id)
+        extend_lineages = with_provisional_change if is_provisional else with_change
+        # A client need not give its request an ID.
+        change_id = f"{entry.request_id} {state.cib.config_digest()}" if is_provisional else entry.request_id
+        state.lineages = extend_lineages(state.lineages, state.position, change_id)
         record = entries.encode_change(entry)
         self._journal_bytes += len(record)
-        if entry.is_replayable and self._journal_bytes <= JOURNAL_BYTES_MAX and not self.pending_permits:
+        needs_marks = is_provisional or self.pending_permits  # Only a generation stores them with the change.
+        if entry.is_replayable and self._journal_bytes <= JOURNAL_BYTES_MAX and not needs_marks:
             self._write(fx.AppendJournal(key=key, records=((state.position, record),)))
         else:  # Write a new generation. This also keeps the journal, and the next startup, short.
             self._journal_bytes = 0
@@ -333,11 +343,12 @@ def fork_effects(local: ReplicatedState, winner: ReplicatedState, *, dirty: bool
     winner_has_all = None if local.fork_name else contains_all_changes(winner.lineages, local.lineages)
     if winner_has_all:
         return [_fork_report("info", "configuration-behind", local, winner, fork_name="", source=source)]
+    has_diverged = bool(local.fork_name) or local.is_provisional
     is_behind = (
         winner_has_all is None
         and local.position < winner.position
         and not dirty
-        and not local.fork_name
+        and not has_diverged
         and not winner.fork_name
     )
     # The digest tells apart two forks with the same position.
@@ -346,7 +357,7 @@ def fork_effects(local: ReplicatedState, winner: ReplicatedState, *, dirty: bool
     base = common_ancestor(local.lineages, winner.lineages)
     # One change may have been in flight when the view ended. No client was told that it had succeeded, so it does not
     # count as a lost change.
-    was_acknowledged = not dirty or bool(local.fork_name) or base is None or changes_since(local.lineages, base) > 1
+    was_acknowledged = not dirty or has_diverged or base is None or changes_since(local.lineages, base) > 1
     has_lost_changes = (
         not is_behind and was_acknowledged and _user_configuration(local.cib) != _user_configuration(winner.cib)
     )

@@ -22,7 +22,7 @@ from quorate.model.cib import Cib
 from quorate.model.decoding import decoded
 from quorate.model.entries import Position
 from quorate.model.sentences import LocalizedText
-from quorate.model.state.history import Lineages
+from quorate.model.state.history import Lineages, without_provisional_changes
 from quorate.model.words import in_words
 
 from .notices import CloneInstanceKey, LiveInstanceRecord, OwedNotice
@@ -147,6 +147,15 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
     live_instances: dict[CloneInstanceKey, LiveInstanceRecord] = msgspec.field(name="lives", default_factory=dict)
     # The last change of each lineage. A lineage is like a Raft term: a period in which one membership could write.
     lineages: Lineages = ()
+
+    @property
+    def confirmed_position(self) -> Position:
+        """The position without the provisional changes (`provisional`)."""
+        return without_provisional_changes(self.lineages, self.position)
+
+    @property
+    def is_provisional(self) -> bool:
+        return self.confirmed_position != self.position
 
     @property
     def boot_ids(self) -> dict[str, str]:

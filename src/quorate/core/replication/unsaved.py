@@ -10,6 +10,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.model.state.history import parse_lineages_comment, without_provisional_changes
 
 
 class UnsavedState(msgspec.Struct, frozen=True, kw_only=True):
@@ -22,7 +23,10 @@ class UnsavedState(msgspec.Struct, frozen=True, kw_only=True):
 
     def supersedes(self, stored: ev.StoredState) -> bool:
         """Return whether the disk has nothing newer. It can if a full run directory has kept outdated facts."""
-        return self.state.promised_epoch >= stored.promised_epoch and self.state.position >= stored.position
+        position = stored.position
+        if self.state.promised_epoch > stored.promised_epoch:  # Provisional changes may have lost in a later view.
+            position = without_provisional_changes(parse_lineages_comment(stored.cib or b""), position)
+        return self.state.promised_epoch >= stored.promised_epoch and self.state.position >= position
 
     def apply_to(self, stored: ev.StoredState) -> ev.StoredState:
         table = stored.self_fence_promises if self.promise_table is None else self.promise_table.data

@@ -9,7 +9,11 @@ from __future__ import annotations
 import msgspec
 
 from .document import Cib
-from .overlap import cached_overlap_declarations, has_only_harmless_services, overlap_sections
+from .overlap import cached_overlap_declarations, has_only_harmless_services, has_services_with_data, overlap_sections
+from .remotes import remote_names
+
+# The code of a wait that holds up no service, because all are harmless. The cluster only misses a node.
+PEER_WAIT_CODE = "peer"
 
 
 class FencingNeeds(msgspec.Struct, frozen=True, kw_only=True):
@@ -26,6 +30,17 @@ class FencingNeeds(msgspec.Struct, frozen=True, kw_only=True):
 def fencing_needs(cib: Cib) -> FencingNeeds:
     """Return the services that never wait. The result is cached until a section changes on which it depends."""
     return cib.derived(_read_fencing_needs, *overlap_sections(cib))
+
+
+def is_free_of_data(cib: Cib) -> bool:
+    """Return whether nothing in a configuration needs a single owner: no service, remote node or ticket."""
+    needs = fencing_needs(cib)
+    has_no_service = not cached_overlap_declarations(cib).harmless_ids and not has_services_with_data(cib.root)
+    return (
+        (needs.are_all_exempt or has_no_service)
+        and not remote_names(cib)
+        and cib.configuration.find("constraints/rsc_ticket") is None
+    )
 
 
 def _read_fencing_needs(cib: Cib) -> FencingNeeds:

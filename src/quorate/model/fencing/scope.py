@@ -27,7 +27,7 @@ def changes_only_fencing(before: Cib, after: Cib) -> bool:
     """Return whether the configuration sections are equal apart from their fencing."""
     if remote_and_guest_names(before.configuration) != remote_and_guest_names(after.configuration):
         return False
-    old_fencing, new_fencing = _fencing_elements(before), _fencing_elements(after)
+    old_fencing, new_fencing = find_fencing_elements(before), find_fencing_elements(after)
     shared_ids = {
         reference.get("id-ref", "")
         for element in (*old_fencing, *new_fencing)
@@ -38,7 +38,7 @@ def changes_only_fencing(before: Cib, after: Cib) -> bool:
     return list(_outline_without(before, old_fencing)) == list(_outline_without(after, new_fencing))
 
 
-def _fencing_elements(cib: Cib) -> set[Element]:
+def find_fencing_elements(cib: Cib) -> set[Element]:
     """Return the elements that concern only fencing, each of which stands for its whole subtree."""
     configuration = cib.configuration
     elements = {element for element in configuration.iter("primitive") if is_fence_device(cib, element)}

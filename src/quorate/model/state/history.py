@@ -32,6 +32,9 @@ from quorate.model.untrusted import decode_json
 # lineages with changes are kept, and nothing is known about older ones.
 
 LINEAGES_MAX = 64
+# Two partitions can make provisional changes in the same lineage, so each such change has an item of its own.
+PROVISIONAL_ITEMS_MAX = 16  # Of one lineage, only the latest are kept.
+_PROVISIONAL_PREFIX = "00000000"  # Their digests begin with this (docs/operate/upgrade.md, "What is stored").
 _LINEAGES_COMMENT = lazy_pattern(rb"<!-- quorate-lineages((?: \d{1,20}:[0-9a-f]{16}:\d{1,20})+) -->\s*")
 
 
@@ -42,6 +45,10 @@ class LineageProgress(msgspec.Struct, frozen=True, array_like=True):
     first_change_digest: str = msgspec.field(name="first")  # a digest that identifies the first change of the lineage
     index: int  # the last index reached
 
+    @property
+    def is_provisional(self) -> bool:
+        return self.first_change_digest.startswith(_PROVISIONAL_PREFIX)
+
 
 Lineages = tuple[LineageProgress, ...]
 
@@ -49,9 +56,34 @@ Lineages = tuple[LineageProgress, ...]
 def with_change(lineages: Lineages, position: Position, request_id: str) -> Lineages:
     """Return the lineages after the change with the ID `request_id`, which led to `position`."""
     if lineages and lineages[-1].lineage == position.lineage:
+        if lineages[-1].is_provisional:  # A forced change has followed, which confirms nothing.
+            return with_provisional_change(lineages, position, request_id)
         return (*lineages[:-1], LineageProgress(position.lineage, lineages[-1].first_change_digest, position.index))
     digest = hashlib.blake2b(request_id.encode(), digest_size=8).hexdigest()
     return (*lineages, LineageProgress(position.lineage, digest, position.index))[-LINEAGES_MAX:]
+
+
+def with_provisional_change(lineages: Lineages, position: Position, request_id: str) -> Lineages:
+    """Return the lineages after the provisional change with the ID `request_id`, which led to `position`."""
+    digest = _PROVISIONAL_PREFIX + hashlib.blake2b(request_id.encode(), digest_size=4).hexdigest()
+    extended = (*lineages, LineageProgress(position.lineage, digest, position.index))
+    provisional = [item for item in extended if item.is_provisional and item.lineage == position.lineage]
+    return tuple(item for item in extended if item not in provisional[:-PROVISIONAL_ITEMS_MAX])[-LINEAGES_MAX:]
+
+
+def carry_over(lineages: Lineages, position: Position) -> Lineages:
+    """Return the lineages with their last change repeated at `position`, so that it stays provisional there."""
+    return (*lineages, LineageProgress(position.lineage, lineages[-1].first_change_digest, position.index))[
+        -LINEAGES_MAX:
+    ]
+
+
+def without_provisional_changes(lineages: Lineages, position: Position) -> Position:
+    """Return the position before the provisional changes. Those of earlier lineages have been confirmed."""
+    if not lineages or lineages[-1].lineage != position.lineage or not lineages[-1].is_provisional:
+        return position
+    indexes = (item.index for item in lineages if item.lineage == position.lineage and not item.is_provisional)
+    return Position(position.lineage, max(indexes, default=0))
 
 
 def contains_all_changes(whole: Lineages, part: Lineages) -> bool | None:
@@ -59,6 +91,8 @@ def contains_all_changes(whole: Lineages, part: Lineages) -> bool | None:
     if not whole or not part:
         return None
     last = part[-1]
+    if last.is_provisional and any(item.first_change_digest == last.first_change_digest for item in whole):
+        return True  # Either side may have carried it over into another lineage.
     matching = _find_lineage(whole, last)
     if matching is not None:
         return matching.index >= last.index
@@ -76,11 +110,8 @@ def common_ancestor(ours: Lineages, theirs: Lineages) -> Position | None:
 
 def changes_since(lineages: Lineages, base: Position) -> int:
     """Return the number of changes after `base`, which must be part of this history."""
-    return sum(
-        progress.index - (base.index if progress.lineage == base.lineage else 0)
-        for progress in lineages
-        if progress.lineage >= base.lineage
-    )
+    last_indexes = {progress.lineage: progress.index for progress in lineages if progress.lineage >= base.lineage}
+    return sum(index - (base.index if lineage == base.lineage else 0) for lineage, index in last_indexes.items())
 
 
 def _find_lineage(lineages: Sequence[LineageProgress], target: LineageProgress) -> LineageProgress | None:

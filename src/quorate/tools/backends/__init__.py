@@ -183,4 +183,5 @@ def open_backend(call: Invocation, *, timeout_ms: int = 0) -> Backend:
         argv=call.args,
         shell_words=call.shell_words,
         time_limit_seconds=min(timeout_ms, _TIMEOUT_MS_MAX) / 1000 or None,
+        warn=call.print_error,
     )

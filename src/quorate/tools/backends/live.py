@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from quorate.model.cib import Cib, CibError, parse_fragment, paths, query
@@ -43,17 +43,19 @@ class LiveBackend:
         argv: Sequence[str] = (),
         shell_words: Sequence[str] = (),
         time_limit_seconds: float | None = None,
+        warn: Callable[[str], None] | None = None,
     ) -> None:
         """Connect to the manager whose socket is in `run_directory`, unless `transport` already provides a connection.
 
         `groups` are the groups of `user`. `argv` holds the arguments after the command name; they are recorded in the
         configuration history, unless `shell_words` has the command of the crm shell that runs this one.
-        `time_limit_seconds` bounds all requests over the socket together.
+        `time_limit_seconds` bounds all requests over the socket together. `warn` is told of the first provisional change.
         """
         self._connection: ManagerTransport = transport or Connection(
             run_directory, client=client, user=user, time_limit_seconds=time_limit_seconds
         )
         self._groups = groups
+        self._warn = warn
         self._command_line = ("crm", shell_words) if shell_words and client != "cibsecret" else (client, argv)
 
     def close(self) -> None:
@@ -127,7 +129,7 @@ class LiveBackend:
                 return
             kind, xpath, xml = operation
         request_key = self._connection.new_key()
-        _check_reply(
+        reply = _check_reply(
             self._connection.change(
                 protocol.CibChange(
                     request=request_key,
@@ -143,6 +145,9 @@ class LiveBackend:
                 request_key,
             )
         )
+        if self._warn and reply.localized_message and reply.localized_message.code == "provisional.accepted":
+            self._warn(reply.message)
+            self._warn = None
 
     def status(self, *, cib: bool = True, all_incidents: bool = False) -> protocol.StatusReply:
         reply = self._connection.ask(

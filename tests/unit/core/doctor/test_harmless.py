@@ -120,7 +120,7 @@ def test_a_harmless_service_that_requires_quorum_needs_no_device(enabled: str) -
 def test_a_lost_node_of_a_harmless_pair_holds_up_only_the_configuration() -> None:
     state = pair(ADDRESS_UP, ADDRESS_UP, away={2: "lost"})
     (line,) = status_lines(state)
-    assert line.startswith("n2 was lost. These have failed over: vip. The configuration cannot be changed until")
+    assert line.startswith("n2 was lost. These have failed over: vip. Changes to the services are provisional")
     assert "write" not in state.reply().rights and doctor(state)[1] == 1
 
 

@@ -57,6 +57,7 @@ PARTS = {
     "forms": ("console", "peer_requests/visitors"),
     "harmless": ("core/doctor", "core/manager", "model/addresses"),
     "history": ("model/state/history.py",),
+    "provisional": ("core/manager", "core/replication", "tools/backends/live.py"),
     "keys": (
         "model/files/authkey.py",
         "model/files/remote_key.py",

@@ -2,6 +2,7 @@
 
 Such a partition is a *survivor*. The usual one is a node of a pair whose peer is lost.
 - A *repair* changes only the fencing, and shortens no wait for a lost node. It is written at once, as a fork.
+- A *provisional* change of a cluster without data is written at once too, even without quorum (`provisional_changes`).
 - Any other change is held while the lost nodes may soon be back or off, and is refused as soon as that is unlikely.
 
 A change is judged by its effect on a copy of the CIB, so the tool and the kind of operation do not matter.
@@ -21,20 +22,20 @@ from quorate.core.quorum.conditions import Presence, blocks_failover
 from quorate.core.quorum.stop_timeouts import longest_configured_stop_ms
 from quorate.core.replication.apply import RC_INTERNAL_ERROR, cib_operation_for
 from quorate.core.replication.guard import apply_guarded, hide_internal_sets
+from quorate.core.replication.provisional import is_in_scope
+from quorate.core.replication.provisional_scope import WRITE_ATTRIBUTES
 from quorate.model import entries
 from quorate.model.cib import Cib, CibResult
 from quorate.model.cib.document import attributes_of
 from quorate.model.fencing.configuration import disabled_devices, read_devices
 from quorate.model.fencing.scope import changes_only_fencing
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.sentences import Sentence, say
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.values import parse_integer
 
 from ..cluster import ClusterKnowledge
+from ..provisional_changes import may_write_provisionally, with_remedy
 from .answers import RC_QUORUM
-
-# The attributes of the root that every change of the configuration sets.
-_WRITE_ATTRIBUTES = ("epoch", "num_updates", "cib-last-written", "update-origin", "update-client", "update-user")
 
 
 def unfenced_nodes(cluster: ClusterKnowledge) -> list[str]:
@@ -76,10 +77,22 @@ def judge_repair(cluster: ClusterKnowledge, change: entries.Change) -> bool | Ch
     return True
 
 
+def judge_provisional(cluster: ClusterKnowledge, change: entries.Change) -> bool | ChangeRefusal:
+    """Return whether the change can be provisional, or a refusal if it is invalid or would shorten a wait."""
+    before, after = cluster.state.cib, cluster.state.cib.copy()
+    if isinstance(outcome := try_change(after, change), ChangeRefusal):
+        return outcome
+    if not is_in_scope(before, change):
+        return False
+    if is_survivor(cluster) and not change.forced and (setting := _shortened_wait(cluster, before, after)):
+        return ChangeRefusal(RC_QUORUM, say("refusals.shortens-wait", node=unfenced_nodes(cluster)[0], setting=setting))
+    return True
+
+
 def _header_and_status(cib: Cib) -> tuple[dict[str, str], bytes]:
     """Return what a client can change outside the configuration section."""
     with hide_internal_sets(cib):
-        header = {name: value for name, value in attributes_of(cib.root) if name not in _WRITE_ATTRIBUTES}
+        header = {name: value for name, value in attributes_of(cib.root) if name not in WRITE_ATTRIBUTES}
         return header, etree.tostring(cib.status)
 
 
@@ -104,8 +117,10 @@ def _poison_pill_waits_ms(cib: Cib) -> list[int]:
     ]
 
 
-def format_refusal(cluster: ClusterKnowledge, node: str) -> Sentence:
+def format_refusal(cluster: ClusterKnowledge, node: str) -> LocalizedText:
     """Return why a survivor refuses a change that is no repair. It names no device, because ACLs may hide them."""
+    if may_write_provisionally(cluster):
+        return with_remedy(cluster, say("provisional.out-of-scope"))
     return say("refusals.node-not-off" if cluster.options.stonith_enabled else "refusals.node-not-back", node=node)
 
 

@@ -28,6 +28,7 @@ from quorate.model.sentences import LocalizedText, say
 
 from ..cluster import ClusterKnowledge
 from ..degraded_nodes import find_needed_disks, format_write_failure
+from ..provisional_changes import may_write_provisionally, with_remedy
 from . import fencing_repairs, overlap_changes
 from .answers import (
     RC_DISCONNECTED,
@@ -70,6 +71,7 @@ class OpenRequest(msgspec.Struct):
     is_held: bool = False  # the change is no repair, and waits until this partition may write
     forbids_overlap: bool = False  # the change is complete only when every node has it (`overlap_changes`)
     was_submitted: bool = False  # in this view or an earlier one
+    is_provisional: bool = False  # the change was last submitted as a provisional one (`provisional_changes`)
 
 
 def _is_from_root(event: ev.Asked) -> bool:
@@ -222,7 +224,8 @@ class LoggedRequests:
         if entry is not None and not isinstance(entry, entries.Change):
             return outcome
         open_request = self._open_requests.get(key)
-        forced = (entry is not None and entry.forced) or (open_request is not None and open_request.is_repair)
+        is_exempt = open_request is not None and (open_request.is_repair or open_request.is_provisional)
+        forced = is_exempt or (entry is not None and entry.forced)
         needs_no_disk = entry is not None and entry.changes_only_status and self._cluster.situation.rights.quorate
         is_lasting = needs_no_disk if replica.disk_problems and replica.blocking_disks else forced and replica.is_synced
         return outcome if (replica.writable or is_lasting) and replica.is_committed(key) else None
@@ -245,17 +248,17 @@ class LoggedRequests:
         """
         if self._cluster.log.disk_problems and _needs_disks(entry) and self._cluster.log.blocking_disks:
             return []  # `advance` submits or refuses it when the disks have turned out to be slow or unusable.
-        must_be_repair = not self._may_submit(entry)
-        if must_be_repair and (open_request.is_held or not fencing_repairs.is_survivor(self._cluster)):
+        may_be_provisional = _needs_disks(entry) and may_write_provisionally(self._cluster)
+        if not self._may_submit(entry) and (
+            open_request.is_held or not (may_be_provisional or fencing_repairs.is_survivor(self._cluster))
+        ):
             return []
         if isinstance(entry, entries.Change):
             change = changes.prepare_for_log(self._cluster.state.cib, entry)
             if isinstance(change, changes.ChangeRefusal):
                 return [self._open_requests.close(key, rc=change.rc, message=change.message)]
-            verdict = must_be_repair and fencing_repairs.judge_repair(self._cluster, change)
-            if isinstance(verdict, changes.ChangeRefusal):
-                return [self._open_requests.close(key, rc=verdict.rc, message=verdict.message)]
-            open_request.is_repair, open_request.is_held = verdict, must_be_repair and not verdict
+            if refusal := self._classify(open_request, change, may_be_provisional=may_be_provisional):
+                return [self._open_requests.close(key, rc=refusal.rc, message=refusal.message)]
             if open_request.is_held:
                 return []
             verdict = overlap_changes.judge_overlap_change(self._cluster, change)
@@ -266,8 +269,29 @@ class LoggedRequests:
             open_request.forbids_overlap = verdict
             open_request.entry = change  # It stays unforced, so that it is judged again if the log loses it.
             entry = msgspec.structs.replace(change, forced=True) if open_request.is_repair else change
+            if open_request.is_provisional:
+                entry = msgspec.structs.replace(change, forced=True, is_provisional=True)
         open_request.is_submitted = open_request.was_submitted = True
         return [fx.SubmitEntry(entry=entry)]
+
+    def _classify(
+        self, open_request: OpenRequest, change: entries.Change, *, may_be_provisional: bool
+    ) -> changes.ChangeRefusal | None:
+        """Note in the request whether its change is provisional, a repair, held, or none of these; or refuse it."""
+        cluster = self._cluster
+        verdict = may_be_provisional and fencing_repairs.judge_provisional(cluster, change)
+        if isinstance(verdict, changes.ChangeRefusal):
+            return verdict
+        open_request.is_provisional = verdict
+        must_be_repair = not verdict and not self._may_submit(change)
+        is_survivor = must_be_repair and fencing_repairs.is_survivor(cluster)
+        if must_be_repair and not is_survivor and not cluster.situation.rights.quorate:
+            return changes.ChangeRefusal(RC_QUORUM, with_remedy(cluster, say("provisional.out-of-scope")))
+        verdict = is_survivor and fencing_repairs.judge_repair(cluster, change)
+        if isinstance(verdict, changes.ChangeRefusal):
+            return verdict
+        open_request.is_repair, open_request.is_held = verdict, must_be_repair and not verdict
+        return None
 
     def find(self, entry: entries.Entry) -> OpenRequest | None:
         """Return the open request that this entry was created for, or None."""
@@ -352,6 +376,10 @@ class LoggedRequests:
         if not rc and open_request.forbids_overlap:
             if nodes := find_unconfirmed_nodes(self._cluster.state, self._cluster.electorate, self._cluster.wall_time):
                 rc, message = RC_INDETERMINATE, say("refusals.overlap-missed", node=nodes[0])
+        if not rc and open_request.is_provisional and self._cluster.state.is_provisional:
+            members = self._cluster.log.hellos
+            absent_nodes = tuple(name for name in self._cluster.electorate.names if name not in members)
+            message = say("provisional.accepted", nodes=absent_nodes) if absent_nodes else message
         return self._open_requests.close(key, rc=rc, message=message)
 
     def _can_reply(self, open_request: OpenRequest, replica: ReplicationMachine) -> bool:
@@ -396,7 +424,9 @@ class LoggedRequests:
             return self._open_requests.close(key, rc=RC_DISCONNECTED, message=say("refusals.not-joined"))
         if fencing_repairs.is_survivor(self._cluster):
             return self.refuse_for_loss(key, fencing_repairs.unfenced_nodes(self._cluster)[0])
-        return self._open_requests.close(key, rc=RC_QUORUM, message=say("refusals.no-quorum"))
+        return self._open_requests.close(
+            key, rc=RC_QUORUM, message=with_remedy(self._cluster, say("refusals.no-quorum"))
+        )
 
     def refuse_for_loss(self, key: str, node: str) -> ManagerOutput:
         """Close a request that cannot proceed until `node` is back or known to be off."""

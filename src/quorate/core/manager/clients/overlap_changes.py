@@ -13,7 +13,7 @@ from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.confirmations import find_unconfirmed_nodes
 from quorate.model import entries
 from quorate.model.cib import Cib
-from quorate.model.cib.fencing_needs import fencing_needs
+from quorate.model.cib.fencing_needs import fencing_needs, is_free_of_data
 from quorate.model.cib.overlap import overlap_sections
 from quorate.model.cib.resolved import resolved
 from quorate.model.cib.start_requirements import has_relaxed_start_requirement, requires_nothing
@@ -21,6 +21,7 @@ from quorate.model.cib.uncommitted_overlaps import read_suspended_ids, write_sus
 from quorate.model.sentences import say
 
 from ..cluster import ClusterKnowledge
+from ..provisional_changes import is_cluster_without_data
 from .answers import RC_UNSAFE
 from .fencing_repairs import try_change
 
@@ -38,9 +39,17 @@ def judge_overlap_change(cluster: ClusterKnowledge, change: entries.Change) -> b
         return False
     nodes = find_unconfirmed_nodes(state, cluster.electorate, cluster.wall_time)
     is_deletion = all(resolved(after).find(resource) is None for resource in withdrawn_ids)
+    if is_deletion and is_cluster_without_data(cluster) and is_free_of_data(after) and _demands_power_off(cluster):
+        return False
     if is_deletion:  # The service could be created again without the attribute, beside a copy that has never stopped.
         nodes = [name for name in nodes if state.presence(name) not in (Presence.DOWN, Presence.LEFT)]
     return ChangeRefusal(RC_UNSAFE, say("refusals.overlap-remains", node=nodes[0])) if nodes else not is_deletion
+
+
+def _demands_power_off(cluster: ClusterKnowledge) -> bool:
+    """Return whether a service with data would start only once each lost node is fenced by a device or confirmed off."""
+    options = cluster.options
+    return options.stonith_enabled and options.startup_fencing and not cluster.configuration.can_self_fence
 
 
 def _find_exempt_ids(cluster: ClusterKnowledge, cib: Cib) -> frozenset[str]:

@@ -405,6 +405,8 @@ class StatusReplyBuilder:
             yield fencing_off_banner(cluster)
         if needs_protection and options.effective_no_quorum_policy == "ignore":
             yield say("manager.quorum-ignored")
+        if cluster.state.is_provisional:
+            yield say("provisional.banner")
         if cluster.state.fork_name:
             # the configuration has diverged from the cluster's
             yield say("manager.forked", where=cluster.state.fork_name)

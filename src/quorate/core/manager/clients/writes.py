@@ -38,6 +38,7 @@ from quorate.model.sentences import LocalizedText, Sentence, say
 from .. import lockspaces
 from ..cluster import ClusterKnowledge
 from ..node_elements import node_element, removal_refusal
+from ..provisional_changes import may_write_provisionally, with_remedy
 from . import restricted
 from .answers import RC_CONFIGURATION, RC_NO_SUCH, RC_PERMISSION, RC_QUORUM, RC_UNSAFE, RC_USAGE, reply_to_request
 from .fencing_repairs import is_survivor
@@ -156,14 +157,15 @@ class ClientWrites:
             and not situation.rights.quorate
             and not situation.rights.may_write
             and not is_survivor(cluster)
+            and not may_write_provisionally(cluster)
             and not entries.changes_only_status(request.kind, request.section, request.xpath)
             and not (request.forced and may_force)
             and request.request not in state.request_outcomes
         ):
             reason = dict(situation.rights.denial_reasons).get("write", "")
             remedy = say("refusals.force-forks") if may_force else say("refusals.force-is-no-help", user=event.user)
-            rc = RC_PERMISSION if request.forced else RC_QUORUM
-            return [reply_to_request(event, rc=rc, message=say("refusals.no-right", why=reason, remedy=remedy))]
+            message = say("refusals.no-right", why=reason, remedy=with_remedy(cluster, remedy))
+            return [reply_to_request(event, rc=RC_PERMISSION if request.forced else RC_QUORUM, message=message)]
         if request.request not in state.request_outcomes and (
             objection := new_remote_node_refusal(cluster, request.xml)
         ):

@@ -35,6 +35,7 @@ from quorate.model.words import in_words
 from .. import lockspaces
 from ..cluster import ClusterKnowledge
 from ..degraded_nodes import format_write_failure
+from ..provisional_changes import is_cluster_without_data, with_remedy
 from .files import SettingsFiles
 from .forced_removal import forced_removal_refusal
 from .steps import finish_obstacle, quorum_loss_refusal, removed_nodes_in_ring_refusal
@@ -152,10 +153,14 @@ class SettingsRequests:
             degraded := self._cluster.log.degraded_members
         ):  # After a reboot, a node counts votes by what is on its disk.
             return RC_UNSAFE, format_write_failure(degraded, is_refused=True)
+        is_same_place = request.replaced_node and request.new_settings.is_equivalent(agreed)
+        if is_same_place and is_cluster_without_data(self._cluster):  # Nothing is written, so no quorum is needed.
+            problem = self._replacement_refusal(request.replaced_node, needs_proof=False)
+            return (RC_UNSAFE if problem else RC_OK), problem
         if not (situation.rights.quorate and situation.rights.may_write):
             # The obstacle is temporary if an arbiter (an external tie-breaker) or a disk has just not answered yet.
             if situation.rights.quorate or situation.rights.is_decision_pending:
-                return RC_DISCONNECTED, say("refusals.settings-no-quorum")
+                return RC_DISCONNECTED, with_remedy(self._cluster, say("refusals.settings-no-quorum"))
             if problem := forced_removal_refusal(self._cluster, agreed, request.new_settings, is_forced=request.force):
                 return RC_QUORUM, problem
             if not self._cluster.log.writable:
@@ -182,7 +187,7 @@ class SettingsRequests:
         quorum_problem = "" if request.force else quorum_loss_refusal(state, self._arbitration, step, now)
         return (RC_QUORUM, quorum_problem) if quorum_problem else (RC_OK, "")
 
-    def _replacement_refusal(self, node: str) -> LocalizedText:
+    def _replacement_refusal(self, node: str, *, needs_proof: bool = True) -> LocalizedText:
         """Return why another machine cannot replace this node yet, or "" if it can.
 
         The first boot of the new machine would count as proof that the old one has stopped, and cancel any fencing that
@@ -193,7 +198,7 @@ class SettingsRequests:
             return say("refusals.node-runs", node=node)
         if presence is Presence.LEFT_WITH_SERVICES:  # it has left the cluster while its resources kept running
             return say("refusals.node-left-serving", node=node)
-        return "" if has_stopped_writing(presence) else say("refusals.node-may-act", node=node)
+        return "" if has_stopped_writing(presence) or not needs_proof else say("refusals.node-may-act", node=node)
 
     def _compatibility_refusal(self, proposed: AgreedSettings) -> LocalizedText:
         """Return why these settings cannot be used, or "" if they can.

@@ -1,0 +1,54 @@
+"""Decides when a partition accepts provisional changes, and says how to get the right to make any other change.
+
+Source: docs/decisions/0810-provisional-changes.md.
+"""
+
+from __future__ import annotations
+
+from quorate.core.quorum.conditions import Presence, blocks_failover
+from quorate.model import entries
+from quorate.model.cib.fencing_needs import fencing_needs, is_free_of_data
+from quorate.model.sentences import LocalizedText, say
+
+from .cluster import ClusterKnowledge
+
+
+def is_cluster_without_data(cluster: ClusterKnowledge) -> bool:
+    """Return whether the cluster has only harmless services.
+
+    An empty configuration says nothing about the cluster's purpose, unless a provisional change has emptied it.
+    """
+    state = cluster.state
+    return (
+        (fencing_needs(state.cib).are_all_exempt or state.is_provisional)
+        and not cluster.configuration.has_store
+        and is_free_of_data(state.cib)
+        and not cluster.log.members_older_than(entries.HEALING)
+    )
+
+
+def may_write_provisionally(cluster: ClusterKnowledge) -> bool:
+    """Return whether the cluster has no data, and only the absence of nodes keeps this partition from writing."""
+    situation = cluster.situation
+    return (
+        not situation.rights.may_write
+        and bool(situation.absent)
+        and not cluster.log.differing_voting_settings
+        and is_cluster_without_data(cluster)
+    )
+
+
+def with_remedy(cluster: ClusterKnowledge, problem: LocalizedText) -> LocalizedText:
+    """Add to a refusal how the partition regains the right to write, if it lacks that because nodes are absent."""
+    situation, state = cluster.situation, cluster.state
+    reason = dict(situation.rights.denial_reasons).get("write")
+    if reason == "votes":
+        nodes = situation.absent
+        return say("provisional.regain-votes", problem=problem, nodes=nodes, node=nodes[0]) if nodes else problem
+    if reason == "wait-for-all":
+        nodes = tuple(name for name in situation.absent if state.presence(name) is not Presence.DOWN)
+    elif situation.rights.may_fence:
+        nodes = tuple(name for name in situation.absent if blocks_failover(state.presence(name)))
+    else:
+        return problem
+    return say("provisional.confirm", problem=problem, nodes=nodes, node=nodes[0]) if nodes else problem
