@@ -73,13 +73,15 @@ def accept_offers(state: ReplicatedState, hellos: Iterable[Hello]) -> list[fx.Re
             fields = {"sender": str(hello.node_id), "error": str(error)}
             reports.append(fx.Report(severity="error", code="bad-message", fields=fields))
             continue
-        if _is_ahead(lineages, state.lineages) and changes_only_harmless_services(state.cib, cib):
+        if _is_ahead(lineages, state) and changes_only_harmless_services(state.cib, cib):
             _take_configuration(state, cib, lineages)
     return reports
 
 
-def _is_ahead(offered: Lineages, current: Lineages) -> bool:
-    return bool(contains_all_changes(offered, current)) and not contains_all_changes(current, offered)
+def _is_ahead(offered: Lineages, state: ReplicatedState) -> bool:
+    if state.position == Position(0, 0):  # This configuration has never been changed.
+        return bool(offered)
+    return bool(contains_all_changes(offered, state.lineages)) and not contains_all_changes(state.lineages, offered)
 
 
 def _take_configuration(state: ReplicatedState, cib: Cib, lineages: Lineages) -> None:

@@ -216,8 +216,9 @@ class DiskSaver:
         self._saved_position = state.position
         self._saved_digest = ""
         extend_lineages = with_provisional_change if is_provisional else with_change
-        # A client need not give its request an ID.
-        change_id = f"{entry.request_id} {state.cib.config_digest()}" if is_provisional else entry.request_id
+        change_id = entry.request_id
+        if is_provisional:  # A client need not give its request a unique ID.
+            change_id += f" {entry.origin} {self.promised_epoch} {index}"
         state.lineages = extend_lineages(state.lineages, state.position, change_id)
         record = entries.encode_change(entry)
         self._journal_bytes += len(record)
