@@ -79,6 +79,17 @@ def test_a_node_that_boots_alone_says_that_it_serves(fencing: str) -> None:
     assert line.startswith("n2 is not in the cluster. The services start without it. Changes to the services are")
 
 
+def test_a_clone_that_ran_on_both_nodes_has_not_failed_over() -> None:
+    day = formed("true")
+    proxy = format_primitive("proxy", "Service", meta={"overlap": "harmless"})
+    assert day.write_section("resources", f'<clone id="proxies">{proxy}</clone>')
+    day.world.run_until(day.world.now + 5 * SECOND)
+    assert len(day.cluster.owners("proxy")) == 2
+    day.cluster.nodes["n2"].power_off()
+    day.world.run_until(day.world.now + 15 * SECOND)
+    assert any("These have failed over: front. Changes" in line for line in status(day)[1])
+
+
 def test_a_node_that_boots_alone_says_that_other_services_wait() -> None:
     day = formed("true")
     assert day.write_section("resources", format_primitive("data", "Service"))

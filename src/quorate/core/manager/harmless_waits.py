@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+from quorate.model.cib import Cib
+from quorate.model.cib.resolved import resolved
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import problem_and_remedy
 
@@ -20,6 +22,14 @@ def with_exception(message: Sentence) -> Sentence:
         else say("harmless.exception", problem=problem)
     )
     return Sentence(wrapper.code, {**message.fields, **wrapper.fields})
+
+
+def is_anonymous_instance(cib: Cib, service: str) -> bool:
+    """Return whether a service belongs to an anonymous clone, whose copy on another node shows no failover."""
+    resource = resolved(cib).find(service)
+    return resource is not None and any(
+        owner.xml.tag == "clone" and not owner.is_globally_unique for owner in resource.lineage
+    )
 
 
 def format_consequences(

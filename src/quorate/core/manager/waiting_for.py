@@ -50,7 +50,7 @@ from quorate.model.words import in_words
 from .cluster import ClusterKnowledge
 from .engine_restarts import EngineRestarts
 from .fencing_hints import fencing_hint, safe_command_of
-from .harmless_waits import format_absence, format_consequences, with_exception
+from .harmless_waits import format_absence, format_consequences, is_anonymous_instance, with_exception
 from .provisional_changes import may_write_provisionally
 from .signs_of_life import SignOfLife, SignsOfLife
 
@@ -396,7 +396,11 @@ class WaitReporter(ManagerPart):
                 yield ClusterWait(code="device", localized_message=message)
             else:
                 services = possibly_active_resources(state.cib, name)
-                moved = [service for service in services if service in running_elsewhere]
+                moved = [
+                    service
+                    for service in services
+                    if service in running_elsewhere and not is_anonymous_instance(state.cib, service)
+                ]
                 pending = [service for service in services if service not in running_elsewhere]
                 consequences = format_consequences(
                     format_with_commas(moved, LISTED_SERVICES_MAX) if moved else None,

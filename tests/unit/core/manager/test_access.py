@@ -158,7 +158,7 @@ def test_a_restricted_user_cannot_force_a_change_without_quorum() -> None:
     before = node.manager.state.cib.config_digest()
     for serial, forced, rc in (3, True, 4), (4, False, 106):
         refused = ask(node, change(serial, OTHER, forced=forced), "operators")
-        assert refused.rc == rc and refused.localized_message.fields["remedy"] == say(
+        assert refused.rc == rc and refused.localized_message.fields["remedy"].fields["problem"] == say(
             "refusals.force-is-no-help", user="ann"
         )
     assert node.manager.state.cib.config_digest() == before

@@ -93,7 +93,9 @@ def test_without_quorum_a_change_is_refused_with_a_message_and_a_forced_one_is_n
     node.form()
     refused = node.ask(change(1, OPTION))
     assert refused.rc == 106 and refused.localized_message == say(
-        "refusals.no-right", why="votes", remedy=say("refusals.force-forks")
+        "refusals.no-right",
+        why="votes",
+        remedy=say("provisional.regain-votes", problem=say("refusals.force-forks"), nodes=("n2", "n3"), node="n2"),
     )
     forced = node.ask(change(2, OPTION, forced=True))
     assert forced.rc == 0
