@@ -5,13 +5,12 @@
 
 from __future__ import annotations
 
+from quorate.model.cib import Cib
+from quorate.model.cib.resolved import resolved
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import problem_and_remedy
 
 from .signs_of_life import SignOfLife
-
-# The code of a wait that holds up no service, because all are harmless. The cluster only misses a node.
-PEER_WAIT_CODE = "peer"
 
 
 def with_exception(message: Sentence) -> Sentence:
@@ -25,7 +24,17 @@ def with_exception(message: Sentence) -> Sentence:
     return Sentence(wrapper.code, {**message.fields, **wrapper.fields})
 
 
-def format_consequences(moved: Sentence | None, pending: Sentence | None, *, may_write: bool) -> Sentence:
+def is_anonymous_instance(cib: Cib, service: str) -> bool:
+    """Return whether a service belongs to an anonymous clone, whose copy on another node shows no failover."""
+    resource = resolved(cib).find(service)
+    return resource is not None and any(
+        owner.xml.tag == "clone" and not owner.is_globally_unique for owner in resource.lineage
+    )
+
+
+def format_consequences(
+    moved: Sentence | None, pending: Sentence | None, *, may_write: bool, is_provisional: bool
+) -> Sentence:
     """Return what has become of an absent node's harmless services, and whether the configuration can be changed.
 
     `moved` lists the services that now run on another node, and `pending` those that do not.
@@ -34,7 +43,7 @@ def format_consequences(moved: Sentence | None, pending: Sentence | None, *, may
         "harmless.consequences",
         moved="" if moved is None else say("harmless.moved", services=moved),
         pending="" if pending is None else say("harmless.pending", services=pending),
-        frozen="" if may_write else say("harmless.frozen"),
+        frozen="" if may_write else say("provisional.possible" if is_provisional else "harmless.frozen"),
     )
 
 

@@ -60,6 +60,7 @@ PARTS = {
     "healing": ("core/doctor", "core/executor", "core/scheduler/conditions.py", "tools/explain"),
     "history": ("model/state/history.py",),
     "imported": ("tools/doctor/imported_scripts.py", "tools/migration/keepalived/scripts.py"),
+    "provisional": ("core/manager", "core/replication", "tools/backends/live.py"),
     "keys": (
         "model/files/authkey.py",
         "model/files/remote_key.py",
