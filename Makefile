@@ -75,6 +75,7 @@ help-all:
 	@echo "make nemesis     FAULTS=1000 random faults on live clusters of each recipe, judged from outside (RECIPES=lock-lapse,fencing SEED=1 JOBS=9 MUTANT=name)"
 	@echo "make fence-agents  the calls that each installed fence agent gets from quorate and from Pacemaker (ONLY=fence_scsi)"
 	@echo "make blind-test  what an operator sees after 20 faults of real services, on quorate and on Pacemaker (ONLY=full-disk JOBS=4)"
+	@echo "make imports     keepalived files under keepalived and after the import; fails on a difference that was not listed (CASES=DIR)"
 	@echo "make parity      the same scenarios on quorate and on Pacemaker or keepalived; fails where quorate is worse (ONLY=plain DRAW=40 DEBIAN=trixie)"
 	@echo "make truth       checks the predictions of quorate prove for five clusters on live nodes (CLUSTER=web, lock, disk, database or unstoppable: one)"
 	@echo "make predictions every predicting command and all advice, on five live clusters with a past (CLUSTER=patroni ONLY=\"stop drill\" JOBS=2)"
@@ -422,6 +423,11 @@ fence-agents: .venv/.ready
 blind-test: .venv/.ready
 	@sh tests/machines/packages.sh all
 	@$(PYTHON) -m tests.machines.blind $(if $(ONLY),--only $(ONLY)) $(if $(JOBS),--jobs $(JOBS)) $(WITH)
+
+.PHONY: imports
+imports: .venv/.ready
+	@sh tests/machines/packages.sh keepalived
+	@$(PYTHON) -m tests.machines.imports $(if $(CASES),--cases "$(CASES)") $(if $(ONLY),--only "$(ONLY)") $(if $(JOBS),--jobs $(JOBS)) $(WITH)
 
 .PHONY: parity
 parity: .venv/.ready
