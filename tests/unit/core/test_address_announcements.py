@@ -34,3 +34,12 @@ def test_a_holder_yields_only_to_the_announcement_of_a_rival_that_hears_it():
     kinds = ["announcement"] * 5 + ["reply", "announcement"]
     reactions = [rivalry.on_rival_heard(kind, second * SECOND, wins_tie=False) for second, kind in enumerate(kinds)]
     assert reactions.index(Reaction.YIELD) == 6
+
+
+def test_the_answers_between_a_repair_and_the_merge_are_no_service():
+    rivalry = Rivalry()
+    rivalry.on_split(None, 0)
+    for second in range(1, 5):
+        assert not rivalry.has_served
+        rivalry.on_split(second * SECOND, second * SECOND)
+    assert rivalry.has_served

@@ -21,6 +21,7 @@ from .interface import PacketKind
 GRACE_NS = 2 * SECOND  # nodes that hear each other's heartbeats have merged by then
 _TURN_NS = 600 * MILLISECOND  # longer than the time between two probes for a rival
 _SERVED_NS = 900 * MILLISECOND  # longer than that too, so the answers after the end of a split do not count
+_SERVED_AGAIN_NS = 3 * SECOND  # Where rivals cannot be heard, a holder that was cut off must outlast the merge.
 _FORGOTTEN_NS = 2 * SECOND
 _SERVICE_REMEMBERED_NS = 5 * SECOND  # after the split, in case a second copy is still starting
 _DEFENCE_GAP_NS = 200 * MILLISECOND  # so that two holders do not answer each other without end
@@ -41,6 +42,7 @@ class Rivalry:
         self.took_over = False  # this node added the address while an absent node may have held it
         self.has_served = False
         self._first_answer_at: int | None = None  # in this split
+        self._was_cut_off = False  # in this split, and it had the address before
         self._split: tuple[int, int] | None = None  # when it began, and when it was last seen
         self._heard: tuple[int, int] | None = None  # when a rival was first and last heard
         self._has_replied = False
@@ -56,13 +58,15 @@ class Rivalry:
         self._split = (began_at, now)
         if answered_at is None:
             self.has_served, self._first_answer_at = False, None
+            self._was_cut_off = not self.took_over
         elif answered_at >= began_at and not self.has_rival:
             self._first_answer_at = answered_at if self._first_answer_at is None else self._first_answer_at
-            self.has_served |= answered_at - self._first_answer_at >= _SERVED_NS
+            needed_ns = _SERVED_AGAIN_NS if self._was_cut_off else _SERVED_NS
+            self.has_served |= answered_at - self._first_answer_at >= needed_ns
 
     def on_whole(self, now: int) -> None:
         """Note that no node is absent, and that no other node is known to hold the address."""
-        self.took_over, self._first_answer_at = False, None
+        self.took_over, self._was_cut_off, self._first_answer_at = False, False, None
         if self._split is not None and now - self._split[1] >= _SERVICE_REMEMBERED_NS:
             self._split, self.has_served = None, False
 

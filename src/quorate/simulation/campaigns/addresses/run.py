@@ -27,7 +27,7 @@ DEFAULT_OUTAGE_S_MAX = 6
 # After these faults no node is better off than the holder. The same is true of any fault of a standby's port.
 _COMMON_FAULTS = ("dead-switch", "lossy-lan", "heartbeat-cut")
 _PORT_FAULTS = ("dead-port", "partition", "nic-down", "nic-removal", "all-cables")
-_PROVEN_SERVICE_NS = 2500 * MILLISECOND  # the evidence takes two answers, and a node asks about once a second
+_PROVEN_SERVICE_NS = 2200 * MILLISECOND  # the evidence takes two answers, and a node asks about once a second
 
 
 class AddressOutcome(msgspec.Struct, kw_only=True):
