@@ -172,6 +172,11 @@ def test_bad_edits_get_one_clear_message(site: Site) -> None:
     assert site.request("POST", "/api/v1/edits", json.dumps({"edits": [{"do": "delete", "id": "chain"}]})).status == 422
 
 
+def test_the_limit_of_values_is_not_shared_by_the_edits_of_a_request(site: Site) -> None:
+    edit = {"do": "update", "id": "web", "meta": {"a": "1", **{f"m{number}": "" for number in range(3000)}}}
+    assert site.edit(edit, edit).status == 201
+
+
 def test_the_example_of_the_manual(site: Site) -> None:
     example = (REPO_ROOT / "docs/reference/console-api.md").read_text().partition("```json\n")[2].partition("```")[0]
     site.commit(site.edit(*json.loads(example)["edits"]))

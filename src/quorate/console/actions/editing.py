@@ -44,7 +44,7 @@ from ..reading.definitions import (
 )
 from .fencing_levels import set_levels
 
-VALUES_MAX = 5000  # In all edits of one request.
+VALUES_MAX = 5000  # In one edit.
 _FIELDS_BY_KIND: Mapping[str, tuple[str, ...]] = {
     "primitive": ("parameters", "meta", "operations"),
     "group": ("parameters", "meta", "members"),
@@ -59,13 +59,10 @@ _SECTION_KINDS = {TOPOLOGY_ID: "fencing_topology", **{name: kind for kind, name 
 
 def require_few_values(edits: Sequence[Edit]) -> None:
     """Refuse an oversized request before any of it is applied. Raises CommandRefused."""
-    count = sum(
-        len(values or ())
-        for edit in edits
-        for values in (edit.parameters, edit.meta, edit.attributes, edit.operations, edit.members, edit.levels)
-    )
-    if count > VALUES_MAX:
-        raise CommandRefused(ExitCode.DATAERR, say("forms.many-values", most=VALUES_MAX))
+    for edit in edits:
+        fields = (edit.parameters, edit.meta, edit.attributes, edit.operations, edit.members, edit.levels)
+        if sum(len(values or ()) for values in fields) > VALUES_MAX:
+            raise CommandRefused(ExitCode.DATAERR, say("forms.many-values", most=VALUES_MAX))
 
 
 def apply_edit(cib: Cib, edit: Edit, registry: AgentRegistry) -> list[str]:

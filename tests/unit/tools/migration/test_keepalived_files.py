@@ -84,7 +84,7 @@ def test_variables_conditions_and_the_includes_of_a_copy_are_resolved(tmp_path: 
         (instance(100, address=""), 1, "conversion.no-address"),
         (instance(100, address=f"{IP} peer 192.0.2.7"), 5, "conversion.address-option"),
         (instance(100, address="192.0.2.101"), 1, "conversion.no-counterpart"),
-        (instance(100, "unicast_peer {\n192.0.2.2\n192.0.2.3\n192.0.2.4\n}"), 1, "conversion.many-peers"),
+        (instance(100, "unicast_peer {\n192.0.2.2\n192.0.2.3\n192.0.2.4\n}"), 1, "conversion.missing-peers"),
         (instance(100, "@n3 nopreempt"), 6, "conversion.other-host"),
         (script("alive", command="/bin/echo \\n") + instance(100, TRACK), 2, "conversion.bad-command"),
         (script("alive", command="a" * 1024) + instance(100, TRACK), 2, "conversion.long-line"),

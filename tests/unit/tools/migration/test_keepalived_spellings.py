@@ -41,8 +41,8 @@ SPELLINGS = [
     (PLAIN.removesuffix("}\n"), PLAIN, ""),
     ("}\n" + PLAIN + "}\n", PLAIN, ""),
     (PLAIN.replace(" {", "\n"), PLAIN, ""),
-    (instance(100, "track_scripts { alive }", "nopreempt"), PLAIN, "unknown-block"),
-    (instance(100, script("alive"), TRACK), PLAIN, "unknown-block"),
+    (instance(100, "track_scripts { alive }", "nopreempt"), PLAIN, "block-ends-section"),
+    (instance(100, script("alive"), TRACK), PLAIN, "block-ends-section"),
     (f"virtual_server {IP} 80\nha_suspend\n}}\n{PLAIN}", f"virtual_server {IP} 80 {{ ha_suspend }}\n{PLAIN}", ""),
     (PLAIN + instance(50), PLAIN, "ignored"),
     (TRACKING + script("alive"), PLAIN, "undefined-check"),
@@ -50,7 +50,11 @@ SPELLINGS = [
     (script("alive", command="[[ -f /down ]] && exit 1") + TRACKING, PLAIN, "no-program"),
     (script("alive", "init_fail", "rise 9") + TRACKING, script("alive", "rise 9") + TRACKING, ""),
     (script("alive", "interval 2.5") + TRACKING, script("alive", "interval 2") + TRACKING, "replaced"),
-    (script("alive", command="echo a|b") + TRACKING, script("alive", command="echo 'a|b'") + TRACKING, "shell"),
+    (
+        script("alive", command="echo a|b") + TRACKING,
+        script("alive", command="echo 'a|b'") + TRACKING,
+        "shell-as-arguments",
+    ),
     (script("alive", command="echo '\\x41\\.'") + TRACKING, script("alive", command="echo A.") + TRACKING, ""),
     (script("alive") + TRACKING + "global_defs { script_user nobody }", script("alive", "user nobody") + TRACKING, ""),
     (PLAIN + "global_defs { vrrp_garp_master_refresh 9 }", instance(100, "garp_master_refresh 9"), ""),
@@ -160,9 +164,9 @@ def test_a_weight_moves_a_sync_group_only_if_all_instances_have_it(count: int, k
     [
         (instance(100, "track_bfd { gateway }"), "bfd"),
         ("global_defs { vrrp_notify_fifo /run/states }\n" + PLAIN, "fifo"),
-        ("static_ipaddress { 192.0.2.7 dev eth0 }\n" + PLAIN, "routing"),
-        ("track_file rank { file /run/rank }\n" + instance(100, "track_file { rank }"), "track-file"),
-        ("vrrp_track_process app { process java -jar }\n" + instance(100, "track_process { app }"), "complex-process"),
+        ("static_ipaddress { 192.0.2.7 dev eth0 }\n" + PLAIN, "boot-setup"),
+        ("track_file rank { file /run/rank }\n" + instance(100, "track_file { rank }"), "file-weight"),
+        ("vrrp_track_process app { process java -jar }\n" + instance(100, "track_process { app }"), "process-left-out"),
     ],
 )
 def test_a_lost_failover_is_graded_and_stored_once(text: str, code: str) -> None:

@@ -103,7 +103,7 @@ class Definitions:
     def _process_check(self, section: Statement, process: Statement) -> Check | None:
         has_options = children(section, "param_match", "full_command", "quorum_max") or len(process.words) > 2
         if has_options or self._count(section, "quorum", 1) != 1:
-            self._remarks.add(section, say("conversion.complex-process", name=section.words[1]), Grade.LOSES_FAILOVER)
+            self._remarks.add(section, say("conversion.process-left-out", name=section.words[1]), Grade.LOSES_FAILOVER)
             return None
         rise_ms, fall_ms = (
             milliseconds(last_child(section, "delay", keyword), range(3_600_001), 0, self._remarks)
@@ -116,7 +116,7 @@ class Definitions:
         """keepalived adds the file's number times the weight. The check only tells whether that number is 0."""
         if not track.weight:
             return track
-        self._remarks.add(entry, say("conversion.track-file", keyword=track.check.name), Grade.LOSES_FAILOVER)
+        self._remarks.add(entry, say("conversion.file-weight", keyword=track.check.name), Grade.LOSES_FAILOVER)
         change = -track.weight if track.is_reversed else track.weight
         return Track(check=track.check, weight=0 if change == _WEIGHTS[0] else -abs(change), is_reversed=change > 0)
 

@@ -32,7 +32,7 @@ def split_command(statement: Statement, remarks: Remarks) -> tuple[tuple[str, ..
         return (), []
     is_redirection = words[0].startswith("</")  # A shell opens it, as in </dev/tcp/HOST/PORT.
     if any(operator in _QUOTED.sub("", command.removeprefix("</")) for operator in _SHELL_OPERATORS):
-        remarks.add(statement, say("conversion.shell"), Grade.BEHAVIOUR)
+        remarks.add(statement, say("conversion.shell-as-arguments"), Grade.BEHAVIOUR)
     if is_redirection:  # If words follow, keepalived passes the check whenever the file can be opened.
         return ("/bin/sh", "-c", f"<{shlex.quote(words[0][1:])}"), rest
     return tuple(words), rest

@@ -55,7 +55,7 @@ def _take_section(pieces: _Pieces, section: str, remarks: Remarks) -> list[State
             _account_for(statement, remarks)
             statements.append(statement)
         elif section != keywords.TOP and pieces.next_word == "{" and keyword != "{":
-            remarks.add(piece, say("conversion.unknown-block", keyword=keyword, section=section))
+            remarks.add(piece, say("conversion.block-ends-section", keyword=keyword, section=section))
         elif keyword not in ("{", "}"):
             remarks.add(piece, say("conversion.unknown", keyword=keyword))
     return statements

@@ -140,7 +140,7 @@ def consequence_of(keyword: str) -> tuple[Sentence, Grade] | None:
     if name in _LEFT_OUT:
         return say("conversion.left-out", keyword=keyword), Grade.BEHAVIOUR
     if keyword in ("static_ipaddress", "startup_script"):
-        return say("conversion.routing", keyword=keyword), Grade.LOSES_FAILOVER
+        return say("conversion.boot-setup", keyword=keyword), Grade.LOSES_FAILOVER
     if name == "notify_fifo":
         return say("conversion.fifo"), Grade.LOSES_FAILOVER
     if keyword == "track_bfd":

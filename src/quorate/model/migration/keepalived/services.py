@@ -116,7 +116,7 @@ def election_differences(service: Service) -> Iterator[Difference]:
         for (node, role), (_, other) in permutations(service.challengers.items(), 2):
             is_slower = not role.preempts or role.preempt_delay_ms > other.preempt_delay_ms
             if other.preempts and is_slower and _can_exceed(role, other):
-                yield Difference(place=service.name, consequence=say("conversion.mixed-preemption", node=node))
+                yield Difference(place=service.name, consequence=say("conversion.blocked-preemption", node=node))
 
 
 def _check_size(roles: Sequence[Role]) -> None:
@@ -156,7 +156,7 @@ def _check_peers(roles: Sequence[Role]) -> None:
     for key in roles[0].peers:
         ips = sorted({ip for role in roles for ip in role.peers[key]})
         if len(ips) > len(roles):
-            raise import_error(roles[0].place, say("conversion.many-peers", addresses=", ".join(ips)))
+            raise import_error(roles[0].place, say("conversion.missing-peers", addresses=", ".join(ips)))
 
 
 def _keys(role: Role) -> list[str]:

@@ -39,7 +39,7 @@ def tolerance_differences(service: Service, token_ms: int) -> Iterator[Differenc
         for track in role.weighted_tracks:
             check = _patient_track(track, role).check
             if check.interface:
-                yield Difference(place=service.name, consequence=say("conversion.no-delay", name=check.name))
+                yield Difference(place=service.name, consequence=say("conversion.interface-weight", name=check.name))
             elif check != track.check:
                 consequence = say("conversion.patient-check", name=check.name, fall=check.fall, rise=check.rise)
                 yield Difference(place=service.name, consequence=consequence, grade=Grade.COSMETIC)

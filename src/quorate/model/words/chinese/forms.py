@@ -90,7 +90,7 @@ SENTENCES: Mapping[str, str] = {
     "still-runs": "{name} 正在运行，无法删除。请先停止它",
     "no-object": "没有可在此编辑的资源、约束或操作 {name}",
     "exists": "名称 {name} 已被使用，请换一个",
-    "many-values": "一个请求最多只能设置 {most} 个值。请分成多个请求",
+    "many-values": "一项编辑最多只能设置 {most} 个值。请分成多项编辑",
     "no-field": "不能为 {name} 设置 {field}，请去掉此项",
     "no-kind": "请指定 {name} 的类型：primitive、group、clone、location、colocation 或 order",
     "bad-members": "请选择 {name} 的成员：克隆只有一个成员；资源组至少有一个，且不能重复",

@@ -23,10 +23,18 @@ SENTENCES: Mapping[str, str] = {
         "keepalived, or remove it there first"
     ),
     "routing": (
+        "{keyword} would be lost, because only virtual IPs are imported; move it to the system's network "
+        "configuration or to a notify script first"
+    ),
+    "boot-setup": (
         "{keyword} is not imported, so the next boot lacks what it sets up; move it to the system's network "
         "configuration or to a systemd unit"
     ),
     "track-file": (
+        "{keyword} turns a file's content into a priority, which is not imported; replace it with a vrrp_script that "
+        "tests the file"
+    ),
+    "file-weight": (
         "every number but 0 in the file of {keyword} counts as 1, and no longer multiplies the weight; if you write "
         "other numbers there, replace it with a vrrp_script"
     ),
@@ -34,6 +42,10 @@ SENTENCES: Mapping[str, str] = {
         "{keyword} has no equivalent in quorate and would be lost; keep keepalived, or remove it there first"
     ),
     "unknown-block": (
+        "the block {keyword} is not known here and would be lost; correct its name or the braces before it, or remove"
+        " it"
+    ),
+    "block-ends-section": (
         "keepalived does not know the block {keyword} here, and ends {section} at its closing brace; so does the import"
     ),
     "twice": "{name} is defined twice; remove one of them",
@@ -46,6 +58,10 @@ SENTENCES: Mapping[str, str] = {
         "give it an address, or remove it"
     ),
     "many-peers": (
+        "there is more than one peer, and only a pair can be imported; if one is the node itself, name it in "
+        "unicast_src_ip, else set up the cluster with `quorate init`"
+    ),
+    "missing-peers": (
         "unicast_peer names more machines ({addresses}) than the imported files cover, and one that is left out would"
         " take the address too; give --peer and --peer-conf for each, or remove it from the list"
     ),
@@ -57,10 +73,17 @@ SENTENCES: Mapping[str, str] = {
     "bad-text": "the line has a control character; remove it",
     "bad-name": "this script gets the name of its instance or group, which is not UTF-8; rename that in both files",
     "shell": (
+        "the command uses shell syntax, which keepalived 1 interprets and keepalived 2 does not; put it into a "
+        "script, or write /bin/sh -c '...'"
+    ),
+    "shell-as-arguments": (
         "the shell syntax in this command is passed on as plain arguments, as keepalived 2 does; if you rely on "
         "keepalived 1, which used a shell, write /bin/sh -c '...'"
     ),
     "complex-process": (
+        "only a plain process name is imported, without arguments or a quorum; use a vrrp_script with pgrep"
+    ),
+    "process-left-out": (
         "{name} is not imported, because it matches a command line or counts processes; replace it with a vrrp_script"
         " that calls pgrep"
     ),
@@ -89,7 +112,8 @@ SENTENCES: Mapping[str, str] = {
         "with this option keepalived may drop packets that are sent to the virtual IP; quorate accepts them, so check"
         " your firewall"
     ),
-    "no-delay": "the weight of the interface {name} counts at once; keepalived waits for three advertisements",
+    "no-delay": "this delay is not imported: the address moves as soon as the node and its checks allow it",
+    "interface-weight": "the weight of the interface {name} counts at once; keepalived waits for three advertisements",
     "follows-carrier": "the address leaves an interface without a carrier if the other node has one",
     "nopreempt-ignored": "keepalived ignores nopreempt with state MASTER or priority 255, and so does the import",
     "label": "the label {label} becomes {new_label} at the next start of the address",
@@ -119,6 +143,10 @@ SENTENCES: Mapping[str, str] = {
         "under keepalived. Without a weight it would"
     ),
     "mixed-preemption": (
+        "only {node} has nopreempt, but preemption is set for both nodes together: {node} too will take the address "
+        "when its priority is higher"
+    ),
+    "blocked-preemption": (
         "while {node} has the highest priority and does not preempt, no other node preempts either; under keepalived "
         "the next one would"
     ),

@@ -105,7 +105,7 @@ SENTENCES: Mapping[str, str] = {
     "still-runs": "{name} is running, so it cannot be deleted. Stop it first",
     "no-object": "There is no resource, constraint or operation {name} that can be edited here",
     "exists": "The name {name} is in use. Choose another one",
-    "many-values": "One request may set at most {most} values. Divide it into several",
+    "many-values": "One edit may set at most {most} values. Divide it into several",
     "no-field": "{field} cannot be set for {name}. Leave it out",
     "no-kind": "Give the kind of {name}: primitive, group, clone, location, colocation or order",
     "bad-members": "Choose the members of {name}: a clone has one, and a group has one or more, each once",
