@@ -40,7 +40,7 @@ from quorate.tools.doctor.imported_scripts import Locator, find_script_uses, loc
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.import_progress import ORIGIN_FILE, command_of
 from quorate.tools.migration import steps
-from quorate.tools.migration.keepalived import addresses, files, manage, scripts, switch
+from quorate.tools.migration.keepalived import addresses, files, manage, origin, scripts, switch
 from quorate.tools.node_files import is_manager_running
 
 from .import_other_machines import check_no_other_machine
@@ -128,6 +128,7 @@ def plan_import(request: ImportRequest) -> KeepalivedPlan:
     locators |= {peer: partial(files.locate_in_copy, copy) for peer, copy in copies.items()}
     found_differences = [
         *scripts.script_differences(configurations[0]),
+        *scripts.default_user_differences(configurations),
         *scripts.security_differences(configurations[0]),
         *(loss for own in configurations for loss in scripts.director_losses(own, locators[own.node])),
     ]
@@ -137,6 +138,7 @@ def plan_import(request: ImportRequest) -> KeepalivedPlan:
     uses_by_node = {name: find_script_uses(cib, name, locate) for name, locate in locators.items()}
     uses = [use for node_uses in uses_by_node.values() for use in node_uses]
     scripts.mark_resources(cib, uses)
+    origin.stamp_groups(cib)
     differences = [*dict.fromkeys(scripts.use_differences(uses_by_node)), *conversion.differences]
     if any(use.is_check and use.kind is UseKind.STOPS for use in uses):
         differences = [difference for difference in differences if not _is_about_idle_weight(difference)]
@@ -245,7 +247,8 @@ def _build_settings(link: Mapping[str, str], token_ms: int, request: ImportReque
         return Settings.parse(text, str(request.settings_path)), text
     except SettingsError as error:
         problem = error.problems[0]
-        raise CommandFailed(Exit.USAGE, f"check --node and --peer: {problem}") from None
+        options = f"--{problem.key.replace('_', '-')}" if problem.key in request.paths else "--node and --peer"
+        raise CommandFailed(Exit.USAGE, f"check {options}: {problem}") from None
 
 
 def _build_cib(settings: Settings, conversion: Conversion) -> Cib:
@@ -324,6 +327,7 @@ def _write_files(plan: KeepalivedPlan, settings_path: Path, force: bool) -> list
     new_key = authkey.format_key_file([authkey.AuthKey(epoch=1, secret=secrets.token_bytes(authkey.SECRET_BYTES))])
     key = None if Path(settings.key_file).exists() else new_key
     try:
+        is_changed = origin.has_other_import(settings, plan.initial_cib)
         steps.write_initial_state(settings, plan.initial_cib, ORIGIN_FILE, origin_text)
         steps.write_settings(settings, settings_path, plan.settings_text, key)
     except OSError as error:
@@ -332,7 +336,12 @@ def _write_files(plan: KeepalivedPlan, settings_path: Path, force: bool) -> list
             f"{error.filename or settings_path} cannot be written ({error.strerror}); correct that, and run this again",
         ) from None
     key_mention = f", {settings.key_file}" if key else ""
-    return [f"\nWritten: {settings_path}{key_mention}, {settings.state_dir}/cib. Nothing was started or stopped."]
+    lines = [f"\nWritten: {settings_path}{key_mention}, {settings.state_dir}/cib. Nothing was started or stopped."]
+    if is_changed:
+        lines.append(
+            "warning: this replaces an earlier import; a node that has joined must stop quorate and join again"
+        )
+    return lines
 
 
 def _format_steps(plan: KeepalivedPlan) -> Iterator[str]:

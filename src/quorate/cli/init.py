@@ -200,7 +200,7 @@ def init(
     if first_cib is not None:
         click.echo("Start this node before the others: only it has the virtual IP in its configuration.")
     click.echo("Next, in this order:")
-    for number, step in enumerate(_next_steps(settings), start=1):
+    for number, step in enumerate(_next_steps(settings, starts_first=first_cib is not None), start=1):
         click.echo(f"  {number}. {step}")
     return Exit.OK
 
@@ -272,9 +272,11 @@ def _nonlocal_address_warnings(settings: Settings) -> Iterator[str]:
                 yield f"link {link.name}: {in_words(problem.localized_message)}"
 
 
-def _next_steps(settings: Settings) -> Iterator[str]:
+def _next_steps(settings: Settings, *, starts_first: bool) -> Iterator[str]:
     if settings.engine == "heartbeat" and not Path(settings.key_file).exists():
         yield "quorate keygen      on this node: the cluster's key"
+    if starts_first and len(settings.nodes) > 2:  # The others are a majority, whose empty CIB would win.
+        yield f"{start_command():<18}  on this node, before the others join"
     if len(settings.nodes) > 1:
         if settings.engine == "heartbeat" and any(not isinstance(link, SerialLink) for link in settings.links):
             yield "quorate invite      on this node: prints the command with which the other nodes fetch this file and the key"

@@ -263,3 +263,8 @@ def test_the_first_service_with_data_brings_the_advice_on_a_short_token(machine:
     assert add_service("proxy lsb:proxy meta overlap=harmless") == [False, False]
     assert add_service("db lsb:db") == [is_short, is_short]
     assert add_service("mail lsb:mail") == [False, is_short]
+
+
+def test_the_first_of_three_nodes_is_told_to_start_before_it_invites(machine: Machine) -> None:
+    output = machine.init("--node=n3=10.0.0.3", "--virtual-ip=10.0.0.100").output
+    assert output.index("keygen") < output.index("before the others join") < output.index("quorate invite")

@@ -25,6 +25,7 @@ pidof nginx || service keepalived stop # it's over
 /etc/rc.d/init.d/keepalived restart
 if [ $# -eq 0 ];then killall -9 keepalived;fi
 [ ${#pids} = 0 ] && pkill keepalive
+pkill keepalived | logger -t keepalived
 pkill -f "keepalived -D"
 kill $(cat /run/keepalived.pid)
 kill -TERM "$(cat "/var/run/keepalived/vrrp.pid")"
@@ -84,6 +85,9 @@ cat <<-'END'⏎systemctl stop keepalived⏎END
 cd /etc/keepalived && systemctl restart nginx
 kill $(cat /etc/keepalived/nginx.pid)
 ps ax | grep nginx | grep -v keepalived | xargs kill
+systemctl restart nginx 2>&1 | logger -t "keepalived"
+mysqladmin --user=keepalived status
+sudo -u keepalived pgrep nginx
 curl -H keepalive localhost/status
 """⏎Do not kill keepalived.⏎"""
 print("stop keepalived")

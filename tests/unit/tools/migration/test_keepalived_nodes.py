@@ -38,6 +38,18 @@ def test_three_nodes_get_their_addresses_from_the_files_and_the_cib_from_the_inv
     assert cib_for_invitees(settings) == ""
 
 
+def test_a_repeated_import_with_another_result_warns(tmp_path: Path) -> None:
+    for priority, warns in ((100, False), (100, False), (80, True)):
+        write_pair(tmp_path, instance(priority), instance(90))
+        code, output = Command(tmp_path)("--node=n1=192.0.2.1", "--peer=n2=192.0.2.2")
+        assert code == 0 and ("join again" in output) is warns
+
+
+def test_a_relative_path_is_blamed_on_its_option(tmp_path: Path) -> None:
+    write_pair(tmp_path, instance(100), instance(90))
+    assert "check --run-dir" in Command(tmp_path)("--node=n1=192.0.2.1", "--peer=n2=192.0.2.2", "--run-dir=run")[1]
+
+
 def test_a_lost_failover_needs_force_and_is_shown_first(tmp_path: Path) -> None:
     write_pair(tmp_path, instance(100, "smtp_alert", "notify_fault \"/bin/sh -c 'pkill keepalived'\""), instance(90))
     command, nodes = Command(tmp_path), ("--node=n1=192.0.2.1", "--peer=n2=192.0.2.2")
@@ -62,7 +74,8 @@ def test_scripts_that_keepalived_skips_for_lack_of_its_user_are_listed(
     monkeypatch.setattr(scripts, "_is_user", lambda _: has_user)
     text = "global_defs {\nenable_script_security\n}\n" + instance(100, "notify /bin/true")
     differences = plan_of(tmp_path, text, text).differences
-    assert any("runs them as root" in str(difference) for difference in differences) is not has_user
+    (note,) = (str(difference) for difference in differences if "runs them as root" in str(difference))
+    assert ("if n2 lacks" if has_user else "no user keepalived_script here") in note
 
 
 def test_includes_are_measured_before_one_is_read(tmp_path: Path) -> None:

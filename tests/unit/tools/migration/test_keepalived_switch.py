@@ -13,6 +13,7 @@ import pytest
 from quorate.model.cib.status import delete_attributes, get_attribute, set_attribute
 from quorate.model.settings import Settings
 from quorate.tools.failure import CommandFailed
+from quorate.tools.import_progress import ORIGIN_FILE
 from quorate.tools.migration.keepalived import addresses, daemon, manage, mastership, switch
 
 from .keepalived_pairs import IP, instance, plan_of, with_status
@@ -105,6 +106,17 @@ class Machine:
 @pytest.fixture
 def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Machine:
     return Machine(tmp_path, monkeypatch)
+
+
+def test_keepalived_stays_if_another_import_has_won(machine: Machine, tmp_path: Path) -> None:
+    machine.holds = False
+    (tmp_path / ORIGIN_FILE).write_bytes(plan_of(tmp_path, instance(80), instance(90)).initial_cib.serialize())
+    with pytest.raises(CommandFailed, match="different imports"):
+        machine.switch()
+    assert machine.actions == ["enable quorate"]
+    (tmp_path / ORIGIN_FILE).write_bytes(machine.cib.serialize(pretty=True))
+    machine.switch()
+    assert not machine.has_keepalived
 
 
 def test_a_backup_ends_its_keepalived_without_waiting(machine: Machine) -> None:

@@ -35,7 +35,10 @@ _PREFIX = lazy_pattern(
 _ASSIGNMENT = lazy_pattern(r"\$?(\w+) ?=(?!=)|for (\w+) in\s|.*\| *while read (?:-r )?(\w+)")
 _VARIABLE = lazy_pattern(r"\$\{(\w+|[@*])(?::?[-=]([^{}$]*))?\}|\$(\w+|[@*])")
 _BRACKETED_LETTER = lazy_pattern(r"\[(\w)\w?\]")  # As in `grep [k]eepalived`.
-_EXCLUSION = lazy_pattern(r"grep +(?:-\w+ +)*-\w*v\w* +(?:-\w+ +)*\S+")
+# What `grep -v` leaves out, and a user or a log tag that is named after keepalived.
+_EXCLUSION = lazy_pattern(
+    r"grep +(?:-\w+ +)*-\w*v\w* +(?:-\w+ +)*\S+|(?<!\S)(?:-[tuU]|--tag|--user)[ =]keepalived(?!\S)"
+)
 _WORD = lazy_pattern(r"[\w./@-]+")
 _SUBJECT = lazy_pattern(
     r"(?:.*(?:init\.d|rc\.d|bin|service)/)?keepalived?(?:@[\w-]*)?(?:\.service)?|(?:.*/)?(?:keepalived[\w-]*|vrrp)\.pid"

@@ -46,22 +46,37 @@ def director_losses(configuration: NodeConfiguration, locate: Locator) -> Iterat
                 yield Difference(place=place, consequence=consequence, grade=Grade.LOSES_FAILOVER)
 
 
-def security_differences(configuration: NodeConfiguration) -> Iterator[Difference]:
-    """Yield a note for the scripts of this machine that keepalived skips because of enable_script_security."""
-    checks = dict.fromkeys(track.check for role in configuration.roles for track in role.tracks)
+def default_user_differences(configurations: Sequence[NodeConfiguration]) -> Iterator[Difference]:
+    """Yield a note for the scripts of all nodes that depend on the user keepalived_script. The first node is this one."""
+    programs_by_node = {item.node: programs for item in configurations if (programs := _userless_programs(item))}
+    if _is_user("keepalived_script"):
+        programs_by_node.pop(configurations[0].node, None)
+    if programs_by_node:
+        condition = (
+            "because there is no user keepalived_script here"
+            if configurations[0].node in programs_by_node
+            else f"if {' or '.join(programs_by_node)} lacks the user keepalived_script"
+        )
+        yield Difference(
+            place=", ".join(dict.fromkeys(program for programs in programs_by_node.values() for program in programs)),
+            consequence=f"with enable_script_security, keepalived runs none of these scripts {condition}; quorate runs "
+            "them as root. Create that user on all nodes, set script_user, or remove them",
+        )
+
+
+def _userless_programs(configuration: NodeConfiguration) -> list[str]:
+    checks = [track.check for role in configuration.roles for track in role.tracks]
     notifications = [item for role in configuration.roles for item in role.notifications if item.is_secure]
     commands = [
         *(check.command for check in checks if check.is_secure and check.command),
         *(command for notification in notifications for command in notification.commands.values()),
     ]
-    programs = dict.fromkeys(command.words[0] for command in commands if not command.user)
-    if programs and not _is_user("keepalived_script"):
-        yield Difference(
-            place=", ".join(programs),
-            consequence="keepalived runs none of these scripts, because enable_script_security is set and there is no "
-            "user keepalived_script here; quorate runs them as root. Create that user, set script_user, or remove them",
-        )
-    for check in checks:
+    return [command.words[0] for command in commands if not command.user]
+
+
+def security_differences(configuration: NodeConfiguration) -> Iterator[Difference]:
+    """Yield a note for each check of this machine that keepalived skips because others can change it."""
+    for check in dict.fromkeys(track.check for role in configuration.roles for track in role.tracks):
         if check.is_secure and check.command and check.command.user.partition(":")[0] == "root":
             program = shutil.which(check.command.words[0])
             if program is not None and foreign_writer([program]) is not None:

@@ -30,7 +30,7 @@ from quorate.tools.migration.steps import WAIT_SECONDS
 from quorate.tools.migration.switch import check_machine_is_ready
 from quorate.tools.node_files import is_manager_running, query_manager_status, write_atomically
 
-from . import addresses, daemon, director, manage, mastership, routes, scripts
+from . import addresses, daemon, director, manage, mastership, origin, routes, scripts
 from .manage import ENDED, SWITCH_ATTRIBUTE
 
 _POLL_SECONDS = 0.3
@@ -82,6 +82,8 @@ def _switch(settings: Settings, report: Callable[[str], None], force: bool) -> l
     _wait_until(lambda: _joined_nodes(settings) >= nodes, f"quorate to run here and on {format_list(peers)}", report)
     cib = manage.cluster_cib(settings)
     groups = manage.imported_groups(cib)
+    if earlier_record is None and not force:
+        origin.check_same_import(settings, cib)
     warnings = scripts.check_local_scripts(settings, cib, force)
     ips = tuple(ip for group in groups for ip in group.ips.values())
     if earlier_record is not None and (earlier_record.startup.has_unit or not startup.program):
