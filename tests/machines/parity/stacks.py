@@ -333,7 +333,7 @@ class Quorate(Stack):
 
     def _repair_check_if_refused(self, lab: Laboratory, command: str) -> None:
         """If the import refuses the check that stops keepalived, follow its advice: let it fail, without a weight."""
-        if "--force" not in lab.run("n1", [*command.split(), "--dry-run"], check=False).stderr:
+        if "needs --force" not in lab.run("n1", [*command.split(), "--dry-run"], check=False).stdout:
             return
         for node in self.setup.nodes:
             run_script(lab, node, f"sed -i 's/kill .*/exit 1/' /etc/killing-check; sed -i /weight/d {KEEPALIVED_CONF}")
