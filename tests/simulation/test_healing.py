@@ -72,7 +72,7 @@ class WebPlan(AddressClusterPlan, frozen=True, kw_only=True):
 class WebCluster(AddressCluster):
     """An address that prefers n1, in front of a server. The client needs both."""
 
-    def __init__(self, layout="recipe", node_count=2, seed=1, meta=None, **monitor) -> None:
+    def __init__(self, layout="recipe", node_count=2, seed=1, meta=None, keeps_record=False, **monitor) -> None:
         resources, constraints = LAYOUTS[layout]
         server = format_primitive(SERVER, "Service", meta=HARMLESS | (meta or {}), monitor_interval_s=10, **monitor)
         services = ConfigurationPiece(id="web", xml=resources.format(server), constraints=constraints + PREFERENCE)
@@ -89,6 +89,8 @@ class WebCluster(AddressCluster):
             return msgspec.structs.replace(result, rc=self.codes.get(key, result.rc), duration_ns=duration_ns)
 
         self.agents.outcome = outcome
+        for node in self.nodes.values():
+            node.machine.disk.incidents = b"" if keeps_record else None
         self.form(8)
         assert self.answering_node == "n1", "not served"
 
@@ -217,6 +219,23 @@ def stop_by_hand() -> None:
     cluster.wait(3)
     cluster.expect("n1", outage_s=2.2)
     assert all(resource != SERVER for _, resource, _ in cluster.actions)
+
+
+@pytest.mark.parametrize(("on_purpose", "start_s"), [(True, 0), (False, 0), (False, 8)])
+def test_the_incident_has_the_time_in_which_the_address_led_to_no_server(on_purpose, start_s) -> None:
+    cluster = WebCluster(keeps_record=True)
+    cluster.wait(6)
+    cluster.seconds["n1", "start"] = start_s
+    cluster.end_server("n1", on_purpose=on_purpose)
+    cluster.wait(3)
+    connection = SimulatedConnection(cluster, "n2")
+    (incident,) = connection.ask(
+        protocol.StatusQuery(serial=1, cib=False, all_incidents=True), protocol.StatusReply
+    ).incidents
+    (gap,) = incident.interruptions
+    least_ns, most_ns = gap.downtime_ns(0)
+    assert gap.resource == ADDRESS and gap.until and not incident.is_planned
+    assert least_ns - POLL_NS <= cluster.outage_ns <= most_ns + POLL_NS
 
 
 def crash_without_an_event() -> None:

@@ -7,6 +7,8 @@ first known to be down.
 
 When a node stops responding, its services count as down. The record treats the time until its fencing or its return as
 uncertain. For a recording, services are assumed to have kept running if their node returns without a reboot.
+
+In the record, an address also counts as down while the harmless clone behind it has failed on its node.
 """
 
 from __future__ import annotations
@@ -15,10 +17,13 @@ from collections.abc import Iterable
 
 import msgspec
 
+from quorate.model.ids import SECOND
 from quorate.model.incidents import ConfigurationSummary, Fact, FactKind, Interruption, Placement, primitive_name
 
 from .configuration import LiveConfiguration
 from .entries import RC_NOT_RUNNING, RC_RUNNING, RC_RUNNING_PROMOTED
+
+REACTION_NS = 5 * SECOND  # A harmless service that stops this soon after a report of a fault stops because of it.
 
 ServiceKey = tuple[str, bool]
 """A service, as (primitive name, is promoted). ("db", True) is the promoted role of db, and ("db", False) is any role.
@@ -101,6 +106,7 @@ class AvailabilityTracker:
         self._last_ok_at: dict[ServiceKey, int] = {}  # when a stopped instance was last known to work
         self._instances_on_lost_nodes: dict[str, list[tuple[ServiceKey, Placement, int]]] = {}  # what ran on lost nodes
         self._migration_sent_at: dict[str, int] = {}  # when each migrating resource left its source node
+        self._fault_reports: dict[str, Fact] = {}  # each node's latest attribute that reported a fault
         self._new_gaps: list[TrackedInterruption] = []  # the gaps that the current fact has opened
         self.run_periods: list[RunPeriod] = []
         self._open_periods: dict[tuple[ServiceKey, Placement], RunPeriod] = {}
@@ -181,6 +187,8 @@ class AvailabilityTracker:
             case FactKind.CLUSTER_RESTARTED:
                 for node in sorted({placement.node for placement in self.list_placements()}):
                     self._mark_all_stopped(self._instances_on(node), fact.last_healthy_at, fact.at)
+            case FactKind.ATTRIBUTE if fact.last_healthy_at:
+                self._fault_reports[fact.node] = fact
             case FactKind.NODE_REJOINED:
                 self._on_node_rejoined(fact)
             case FactKind.MONITOR_RESULT if not fact.is_device:
@@ -267,7 +275,7 @@ class AvailabilityTracker:
         # The cluster goes on as if an action with on-fail=ignore had succeeded.
         match FactKind.ACTION_COMPLETED if is_ignored else fact.kind, fact.operation:
             case FactKind.ACTION_STARTED, "stop":
-                self._mark_instance_stopped(fact, last_ok_at=fact.at)
+                self._mark_instance_stopped(fact, last_ok_at=self._last_ok_before(fact))
             case FactKind.ACTION_STARTED, "demote":
                 self._mark_stopped((name, True), placement, fact.at, fact.at, fact.key)
             case ((FactKind.ACTION_COMPLETED | FactKind.ACTION_FAILED), ("stop" | "demote")):
@@ -300,10 +308,29 @@ class AvailabilityTracker:
                 for service in ((name, True),) if fact.rc == RC_RUNNING else _service_keys(name, is_promoted=True):
                     noticed_at = min(fact.at, max(fact.failed_at, self._last_ok_at.get(service, 0)))
                     self._mark_stopped(service, placement, fact.last_healthy_at, noticed_at, fact.key)
+                for address, started_at in self._find_fronting_addresses(name, fact.node).items():
+                    self._open_gap(address, max(fact.last_healthy_at, started_at), max(fact.failed_at, started_at))
                 for gap in self._new_gaps if self._is_live else ():
                     gap.is_presumed = fact.is_timed_out and not fact.duration_ns and fact.onset is None
             case _:
                 return
+
+    def _last_ok_before(self, stop: Fact) -> int:
+        """Return when a service that begins to stop was last known to serve its clients."""
+        report = self._fault_reports.get(stop.node)
+        if report is None or stop.at - report.at > REACTION_NS or self._configuration is None:
+            return stop.at
+        return report.last_healthy_at if self._configuration.may_overlap(primitive_name(stop.resource)) else stop.at
+
+    def _find_fronting_addresses(self, name: str, node: str) -> dict[ServiceKey, int]:
+        """Return the start time of each address through which clients reach a clone's instance on this node."""
+        if not isinstance(self._configuration, LiveConfiguration):
+            return {}
+        return {
+            (address, False): self._running_instances[address, False][Placement(address, node)]
+            for address in self._configuration.list_fronting_addresses(name)
+            if self.is_running(address, node)
+        }
 
     def _on_migration_finished(self, fact: Fact) -> None:
         """Handle the end of a live migration. The source node is taken to have served until `migrate_to` completed."""
@@ -323,6 +350,8 @@ class AvailabilityTracker:
         if placement not in self._running_instances.setdefault(service, {}):
             self._running_instances[service][placement] = at
             self._open_run_period(service, placement, at)
+            for address in self._find_fronting_addresses(service[0], placement.node) if self._open_gaps else ():
+                self._mark_running(address, Placement(address[0], placement.node), at)
         gap = self._open_gaps.pop(service, None)
         if gap is not None:
             if gap.interruption.unconfirmed_node:
@@ -373,7 +402,9 @@ class AvailabilityTracker:
             gap.update(unconfirmed_node=fact.node if fact.kind is FactKind.ACTION_FAILED else "")
         elif gap is not None and fact.key and gap.stop_action_key == fact.key:
             started_at = max(gap.interruption.since, fact.at - fact.duration_ns)
-            gap.update(since=started_at, detected_at=max(gap.interruption.detected_at, started_at))
+            if gap.interruption.since == gap.interruption.detected_at:  # Otherwise a fault came before the stop.
+                gap.update(since=started_at)
+            gap.update(detected_at=max(gap.interruption.detected_at, started_at))
             if self._is_live:
                 gap.confirm_stop(fact.at)
                 gap.update(unconfirmed_node=fact.node if fact.kind is FactKind.ACTION_FAILED else "")

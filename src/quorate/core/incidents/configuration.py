@@ -6,15 +6,18 @@ Only the resource in question is read, so a change of the configuration costs no
 from __future__ import annotations
 
 from quorate.core.replication.state import ReplicatedState
+from quorate.model.addresses.reports import ADDRESS_AGENT, TROUBLE_ATTRIBUTE_PREFIX, address_trouble
 from quorate.model.cib import Cib
 from quorate.model.cib.bundles import promoted_max
+from quorate.model.cib.healing import HEALING_ATTRIBUTE_PREFIX, healing_mark
 from quorate.model.cib.options import options_at
 from quorate.model.cib.overlap import cached_overlap_declarations
 from quorate.model.cib.resolved import ResolvedResource, resolved
 from quorate.model.patterns import lazy_pattern
-from quorate.model.values import is_true, parse_score
+from quorate.model.values import INFINITY, is_true, parse_score
 
 _BUNDLE_CONTAINER = lazy_pattern(r"(.+)-(?:docker|podman)-\d+")
+_DETECTION_MS = 3000  # A node needs about three rounds of probes to report a stopped service or a dead port.
 
 
 class LiveConfiguration:
@@ -70,6 +73,33 @@ class LiveConfiguration:
     def monitor_interval_ms(self, name: str) -> int:
         resource = self._find(name)
         return 0 if resource is None else max((op.interval_ms for op in resource.monitors), default=0)
+
+    def list_fronting_addresses(self, name: str) -> list[str]:
+        """Return the addresses that must run with the clone of a harmless primitive, so that clients reach it there."""
+        if not self.may_overlap(name) or self.is_single(name):
+            return []
+        clone = self.find_service(name)
+        followers = {
+            constraint.get("rsc")
+            for constraint in self._state.cib.references().get(clone, ())
+            if constraint.get("with-rsc") == clone and parse_score(constraint.get("score"), 0) == INFINITY
+        }
+        return [
+            resource.id
+            for resource in resolved(self._state.cib, self.wall_time).primitives()
+            if resource.agent == ADDRESS_AGENT and any(owner.id in followers for owner in resource.lineage)
+        ]
+
+    def detection_ms(self, attribute: str, value: str, token_ms: int) -> int:
+        """Return how long the fault that a node attribute reports may have lasted, or 0 if it reports none."""
+        values = {attribute: value}
+        if mark := healing_mark(values, attribute.removeprefix(HEALING_ATTRIBUTE_PREFIX)):
+            return _DETECTION_MS if mark.is_down else 0
+        if trouble := address_trouble(values, attribute.removeprefix(TROUBLE_ATTRIBUTE_PREFIX)):
+            return token_ms + _DETECTION_MS * trouble.is_unreachable if trouble.is_disconnected else 0
+        if value == "0" and self.may_overlap(attribute) and (check := self._find(attribute)):
+            return self.monitor_interval_ms(attribute) * max(1, parse_score(check.parameters().get("fall"), 1) or 1)
+        return 0
 
     def _find(self, name: str) -> ResolvedResource | None:
         resolver = resolved(self._state.cib, self.wall_time)

@@ -19,6 +19,7 @@ from quorate.model.addresses.trouble_messages import format_trouble
 from quorate.model.agents.results import RC_TEXT, result_message
 from quorate.model.cib import CibError
 from quorate.model.cib.document import parse_fragment
+from quorate.model.cib.healing import HEALING_ATTRIBUTE_PREFIX, healing_mark
 from quorate.model.cib.status import COMPLETE, TIMEOUT, effective_rc, is_failed_result
 from quorate.model.ids import MILLISECOND
 from quorate.model.incidents import ConfigurationSummary, Fact, FactKind, Placement, primitive_name
@@ -163,6 +164,8 @@ def facts_of_entry(at: int, message: entries.Message, node_names: Mapping[str, s
             yield from _change_facts(at, message, node_names or {})
         case entries.AttributeUpdate() if message.name.startswith(TROUBLE_ATTRIBUTE_PREFIX):
             yield from _address_facts(at, message)
+        case entries.AttributeUpdate() if message.name.startswith(HEALING_ATTRIBUTE_PREFIX):
+            yield _healing_fact(at, message)
         case entries.AttributeUpdate() if not message.name.startswith(_DERIVED_ATTRIBUTE_PREFIXES):
             yield Fact(
                 at=at,
@@ -189,6 +192,18 @@ def _address_facts(at: int, update: entries.AttributeUpdate) -> Iterator[Fact]:
     else:
         return
     yield Fact(at=at, kind=FactKind.ATTRIBUTE, node=update.node, reason_text=text, operation=update.name, change=update)
+
+
+def _healing_fact(at: int, update: entries.AttributeUpdate) -> Fact:
+    """Return the fact that a harmless service does not work on a node, or works again. That can move its address."""
+    resource = update.name.removeprefix(HEALING_ATTRIBUTE_PREFIX)
+    if (mark := healing_mark({update.name: update.value or ""}, resource)) is None:
+        text = _format_attribute(update.name, None)
+    else:
+        text = f"{update.name} is set ({resource} {'is down' if mark.is_down else 'keeps crashing'} on {update.node})"
+    return Fact(
+        at=at, kind=FactKind.ATTRIBUTE, node=update.node, reason_text=text, operation=update.name, change=update
+    )
 
 
 def is_operator_request(fact: Fact) -> bool:

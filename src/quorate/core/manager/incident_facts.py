@@ -137,7 +137,7 @@ class LiveFactReader:
             case entries.PeerLeaseExpired() if not entry.boot_id:  # The node has not been up since the cluster started.
                 if all(placement.node != entry.node for placement in tracker.list_placements()):
                     return []
-        return [self._date_stop(clean_fact(fact), tracker) for fact in facts_of_entry(at, entry)]
+        return [self._date_stop(clean_fact(self._date_report(fact)), tracker) for fact in facts_of_entry(at, entry)]
 
     def _list_change_facts(self, change: entries.Change, at: int) -> list[Fact]:
         facts, cluster, before = [Fact(at=at, kind=FactKind.CONFIGURATION)], self._cluster, self._configuration_text
@@ -163,6 +163,13 @@ class LiveFactReader:
             return fact
         token_ns = self._cluster.configuration.token_ms * MILLISECOND
         return replace(fact, last_healthy_at=fact.last_healthy_at - min(delay_ns, token_ns))
+
+    def _date_report(self, fact: Fact) -> Fact:
+        """Add when all was last known to be well, if a node reports a failed check, a stopped service or a dead port."""
+        if not isinstance(update := fact.change, entries.AttributeUpdate) or update.value is None:
+            return fact
+        delay_ms = self.configuration.detection_ms(update.name, update.value, self._cluster.configuration.token_ms)
+        return replace(fact, last_healthy_at=fact.at - delay_ms * MILLISECOND) if delay_ms else fact
 
     def _date_probe(self, fact: Fact, tracker: AvailabilityTracker) -> Fact:
         """Add when a service that a probe finds stopped was last monitored."""
