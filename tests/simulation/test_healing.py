@@ -250,7 +250,7 @@ def crash_without_an_event() -> None:
         cluster.wait(6)  # The regular monitor has just run.
         cluster.crash_service("n1", SERVER)
         cluster.wait(5)
-    cluster.expect("n1", outage_s=2.6)
+    cluster.expect("n1", outage_s=2)
 
 
 def crash_in_a_loop() -> None:

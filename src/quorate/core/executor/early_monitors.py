@@ -104,13 +104,23 @@ def find_monitor(queue: ResourceQueue) -> RecurringMonitor | None:
     return min(monitors, key=lambda monitor: monitor.request.interval_ms, default=None)
 
 
+def mark_polled(queue: ResourceQueue) -> None:
+    """Note that polling has caused the service's early monitor."""
+    for monitor in queue.recurring_monitors.values():
+        if monitor.early_check is not None:
+            monitor.early_check.is_polled = True
+
+
 def is_seen_down(queue: ResourceQueue, since: int) -> bool:
     """Return whether early monitors show that the service has been down since that time.
 
     The monitor of a systemd unit gives no result while the unit is stopping or starting, so its silence counts too.
+    A service that polling has found down has had its time already, so one confirmation is enough.
     """
     for monitor in queue.recurring_monitors.values():
         check = monitor.early_check or monitor.deferred_check
+        if check is not None and check.is_polled and check.ignored_failures:
+            return True
         is_unit_changing = monitor.has_job and monitor.request.agent_class == "systemd"
         if check is not None and check.at <= since and (check.ignored_failures > 1 or is_unit_changing):
             return True

@@ -931,6 +931,7 @@ class Executor(ManagerPart):
         else:  # Whoever has started the service outside the cluster may be restarting it.
             put_bounded(self._polled_outages, resource, None, gaps.GAPS_MAX)
             self._on_service_event(ev.ServiceStopHint(subject_kind="service", name=resource, is_supervised=True), now)
+            early_monitors.mark_polled(self._queues[self.node, resource])
 
     def _queue_probe(self, resource_queue: ResourceQueue, monitor: ActionRequest, now: int) -> None:
         self._last_call_id += 1

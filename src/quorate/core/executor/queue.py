@@ -28,6 +28,7 @@ class EarlyMonitorRequest(msgspec.Struct, kw_only=True):
     at: int  # the earliest time to run, in ns
     is_supervised: bool  # a supervisor process may be restarting the service
     ignored_failures: int = msgspec.field(default=0, name="answers")  # failed results that were not logged
+    is_polled: bool = False  # a probe and no event has caused it, so the service may have been down for a while
 
 
 class RecurringMonitor(msgspec.Struct, kw_only=True):
