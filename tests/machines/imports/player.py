@@ -15,9 +15,8 @@ from . import machines
 from .case import Case, CaseError
 from .faults import START_S, Step, election_seconds, list_steps
 from .migration import switch_to_quorate, write_files
-from .verdict import Observation, Run, compare_step
+from .verdict import GRACE_S, Observation, Run, is_behind
 
-GRACE_S = 10  # quorate gets this much more time to agree, because `make parity` is the judge of speed.
 _setup_lock = threading.Lock()  # A set-up needs much more CPU time than a run, so they take turns.
 
 
@@ -58,7 +57,7 @@ class _Player:
         for late_s in range(GRACE_S + 1):
             time.sleep(1)
             observations = {node: self._observe(node) for node in self._case.nodes}
-            if self._reference is None or not any(compare_step(self._reference.steps[step.name], observations)):
+            if self._reference is None or not is_behind(self._reference.steps[step.name], observations):
                 if late_s:
                     self.run.late_s[step.name] = late_s
                 break

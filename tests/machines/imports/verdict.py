@@ -9,6 +9,8 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
+GRACE_S = 20  # quorate gets this much more time to agree, because `make parity` is the judge of speed.
+
 
 class Observation(msgspec.Struct, frozen=True, kw_only=True):
     """What a node has at the end of a step, and what happened on it during that step."""
@@ -60,6 +62,16 @@ def compare_step(expected: dict[str, Observation], actual: dict[str, Observation
                 yield f"{aspect} of {node}: keepalived [{before}], quorate [{after}]"
 
 
+def is_behind(expected: dict[str, Observation], actual: dict[str, Observation]) -> bool:
+    """Return whether a step has a difference that more time could remove."""
+    return any(
+        _ips_of(theirs) != _ips_of(actual[node])
+        or len(theirs.routes) != len(actual[node].routes)
+        or len(theirs.calls) > len(actual[node].calls)
+        for node, theirs in expected.items()
+    )
+
+
 def judge_run(reference: Run, run: Run, listings: Sequence[Listing]) -> tuple[Verdict, list[str]]:
     """Return the verdict on quorate's run, and a line for each reason."""
     if run.refusal:
@@ -77,6 +89,10 @@ def judge_run(reference: Run, run: Run, listings: Sequence[Listing]) -> tuple[Ve
     lines = [f"{'SILENT' if text in silent_differences else 'listed'} {text}" for text in differences]
     lines += [f"late   {step}: by {seconds} s" for step, seconds in run.late_s.items()]
     return Verdict.SILENT if silent_differences else Verdict.LISTED if differences else Verdict.SAME, lines
+
+
+def _ips_of(observation: Observation) -> set[str]:
+    return {address.partition("/")[0] for address in observation.addresses}
 
 
 def _receiver_of(call: str) -> list[str]:
