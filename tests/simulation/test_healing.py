@@ -29,6 +29,7 @@ from quorate.simulation.agent_runner import SimulatedAgentRunner
 from quorate.simulation.campaigns.addresses.cluster import POLL_NS, AddressCluster
 from quorate.simulation.campaigns.addresses.plan import ADDRESS, IP, SERVER, AddressClusterPlan
 from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_primitive
+from quorate.simulation.faults.nodes import MachinePause
 from quorate.simulation.ground_truth import RunningService
 from quorate.tools.monitor.headlines import top_lines
 from tests.simulation.regressions import assert_catches
@@ -228,6 +229,20 @@ def test_the_incident_has_the_time_in_which_the_address_led_to_no_server(on_purp
     cluster.seconds["n1", "start"] = start_s
     cluster.end_server("n1", on_purpose=on_purpose)
     cluster.wait(3)
+    check_reported_downtime(cluster)
+
+
+def test_the_incident_has_the_time_in_which_the_address_had_expired() -> None:
+    cluster = WebCluster(keeps_record=True)
+    for node in cluster.nodes:
+        MachinePause(node=node, duration_ns=8 * SECOND).inject(cluster)
+    cluster.wait(12)
+    check_reported_downtime(cluster)
+    cluster.wait(20)
+    check_reported_downtime(cluster)
+
+
+def check_reported_downtime(cluster: WebCluster) -> None:
     connection = SimulatedConnection(cluster, "n2")
     (incident,) = connection.ask(
         protocol.StatusQuery(serial=1, cib=False, all_incidents=True), protocol.StatusReply

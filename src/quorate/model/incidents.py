@@ -138,6 +138,11 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         return onset.at if onset is not None and onset.event is not None and onset.event.is_confirmed else self.at
 
     @property
+    def is_expiry(self) -> bool:
+        """Return whether a node reports that an address was gone for `duration_ns`, and is back."""
+        return self.kind is FactKind.ATTRIBUTE and self.duration_ns > 0
+
+    @property
     def is_self_fencing_wait_over(self) -> bool:
         """Return whether a lost node counts as stopped because it must have self-fenced by now.
 
@@ -165,7 +170,7 @@ PROBLEM_KINDS = frozenset(
 def is_problem(fact: Fact) -> bool:
     """Return whether a fact is a problem. A node whose daemons restart at once, as with `quorate reload`, is not one."""
     # `is_alive`: only the node's cluster daemons have exited.
-    return fact.kind in PROBLEM_KINDS and not (fact.kind is FactKind.NODE_LOST and fact.is_alive)
+    return fact.is_expiry or (fact.kind in PROBLEM_KINDS and not (fact.kind is FactKind.NODE_LOST and fact.is_alive))
 
 
 def is_failure(fact: Fact) -> bool:

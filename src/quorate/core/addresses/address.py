@@ -25,7 +25,15 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.model.addresses.reports import MACS_MAX, AddressTrouble, Obstacle, ProbeReport
+from quorate.model.addresses.reports import (
+    EXPIRY_ATTRIBUTE_PREFIX,
+    MACS_MAX,
+    AddressTrouble,
+    Expiry,
+    Obstacle,
+    ProbeReport,
+    attribute_value,
+)
 from quorate.model.cib.status import RC_REFUSED
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.patience import pace_ms
@@ -44,6 +52,7 @@ from .interface import (
     Network,
     Observation,
     PacketHeard,
+    Publish,
     RemoveAddress,
     SendPacket,
     SetLifetime,
@@ -448,6 +457,9 @@ class VirtualAddress:
             self._report_loss()
         else:
             self._report("warning", "address-restored", seconds=f"{(now - self._expired_at) / SECOND:.1f}")
+            expiry = Expiry(gone_ms=math.ceil((now - self._expired_at) / MILLISECOND), lifetime_s=self._lifetime_s)
+            for value in (attribute_value(expiry), None):
+                self._effects.append(Publish(name=EXPIRY_ATTRIBUTE_PREFIX + self.address.resource, value=value))
             self._on_added(now)
 
     def _report_loss(self) -> None:

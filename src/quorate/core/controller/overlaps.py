@@ -5,7 +5,12 @@ from __future__ import annotations
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.model import entries
-from quorate.model.addresses.reports import PROBE_ATTRIBUTE_PREFIX, TROUBLE_ATTRIBUTE_PREFIX, address_trouble
+from quorate.model.addresses.reports import (
+    EXPIRY_ATTRIBUTE_PREFIX,
+    PROBE_ATTRIBUTE_PREFIX,
+    TROUBLE_ATTRIBUTE_PREFIX,
+    address_trouble,
+)
 from quorate.model.cib import Cib, status
 from quorate.model.cib.overlap import FAILOVER_ATTRIBUTE_PREFIX, SURVIVOR_META, cached_overlap_declarations
 from quorate.model.values import parse_digits
@@ -13,7 +18,7 @@ from quorate.model.values import parse_digits
 
 def is_advisory_attribute(name: str) -> bool:
     """Return whether a change of this node attribute needs no scheduler run."""
-    return name.startswith((PROBE_ATTRIBUTE_PREFIX, FAILOVER_ATTRIBUTE_PREFIX))
+    return name.startswith((EXPIRY_ATTRIBUTE_PREFIX, PROBE_ATTRIBUTE_PREFIX, FAILOVER_ATTRIBUTE_PREFIX))
 
 
 def failover_record(

@@ -187,6 +187,8 @@ class AvailabilityTracker:
             case FactKind.CLUSTER_RESTARTED:
                 for node in sorted({placement.node for placement in self.list_placements()}):
                     self._mark_all_stopped(self._instances_on(node), fact.last_healthy_at, fact.at)
+            case FactKind.ATTRIBUTE if fact.is_expiry:
+                self._on_expiry(fact)
             case FactKind.ATTRIBUTE if fact.last_healthy_at:
                 self._fault_reports[fact.node] = fact
             case FactKind.NODE_REJOINED:
@@ -207,6 +209,12 @@ class AvailabilityTracker:
                 gap.update(unconfirmed_node=fact.node)
         else:
             self._instances_on_lost_nodes[fact.node] = instances
+
+    def _on_expiry(self, fact: Fact) -> None:
+        if self.is_running(fact.resource, fact.node):
+            service, placement = (fact.resource, False), Placement(fact.resource, fact.node)
+            self._mark_stopped(service, placement, fact.last_healthy_at, fact.at - fact.duration_ns)
+            self._mark_running(service, placement, fact.at)
 
     def _on_node_stopped(self, fact: Fact) -> None:
         last_ok_at = fact.last_healthy_at or fact.at

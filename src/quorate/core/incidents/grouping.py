@@ -123,6 +123,8 @@ def _inherent_cause(fact: Fact) -> IncidentCause | None:
             return IncidentCause.MULTIPLE_ACTIVE
         case FactKind.CLUSTER_RESTARTED:
             return IncidentCause.CLUSTER_RESTARTED
+        case FactKind.ATTRIBUTE if fact.is_expiry:
+            return IncidentCause.ATTRIBUTE_CHANGED
         case FactKind.RECORDING_GAP:
             return IncidentCause.RECORDING_GAP
         case FactKind.ACTION_FAILED if fact.interval_ns or fact.operation == "monitor":
@@ -393,7 +395,11 @@ def _build_incident(draft: IncidentDraft, now: int) -> Incident | None:
 
 def find_start_time(facts: Sequence[Fact]) -> int:
     started_at = min(
-        (fact.last_healthy_at for fact in facts if fact.kind in _LATE_REPORTED_KINDS and fact.last_healthy_at),
+        (
+            fact.last_healthy_at
+            for fact in facts
+            if (fact.kind in _LATE_REPORTED_KINDS or fact.is_expiry) and fact.last_healthy_at
+        ),
         default=facts[0].at,
     )
     return min(started_at, facts[0].at, *(fact.onset.at for fact in facts if fact.onset is not None))

@@ -191,7 +191,7 @@ class IncidentRecord(IncidentBuilder):
 
     def _add_to_draft(self, fact: Fact, gaps: Sequence[TrackedInterruption]) -> None:
         draft = self._draft_for(fact)
-        if draft.heading is not None and fact.kind is FactKind.ATTRIBUTE and not is_operator_request(fact):
+        if draft.heading is not None and fact.kind is FactKind.ATTRIBUTE and not (gaps or is_operator_request(fact)):
             return
         draft.add_fact(fact, gaps)
         has_arrived = fact.kind is FactKind.ACTION_COMPLETED and fact.operation in ARRIVING_OPERATIONS
@@ -216,7 +216,9 @@ class IncidentRecord(IncidentBuilder):
         candidates = [*(fact for fact in facts[:-1] if not fact.resource), last]
         if is_problem(last):  # An agent's attribute can explain a move, but no failure.
             candidates = [
-                fact for fact in candidates if fact.kind is not FactKind.ATTRIBUTE or is_operator_request(fact)
+                fact
+                for fact in candidates
+                if fact is last or fact.kind is not FactKind.ATTRIBUTE or is_operator_request(fact)
             ]
         if last.kind is FactKind.NODE_REJOINED or last.kind in (FactKind.FENCED, FactKind.CONFIRMED_OFF):
             index, cause = len(candidates) - 1, IncidentCause.NODE_LOST
