@@ -69,6 +69,10 @@ _KNOWN_META_ATTRIBUTES = frozenset(RESOURCE_OPTIONS_BY_NAME) | {
     "isolation",
     "provides",
     "unfencing",
+    # `quorate import --from keepalived` writes these.
+    "imported-from",
+    "import-digest",
+    "used-keepalived",
 }
 
 

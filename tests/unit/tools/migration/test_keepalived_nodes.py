@@ -15,6 +15,7 @@ from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.import_progress import SWITCH_FILE, cib_for_invitees
 from quorate.tools.migration.keepalived import addresses, manage, scripts
 from quorate.tools.node_files import read_settings
+from quorate.tools.shell.checks import _KNOWN_META_ATTRIBUTES
 
 from .keepalived_pairs import IP, NODES, Command, instance, plan_of, write_pair
 
@@ -126,3 +127,9 @@ def test_manage_refuses_if_another_machine_advertises_or_answers(
     senders[IP] = "192.0.2.3"
     with pytest.raises(CommandFailed, match="192.0.2.3 advertises"):
         check()
+
+
+def test_the_shell_knows_the_meta_attributes_of_an_import(tmp_path: Path) -> None:
+    cib = plan_of(tmp_path, instance(100, 'notify_fault "pkill keepalived"'), instance(90)).initial_cib
+    names = {pair.get("name") for pair in cib.configuration.iterfind("resources//meta_attributes/nvpair")}
+    assert not names - _KNOWN_META_ATTRIBUTES
