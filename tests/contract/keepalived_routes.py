@@ -84,6 +84,7 @@ def check_healing() -> None:
         assert run_ip("route show 10.1.0.0/16")
     run("reload-agent", "blackhole 10.2.0.0/16; 10.3.0.0/16 dev missing; 10.4.0.0/16 dev eth0 table missing; nonsense")
     assert run_ip("route show 10.2.0.0/16") and not run_ip("route show 10.1.0.0/16")
+    run("reload-agent", "10.9.0.0/16 via; dev eth0; blackhole 10.2.0.0/16")
     run("stop")
     expect_entries(original)  # The system's own default route has stayed.
     with pytest.raises(CommandFailed, match="code 7"):
