@@ -11,7 +11,7 @@ from quorate.analysis.shell import SimulatedConnection, run_crm
 from quorate.core import effects as fx
 from quorate.core.doctor import objection_to_reload
 from quorate.core.manager.clients import fencing_repairs, overlap_changes
-from quorate.core.replication import machine, provisional, saving
+from quorate.core.replication import establish, machine, provisional, saving
 from quorate.core.replication.entry_log import EntryLog
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
@@ -23,6 +23,9 @@ from .regressions import assert_catches
 
 HARMLESS = "resource meta web set overlap harmless"
 DATABASE = "configure primitive db ocf:simulated:Service meta requires=nothing"
+EXTRA = "configure primitive extra ocf:simulated:Service meta overlap=harmless"
+OTHER_AGENT = "-F configure primitive web ocf:simulated:Other meta overlap=harmless"
+NO_RESTORE = mock.patch.object(establish, "restore_running_histories", lambda *_: None)
 STORE = '[store]\nnodes = ["n1", "n2"]\n'
 
 
@@ -209,6 +212,63 @@ def test_an_old_confirmation_does_not_reach_a_database_that_the_peer_has_added(l
 
     mutant = mock.patch.object(provisional, "changes_only_harmless_services", lambda *_: True)
     assert_catches(mutant, scenario, "two owners")
+
+
+@pytest.mark.parametrize("is_deleted", [True, False])
+def test_a_node_that_booted_alone_stops_a_service_that_the_winner_lacks(is_deleted):
+    def scenario():
+        front = Front(2 if is_deleted else 3)
+        if is_deleted:
+            assert front.crm(EXTRA)[0] == 0
+            front.wait(3)
+        front.power_off("n2")
+        front.cut("n2")
+        front.boot("n2")
+        if is_deleted:
+            assert front.crm("-F configure delete extra")[0] == 0
+        else:
+            assert run_crm(front.cluster, "n2", EXTRA)[0] == 0 and not front.mark("n1", "one")
+        front.wait(3)
+        assert front.cluster.owners("extra") == ["n2"]
+        front.reunite()
+        assert not front.cluster.owners("extra"), "runs unnoticed"
+
+    assert_catches(NO_RESTORE, scenario, "runs unnoticed")
+
+
+def test_a_node_that_booted_alone_restarts_a_service_whose_agent_was_changed():
+    def scenario():
+        front = Front(2)
+        front.power_off("n2")
+        for line in ("node standby n1", "-F configure delete web", OTHER_AGENT):
+            assert front.crm(line)[0] == 0
+            front.wait(1)
+        front.cut("n2")
+        front.boot("n2")
+        with mock.patch.object(front, "on_service_started") as on_started:
+            front.reunite()
+        assert on_started.call_args_list == [mock.call("n2", "web")], "old agent"
+
+    assert_catches(NO_RESTORE, scenario, "old agent")
+
+
+def test_a_confirmation_is_remembered_until_the_node_is_seen_again():
+    front = Front(2)
+
+    def reboot_and_list_commands() -> list[str]:
+        front.power_off("n1", "n2")
+        front.boot("n1")
+        return [wait.command for wait in front.status().wait_reasons if wait.command]
+
+    assert reboot_and_list_commands() == ["stonith_admin --confirm n2"]
+    front.confirm("n2")
+    front.wait(1)
+    for name in ("one", "two"):
+        assert not reboot_and_list_commands() and front.mark("n1", name)
+    assert "n2 was confirmed off" in front.crm("status")[1]
+    assert "--confirm n2" in front.crm(f"-F {DATABASE}")[1]
+    front.reunite()
+    assert reboot_and_list_commands() == ["stonith_admin --confirm n2"]
 
 
 def test_a_change_is_judged_again_when_it_is_applied():

@@ -72,7 +72,13 @@ _LINK_FAULT_CODES = {
 }  # message code -> finding code
 _OPERATOR_WAIT_CODES = ("fencing", "takeover")  # these waits last until an operator steps in
 # The messages about an absent node for which no service waits.
-_HARMLESS_WAIT_MESSAGES = ("harmless.node-lost", "harmless.unseen", "harmless.alive", "harmless.being-fenced")
+_HARMLESS_WAIT_MESSAGES = (
+    "harmless.node-lost",
+    "harmless.unseen",
+    "harmless.alive",
+    "harmless.being-fenced",
+    "provisional.was-confirmed",
+)
 # `Presence` values of a node that left cleanly, without or with running services. Its machine is presumably still on.
 _LEFT_PRESENCES = ("left", "holding")
 _NO_ANSWER_CODES = ("cause-peer-missing", "cause-no-answer")  # no answer, which is expected from a node that is off

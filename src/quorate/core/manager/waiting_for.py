@@ -35,6 +35,7 @@ from quorate.core.replication.apply import SELF_FENCING_DEVICE
 from quorate.core.replication.remotes import unreachable_remotes
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.arbiters import Verdict
+from quorate.model.cib.confirmed_nodes import read_confirmed_nodes
 from quorate.model.cib.failures import describe_failure, failed_resource
 from quorate.model.cib.fencing_needs import PEER_WAIT_CODE, FencingNeeds, fencing_needs
 from quorate.model.cib.holdings import connection_host, possibly_active_resources
@@ -408,6 +409,11 @@ class WaitReporter(ManagerPart):
                     may_write=situation.rights.may_write,
                     is_provisional=may_write_provisionally(self._cluster),
                 )
+                is_unheard = presence is Presence.UNSEEN and sign is None and last_failure is None
+                if is_unheard and name in read_confirmed_nodes(state.cib) and may_write_provisionally(self._cluster):
+                    message = say("provisional.was-confirmed", node=name)
+                    yield ClusterWait(code=PEER_WAIT_CODE, localized_message=message)
+                    continue
                 hint = fencing_hint(state, self._fencer, name, last_failure[1]) if last_failure else ""
                 command = f"{CONFIRM_COMMAND} {name}" if sign is None else ""
                 message = format_absence(name, sign, consequences, hint, command, was_seen=presence is Presence.LOST)

@@ -27,7 +27,9 @@ from quorate.core.quorum.conditions import Presence, has_stopped_writing, is_pre
 from quorate.model import entries
 from quorate.model.cib import CibVersion, Operation, status
 from quorate.model.cib.clearing import clear_history
+from quorate.model.cib.confirmed_nodes import read_confirmed_nodes, write_confirmed_nodes
 from quorate.model.cib.document import VERSION_MAX
+from quorate.model.cib.fencing_needs import fencing_needs
 from quorate.model.cib.holdings import (
     forget_first_probes,
     is_first_probe,
@@ -571,6 +573,8 @@ def _apply_fence_result(state: ReplicatedState, entry: entries.FenceResult, rule
         mark_stopped(
             state, entry.target, Presence.PRESUMED_OFF if entry.device == SELF_FENCING_DEVICE else Presence.DOWN
         )
+        if entry.by_hand and rules.version >= entries.HEALING and fencing_needs(state.cib).are_all_exempt:
+            write_confirmed_nodes(state.cib, read_confirmed_nodes(state.cib) | {entry.target})
         if entry.by_hand:  # a manual confirmation also completes the node's other open fencings
             for other_fence in state.fences.values():
                 if (

@@ -25,6 +25,7 @@ from quorate.core import effects as fx
 from quorate.core.quorum.conditions import Presence, stop_evidence
 from quorate.model import entries
 from quorate.model.cib import status
+from quorate.model.cib.confirmed_nodes import read_confirmed_nodes, write_confirmed_nodes
 from quorate.model.cib.handovers import hand_over_history, is_reloading
 from quorate.model.cib.holdings import reset_history_for_probing
 from quorate.model.cib.migrations import probe_unconfirmed_arrivals
@@ -46,6 +47,7 @@ from .apply import (
     marking_abandoned_migrations,
     write_node_state,
 )
+from .former_definitions import restore_running_histories
 from .membership import sync_nodes_with_settings
 from .notices import find_unreported_operations, on_node_lost
 from .refuted import own_fencing_report, presumed_device, refute_fencing
@@ -282,6 +284,8 @@ def establish_view_state(
         for name in sorted(hellos):
             with keeping_locks(state.cib, None, is_enabled=plan.rules_version >= entries.SHUTDOWN_LOCKS):
                 _admit_member(state, plan, hellos[name], running_keys)
+    absent_nodes = read_confirmed_nodes(state.cib).difference(hellos)
+    write_confirmed_nodes(state.cib, frozenset(name for name in absent_nodes if is_configured_node(state.cib, name)))
     previous_presences = state.presences
     # With `may_be_overtaken`, the source has lacked quorum for a long time. Another partition may have won the vote of
     # an external tie-breaker in the meantime.
@@ -399,6 +403,8 @@ def _admit_member(
             )
         else:
             reset_history_for_probing(state.cib, hello.node)
+        if plan.rules_version >= entries.HEALING:
+            restore_running_histories(state.cib, hello)
         drop_pending_actions(state, hello.node, kept_keys=())
         if plan.rules_version >= entries.WATCHDOGS and is_configured_node(state.cib, hello.node):
             seek_unrecorded_services(state.cib, hello.node, hello.active)

@@ -38,6 +38,7 @@ from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.quorum.file_comparison import collect_voting_settings, voting_settings
 from quorate.model import entries
 from quorate.model.cib import CibError, status
+from quorate.model.cib.confirmed_nodes import write_confirmed_nodes
 from quorate.model.cib.remotes import min_rules_version_for_remotes, remote_names
 from quorate.model.cib.uncommitted_overlaps import write_suspended_ids
 from quorate.model.engine import group
@@ -453,6 +454,8 @@ class ReplicationMachine(EntryLog):
         normalize_never_seen_marks(self.state.cib, plan.rules_version, self._hellos.values(), plan.needs_snapshot)
         if plan.rules_version < entries.PATIENCE:  # An earlier release would never remove this mark.
             write_suspended_ids(self.state.cib)
+        if plan.rules_version < entries.HEALING:
+            write_confirmed_nodes(self.state.cib)
 
     def _exclude_incompatible_members(self) -> bool:
         """Exclude the members with another cluster's state or outdated software. Return whether this node itself is

@@ -11,6 +11,7 @@ disk therefore holds:
   the name of a *fork* (it has diverged);
 - the mark of a pair's last survivor (`survivor_mark`);
 - the permissions to overlap that are not known to be committed (`overlap_permits`);
+- the nodes that were confirmed off (`confirmed_nodes`);
 - the *holders*: the nodes that left the cluster with resources still running. After a restart of the whole cluster
   there may be no other record of them.
 
@@ -30,6 +31,7 @@ from quorate.core.quorum.conditions import Presence, stop_evidence
 from quorate.core.scheduler.outcome import unmanaged_by_node
 from quorate.model import entries
 from quorate.model.cib import Cib, status
+from quorate.model.cib.confirmed_nodes import read_confirmed_nodes
 from quorate.model.cib.held_tickets import preserve_granted_tickets
 from quorate.model.cib.holdings import holder_boot_ids, keep_only_histories, mark_as_holder
 from quorate.model.cib.migrations import assume_migrations_arrived
@@ -70,6 +72,7 @@ class DiskSaver:
         self._holders: dict[str, str] = {}  # Node -> boot id, as last written to disk.
         self.pending_permits: dict[str, int] = {}  # By resource: the index of the change that lets it overlap.
         self._saved_suspended_ids: frozenset[str] = frozenset()
+        self._saved_confirmed_nodes: frozenset[str] = frozenset()
         self._saved_digest = ""  # The digest of the configuration on disk, or "" if it is unknown.
         self._saved_position = state.position
         self._journal_bytes = 0  # Bytes appended since the last generation.
@@ -83,6 +86,7 @@ class DiskSaver:
         self.saved_marks = (dirty, forked)
         self._holders = holder_boot_ids(self._state.cib)
         self._saved_suspended_ids = self.find_uncommitted_ids()
+        self._saved_confirmed_nodes = read_confirmed_nodes(self._state.cib)
         return self._holders
 
     def find_uncommitted_ids(self) -> frozenset[str]:
@@ -199,7 +203,7 @@ class DiskSaver:
         """Return the effect that writes a generation. With the key 0, it is not meant for the disk."""
         state, suspended_ids = self._state, self.find_uncommitted_ids()
         if key:
-            self._saved_suspended_ids = suspended_ids
+            self._saved_suspended_ids, self._saved_confirmed_nodes = suspended_ids, read_confirmed_nodes(cib)
         if self.pending_permits:
             cib = cib.copy()
             write_suspended_ids(cib, suspended_ids)
@@ -276,7 +280,7 @@ class DiskSaver:
             self._outputs.insert(0 if adds_mark and not has_pending_save else len(self._outputs), mark_effect)
 
     def update_holders(self, change_counter: int, now: int) -> None:
-        """Save the holders and the suspended permissions if they have changed.
+        """Save the holders, the suspended permissions and the confirmed nodes if they have changed.
 
         A holder is a node that left the cluster with resources still running. Only the remaining nodes know what it
         runs, so each of them stores that on disk, where it survives a restart of the manager.
@@ -285,7 +289,11 @@ class DiskSaver:
             return
         self._holders_checked_at = change_counter
         current_holders = holder_boot_ids(self._state.cib)
-        if current_holders != self._holders or self.find_uncommitted_ids() != self._saved_suspended_ids:
+        if (
+            current_holders != self._holders
+            or self.find_uncommitted_ids() != self._saved_suspended_ids
+            or read_confirmed_nodes(self._state.cib) != self._saved_confirmed_nodes
+        ):
             self._save_holders(self._state.cib.copy(), current_holders, now)
 
     def _save_holders(self, cib: Cib, current_holders: dict[str, str], now: int) -> None:

@@ -1,7 +1,7 @@
 """Rebuilds the configuration from disk: the last generation (a full copy) plus the changes in the journal after it.
 
-The status section is discarded, except for the "holders" (nodes that left the cluster with resources still running) and
-the suspended permissions (`overlap_permits`).
+The status section is discarded, except for the "holders" (nodes that left the cluster with resources still running),
+the suspended permissions (`overlap_permits`) and the nodes that were confirmed off (`confirmed_nodes`).
 
 This is used by the manager (the node's main cluster process) at startup, by tools that read the configuration while no
 manager runs, and by the configuration history.
@@ -16,6 +16,7 @@ from lxml import etree
 
 from quorate.model import entries
 from quorate.model.cib import Cib
+from quorate.model.cib.confirmed_nodes import read_confirmed_nodes, write_confirmed_nodes
 from quorate.model.cib.holdings import forget_all_but_holders
 from quorate.model.cib.uncommitted_overlaps import read_suspended_ids, write_suspended_ids
 from quorate.model.entries import Position
@@ -59,7 +60,9 @@ def replay_journal(xml: bytes, journal: Sequence[tuple[Position, bytes]]) -> Rep
 
 
 def _discard_status(cib: Cib, suspended_ids: frozenset[str]) -> None:
+    confirmed_nodes = read_confirmed_nodes(cib)
     forget_all_but_holders(cib)
+    write_confirmed_nodes(cib, confirmed_nodes)
     write_suspended_ids(cib, suspended_ids)
     cib.invalidate_caches()
 

@@ -56,7 +56,7 @@ def possibly_active_resources(cib: Cib, node: str) -> tuple[str, ...]:
         and (
             may_be_running(history)
             or is_awaiting_probe(history)
-            and (has_left or not _is_configured_instance(cib, history.get("id", "")))
+            and (has_left or not is_configured_instance(cib, history.get("id", "")))
         )
     )
 
@@ -137,7 +137,7 @@ def reset_history_for_probing(cib: Cib, node: str, kept_resources: Collection[st
             continue
         # A connection to a remote node needs no probe, because the new manager re-establishes it.
         is_connection = (history.get("class"), history.get("provider"), history.get("type")) == _REMOTE_CONNECTION_AGENT
-        if not is_connection and _is_configured_instance(cib, id):
+        if not is_connection and is_configured_instance(cib, id):
             mark_awaiting_probe(history)
             continue
         for record in history.findall("lrm_rsc_op"):
@@ -146,7 +146,7 @@ def reset_history_for_probing(cib: Cib, node: str, kept_resources: Collection[st
     set_attribute(cib, node, "shutdown", None)
 
 
-def _is_configured_instance(cib: Cib, id: str) -> bool:
+def is_configured_instance(cib: Cib, id: str) -> bool:
     """Return whether this history ID belongs to a configured resource, clone instance or bundle member, judging by the
     IDs alone.
     """

@@ -15,6 +15,10 @@ SENTENCES: Mapping[str, str] = {
     ),
     # This is inserted into "harmless.consequences" as {frozen}.
     "possible": ". Changes to the services are provisional for now",
+    "was-confirmed": (
+        "{node} was confirmed off before the cluster restarted, and has not been seen since. The services run without "
+        "it, and you can change them provisionally without a new confirmation. \nStart {node}, or replace it"
+    ),
     "out-of-scope": (
         "this change cannot be provisional, because it concerns more than services with overlap=harmless; nothing "
         "was changed"

@@ -1,0 +1,27 @@
+"""The mark in the status section that names the nodes which were confirmed off and have not been seen since.
+
+It is stored, so that a cluster without data does not ask again after a reboot. It is no evidence and grants no right.
+
+Source: docs/decisions/0810-provisional-changes.md.
+"""
+
+from __future__ import annotations
+
+from lxml import etree
+
+from .document import Cib, detach
+
+_MARK_TAG = "confirmed_off"  # docs/operate/upgrade.md, "What is stored"
+
+
+def read_confirmed_nodes(cib: Cib) -> frozenset[str]:
+    mark = cib.status.find(_MARK_TAG)
+    return frozenset(() if mark is None else mark.get("nodes", "").split())
+
+
+def write_confirmed_nodes(cib: Cib, nodes: frozenset[str] = frozenset()) -> None:
+    """Replace the mark. Without `nodes`, remove it."""
+    for mark in cib.status.findall(_MARK_TAG):
+        detach(mark)
+    if nodes:
+        etree.SubElement(cib.status, _MARK_TAG, nodes=" ".join(sorted(nodes)))
