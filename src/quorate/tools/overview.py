@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 PARTITION_RIGHTS = {
     "keep": "run services that need quorum",
     "fence": "fence",
-    "write": "change the configuration",
+    "write": "make final changes to the configuration",
     "take-over": "fail over services that need fencing",
 }
 # The exit of most services is noticed at once. For a "polled" service, only its next monitor operation notices it.
