@@ -37,6 +37,7 @@ class Evidence(msgspec.Struct, frozen=True, kw_only=True):
     began: int  # The measurement begins here. Two owners count before it too.
     ended: int
     is_harmless: bool = False  # nginx runs on all nodes, and the address may be on two for a while.
+    is_server_watched: bool = True  # Otherwise the stack has only the address, and knows nothing of nginx.
     is_planned: bool = False  # There are only commands and clean stops.
     troubled_nodes: Sequence[str] = ()
     answer_times: Sequence[int] = ()

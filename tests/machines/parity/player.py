@@ -205,6 +205,7 @@ class Player:
             began=began,
             ended=ended,
             is_harmless=cluster.scenario.setup.peer == "keepalived",
+            is_server_watched=cluster.scenario.workload.kind not in ("address", "two-networks", "gateway"),
             answer_times=self._answer_times(),
             last_server=next((request.answer for request in self._lab.client_requests()[::-1] if request.answer), ""),
             writes=writes,

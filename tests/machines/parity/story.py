@@ -25,6 +25,7 @@ CLIENT_SERVICES = re.compile(f"service|vip|nginx|ip-{VIRTUAL_IP}")
 PLANNED_GAP_NS = 32 * SECOND  # The manual calls a planned interruption an outage after 30 whole seconds.
 # With these troubles, a service can run well and still not reach the client.
 _CLIENT_TROUBLES = ("client-cut", "dead-network", "nic-loss", "isolation n1,n2")
+_SERVER_TROUBLES = ("crash", "stopped-service", "broken-service")
 Span = tuple[int, int]
 
 
@@ -144,6 +145,8 @@ def _check_downtimes(story: Story, account: Account, evidence: Evidence, waits: 
             certain_spans.append((end - int(service.downtime_min_s * SECOND), end))
             possible_spans.append((end - int(service.downtime_max_s * SECOND), end))
     is_client_troubled = any(text.startswith(_CLIENT_TROUBLES) for _, text in evidence.steps)
+    if not evidence.is_server_watched:
+        is_client_troubled |= any(text.startswith(_SERVER_TROUBLES) for _, text in evidence.steps)
     for began, ended in _merge([*waits, *possible_spans, *extents]):
         stretch = max(began, evidence.began), min(ended, evidence.ended)
         measured, least, most = (_length_within(spans, stretch) for spans in (waits, certain_spans, possible_spans))
