@@ -54,7 +54,7 @@ def test_it_takes_every_confirmation_and_force_and_allows_nothing_else() -> None
     assert outage.change(remove_node, "n2") == "refusals.removal-unconfirmed"
     outage.confirm("n3")
     assert outage.change(remove_node, "n2", force=False) == "refusals.removal-needs-force"
-    assert outage.change(lambda old, name: add_node(old, name, ["127.0.0.9"], 1), "n9") == "provisional.regain-votes"
+    assert outage.change(lambda old, name: add_node(old, name, ["127.0.0.9"], 1), "n9") == "refusals.settings-no-quorum"
 
 
 def test_nodes_that_have_only_left_may_be_back_behind_a_cut() -> None:
@@ -83,7 +83,7 @@ def test_an_arbiter_that_is_gone_too_is_removed_only_with_the_node() -> None:
     outage.power_off("n2")
     outage.wait(60)
     outage.confirm("n2")
-    assert outage.change(remove_arbiter, "office") == "provisional.regain-votes"
+    assert outage.change(remove_arbiter, "office") == "refusals.settings-no-quorum"
     assert outage.change(lambda old, name: remove_node(old, name, force=True), "n2") == ""
     outage.wait(20)
     assert outage.owners == ["n1"]

@@ -106,7 +106,7 @@ def test_a_survivor_changes_only_its_harmless_services(size, reboots, lost_forks
         ("configure property maintenance-mode=false", ["n1"]),
         ("resource cleanup web", ["n1"]),
         ("resource stop web", []),
-        ("configure delete web", []),
+        *([("configure delete web", [])] if size == 2 else []),
         ("configure primitive web ocf:simulated:Service meta overlap=harmless", ["n1"]),
     ):
         code, output = front.crm(line)
@@ -279,9 +279,18 @@ def test_a_change_is_judged_again_when_it_is_applied():
     assert not front.state().is_provisional
 
 
-def test_a_deletion_waits_where_a_lost_node_can_be_presumed_off():
+def test_half_a_pair_cannot_turn_the_fencing_off_after_a_deletion():
+    front = Front(2)
+    front.cut("n1")
+    front.wait(10)
+    assert front.crm("-F configure delete web")[0] == 0
+    assert front.crm("-F configure property stonith-enabled=false")[0]
+
+
+@pytest.mark.parametrize("tables", [WATCHDOG, ""], ids=["watchdogs", "majority"])
+def test_a_deletion_waits_where_a_lost_node_can_be_presumed_off(tables):
     def scenario():
-        front = Front(3, tables=WATCHDOG)
+        front = Front(3, tables=tables)
         front.cut("n1")
         front.wait(10)
         assert "--confirm n2" in front.crm("-F configure delete web")[1], "was deleted"

@@ -38,7 +38,7 @@ def may_write_provisionally(cluster: ClusterKnowledge) -> bool:
     )
 
 
-def with_remedy(cluster: ClusterKnowledge, problem: LocalizedText) -> LocalizedText:
+def with_quorum_remedy(cluster: ClusterKnowledge, problem: LocalizedText) -> LocalizedText:
     """Add to a refusal how the partition regains the right to write, if it lacks that because nodes are absent."""
     situation, state = cluster.situation, cluster.state
     reason = dict(situation.rights.denial_reasons).get("write")

@@ -34,7 +34,7 @@ from quorate.model.sentences import LocalizedText, say
 from quorate.model.values import parse_integer
 
 from ..cluster import ClusterKnowledge
-from ..provisional_changes import may_write_provisionally, with_remedy
+from ..provisional_changes import may_write_provisionally, with_quorum_remedy
 from .answers import RC_QUORUM
 
 
@@ -120,7 +120,7 @@ def _poison_pill_waits_ms(cib: Cib) -> list[int]:
 def format_refusal(cluster: ClusterKnowledge, node: str) -> LocalizedText:
     """Return why a survivor refuses a change that is no repair. It names no device, because ACLs may hide them."""
     if may_write_provisionally(cluster):
-        return with_remedy(cluster, say("provisional.out-of-scope"))
+        return with_quorum_remedy(cluster, say("provisional.out-of-scope"))
     return say("refusals.node-not-off" if cluster.options.stonith_enabled else "refusals.node-not-back", node=node)
 
 

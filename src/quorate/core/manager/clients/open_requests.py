@@ -28,7 +28,7 @@ from quorate.model.sentences import LocalizedText, say
 
 from ..cluster import ClusterKnowledge
 from ..degraded_nodes import find_needed_disks, format_write_failure
-from ..provisional_changes import may_write_provisionally, with_remedy
+from ..provisional_changes import may_write_provisionally, with_quorum_remedy
 from . import fencing_repairs, overlap_changes
 from .answers import (
     RC_DISCONNECTED,
@@ -286,7 +286,7 @@ class LoggedRequests:
         must_be_repair = not verdict and not self._may_submit(change)
         is_survivor = must_be_repair and fencing_repairs.is_survivor(cluster)
         if must_be_repair and not is_survivor and not cluster.situation.rights.quorate:
-            return changes.ChangeRefusal(RC_QUORUM, with_remedy(cluster, say("provisional.out-of-scope")))
+            return changes.ChangeRefusal(RC_QUORUM, with_quorum_remedy(cluster, say("provisional.out-of-scope")))
         verdict = is_survivor and fencing_repairs.judge_repair(cluster, change)
         if isinstance(verdict, changes.ChangeRefusal):
             return verdict
@@ -424,9 +424,7 @@ class LoggedRequests:
             return self._open_requests.close(key, rc=RC_DISCONNECTED, message=say("refusals.not-joined"))
         if fencing_repairs.is_survivor(self._cluster):
             return self.refuse_for_loss(key, fencing_repairs.unfenced_nodes(self._cluster)[0])
-        return self._open_requests.close(
-            key, rc=RC_QUORUM, message=with_remedy(self._cluster, say("refusals.no-quorum"))
-        )
+        return self._open_requests.close(key, rc=RC_QUORUM, message=say("refusals.no-quorum"))
 
     def refuse_for_loss(self, key: str, node: str) -> ManagerOutput:
         """Close a request that cannot proceed until `node` is back or known to be off."""

@@ -47,9 +47,20 @@ def judge_overlap_change(cluster: ClusterKnowledge, change: entries.Change) -> b
 
 
 def _demands_power_off(cluster: ClusterKnowledge) -> bool:
-    """Return whether a service with data would start only once each lost node is fenced by a device or confirmed off."""
-    options = cluster.options
-    return options.stonith_enabled and options.startup_fencing and not cluster.configuration.can_self_fence
+    """Return whether a service with data would start only once each lost node is fenced by a device or confirmed off.
+
+    That holds only in a plain pair, because a majority can turn the fencing off without a confirmation.
+    """
+    options, electorate = cluster.options, cluster.electorate
+    is_plain_pair = list(electorate.votes.values()) == [1, 1] and not (
+        electorate.arbiter_votes or electorate.tie_breakers
+    )
+    return (
+        is_plain_pair
+        and options.stonith_enabled
+        and options.startup_fencing
+        and not cluster.configuration.can_self_fence
+    )
 
 
 def _find_exempt_ids(cluster: ClusterKnowledge, cib: Cib) -> frozenset[str]:

@@ -38,7 +38,7 @@ from quorate.model.sentences import LocalizedText, Sentence, say
 from .. import lockspaces
 from ..cluster import ClusterKnowledge
 from ..node_elements import node_element, removal_refusal
-from ..provisional_changes import may_write_provisionally, with_remedy
+from ..provisional_changes import may_write_provisionally, with_quorum_remedy
 from . import restricted
 from .answers import RC_CONFIGURATION, RC_NO_SUCH, RC_PERMISSION, RC_QUORUM, RC_UNSAFE, RC_USAGE, reply_to_request
 from .fencing_repairs import is_survivor
@@ -164,7 +164,7 @@ class ClientWrites:
         ):
             reason = dict(situation.rights.denial_reasons).get("write", "")
             remedy = say("refusals.force-forks") if may_force else say("refusals.force-is-no-help", user=event.user)
-            message = say("refusals.no-right", why=reason, remedy=with_remedy(cluster, remedy))
+            message = say("refusals.no-right", why=reason, remedy=with_quorum_remedy(cluster, remedy))
             return [reply_to_request(event, rc=RC_PERMISSION if request.forced else RC_QUORUM, message=message)]
         if request.request not in state.request_outcomes and (
             objection := new_remote_node_refusal(cluster, request.xml)

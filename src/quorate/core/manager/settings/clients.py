@@ -35,7 +35,7 @@ from quorate.model.words import in_words
 from .. import lockspaces
 from ..cluster import ClusterKnowledge
 from ..degraded_nodes import format_write_failure
-from ..provisional_changes import is_cluster_without_data, with_remedy
+from ..provisional_changes import is_cluster_without_data, with_quorum_remedy
 from .files import SettingsFiles
 from .forced_removal import forced_removal_refusal
 from .steps import finish_obstacle, quorum_loss_refusal, removed_nodes_in_ring_refusal
@@ -160,7 +160,7 @@ class SettingsRequests:
         if not (situation.rights.quorate and situation.rights.may_write):
             # The obstacle is temporary if an arbiter (an external tie-breaker) or a disk has just not answered yet.
             if situation.rights.quorate or situation.rights.is_decision_pending:
-                return RC_DISCONNECTED, with_remedy(self._cluster, say("refusals.settings-no-quorum"))
+                return RC_DISCONNECTED, say("refusals.settings-no-quorum")
             if problem := forced_removal_refusal(self._cluster, agreed, request.new_settings, is_forced=request.force):
                 return RC_QUORUM, problem
             if not self._cluster.log.writable:

@@ -12,7 +12,7 @@ from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings.agreed import AgreedSettings
 
 from ..cluster import ClusterKnowledge
-from ..provisional_changes import with_remedy
+from ..provisional_changes import with_quorum_remedy
 
 
 def forced_removal_refusal(
@@ -20,7 +20,7 @@ def forced_removal_refusal(
 ) -> LocalizedText:
     """Return why this partition may not make the change without quorum, or "" if it may."""
     if not _removes_nodes(current, proposed):
-        return with_remedy(cluster, say("refusals.settings-no-quorum"))
+        return say("refusals.settings-no-quorum")
     if nodes := find_unconfirmed_nodes(cluster.state, cluster.electorate, cluster.wall_time):
         return say("refusals.removal-unconfirmed", nodes=tuple(nodes), node=nodes[0])
     return "" if is_forced else say("refusals.removal-needs-force")

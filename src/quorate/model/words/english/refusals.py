@@ -148,7 +148,11 @@ SENTENCES: Mapping[str, str] = {
     ),
     "too-many-changes": "too many changes are pending; try again",
     "not-joined-wait": "this node has not joined the cluster yet; try again in a moment",
-    "settings-no-quorum": "this partition may not change the settings: it has no quorum",
+    "settings-no-quorum": (
+        "this partition may not change the settings: it has no quorum. Bring the absent nodes back. Or confirm each "
+        "that is definitely powered off (`stonith_admin --confirm NODE`), and if that is not enough, remove it "
+        "(`quorate node remove NODE --force`)"
+    ),
     "removal-unconfirmed": (
         "this partition has no quorum, and nobody has just confirmed that these nodes are off: {nodes:row}. If they are gone for "
         "good, confirm each (`stonith_admin --confirm {node}`), and repeat the command with --force"
