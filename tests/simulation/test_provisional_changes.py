@@ -106,8 +106,7 @@ def test_a_survivor_changes_only_its_harmless_services(size, reboots, lost_forks
         ("configure property maintenance-mode=false", ["n1"]),
         ("resource cleanup web", ["n1"]),
         ("resource stop web", []),
-        *([("configure delete web", [])] if size == 2 else []),
-        ("configure primitive web ocf:simulated:Service meta overlap=harmless", ["n1"]),
+        *(RECREATION if size == 2 else [("resource start web", ["n1"])]),
     ):
         code, output = front.crm(line)
         front.wait(3)
