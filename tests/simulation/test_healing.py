@@ -22,15 +22,19 @@ from quorate.core.scheduler.facts import healing as facts
 from quorate.core.scheduler.facts import history
 from quorate.core.scheduler.placement import assignment, readiness
 from quorate.model import entries
+from quorate.model.alerts import AlertQueued
 from quorate.model.cib import Cib
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
+from quorate.simulation.addresses.lan import network_of
 from quorate.simulation.agent_runner import SimulatedAgentRunner
 from quorate.simulation.campaigns.addresses.cluster import POLL_NS, AddressCluster
 from quorate.simulation.campaigns.addresses.plan import ADDRESS, IP, SERVER, AddressClusterPlan
 from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_primitive
+from quorate.simulation.faults.lans import LanCut, NicRemoval
 from quorate.simulation.ground_truth import RunningService
 from quorate.tools.monitor.headlines import top_lines
+from tests.simulation.address_helpers import crm
 from tests.simulation.regressions import assert_catches
 
 HARMLESS = {"overlap": "harmless"}
@@ -41,6 +45,9 @@ WITH = '<rsc_colocation id="with" rsc="vip" with-rsc="servers" score="INFINITY"/
 AFTER = '<rsc_order id="after" first="servers" then="vip"/>'
 SET = '<resource_set id="{}"><resource_ref id="servers"/><resource_ref id="extras"/><resource_ref id="vip"/></resource_set>'
 CLONE = '<clone id="servers">{}</clone>'
+OTHER_IP = "198.51.100.10"
+OTHER_VIP = VIP.replace(ADDRESS, "other").replace(IP, OTHER_IP)
+FIVE_VIPS = "".join(VIP.replace(ADDRESS, f"vip{number}").replace(IP, f"{IP}{number}") for number in range(5))
 LAYOUTS = {
     "recipe": (VIP + CLONE, WITH),
     "ordered": (VIP + CLONE, WITH + AFTER),
@@ -54,6 +61,10 @@ LAYOUTS = {
     ),
     "group": (f'<group id="web">{VIP}{{}}</group>', ""),
     "long group": (f'<group id="web">{VIP}{{}}{EXTRA}</group>', ""),
+    "colocated": (VIP + "{}", '<rsc_colocation id="with" rsc="nginx" with-rsc="vip" score="INFINITY"/>'),
+    "two networks": (f'<group id="web">{VIP}{OTHER_VIP}</group>{CLONE}', WITH.replace("vip", "web")),
+    "six addresses": (f'<group id="web">{FIVE_VIPS}{VIP}</group>{CLONE}', WITH.replace("vip", "web")),
+    "beside data": (VIP + CLONE + format_primitive("db", "Service"), WITH),
     "with data": (
         VIP + CLONE + format_primitive("db", "Service"),
         WITH + '<rsc_order id="db-last" first="vip" then="db"/>',
@@ -72,11 +83,13 @@ class WebPlan(AddressClusterPlan, frozen=True, kw_only=True):
 class WebCluster(AddressCluster):
     """An address that prefers n1, in front of a server. The client needs both."""
 
-    def __init__(self, layout="recipe", node_count=2, seed=1, meta=None, keeps_record=False, **monitor) -> None:
+    def __init__(
+        self, layout="recipe", node_count=2, seed=1, meta=None, keeps_record=False, defence="none", **monitor
+    ) -> None:
         resources, constraints = LAYOUTS[layout]
         server = format_primitive(SERVER, "Service", meta=HARMLESS | (meta or {}), monitor_interval_s=10, **monitor)
         services = ConfigurationPiece(id="web", xml=resources.format(server), constraints=constraints + PREFERENCE)
-        super().__init__(seed, WebPlan(node_count=node_count, services=services))
+        super().__init__(seed, WebPlan(node_count=node_count, defence=defence, services=services))
         self.codes: dict[tuple[str, str], int] = {}  # the server's exit codes, by node and operation
         self.seconds: dict[tuple[str, str], int] = {}  # its durations
         usual_outcome = self.agents.outcome
@@ -311,7 +324,7 @@ MUTANTS: dict[str, tuple[object, Callable[[], None], str]] = {
         start_by_hand_during_a_failing_start,
         "not served",
     ),
-    "the address follows the plan": (constant(assignment, "ban_unready_nodes", None), fail_back, "disturbed"),
+    "the address follows the plan": (constant(readiness, "is_running_on", True), fail_back, "disturbed"),
     "one node's error is fatal for all": (
         constant(history, "is_free_of_data", False),
         lambda: fail_back(rc=6),
@@ -389,6 +402,95 @@ def test_a_move_waits_for_the_server() -> None:
     assert "service-down" in run_crm(cluster, "n1", "vip", "explain")[1]
     cluster.wait(8)
     cluster.expect("n2", outage_s=0.3)
+
+
+def test_the_end_of_maintenance_attracts_no_group() -> None:
+    cluster = WebCluster("group")
+    cluster.boot_broken("n1")
+    cluster.wait(40)
+    cluster.start_measuring()
+    for value in ("true", "false"):
+        crm(cluster, f"configure property maintenance-mode={value}")
+    cluster.expect_untouched("n2")
+
+
+@pytest.mark.parametrize("layout", ["group", "colocated"])
+def test_an_infinite_preference_attracts_nothing_to_a_broken_node(layout: str) -> None:
+    cluster = WebCluster(layout)
+    crm(cluster, f"configure location always {'web' if layout == 'group' else ADDRESS} inf: n1")
+    cluster.boot_broken("n1")
+    cluster.wait(6)
+    cluster.start_measuring()
+    cluster.wait(33)
+    cluster.expect_untouched("n2")
+    cluster.codes.clear()
+    cluster.nodes["n2"].power_off()
+    cluster.wait(4)
+    cluster.expect("n1", outage_s=2.5)
+
+
+def test_a_stopped_member_draws_no_address_to_a_server_that_is_only_starting() -> None:
+    cluster = WebCluster("address group")
+    cluster.boot_broken("n1")
+    cluster.wait(4)
+    crm(cluster, "configure location away extra -inf: n2")
+    cluster.start_measuring()
+    cluster.wait(12)
+    cluster.expect_untouched("n2")
+
+
+def test_a_retry_gets_no_database_fenced() -> None:
+    cluster = WebCluster("beside data", defence="device")
+    (node,) = cluster.owners("db")
+    cluster.codes[node, "start"] = 1
+    cluster.end_server(node)
+    cluster.wait(4)
+    cluster.codes[node, "stop"] = 1
+    cluster.wait(10)
+    cluster.codes.clear()
+    cluster.wait(20)
+    assert (cluster.reset_nodes, cluster.owners("db"), cluster.owners(SERVER)) == ([], [node], list(cluster.nodes))
+
+
+def test_retries_that_end_alike_send_no_further_alerts() -> None:
+    cluster = WebCluster()
+    crm(cluster, "configure alert mail /bin/true")
+    for _ in range(2):
+        cluster.codes["n2", "start"] = 1
+        cluster.end_server("n2")
+        cluster.wait(8)
+        cluster.codes.clear()
+        cluster.wait(32)
+    events = [record.event for record in cluster.nodes["n2"].machine.disk.alerts if isinstance(record, AlertQueued)]
+    results = [(event.values["task"], event.values["rc"]) for event in events if event.kind == "resource"]
+    outage = [("stop", "0"), ("start", "1"), ("stop", "0"), ("start", "0")]
+    assert [result for result in results if result[0] != "monitor"] == outage * 2
+
+
+def test_a_group_stays_if_the_other_node_has_lost_another_of_its_networks() -> None:
+    cluster = WebCluster("two networks")
+    NicRemoval(node="n2", network=network_of(OTHER_IP), duration_ns=12 * SECOND).inject(cluster)
+    cluster.wait(5)
+    LanCut(node="n1", network=network_of(IP)).inject(cluster)
+    cluster.wait(6)
+    cluster.expect_untouched("n1")
+    cluster.wait(4)
+    assert cluster.answering_node == "n2"
+
+
+def test_the_addresses_of_a_group_are_probed_together() -> None:
+    cluster = WebCluster("six addresses")
+    cluster.nodes["n1"].power_off()
+    cluster.wait(3)
+    cluster.expect("n2", outage_s=1.4)
+
+
+def test_an_address_that_was_probed_together_with_a_free_one_still_waits_for_its_holder() -> None:
+    cluster = WebCluster("two networks")
+    LanCut(node="n1", network=network_of(IP)).inject(cluster)
+    cluster.heartbeat_cut().inject(cluster)
+    cluster.wait(3)
+    assert (cluster.serving_node, cluster.owners("other")) == ("n2", ["n1"])
 
 
 def test_nothing_expires_beside_an_older_member() -> None:

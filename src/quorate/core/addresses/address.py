@@ -57,6 +57,7 @@ RENEWAL_INTERVAL_NS = 500 * MILLISECOND
 EXPIRY_MARGIN_NS = 200 * MILLISECOND  # the kernel may remove the address slightly early
 FIRST_TEST_DELAY_NS = SECOND
 _DOUBT_NS_MAX = 2 * SECOND  # after a token timeout of 1 s, a start is then still not later than VRRP's
+_FREE_NS = SECOND  # how long an unanswered round ahead of a start stands in for the start's own
 _PAUSES_NS = {Purpose.WAIT: 250 * MILLISECOND, Purpose.RIVAL: 500 * MILLISECOND}  # tests pause for TEST_INTERVAL_NS
 
 OCF_OK, OCF_ERROR, OCF_NOT_RUNNING = 0, 1, 7
@@ -104,7 +105,7 @@ class VirtualAddress:
         self._returned_nodes: set[str] = set()  # absent nodes that were heard after they had been proven off
         self._rivalry = Rivalry()
         self._expired_at: int | None = None  # set if the address has vanished because of its lifetime
-        self._refreshed_at = self._doubt_ends_at = 0
+        self._refreshed_at = self._doubt_ends_at = self._free_until = 0
 
     def on_plan(self, address: ConfiguredAddress, nodes: ClusterNodes, now: int) -> None:
         before, nodes_before = self.address, self._nodes
@@ -141,6 +142,13 @@ class VirtualAddress:
             self._monitor(action, now)
         self._advance(now)
 
+    def probe_ahead(self, now: int) -> None:
+        """Probe together with another address's start. A group starts its addresses in turn, so their rounds would add up."""
+        is_idle = self.state is State.STOPPED and self._round is None and self._next_purpose() is None
+        if is_idle and self._may_yield and self._may_absent_node_answer and not self._may_be_deaf:
+            self._round = ProbeRound(purpose=Purpose.AHEAD, due_at=now)
+            self._send_probe(now)
+
     def on_action_killed(self) -> None:
         """Give up a start that is still probing."""
         assert self.action is not None
@@ -171,6 +179,7 @@ class VirtualAddress:
             self._round.record_reply(packet.mac)
         if packet.mac in self._seen.macs:
             return
+        self._forget_probe_ahead()
         node = self.evidence.node_of(packet.mac, self._nodes)
         if node and packet.kind in ("probe", "announcement") and node not in self._nodes.online + self._nodes.unproven:
             # It has booted without finding this node, and may start the address by itself.
@@ -256,6 +265,10 @@ class VirtualAddress:
         return Network.of(self._seen.nic, self._ip) if is_watched else None
 
     @property
+    def is_probing_to_start(self) -> bool:
+        return self._round is not None and self._round.purpose is Purpose.START
+
+    @property
     def listening_nic(self) -> str:
         """The interface on which packets about the address matter, or ""."""
         return self._seen.nic if self._seen.can_probe else ""
@@ -290,6 +303,10 @@ class VirtualAddress:
         return self._can_probe and bool(self._nodes.unproven) and not self.evidence.is_proxied
 
     @property
+    def _may_be_deaf(self) -> bool:
+        return not self._seen.has_carrier or self.watch is None or self.watch.is_port_starting
+
+    @property
     def _must_probe_before_start(self) -> bool:
         return self._may_absent_node_answer or (self._can_probe and not self.evidence.memory.was_served)
 
@@ -308,7 +325,7 @@ class VirtualAddress:
             self._finish_action(OCF_OK)
         elif self._may_absent_node_answer and not self._seen.has_carrier:
             self._refuse_start(Obstacle(kind="no-carrier"), now)
-        elif self._must_probe_before_start and self._seen.has_carrier:
+        elif self._must_probe_before_start and self._seen.has_carrier and now >= self._free_until:
             self._round = ProbeRound(purpose=Purpose.START, due_at=now)
             self._doubt_ends_at = now + (_DOUBT_NS_MAX if self.address.may_start_late else 0)
             if self.watch is not None:
@@ -492,7 +509,13 @@ class VirtualAddress:
 
     # Probes
 
+    def _forget_probe_ahead(self) -> None:
+        self._free_until = 0
+        if self._round is not None and self._round.purpose is Purpose.AHEAD:
+            self._round = None
+
     def _restart_tests(self, now: int) -> None:
+        self._forget_probe_ahead()
         self.evidence.restart_tests()
         if self.watch is not None:
             self.watch.hurry()
@@ -523,6 +546,11 @@ class VirtualAddress:
         elif probes.purpose in (Purpose.RECONNECTED, Purpose.RECOVERED):
             if self._may_announce:
                 self._announce(now)  # A node that took the address meanwhile may be gone again.
+        elif probes.purpose is Purpose.AHEAD:
+            if (
+                self.watch is not None and not self.watch.may_be_briefly_cut_off
+            ):  # An answer would have ended the round.
+                self._free_until = probes.due_at + _FREE_NS
         elif probes.purpose is Purpose.RELEASE_TEST:
             self.evidence.judge_release_test(probes, self._seen)
         elif probes.purpose is self._next_purpose() is Purpose.HOLDER_TEST:

@@ -17,6 +17,7 @@ class Purpose(enum.Enum):
     """The question that a round of probes answers."""
 
     START = enum.auto()  # May this node add the address?
+    AHEAD = enum.auto()  # The same, before the start is requested.
     WAIT = enum.auto()  # Is the obstacle still there?
     VANISHED = enum.auto()  # The address is gone from this node. Has another node taken it?
     RIVAL = enum.auto()  # Does an absent node hold the address too?

@@ -249,6 +249,9 @@ class AddressTable:
         elif event.parameters != machine.address.parameters:
             machine.address = msgspec.structs.replace(machine.address, parameters=event.parameters)
         machine.on_action(event.action, event.observation, now)
+        if machine.is_probing_to_start:
+            for other in self._addresses.values():
+                other.probe_ahead(now)
 
     def _take_effects(self, now: int) -> list[AddressEffect]:
         """Return the effects. Attributes come first, so that the scheduler knows an obstacle when it sees the refusal."""

@@ -37,6 +37,8 @@ from quorate.core.replication.state import ReplicatedState
 from quorate.model import alerts as model
 from quorate.model import entries
 from quorate.model.cib import Cib, status
+from quorate.model.cib.healing import healing_mark
+from quorate.model.cib.overlap import cached_overlap_declarations
 from quorate.model.cib.private import is_private_on
 from quorate.model.engine import group
 from quorate.model.messages import protocol
@@ -68,7 +70,18 @@ RECORDS_MAX = 2_000  # records on disk before they are compacted into one
 # party that helps to decide quorum.
 _DC_SUBJECTS = ("takeover:", "owed:", "arbiter:", "waiting:")
 # The prefixes of the subjects whose last reported state is discarded when the machine reboots.
-_PER_BOOT_SUBJECTS = ("node:", "link:", "rsc:", "quorum", "takeover:", "owed:", "arbiter:", "waiting:", "fence:")
+_PER_BOOT_SUBJECTS = (
+    "node:",
+    "link:",
+    "rsc:",
+    "retry:",
+    "quorum",
+    "takeover:",
+    "owed:",
+    "arbiter:",
+    "waiting:",
+    "fence:",
+)
 
 
 class Alerts(ManagerPart):
@@ -153,7 +166,8 @@ class Alerts(ManagerPart):
         if result.executor != self._node:
             return []
         self._begin_event(now, wall, state)
-        self._report_operation(result)
+        if not self._note_retry(result, state.cib):
+            self._report_operation(result)
         return self._finish_event()
 
     def set_nodes(self, nodes: Sequence[tuple[str, int]]) -> None:
@@ -359,6 +373,22 @@ class Alerts(ManagerPart):
         if report is not None:
             event = msgspec.structs.replace(event, code=report.code, fields=report.fields)
         self._queue.put(event, lanes)
+
+    def _note_retry(self, result: entries.ActionResult, cib: Cib) -> bool:
+        """Remember a harmless service's result, and return whether it is that of a retry that has ended as before."""
+        if not self._alerts or not cached_overlap_declarations(cib).is_harmless(result.resource):
+            return False
+        subjects = {task: f"retry:{result.resource}:{result.node}:{task}" for task in ("monitor", "start", "stop")}
+        outcome = f"{result.status}:{result.rc}"
+        if result.operation != "stop" and (result.status, result.rc) == (status.COMPLETE, 0):
+            for subject in subjects.values():
+                self._set_reported(subject, "")
+            return False
+        if result.interval_ms or result.operation not in subjects:
+            return False
+        is_repeated = self._last_reported.get(subjects[result.operation]) == outcome
+        self._set_reported(subjects[result.operation], outcome)
+        return is_repeated and healing_mark(status.transient_attributes(cib, result.node), result.resource) is not None
 
     def _report_operation(self, result: entries.ActionResult) -> None:
         identity = (result.key, result.operation, result.call_id, result.rc, result.changed_at)

@@ -2,13 +2,24 @@
 
 from __future__ import annotations
 
+from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.cib import Cib
 from quorate.model.cib.healing import ServiceCondition
 from quorate.model.sentences import Sentence, say
+from quorate.model.values import INFINITY
 
 from . import unpack
+from .constraints.locations import unpack_location
 from .facts.failcounts import fail_count, fail_count_name
-from .facts.healing import can_heal, history_on, is_changing_on, is_free_of_data, is_running_on, marks_on
+from .facts.healing import (
+    can_heal,
+    history_on,
+    is_being_retried,
+    is_changing_on,
+    is_free_of_data,
+    is_running_on,
+    marks_on,
+)
 from .facts.history_entries import PENDING
 from .placement.colocations import is_node_available
 from .placement.criteria import SHIPPED_PROVIDER
@@ -19,14 +30,16 @@ _ADDRESS_TYPES = ("address", "IPaddr", "IPaddr2", "IPv6addr")
 
 
 def find_conditions(cib: Cib, node_name: str, now: int) -> dict[str, ServiceCondition]:
-    """Return the conditions of the managed services that are free of data, by history ID."""
+    """Return the conditions of the services that are free of data, by history ID. Unmanaged clones are left out."""
     ws = unpack(cib.root, now)
     node = ws.node_by_name.get(node_name)
-    if node is None or node.maintenance or node.unclean:
+    if node is None or node.unclean:
         return {}
+    for location in cib.configuration.iterfind("constraints/rsc_location"):
+        unpack_location(ws, location)
     instances_by_name: dict[str, list[Resource]] = {}
     for rsc in ws.all_resources:
-        if is_free_of_data(ws, rsc) and (rsc.managed or rsc.blocked) and not rsc.maintenance:
+        if is_free_of_data(ws, rsc) and (rsc.enclosing_clone is None or _is_managed_on(rsc, node)):
             instances_by_name.setdefault(fail_count_name(rsc), []).append(rsc)
     return {name: _condition(ws, instances, node) for name, instances in instances_by_name.items()}
 
@@ -53,10 +66,13 @@ def _condition(ws: WorkingSet, instances: list[Resource], node: Node) -> Service
         reason.cause is Cause.FAILURE and reason.node == node.index for reason in rsc.reasons + rsc.top.reasons
     )
     runs_elsewhere = rsc.unique and _runs_elsewhere(rsc, node)
+    awaits_fencing = (
+        has_failed_stop and ws.fencing_enabled and ws.have_fencing_device and not is_being_retried(ws, rsc, node)
+    )
+    is_stopped = not any(is_running_on(ws, rsc, host) for host in rsc.running_on)
     return ServiceCondition(
         is_cloned=rsc.enclosing_clone is not None,
-        # With a fence device, a failed stop is resolved by fencing.
-        may_heal=can_heal(ws, rsc) and not (has_failed_stop and ws.fencing_enabled and ws.have_fencing_device),
+        may_heal=can_heal(ws, rsc) and _is_managed_on(rsc, node) and not awaits_fencing,
         is_wanted=rsc.target_role is not Role.STOPPED and is_node_available(node) and not ws.stop_all,
         is_running=is_running_on(ws, rsc, node),
         is_changing=is_changing_on(ws, rsc, node),
@@ -65,7 +81,21 @@ def _condition(ws: WorkingSet, instances: list[Resource], node: Node) -> Service
         has_failed_stop=has_failed_stop,
         is_banned=has_hard_error or 0 < rsc.migration_threshold <= count,
         runs_elsewhere=runs_elsewhere,
-        would_disturb=_serves_without(rsc, node) and not any(is_running_on(ws, rsc, host) for host in rsc.running_on),
+        would_disturb=_serves_without(rsc, node) if is_stopped else runs_elsewhere and _is_drawn_to(ws, rsc, node),
+    )
+
+
+def _is_managed_on(rsc: Resource, node: Node) -> bool:
+    return (rsc.managed or rsc.blocked) and not (rsc.maintenance or node.maintenance)
+
+
+def _is_drawn_to(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
+    """Return whether the server, or a resource beside it, has an infinite score for the node, which no mark outweighs."""
+    return rsc.agent != ADDRESS_AGENT and any(
+        location.scores.get(node.index, 0) >= INFINITY
+        for other in ws.all_resources
+        if other.top.clone is None and any(host in rsc.running_on for host in other.running_on)
+        for location in other.locations
     )
 
 

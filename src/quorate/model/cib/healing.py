@@ -46,7 +46,7 @@ class ServiceCondition(msgspec.Struct, frozen=True, kw_only=True):
     has_failed_stop: bool
     is_banned: bool  # Its failures keep it off this node.
     runs_elsewhere: bool  # It is not cloned, and another node has it.
-    would_disturb: bool  # A try here would move members of its group that serve on another node.
+    would_disturb: bool  # A try here would move it, or members of its group, from a node where they serve.
 
 
 def healing_mark(attributes: Mapping[str, str], resource: str) -> HealingMark | None:

@@ -41,6 +41,12 @@ def can_heal(ws: WorkingSet, rsc: Resource) -> bool:
     )
 
 
+def is_being_retried(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
+    """Return whether the primitive's start has failed on the node, which will try it again by itself."""
+    has_failed_start = f"fail-count-{fail_count_name(rsc)}#start_0" in node.attributes
+    return has_failed_start and not node.is_remote_or_guest and can_heal(ws, rsc)
+
+
 def is_running_on(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
     """Return whether a primitive, all of a group, or an instance of a clone runs there, and is not starting or stopping."""
     if rsc.children:

@@ -31,7 +31,7 @@ from .activity import (
 )
 from .failcounts import FailCountFlags, fail_count, parse_score_integer
 from .fencing import can_fence
-from .healing import can_heal, is_free_of_data
+from .healing import can_heal, is_being_retried, is_free_of_data
 from .history_entries import (
     CANCELLED,
     DEGRADED,
@@ -336,7 +336,9 @@ class _HistoryReader:
         settings = operation_settings(ws, rsc, node, op.task, op.interval_ms)
         recovery = settings.on_fail
         # Nothing can end a failed stop without a fence device, and a second copy of a harmless service does no harm.
-        if op.task == "stop" and rsc.skips_fencing and recovery is OnFail.BLOCK and not settings.has_explicit_on_fail:
+        # With a fence device, each retry of a failed start would otherwise put the node's other services at risk.
+        is_harmless_stop = op.task == "stop" and rsc.skips_fencing and not settings.has_explicit_on_fail
+        if is_harmless_stop and (recovery is OnFail.BLOCK or is_being_retried(ws, rsc, node)):
             self._count_as_stopped(op)
             return
         # The cluster never started this resource here, so its failed stop must not get the node fenced.

@@ -7,7 +7,7 @@ from quorate.model.values import INFINITY
 
 from ..facts.activity import add_node_score
 from ..facts.healing import is_free_of_data, is_running_on
-from ..working_set import Node, Resource, ResourceVariant, WorkingSet
+from ..working_set import Node, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.reasons import Cause, Reason
 from .colocations import is_node_available
 from .readiness import awaited_clones, required_clones
@@ -16,9 +16,9 @@ from .readiness import awaited_clones, required_clones
 def apply_address_troubles(ws: WorkingSet) -> None:
     """Ban each address from the nodes that have met an obstacle, and from those that are cut off from its network.
 
-    Being cut off counts only if the service could run on a node that is not. Otherwise a move would gain nothing, and a
-    stop would take down whatever depends on the address. But a node that is alone gives up a harmless address without a
-    carrier, because an absent node has probably taken it.
+    Being cut off counts only if the service could run on a node that is not, and would lose none of its other addresses
+    there. Otherwise a move would gain nothing, and a stop would take down whatever depends on the address. But a node
+    that is alone gives up a harmless address without a carrier, because an absent node has probably taken it.
 
     A foreign machine's answer counts for all nodes. Otherwise the address's group would move, only to hear it again.
     """
@@ -34,23 +34,41 @@ def apply_address_troubles(ws: WorkingSet) -> None:
             continue
         companions = _companions(rsc)
         clones = required_clones(rsc) if is_free_of_data(ws, rsc) else []
-        has_alternative = any(
-            node.index not in troubles
+        alternatives = [
+            node
+            for node in ws.nodes
+            if node.index not in troubles
             and _can_run_all(companions, node)
             and all(is_running_on(ws, clone, node) for clone in clones)
-            for node in ws.nodes
-        )
-        if not has_alternative:
-            awaited_clones(ws).extend(clones)
+        ]
+        awaited_clones(ws).extend(clones)
         foreign = next(filter(_hears_foreign_machine, troubles.values()), None)
         for node in ws.nodes:
             trouble = troubles.get(node.index)
             if trouble is not None and (
-                trouble.obstacle is not None or has_alternative or _must_release(node, trouble)
+                trouble.obstacle is not None
+                or _has_better_node(companions, node, alternatives)
+                or _must_release(node, trouble)
             ):
                 _ban(rsc, node, trouble)
             elif foreign is not None and node.online and node not in rsc.running_on:
                 _ban(rsc, node, foreign)
+
+
+def _has_better_node(companions: list[Resource], node: Node, alternatives: list[Node]) -> bool:
+    return any(_cut_off_ids(companions, other) <= _cut_off_ids(companions, node) for other in alternatives)
+
+
+def _cut_off_ids(resources: list[Resource], node: Node) -> set[str]:
+    """Return the IDs of the wanted harmless addresses among the resources whose network the node does not reach."""
+    return {
+        rsc.id
+        for rsc in resources
+        if rsc.is_harmless
+        and rsc.target_role is not Role.STOPPED
+        and (trouble := address_trouble(node.attributes, rsc.id)) is not None
+        and trouble.is_disconnected
+    }
 
 
 def _must_release(node: Node, trouble: AddressTrouble) -> bool:

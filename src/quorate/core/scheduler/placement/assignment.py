@@ -28,7 +28,7 @@ from .colocations import (
     has_available_node,
     is_node_available,
 )
-from .readiness import ban_unready_nodes
+from .readiness import ban_unready_nodes, ban_unstarted_nodes
 from .utilization import ban_insufficient_capacity, compare_capacity, consume_capacity, release_capacity
 
 
@@ -209,6 +209,8 @@ def _apply_colocations(ws: WorkingSet, rsc: Resource) -> None:
         for constraint in as_dependent:
             if constraint.mandatory is mandatory:
                 _apply_this_with(ws, constraint, rsc)
+        if mandatory and rsc.is_harmless:
+            ban_unstarted_nodes(ws, rsc)
         for constraint in as_primary:
             if constraint.mandatory is mandatory:
                 add_dependent_scores(ws, constraint, rsc)

@@ -16,7 +16,7 @@ from quorate.model.values import INFINITY
 
 from ..constraints.colocations import this_with_colocations, with_this_colocations
 from ..facts.healing import is_free_of_data, is_running_on, marks_on
-from ..working_set import Action, Colocation, Node, Resource, ResourceVariant, WorkingSet
+from ..working_set import Action, Colocation, Node, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.parts import assigned_nodes, current_node
 from ..working_set.reasons import Cause, Reason
 from .colocations import is_node_available
@@ -31,15 +31,27 @@ class Readiness(enum.IntEnum):
     NOT_STARTED = 3
 
 
+def ban_unstarted_nodes(ws: WorkingSet, rsc: Resource) -> None:
+    """Ban the primitive from each node but its current one on which a clone that it needs does not run yet.
+
+    Call this before its dependents' scores are added. They could otherwise drive it off the only node that works.
+    """
+    if rsc.enclosing_clone is not None or not is_free_of_data(ws, rsc):
+        return
+    if not rsc.managed or rsc.next_role is Role.STOPPED or ws.stop_all:
+        return
+    nodes = [node for node in _allowed_nodes(ws, rsc) if node is not current_node(rsc)]
+    for clone in required_clones(rsc) if nodes else ():
+        for node in nodes:
+            if not is_running_on(ws, clone, node) and not _starts_after(ws, clone, rsc):
+                _ban(ws, rsc, node, clone, Readiness.NOT_STARTED)
+
+
 def ban_unready_nodes(ws: WorkingSet, rsc: Resource) -> None:
     """Leave the primitive only the nodes on which its services work best. Its colocations must have been applied."""
     if rsc.enclosing_clone is not None or not is_free_of_data(ws, rsc):
         return
-    scores, holder = rsc.allowed_node_scores, current_node(rsc)
-    nodes = [node for node in ws.nodes if is_node_available(node, scores.get(node.index, -1))]
-    clones = required_clones(rsc)
-    if holder not in nodes:
-        nodes = _ban_until_started(ws, rsc, nodes, [clone for clone in clones if not _starts_after(ws, clone, rsc)])
+    nodes, holder = _allowed_nodes(ws, rsc), current_node(rsc)
     followers = _reachable(rsc, _running_dependents)
     services = [clone for follower in followers for clone in required_clones(follower)]
     # Only a start can show whether an uncloned service works again. For an address, the node reports its troubles.
@@ -86,13 +98,8 @@ def awaited_clones(ws: WorkingSet) -> list[Resource]:
     return clones
 
 
-def _ban_until_started(ws: WorkingSet, rsc: Resource, nodes: list[Node], clones: list[Resource]) -> list[Node]:
-    """Ban the resource from the nodes on which one of the clones does not run yet, and return the others."""
-    for node in nodes:
-        for clone in clones:
-            if not is_running_on(ws, clone, node):
-                _ban(ws, rsc, node, clone, Readiness.NOT_STARTED)
-    return [node for node in nodes if rsc.allowed_node_scores[node.index] >= 0]
+def _allowed_nodes(ws: WorkingSet, rsc: Resource) -> list[Node]:
+    return [node for node in ws.nodes if is_node_available(node, rsc.allowed_node_scores.get(node.index, -1))]
 
 
 def _readiness(ws: WorkingSet, rsc: Resource, service: Resource, node: Node) -> Readiness:
