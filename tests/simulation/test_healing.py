@@ -480,6 +480,9 @@ def test_a_group_stays_if_the_other_node_has_lost_another_of_its_networks() -> N
 
 def test_the_addresses_of_a_group_are_probed_together() -> None:
     cluster = WebCluster("six addresses")
+    for command in ("standby", "online"):  # The survivor has had the addresses before.
+        crm(cluster, f"node {command} n1")
+    cluster.start_measuring()
     cluster.nodes["n1"].power_off()
     cluster.wait(3)
     cluster.expect("n2", outage_s=1.4)

@@ -119,6 +119,8 @@ class VirtualAddress:
             nodes.unproven,
         ):
             self._restart_tests(now)
+        if nodes != nodes_before or {*address.holders} - {nodes.own_name}:
+            self._forget_probe_ahead()
         if self._has_second_holder or (before.is_managed and not address.is_managed):
             self._announcer.cancel()
         elif (
@@ -390,6 +392,7 @@ class VirtualAddress:
     def _hold(self, now: int) -> None:
         self.state, self._obstacle, self._loss_reason, self._expired_at = State.HELD, None, None, None
         self._refreshed_at = now
+        self._forget_probe_ahead()
         self.evidence.record_served()
         self._restart_tests(now)
 
@@ -432,6 +435,7 @@ class VirtualAddress:
         return self._renewed_at is not None and now - self._renewed_at > RENEWAL_INTERVAL_NS + self._token_ns // 2
 
     def _on_carrier_changed(self, now: int) -> None:
+        self._forget_probe_ahead()
         self._restart_tests(now)
         if self.watch is not None and self._seen.has_carrier:
             self.watch.on_carrier_returned()
@@ -515,7 +519,6 @@ class VirtualAddress:
             self._round = None
 
     def _restart_tests(self, now: int) -> None:
-        self._forget_probe_ahead()
         self.evidence.restart_tests()
         if self.watch is not None:
             self.watch.hurry()
