@@ -26,6 +26,10 @@ DATABASE = "configure primitive db ocf:simulated:Service meta requires=nothing"
 EXTRA = "configure primitive extra ocf:simulated:Service meta overlap=harmless"
 OTHER_AGENT = "-F configure primitive web ocf:simulated:Other meta overlap=harmless"
 NO_RESTORE = mock.patch.object(establish, "restore_running_histories", lambda *_: None)
+RECREATION = (
+    ("configure delete web", []),
+    ("configure primitive web ocf:simulated:Service meta overlap=harmless", ["n1"]),
+)
 STORE = '[store]\nnodes = ["n1", "n2"]\n'
 
 
