@@ -49,9 +49,22 @@ def state_path(name):
 def replace_file(name, text):
     """Write a state file so that another agent never reads a part of it. Raises OSError."""
     new_path = state_path(f".{name}")
-    with open(os.open(new_path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w", encoding="utf-8") as file:
-        file.write(text)
-    os.replace(new_path, state_path(name))
+    try:
+        with open(os.open(new_path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w", encoding="utf-8") as file:
+            file.write(text)
+        os.replace(new_path, state_path(name))
+    except OSError as error:
+        if error.errno != errno.ENOSPC or not os.path.exists(state_path(name)):
+            raise
+        _overwrite_file(state_path(name), text.encode())
+
+
+def _overwrite_file(path, data):
+    """Reuse the space that a file has on a full file system. Blanks cover the rest of its old content."""
+    with open(path, "r+b") as file:
+        if data:
+            os.posix_fallocate(file.fileno(), 0, len(data))  # What does not fit must not be written in part.
+        file.write(data.ljust(os.path.getsize(path)))
 
 
 def is_probe(action):

@@ -181,6 +181,16 @@ def test_a_bad_parameter_is_refused_and_the_stop_succeeds(node: Node, setting: s
     assert [node.run("notifier", action) for action in ("validate-all", "start", "stop", "probe")] == [6, 6, 0, 7]
 
 
+def test_a_full_file_system_keeps_no_script_from_being_called(node: Node) -> None:
+    node.parameters["checks"] = "alive:0"
+    node.play("pass start")
+    for name in (".notifier-member", ".check-alive"):
+        (node.directory / name).symlink_to("/dev/full")
+    node.play("gain")
+    assert not (node.directory / "notify-member").read_text()
+    assert node.play("fail lose") == "BACKUP 100, MASTER 100, FAULT 100"
+
+
 def refuse_fork(*_: object, **__: object) -> None:
     raise OSError(errno.EAGAIN, os.strerror(errno.EAGAIN))
 
