@@ -29,6 +29,7 @@ from quorate.simulation.agent_runner import SimulatedAgentRunner
 from quorate.simulation.campaigns.addresses.cluster import POLL_NS, AddressCluster
 from quorate.simulation.campaigns.addresses.plan import ADDRESS, IP, SERVER, AddressClusterPlan
 from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_primitive
+from quorate.simulation.faults.nodes import MachinePause
 from quorate.simulation.ground_truth import RunningService
 from quorate.tools.monitor.headlines import top_lines
 from tests.simulation.regressions import assert_catches
@@ -72,7 +73,7 @@ class WebPlan(AddressClusterPlan, frozen=True, kw_only=True):
 class WebCluster(AddressCluster):
     """An address that prefers n1, in front of a server. The client needs both."""
 
-    def __init__(self, layout="recipe", node_count=2, seed=1, meta=None, **monitor) -> None:
+    def __init__(self, layout="recipe", node_count=2, seed=1, meta=None, keeps_record=False, **monitor) -> None:
         resources, constraints = LAYOUTS[layout]
         server = format_primitive(SERVER, "Service", meta=HARMLESS | (meta or {}), monitor_interval_s=10, **monitor)
         services = ConfigurationPiece(id="web", xml=resources.format(server), constraints=constraints + PREFERENCE)
@@ -89,6 +90,8 @@ class WebCluster(AddressCluster):
             return msgspec.structs.replace(result, rc=self.codes.get(key, result.rc), duration_ns=duration_ns)
 
         self.agents.outcome = outcome
+        for node in self.nodes.values():
+            node.machine.disk.incidents = b"" if keeps_record else None
         self.form(8)
         assert self.answering_node == "n1", "not served"
 
@@ -219,6 +222,37 @@ def stop_by_hand() -> None:
     assert all(resource != SERVER for _, resource, _ in cluster.actions)
 
 
+@pytest.mark.parametrize(("on_purpose", "start_s"), [(True, 0), (False, 0), (False, 8)])
+def test_the_incident_has_the_time_in_which_the_address_led_to_no_server(on_purpose, start_s) -> None:
+    cluster = WebCluster(keeps_record=True)
+    cluster.wait(6)
+    cluster.seconds["n1", "start"] = start_s
+    cluster.end_server("n1", on_purpose=on_purpose)
+    cluster.wait(3)
+    check_reported_downtime(cluster)
+
+
+def test_the_incident_has_the_time_in_which_the_address_had_expired() -> None:
+    cluster = WebCluster(keeps_record=True)
+    for node in cluster.nodes:
+        MachinePause(node=node, duration_ns=8 * SECOND).inject(cluster)
+    cluster.wait(12)
+    check_reported_downtime(cluster)
+    cluster.wait(20)
+    check_reported_downtime(cluster)
+
+
+def check_reported_downtime(cluster: WebCluster) -> None:
+    connection = SimulatedConnection(cluster, "n2")
+    (incident,) = connection.ask(
+        protocol.StatusQuery(serial=1, cib=False, all_incidents=True), protocol.StatusReply
+    ).incidents
+    (gap,) = incident.interruptions
+    least_ns, most_ns = gap.downtime_ns(0)
+    assert gap.resource == ADDRESS and gap.until and not incident.is_planned
+    assert least_ns - POLL_NS <= cluster.outage_ns <= most_ns + POLL_NS
+
+
 def crash_without_an_event() -> None:
     usual_event = SimulatedAgentRunner._exit_event
 
@@ -231,7 +265,7 @@ def crash_without_an_event() -> None:
         cluster.wait(6)  # The regular monitor has just run.
         cluster.crash_service("n1", SERVER)
         cluster.wait(5)
-    cluster.expect("n1", outage_s=2.6)
+    cluster.expect("n1", outage_s=2)
 
 
 def crash_in_a_loop() -> None:
