@@ -89,6 +89,8 @@ virtual_server {IPS["director"]} {DIRECTOR_PORT} {{
 
 def connect_host(site: Site) -> None:
     subprocess.run(["ip", "-n", site.name, "-batch", "-"], input=_HOST, text=True, check=True)
+    # Otherwise the host answers the bond's requests on the cut cable's own tap device.
+    subprocess.run(["ip", "netns", "exec", site.name, "sysctl", "-q", "net.ipv4.conf.all.arp_ignore=1"], check=True)
 
 
 def connect_machine(site: Site, machine: str) -> None:
