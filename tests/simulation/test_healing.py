@@ -255,6 +255,16 @@ def test_the_incident_has_the_time_in_which_the_address_had_expired() -> None:
     check_reported_downtime(cluster)
 
 
+def test_retries_that_fail_alike_open_no_further_incident() -> None:
+    cluster = WebCluster(keeps_record=True)
+    cluster.codes["n2", "start"] = 1
+    cluster.end_server("n2")
+    cluster.wait(100)
+    query = protocol.StatusQuery(serial=1, cib=False, all_incidents=True)
+    assert len(SimulatedConnection(cluster, "n1").ask(query, protocol.StatusReply).incidents) == 1
+    assert cluster.actions["n2", SERVER, "start"] > 5
+
+
 def check_reported_downtime(cluster: WebCluster) -> None:
     connection = SimulatedConnection(cluster, "n2")
     (incident,) = connection.ask(

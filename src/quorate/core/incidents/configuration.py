@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.addresses.reports import ADDRESS_AGENT, TROUBLE_ATTRIBUTE_PREFIX, address_trouble
-from quorate.model.cib import Cib
+from quorate.model.cib import Cib, status
 from quorate.model.cib.bundles import promoted_max
 from quorate.model.cib.healing import HEALING_ATTRIBUTE_PREFIX, healing_mark
 from quorate.model.cib.options import options_at
@@ -73,6 +73,11 @@ class LiveConfiguration:
     def monitor_interval_ms(self, name: str) -> int:
         resource = self._find(name)
         return 0 if resource is None else max((op.interval_ms for op in resource.monitors), default=0)
+
+    def is_reported_down(self, name: str, node: str) -> bool:
+        """Return whether a node says that a harmless service has not worked since an earlier failure."""
+        mark = healing_mark(status.transient_attributes(self._state.cib, node), name)
+        return mark is not None and mark.is_down
 
     def list_fronting_addresses(self, name: str) -> list[str]:
         """Return the addresses that must run with the clone of a harmless primitive, so that clients reach it there."""

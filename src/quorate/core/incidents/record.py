@@ -195,7 +195,7 @@ class IncidentRecord(IncidentBuilder):
             return
         draft.add_fact(fact, gaps)
         has_arrived = fact.kind is FactKind.ACTION_COMPLETED and fact.operation in ARRIVING_OPERATIONS
-        if draft.heading is None and (gaps or is_problem(fact) or fact.operation == "migrate_to"):
+        if draft.heading is None and (gaps or self._is_new_problem(fact) or fact.operation == "migrate_to"):
             draft.heading = self._make_heading(draft.facts, self._origin)
             self.serial = draft.heading.serial
             del draft.facts[: draft.facts.index(draft.heading.facts[0])]
@@ -209,6 +209,18 @@ class IncidentRecord(IncidentBuilder):
                 progress=heading.progress + (has_arrived or fact.kind in _PROGRESS_KINDS),
                 omitted_facts=heading.omitted_facts + count - len(draft.facts),
             )
+
+    def _is_new_problem(self, fact: Fact) -> bool:
+        """Return whether a fact is a problem, and not the retry of a harmless service that has failed as before."""
+        if (
+            fact.kind is not FactKind.ACTION_FAILED
+            or fact.interval_ns
+            or not self._configuration.is_reported_down(fact.resource, fact.node)
+        ):
+            return is_problem(fact)
+        failure = fact.kind, fact.resource, fact.node, fact.operation, fact.rc
+        steps = (step for incident in self._incidents for step in incident.facts)
+        return all((step.kind, step.resource, step.node, step.operation, step.rc) != failure for step in steps)
 
     def _make_heading(self, facts: Sequence[Fact], origin: str) -> Incident:
         """Return what is known of an incident when the last of `facts` makes it one."""
