@@ -118,6 +118,26 @@ def test_a_standby_sits_out_a_short_cut_of_its_own():
     assert_catches(mock.patch.object(NetworkWatch, "may_be_briefly_cut_off", False), scenario, "taken")
 
 
+def test_a_standby_that_hears_the_holder_but_gets_no_answer_waits_before_it_takes_over():
+    on_packet = VirtualAddress.on_packet
+
+    def drop_replies(address, packet, now):
+        if packet.kind != "reply":
+            on_packet(address, packet, now)
+
+    def scenario():
+        cluster = formed()
+        standby = standby_of(cluster)
+        with mock.patch.object(VirtualAddress, "on_packet", drop_replies):
+            cluster.heartbeat_cut(None).inject(cluster)
+            cluster.wait(2.5)
+            assert standby not in cluster.owners(ADDRESS), "taken"
+            cluster.wait(1.2)
+            assert standby in cluster.owners(ADDRESS)  # The holder may be deaf to its clients too.
+
+    assert_catches(mock.patch.object(VirtualAddress, "_hears_absent_node", lambda *_: False), scenario, "taken")
+
+
 def test_a_lone_node_gives_it_up_without_a_carrier_and_takes_it_back():
     cluster = formed()
     PowerCut(node=standby_of(cluster), is_unplugged=True, duration_ns=60 * SECOND).inject(cluster)

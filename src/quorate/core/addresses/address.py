@@ -65,6 +65,7 @@ LIFETIME_S_MIN = 3
 RENEWAL_INTERVAL_NS = 500 * MILLISECOND
 EXPIRY_MARGIN_NS = 200 * MILLISECOND  # the kernel may remove the address slightly early
 FIRST_TEST_DELAY_NS = SECOND
+_PROBE_AGE_NS_MAX = 700 * MILLISECOND  # a holder probes more often than this while a node is absent
 _DOUBT_NS_MAX = 2 * SECOND  # after a token timeout of 1 s, a start is then still not later than VRRP's
 _FREE_NS = SECOND  # how long an unanswered round ahead of a start stands in for the start's own
 _PAUSES_NS = {Purpose.WAIT: 250 * MILLISECOND, Purpose.RIVAL: 500 * MILLISECOND}  # tests pause for TEST_INTERVAL_NS
@@ -113,6 +114,7 @@ class VirtualAddress:
         self._is_nic_gone = False
         self._returned_nodes: set[str] = set()  # absent nodes that were heard after they had been proven off
         self._rivalry = Rivalry()
+        self._probe_heard_at: dict[str, int] = {}  # by node
         self._expired_at: int | None = None  # set if the address has vanished because of its lifetime
         self._refreshed_at = self._doubt_ends_at = self._free_until = 0
 
@@ -199,6 +201,7 @@ class VirtualAddress:
             self._restart_tests(now)
         if packet.kind == "probe":
             self.evidence.on_probe_heard(node, now)
+            self._probe_heard_at[node] = now
             if node and not self._rivalry.has_rival and self._round is None and self._next_purpose() is Purpose.RIVAL:
                 # The split may be healing, so ask at once whether that node has the address.
                 self._round = ProbeRound(purpose=Purpose.RIVAL, due_at=now, probe_count=1)
@@ -562,9 +565,8 @@ class VirtualAddress:
             if self._may_announce:
                 self._announce(now)  # A node that took the address meanwhile may be gone again.
         elif probes.purpose is Purpose.AHEAD:
-            if (
-                self.watch is not None and not self.watch.may_be_briefly_cut_off
-            ):  # An answer would have ended the round.
+            # An answer would have ended the round.
+            if self.watch is not None and not (self.watch.may_be_briefly_cut_off or self._hears_absent_node(now)):
                 self._free_until = probes.due_at + _FREE_NS
         elif probes.purpose is Purpose.RELEASE_TEST:
             self.evidence.judge_release_test(probes, self._seen)
@@ -581,7 +583,7 @@ class VirtualAddress:
         """Act on a round that has asked whether another machine has the address."""
         obstacle = self._obstacle_in(probes)
         if self.state is State.STARTING:
-            is_doubted = self.watch is not None and self.watch.may_be_briefly_cut_off
+            is_doubted = self._hears_absent_node(now) or (self.watch is not None and self.watch.may_be_briefly_cut_off)
             if obstacle is not None:
                 self._refuse_start(obstacle, now)
             elif (is_doubted or probes.is_doubted) and now < self._doubt_ends_at:
@@ -600,6 +602,12 @@ class VirtualAddress:
         elif self._obstacle is not None:
             self._report("notice", "address-free")
             self._obstacle = None
+
+    def _hears_absent_node(self, now: int) -> bool:
+        """Return whether an absent node still probes. If it does not answer, frames are lost in one direction."""
+        return any(
+            node in self._nodes.unproven and now - at < _PROBE_AGE_NS_MAX for node, at in self._probe_heard_at.items()
+        )
 
     def _obstacle_in(self, probes: ProbeRound) -> Obstacle | None:
         """Return what speaks against holding the address, according to the round's replies."""
