@@ -16,6 +16,7 @@ from quorate.simulation.campaigns.addresses.cluster import AddressCluster
 from quorate.simulation.campaigns.addresses.plan import ADDRESS, NETWORK
 from quorate.simulation.faults.lans import LanCut, NicRemoval
 from quorate.simulation.faults.nodes import MachinePause, PowerCut
+from quorate.simulation.world import Violation
 
 from .address_helpers import assert_undisturbed, crm, formed, inject
 from .regressions import assert_catches
@@ -132,10 +133,13 @@ def test_a_standby_that_hears_the_holder_but_gets_no_answer_waits_before_it_take
             cluster.heartbeat_cut(None).inject(cluster)
             cluster.wait(2.5)
             assert standby not in cluster.owners(ADDRESS), "taken"
-            cluster.wait(1.2)
-            assert standby in cluster.owners(ADDRESS)  # The holder may be deaf to its clients too.
+            # The holder may be deaf to its clients too. The checker does not know that its answers are dropped.
+            with pytest.raises(Violation, match=f"{standby} has added the address"):
+                cluster.wait(1.2)
 
-    assert_catches(mock.patch.object(VirtualAddress, "_hears_absent_node", lambda *_: False), scenario, "taken")
+    assert_catches(
+        mock.patch.object(VirtualAddress, "_hears_absent_node", lambda *_: False), scenario, "taken-from-holder"
+    )
 
 
 def test_a_lone_node_gives_it_up_without_a_carrier_and_takes_it_back():
