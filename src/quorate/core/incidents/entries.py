@@ -19,7 +19,6 @@ from quorate.model.addresses.reports import (
     TROUBLE_ATTRIBUTE_PREFIX,
     Expiry,
     address_trouble,
-    decode_attribute,
 )
 from quorate.model.addresses.trouble_messages import format_trouble
 from quorate.model.agents.results import RC_TEXT, result_message
@@ -33,6 +32,7 @@ from quorate.model.masks import mask_secrets
 from quorate.model.options import CLUSTER_OPTIONS_BY_NAME
 from quorate.model.secrets import MASKED, names_a_secret
 from quorate.model.sentences import LocalizedText, say
+from quorate.model.untrusted import decode_attribute
 from quorate.model.words import in_words, message_or_fallback
 
 

@@ -35,7 +35,7 @@ from quorate.model.words import in_words
 from .. import lockspaces
 from ..cluster import ClusterKnowledge
 from ..degraded_nodes import format_write_failure
-from ..provisional_changes import is_cluster_without_data, with_quorum_remedy
+from ..provisional_changes import is_cluster_without_data
 from .files import SettingsFiles
 from .forced_removal import forced_removal_refusal
 from .steps import finish_obstacle, quorum_loss_refusal, removed_nodes_in_ring_refusal

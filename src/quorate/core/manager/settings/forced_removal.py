@@ -12,7 +12,6 @@ from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings.agreed import AgreedSettings
 
 from ..cluster import ClusterKnowledge
-from ..provisional_changes import with_quorum_remedy
 
 
 def forced_removal_refusal(

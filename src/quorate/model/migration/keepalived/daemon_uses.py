@@ -29,7 +29,7 @@ _LONE_WORD = lazy_pattern(r"^\t*(\w+)$", re.MULTILINE)
 _QUOTED = lazy_pattern(_STRING, re.DOTALL)
 _SUBSTITUTION = lazy_pattern(r"`([^`]*)`|\$\(([^()]*)")
 _PREFIX = lazy_pattern(
-    r"(?:\s+|[({!]|(?:if|then|elif|else|while|until|do|sudo|exec|nohup|local|export|readonly|my|declare(?: -\w+)?)\s"
+    r"\A(?:\s+|[({!]|(?:if|then|elif|else|while|until|do|sudo|exec|nohup|local|export|readonly|my|declare(?: -\w+)?)\s"
     r"""|case \S+ in\s|function [\w-]+(?: ?\(\))?|[\w-]+ ?\(\)|[\w"'|*]+\))*+"""
 )
 _ASSIGNMENT = lazy_pattern(r"\$?(\w+) ?=(?!=)|for (\w+) in\s|.*\| *while read (?:-r )?(\w+)")
@@ -37,7 +37,7 @@ _VARIABLE = lazy_pattern(r"\$\{(\w+|[@*])(?::?[-=]([^{}$]*))?\}|\$(\w+|[@*])")
 _BRACKETED_LETTER = lazy_pattern(r"\[(\w)\w?\]")  # As in `grep [k]eepalived`.
 # What `grep -v` leaves out, and a user or a log tag that is named after keepalived.
 _EXCLUSION = lazy_pattern(
-    r"grep +(?:-\w+ +)*-\w*v\w* +(?:-\w+ +)*\S+|(?<!\S)(?:-[tuU]|--tag|--user)[ =]keepalived(?!\S)"
+    r"grep ++(?:-\w++ ++){0,8}-[^\Wv]*+v\w*+ ++(?:-\w++ ++){0,8}\S+|(?<!\S)(?:-[tuU]|--tag|--user)[ =]keepalived(?!\S)"
 )
 _WORD = lazy_pattern(r"[\w./@-]+")
 _SUBJECT = lazy_pattern(

@@ -84,7 +84,11 @@ SENTENCES: Mapping[str, str] = {
     "answered": "关于 {node} 已有答复（{word}）；不再执行任何操作。如需更改，请使用 `quorate takeover`",
     "too-many-changes": "待处理的更改过多，请重试",
     "not-joined-wait": "本节点尚未加入集群，请稍后重试",
-    "settings-no-quorum": "集群的这一侧没有达到法定票数，不能更改设置。请恢复缺席的节点；或逐个确认确已断电的节点（`stonith_admin --confirm NODE`），若仍不够，再将其移除（`quorate node remove NODE --force`）",
+    "settings-no-quorum": (
+        "集群的这一侧没有达到法定票数，不能更改设置。请恢复缺席的节点；"
+        "或逐个确认确已断电的节点（`stonith_admin --confirm NODE`），"
+        "若仍不够，再将其移除（`quorate node remove NODE --force`）"
+    ),
     "removal-unconfirmed": (
         "集群的这一侧没有达到法定票数，而且最近无人确认这些节点已断电：{nodes:row}。如果它们不会再恢复，"
         "请逐个确认（`stonith_admin --confirm {node}`），然后加上 --force 重新执行命令"
