@@ -43,7 +43,8 @@ def _network_file_names() -> list[str]:
 
 
 def _uses_dhcp(name: str) -> bool:
-    return _setting(name, "DHCP") not in ("", "no", "n", "false", "f", "off", "0", "none")
+    setting = _setting(name, "DHCP")
+    return setting not in ("", "f", "none") and is_true(setting, default=True)  # It may also name a protocol.
 
 
 def _problems(names: Iterable[str]) -> Iterator[MachineProblem]:
