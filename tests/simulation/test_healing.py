@@ -265,6 +265,19 @@ def test_retries_that_fail_alike_open_no_further_incident() -> None:
     assert cluster.actions["n2", SERVER, "start"] > 5
 
 
+def test_a_retry_whose_probe_would_fail_does_not_fence_the_database() -> None:
+    def scenario() -> None:
+        cluster = WebCluster("beside data", defence="device")
+        (node,) = cluster.owners("db")
+        cluster.end_server(node)
+        for operation, seconds in (("start", 4), ("stop", 10), ("monitor", 40)):
+            cluster.codes[node, operation] = 1
+            cluster.wait(seconds)
+        assert not cluster.reset_nodes, "fenced"
+
+    assert_catches(mock.patch.object(healing.Healer, "_risks_fencing", lambda *_: False), scenario, "fenced")
+
+
 def check_reported_downtime(cluster: WebCluster) -> None:
     connection = SimulatedConnection(cluster, "n2")
     (incident,) = connection.ask(

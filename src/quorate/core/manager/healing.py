@@ -29,6 +29,7 @@ from quorate.model.cib.overlap import cached_overlap_declarations
 from quorate.model.ids import MILLISECOND, SECOND
 
 from .cluster import ClusterKnowledge
+from .provisional_changes import is_cluster_without_data
 
 HEALING_TIMER = "healing"
 CHECK_INTERVAL_NS = 500 * MILLISECOND
@@ -242,12 +243,17 @@ class Healer(ManagerPart):
         recovery.was_seen_stopped |= rc == OCF_NOT_RUNNING
         if _has_come_back(recovery, condition, rc):
             self._clear(name, "service-came-back")
-        elif _is_retry_due(recovery, condition, rc, now):
+        elif _is_retry_due(recovery, condition, rc, now) and not self._risks_fencing(condition, rc):
             recovery.retry_count, recovery.banned_since = recovery.retry_count + 1, None
             self._clear(name, "failures-expired")
         elif now >= recovery.probed_at + PROBE_INTERVAL_NS:
             recovery.probed_at = now
             self._effects += self._executor.probe_service(name, now)
+
+    def _risks_fencing(self, condition: ServiceCondition, rc: int | None) -> bool:
+        """Return whether a retry could end in a failed probe and a failed stop, which would fence a node with data."""
+        is_probe_failing = rc != OCF_NOT_RUNNING and rc not in ACTIVE_CODES
+        return condition.has_failed_stop and is_probe_failing and not is_cluster_without_data(self._cluster)
 
     def _clear(self, name: str, report_code: str, *, failures_only: bool = False) -> None:
         self._effects.report("notice", report_code, resource=name)
