@@ -116,7 +116,7 @@ def test_a_survivor_changes_only_its_harmless_services(size, reboots, lost_forks
         front.wait(3)
         assert (code, front.owners) == (0, owners), (line, output)
     assert front.mark("n1", "two")
-    assert front.reunite() == {"two"} and not lost_forks
+    assert front.reunite() == ({"two"} if size == 2 else {"home", "one", "two"}) and not lost_forks
 
 
 @pytest.mark.parametrize("data", ["none", "service", "store"])

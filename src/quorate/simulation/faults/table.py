@@ -58,6 +58,8 @@ FAULTS: dict[str, FaultRow] = {
     "slow-line": FaultRow(surroundings.SlowLink, Campaign.NONE),
     "nic-down": FaultRow(lans.NicDown, Campaign.NONE),
     "lan-cut": FaultRow(lans.LanCut, Campaign.NONE),
+    "nic-removal": FaultRow(lans.NicRemoval, Campaign.NONE),
+    "dead-switch": FaultRow(lans.DeadSwitch, Campaign.NONE),
     "lossy-lan": FaultRow(lans.LossyLan, Campaign.NONE),
     "remote-cut": FaultRow(surroundings.RemoteNodeCut, Campaign.NONE),
     "agent-trouble": FaultRow(nodes.AgentTrouble, Campaign.RANDOM),
