@@ -292,6 +292,8 @@ class AvailabilityTracker:
                         began_at = fact.at - fact.duration_ns  # A node without a DC stops services with no request.
                         self._mark_stopped(service, placement, began_at, began_at, fact.key)
                     self._correct_gap_start(service, fact)
+                for address in self._find_fronting_addresses(name, fact.node):
+                    self._correct_gap_start(address, fact)
             case FactKind.ACTION_COMPLETED, "start":
                 self._mark_running((name, False), placement, fact.at)
                 self._migration_sent_at.pop(fact.resource, None)
