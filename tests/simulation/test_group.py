@@ -21,7 +21,8 @@ from . import hash_seeds, regressions
 from .group_helpers import diagnoses, listened, settle_ms, together
 from .regressions import assert_catches
 
-FIRST = 7  # seeds 3 and 4, a flood among eight nodes, would take half of the total time
+# Seeds 3 and 4, a flood among eight nodes, would take half of the total time.
+FIRST = int(os.environ.get("QUORATE_GROUP_FIRST", "7"))
 SEEDS = int(os.environ.get("QUORATE_GROUP_SEEDS", "1"))
 
 
