@@ -376,12 +376,16 @@ defects: .venv/.ready packages
 soak: .venv/.ready packages
 	@QUORATE_SOAK_ROUNDS=$(or $(ROUNDS),20) QUORATE_CUTS=$(or $(CUTS),100) $(BIN)/pytest -m "soak or namespaces" tests/cluster tests/contract
 
-## the soak tests that have no target of their own (MINUTES=10 for each test of steadiness)
+## the soak tests that have no target of their own
 soak-rest: .venv/.ready packages
-	@QUORATE_SOAK_MINUTES=$(or $(MINUTES),10) $(BIN)/pytest -m soak tests/simulation/test_bound_nodes.py \
+	@$(BIN)/pytest -m soak tests/simulation/test_bound_nodes.py \
 		$(patsubst %,tests/contract/test_%.py,claim_jobs corosync_links keepalived_routes lock_service) \
 		$(patsubst %,tests/cluster/test_%.py,console_forms incident_causes keepalived_router lock_service optional_parts parity \
-			quorum_disk rolling_reload shell_live steadiness)
+			quorum_disk rolling_reload shell_live)
+
+## no live node may be lost while all cores are busy for MINUTES=10
+soak-busy: .venv/.ready packages
+	@QUORATE_SOAK_MINUTES=$(or $(MINUTES),10) $(BIN)/pytest -m soak tests/cluster/test_steadiness.py
 
 ## the incident record against the truth, and under random faults
 simulate-incidents: .venv/.ready
