@@ -17,14 +17,14 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 
+from quorate.campaigns.random_faults.cluster import PlannedCluster
+from quorate.campaigns.random_faults.plan import SeedPlan, SimulatedConfiguration
 from quorate.core.manager import Manager
 from quorate.core.membership.configuration import EngineConfiguration
 from quorate.core.messaging.engine import HeartbeatEngine
 from quorate.host.services import keeper_program
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
-from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
-from quorate.simulation.campaigns.random_faults.plan import SeedPlan, SimulatedConfiguration
 from quorate.simulation.engines import heartbeat
 
 WRITE_COUNT, IDLE_SECONDS, FAILOVER_SECONDS_MAX = 10, 10, 120

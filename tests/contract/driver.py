@@ -15,15 +15,15 @@ from typing import Protocol
 
 import pytest
 
+from quorate.campaigns.group.changes import NETWORKS
+from quorate.campaigns.group.changes import make_settings as agreed_settings
+from quorate.campaigns.group.cluster import EngineNode, engine_configuration
 from quorate.core.membership.configuration import engine_configuration_for
 from quorate.host import clock
 from quorate.model.engine import group
 from quorate.model.ids import SECOND, NodeId
 from quorate.model.settings import ConfiguredNode, Quorum, UdpLink
 from quorate.model.settings.agreed import AgreedSettings
-from quorate.simulation.campaigns.group.changes import NETWORKS
-from quorate.simulation.campaigns.group.changes import make_settings as agreed_settings
-from quorate.simulation.campaigns.group.cluster import EngineNode, engine_configuration
 from quorate.simulation.network import Network
 from quorate.simulation.world import World
 from tests.ports import free_port

@@ -19,6 +19,7 @@ from lxml import etree
 
 import quorate
 from quorate.base import kernel
+from quorate.campaigns.daily import configuration
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import Manager, ManagerConfiguration
@@ -32,7 +33,6 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol, remote
 from quorate.model.settings import Settings
 from quorate.model.untrusted import decode_msgpack
-from quorate.simulation.campaigns.daily import configuration
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.node import SimulatedNode
 from quorate.simulation.updaters import SimulatedUpdater, UpdateTaskModel, cluster_updates

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
+from quorate.campaigns.life.cluster import AdministeredCluster
 from quorate.core.quorum import last_man
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.working_set.actions import split_key, split_resource_key
@@ -20,7 +21,6 @@ from quorate.model.options.resource import FENCING_OPTIONS, OPERATION_OPTIONS, R
 from quorate.model.time import parse_duration, parse_interval_ms
 from quorate.model.values import INTEGER_MAX, parse_integer, parse_score
 from quorate.model.words import LocalizedError
-from quorate.simulation.campaigns.life.cluster import AdministeredCluster
 from quorate.simulation.world import World
 from quorate.tools.failure import CommandFailed
 from quorate.tools.simulate.injection import parse_operation_spec

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from quorate.analysis.shell import run_crm
-from quorate.model.ids import SECOND
-from quorate.simulation.campaigns.addresses.checkers import AddressChecker
-from quorate.simulation.campaigns.addresses.cluster import FORMATION_S, AddressCluster
-from quorate.simulation.campaigns.addresses.plan import (
+from quorate.campaigns.addresses.checkers import AddressChecker
+from quorate.campaigns.addresses.cluster import FORMATION_S, AddressCluster
+from quorate.campaigns.addresses.plan import (
     AddressClusterPlan,
 )
-from quorate.simulation.campaigns.addresses.scenarios import SCENARIOS
+from quorate.campaigns.addresses.scenarios import SCENARIOS
+from quorate.model.ids import SECOND
 
 FAULT_S = 8
 

@@ -1,9 +1,9 @@
 """A formed cluster of `quorate simulate --crossed` with all its checkers, for tests that have their own schedule."""
 
 from quorate.analysis.shell import run_crm
+from quorate.campaigns.crossed.cluster import CrossedCluster
+from quorate.campaigns.crossed.plan import draw_plan
 from quorate.model.ids import SECOND
-from quorate.simulation.campaigns.crossed.cluster import CrossedCluster
-from quorate.simulation.campaigns.crossed.plan import draw_plan
 
 
 def form_cluster(workload, fencing, nodes="pair-lock"):

@@ -15,10 +15,10 @@ from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
+from quorate.campaigns.daily.configuration import format_primitive
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
-from quorate.simulation.campaigns.daily.configuration import format_primitive
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.engines.corosync_node import CorosyncEngines
 from quorate.simulation.engines.heartbeat import HeartbeatEngines

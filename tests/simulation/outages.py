@@ -6,12 +6,12 @@ from collections.abc import Callable
 from pathlib import Path
 
 from quorate.analysis.shell import SimulatedConnection, run_crm
+from quorate.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.messages.settings import SettingsChange, SettingsQuery, SettingsReply
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import AgreedSettings
-from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.faults.surroundings import Partition
 from quorate.simulation.observers import Observer

@@ -12,6 +12,9 @@ from unittest import mock
 
 import pytest
 
+from quorate.campaigns.daily import checkers
+from quorate.campaigns.group.cluster import GroupCluster
+from quorate.campaigns.random_faults.promise_checkers import ResetChecker
 from quorate.core.addresses import address
 from quorate.core.addresses.address import VirtualAddress
 from quorate.core.addresses.evidence import ProbeEvidence
@@ -24,9 +27,6 @@ from quorate.core.replication import notices
 from quorate.core.scheduler.facts import overlaps
 from quorate.core.scheduler.graph import futility
 from quorate.model.cib import node_names
-from quorate.simulation.campaigns.daily import checkers
-from quorate.simulation.campaigns.group.cluster import GroupCluster
-from quorate.simulation.campaigns.random_faults.promise_checkers import ResetChecker
 from quorate.simulation.node import SimulatedNode
 from quorate.simulation.world import Violation, World
 

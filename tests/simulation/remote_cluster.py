@@ -1,11 +1,11 @@
 """A simulated cluster whose service `site` runs on the remote or guest node `edge`, to which n1 is connected."""
 
 from quorate.analysis.shell import run_crm
+from quorate.campaigns.crossed.cluster import CrossedCluster
+from quorate.campaigns.crossed.plan import draw_plan
+from quorate.campaigns.daily.configuration import ConfigurationPiece, format_operation, format_primitive
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
-from quorate.simulation.campaigns.crossed.cluster import CrossedCluster
-from quorate.simulation.campaigns.crossed.plan import draw_plan
-from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_operation, format_primitive
 from quorate.simulation.containers import ContainerNode
 from quorate.simulation.observers import Observer
 

@@ -4,13 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.model.ids import SECOND
-from quorate.simulation.addresses.lan import Proxy
-from quorate.simulation.campaigns.addresses.campaign import run_seed
-from quorate.simulation.campaigns.addresses.checkers import AddressChecker
-from quorate.simulation.campaigns.addresses.cluster import AddressCluster
-from quorate.simulation.campaigns.addresses.mutants import BUGS
-from quorate.simulation.campaigns.addresses.plan import (
+from quorate.campaigns.addresses.campaign import run_seed
+from quorate.campaigns.addresses.checkers import AddressChecker
+from quorate.campaigns.addresses.cluster import AddressCluster
+from quorate.campaigns.addresses.mutants import BUGS
+from quorate.campaigns.addresses.plan import (
     ADDRESS,
     DATABASE,
     DEFENCES,
@@ -20,7 +18,9 @@ from quorate.simulation.campaigns.addresses.plan import (
     SERVER,
     AddressClusterPlan,
 )
-from quorate.simulation.campaigns.addresses.scenarios import SCENARIOS
+from quorate.campaigns.addresses.scenarios import SCENARIOS
+from quorate.model.ids import SECOND
+from quorate.simulation.addresses.lan import Proxy
 from quorate.simulation.faults.lans import NicDown
 
 from . import regressions

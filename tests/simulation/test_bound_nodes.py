@@ -6,11 +6,11 @@ from unittest import mock
 import pytest
 
 from quorate.analysis.shell import run_crm
+from quorate.campaigns.daily.configuration import format_primitive
 from quorate.core.manager.feeder_terms import FeederLink
 from quorate.core.replication.entry_log import EntryLog
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings import Settings
-from quorate.simulation.campaigns.daily.configuration import format_primitive
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.engines.heartbeat import HeartbeatEngines
 from quorate.simulation.observers import Observer

@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
+from quorate.campaigns.group.run import GroupSeedResult, run_group_seed
 from quorate.core.corosync import machine, messages
 from quorate.core.corosync.machine import CorosyncGroup
 from quorate.core.corosync.send_queue import SendQueue
 from quorate.model.ids import NO_VIEW, ViewId
-from quorate.simulation.campaigns.group.run import GroupSeedResult, run_group_seed
 from quorate.simulation.engines.corosync import SimulatedCorosync
 
 from . import hash_seeds
@@ -35,7 +35,7 @@ def test_invariants_hold(seed: int, nodes: int) -> None:
 
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed() -> None:
     program = (
-        "from quorate.simulation.campaigns.group.run import run_group_seed; from tests.simulation.corosync_group import CorosyncCluster; "
+        "from quorate.campaigns.group.run import run_group_seed; from tests.simulation.corosync_group import CorosyncCluster; "
         "r = run_group_seed(5, 5, make_cluster=CorosyncCluster); print(r.digest, r.steps, r.view_count)"
     )
     assert len(hash_seeds.outputs(program)) == 1

@@ -5,13 +5,13 @@ import contextlib
 import pytest
 
 from quorate.analysis.shell import run_crm
+from quorate.campaigns.crossed.campaign import main, run_seed
+from quorate.campaigns.crossed.commands import enable_fencing
+from quorate.campaigns.crossed.coverage import PairCoverage
+from quorate.campaigns.crossed.faults import FAULTS
+from quorate.campaigns.crossed.mutants import BUGS
+from quorate.campaigns.crossed.plan import NO_FAULT, VALUES, draw_plan
 from quorate.model.ids import SECOND
-from quorate.simulation.campaigns.crossed.campaign import main, run_seed
-from quorate.simulation.campaigns.crossed.commands import enable_fencing
-from quorate.simulation.campaigns.crossed.coverage import PairCoverage
-from quorate.simulation.campaigns.crossed.faults import FAULTS
-from quorate.simulation.campaigns.crossed.mutants import BUGS
-from quorate.simulation.campaigns.crossed.plan import NO_FAULT, VALUES, draw_plan
 from quorate.simulation.faults.surroundings import RemoteNodeCut
 from quorate.simulation.world import Violation
 from tests.simulation import hash_seeds
@@ -119,7 +119,7 @@ def test_a_short_cut_of_a_remote_node_loses_no_request():
 def test_a_seed_gives_the_same_run_under_any_hash_seed():
     program = (
         "from quorate.analysis.shell import run_crm\n"
-        "from quorate.simulation.campaigns.crossed.campaign import run_seed\n"
+        "from quorate.campaigns.crossed.campaign import run_seed\n"
         "print([run_seed(seed, run_crm).digest for seed in range(8)])"
     )
     assert len(hash_seeds.outputs(program)) == 1

@@ -14,20 +14,20 @@ from unittest import mock
 import pytest
 
 from quorate.analysis.shell import run_crm
+from quorate.campaigns.daily import configuration
+from quorate.campaigns.daily.campaign import find_catching_seed, run_day
+from quorate.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
+from quorate.campaigns.daily.defences import ACCEPT_RISK_OPTION, UNSAFE_OPTIONS
+from quorate.campaigns.daily.fencing_scenarios import UNKNOWN_STATE_TIMEOUT_S
+from quorate.campaigns.daily.late_scenarios import FAILING_OPERATIONS
+from quorate.campaigns.daily.mutants import BUGS
+from quorate.campaigns.daily.run import SimulatedDay
+from quorate.campaigns.daily.scenarios import heal_network, isolate_node
+from quorate.campaigns.runner import bug_applied
 from quorate.core.scheduler.placement import doubts
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
 from quorate.simulation import idle
-from quorate.simulation.campaigns.daily import configuration
-from quorate.simulation.campaigns.daily.campaign import find_catching_seed, run_day
-from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
-from quorate.simulation.campaigns.daily.defences import ACCEPT_RISK_OPTION, UNSAFE_OPTIONS
-from quorate.simulation.campaigns.daily.fencing_scenarios import UNKNOWN_STATE_TIMEOUT_S
-from quorate.simulation.campaigns.daily.late_scenarios import FAILING_OPERATIONS
-from quorate.simulation.campaigns.daily.mutants import BUGS
-from quorate.simulation.campaigns.daily.run import SimulatedDay
-from quorate.simulation.campaigns.daily.scenarios import heal_network, isolate_node
-from quorate.simulation.campaigns.runner import bug_applied
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.faults.nodes import ActionsFail
 from quorate.simulation.world import World
@@ -44,8 +44,8 @@ QUICK_BUGS = (
 )
 ONE_DAY = """
 from quorate.analysis.shell import run_crm
-from quorate.simulation.campaigns.daily.campaign import run_day
-from quorate.simulation.campaigns.daily.run import SimulatedDay
+from quorate.campaigns.daily.campaign import run_day
+from quorate.campaigns.daily.run import SimulatedDay
 print([(seed, outcome.digest, outcome.event_count) for seed in (3, 8, 117) for outcome in [run_day(SimulatedDay(seed, run_crm))]])
 """
 

@@ -10,11 +10,8 @@ import pytest
 from lxml import etree
 
 from quorate.analysis.shell import run_crm
-from quorate.core import effects as fx
-from quorate.model.ids import SECOND
-from quorate.simulation import idle
-from quorate.simulation.campaigns.daily.checkers import FAULT_DETECTION_NS, FreezePolicyChecker
-from quorate.simulation.campaigns.daily.configuration import (
+from quorate.campaigns.daily.checkers import FAULT_DETECTION_NS, FreezePolicyChecker
+from quorate.campaigns.daily.configuration import (
     ConfigurationPiece,
     blocking,
     database,
@@ -23,9 +20,12 @@ from quorate.simulation.campaigns.daily.configuration import (
     plain,
     slow,
 )
-from quorate.simulation.campaigns.daily.defences import ACCEPT_RISK_OPTION, UNSAFE_OPTIONS
-from quorate.simulation.campaigns.daily.run import SimulatedDay
-from quorate.simulation.campaigns.daily.scenarios import isolate_node
+from quorate.campaigns.daily.defences import ACCEPT_RISK_OPTION, UNSAFE_OPTIONS
+from quorate.campaigns.daily.run import SimulatedDay
+from quorate.campaigns.daily.scenarios import isolate_node
+from quorate.core import effects as fx
+from quorate.model.ids import SECOND
+from quorate.simulation import idle
 from quorate.simulation.expected import recovers_quickly
 from quorate.simulation.ground_truth import RunningAction, RunningService
 from quorate.simulation.world import Violation

@@ -8,6 +8,8 @@ import msgspec
 import pytest
 
 from quorate.analysis.shell import run_crm
+from quorate.campaigns.disks.campaign import run_seed
+from quorate.campaigns.disks.mutants import BUGS
 from quorate.core import events as ev
 from quorate.core.manager.disk_probes import DiskProber
 from quorate.core.manager.promise_records import PromiseRecords
@@ -15,8 +17,6 @@ from quorate.core.replication.replica import Replica
 from quorate.core.replication.saving import DiskSaver
 from quorate.core.scheduler.constraints.defence import ACCEPTED
 from quorate.model.ids import SECOND
-from quorate.simulation.campaigns.disks.campaign import run_seed
-from quorate.simulation.campaigns.disks.mutants import BUGS
 from quorate.simulation.faults.nodes import DiskFull, DiskStall
 from quorate.simulation.faults.surroundings import ArbiterDown
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from quorate.analysis.shell import run_crm
+from quorate.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
+from quorate.campaigns.daily.run import SimulatedDay
+from quorate.campaigns.daily.scenarios import check_recovers
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
-from quorate.simulation.campaigns.daily.run import SimulatedDay
-from quorate.simulation.campaigns.daily.scenarios import check_recovers
 from quorate.simulation.node import SimulatedNode
 
 WAYS = {

@@ -7,14 +7,14 @@ from unittest import mock
 import pytest
 
 from quorate.analysis.shell import run_crm
+from quorate.campaigns.daily import configuration
+from quorate.campaigns.daily.run import SimulatedDay
 from quorate.core import effects as fx
 from quorate.core.controller import machine
 from quorate.core.controller.transition import Transition
 from quorate.core.executor.machine import Executor
 from quorate.core.scheduler.facts import history
 from quorate.model.ids import SECOND
-from quorate.simulation.campaigns.daily import configuration
-from quorate.simulation.campaigns.daily.run import SimulatedDay
 
 from .regressions import assert_catches
 

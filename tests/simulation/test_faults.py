@@ -8,12 +8,12 @@ import random
 
 import pytest
 
+from quorate.campaigns.daily.checkers import ExclusiveResourceChecker
+from quorate.campaigns.life.cluster import initial_cib, initial_settings
+from quorate.campaigns.random_faults.cluster import PlannedCluster
+from quorate.campaigns.random_faults.plan import SeedPlan
 from quorate.model.ids import SECOND
 from quorate.simulation import faults, idle
-from quorate.simulation.campaigns.daily.checkers import ExclusiveResourceChecker
-from quorate.simulation.campaigns.life.cluster import initial_cib, initial_settings
-from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
-from quorate.simulation.campaigns.random_faults.plan import SeedPlan
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.engines import EnginesFactory
 from quorate.simulation.engines.corosync_node import CorosyncEngines

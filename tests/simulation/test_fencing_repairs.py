@@ -8,13 +8,13 @@ from unittest import mock
 import pytest
 
 from quorate.analysis.shell import run_crm
+from quorate.campaigns.daily.configuration import format_cib
 from quorate.core.fencing import execution, unfencing
 from quorate.core.manager.clients import fencing_repairs
 from quorate.core.manager.fork_adoption import ForkAdoption
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
-from quorate.simulation.campaigns.daily.configuration import format_cib
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.services import SimulatedResult
 from quorate.simulation.world import World

@@ -9,8 +9,8 @@ import pytest
 from lxml import etree
 
 from quorate.analysis.shell import run_crm
-from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
-from quorate.simulation.campaigns.daily.run import SimulatedDay
+from quorate.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
+from quorate.campaigns.daily.run import SimulatedDay
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.shell.configuration import StagedCib
 

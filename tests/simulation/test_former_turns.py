@@ -8,12 +8,12 @@ from typing import Any
 import msgspec
 import pytest
 
+from quorate.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
 from quorate.core.fencing.former import anchors
 from quorate.model import entries
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.ids import MILLISECOND
 from quorate.model.settings import Settings
-from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.engines.heartbeat import HeartbeatEngines
 from quorate.simulation.world import World

@@ -7,15 +7,15 @@ from collections.abc import Sized
 
 import pytest
 
+from quorate.campaigns.group.cluster import GroupCluster
+from quorate.campaigns.group.crossed import run_crossed_links
+from quorate.campaigns.group.mutants import MUTANTS, GroupMutant
+from quorate.campaigns.group.run import run_group_seed
+from quorate.campaigns.group.token import run_adaptive_token_seed
 from quorate.core.messaging.interface import PacketReceived, SendPacket
 from quorate.model.engine import group, wire
 from quorate.model.ids import SECOND, NodeId
 from quorate.model.words.reports import format_report
-from quorate.simulation.campaigns.group.cluster import GroupCluster
-from quorate.simulation.campaigns.group.crossed import run_crossed_links
-from quorate.simulation.campaigns.group.mutants import MUTANTS, GroupMutant
-from quorate.simulation.campaigns.group.run import run_group_seed
-from quorate.simulation.campaigns.group.token import run_adaptive_token_seed
 
 from . import hash_seeds, regressions
 from .group_helpers import diagnoses, listened, settle_ms, together
@@ -101,7 +101,7 @@ def test_an_adaptive_token_loses_nobody_who_runs(seed: int) -> None:
 
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed() -> None:
     program = (
-        "from quorate.simulation.campaigns.group.run import run_group_seed; "
+        "from quorate.campaigns.group.run import run_group_seed; "
         "r = run_group_seed(5, 5); print(r.digest, r.steps, r.view_count)"
     )
     assert len(hash_seeds.outputs(program)) == 1

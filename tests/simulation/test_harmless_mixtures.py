@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from quorate.analysis.shell import run_crm
+from quorate.campaigns.addresses.cluster import AddressCluster
+from quorate.campaigns.addresses.plan import ADDRESS, SERVER, AddressClusterPlan
+from quorate.campaigns.addresses.scenarios import SCENARIOS
 from quorate.model.ids import SECOND
-from quorate.simulation.campaigns.addresses.cluster import AddressCluster
-from quorate.simulation.campaigns.addresses.plan import ADDRESS, SERVER, AddressClusterPlan
-from quorate.simulation.campaigns.addresses.scenarios import SCENARIOS
 from quorate.simulation.faults.nodes import ActionsFail
 
 

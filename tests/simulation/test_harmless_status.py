@@ -5,17 +5,17 @@ from __future__ import annotations
 import pytest
 
 from quorate.analysis.shell import SimulatedConnection, run_crm
-from quorate.core.doctor import summarize_health
-from quorate.model.cib import Cib
-from quorate.model.ids import SECOND
-from quorate.model.messages import protocol
-from quorate.simulation.campaigns.daily.configuration import (
+from quorate.campaigns.daily.configuration import (
     ConfigurationPiece,
     format_cib,
     format_fence_device,
     format_primitive,
 )
-from quorate.simulation.campaigns.daily.run import SimulatedDay
+from quorate.campaigns.daily.run import SimulatedDay
+from quorate.core.doctor import summarize_health
+from quorate.model.cib import Cib
+from quorate.model.ids import SECOND
+from quorate.model.messages import protocol
 from quorate.tools.monitor.headlines import top_lines
 
 NODES = ("n1", "n2")

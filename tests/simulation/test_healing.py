@@ -10,6 +10,9 @@ import msgspec
 import pytest
 
 from quorate.analysis.shell import SimulatedConnection, run_crm
+from quorate.campaigns.addresses.cluster import POLL_NS, AddressCluster
+from quorate.campaigns.addresses.plan import ADDRESS, IP, SERVER, AddressClusterPlan
+from quorate.campaigns.daily.configuration import ConfigurationPiece, format_primitive
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.controller import requests
@@ -29,9 +32,6 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.simulation.addresses.lan import network_of
 from quorate.simulation.agent_runner import SimulatedAgentRunner
-from quorate.simulation.campaigns.addresses.cluster import POLL_NS, AddressCluster
-from quorate.simulation.campaigns.addresses.plan import ADDRESS, IP, SERVER, AddressClusterPlan
-from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_primitive
 from quorate.simulation.faults.lans import LanCut, NicRemoval
 from quorate.simulation.faults.nodes import MachinePause
 from quorate.simulation.ground_truth import RunningService

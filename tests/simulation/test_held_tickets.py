@@ -5,15 +5,15 @@ from __future__ import annotations
 import pytest
 
 from quorate.analysis.shell import run_crm
+from quorate.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
+from quorate.campaigns.daily.mutants import BUGS
+from quorate.campaigns.daily.run import SimulatedDay
+from quorate.campaigns.runner import bug_applied
 from quorate.core.replication.stored import apply_stored_change
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.held_tickets import HELD_TICKETS_ATTRIBUTE
 from quorate.model.ids import SECOND
-from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
-from quorate.simulation.campaigns.daily.mutants import BUGS
-from quorate.simulation.campaigns.daily.run import SimulatedDay
-from quorate.simulation.campaigns.runner import bug_applied
 from tests.build import cib
 
 from .regressions import assert_catches

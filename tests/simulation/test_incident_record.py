@@ -8,6 +8,7 @@ from unittest import mock
 import pytest
 from msgspec.structs import replace
 
+from quorate.campaigns.random_faults import campaign
 from quorate.core import effects as fx
 from quorate.core.incidents import merging
 from quorate.core.incidents.configuration import LiveConfiguration
@@ -22,7 +23,6 @@ from quorate.model import entries
 from quorate.model.ids import SECOND
 from quorate.model.incidents import Fact, FactKind, IncidentCause, select_incident
 from quorate.model.state.incidents import StoredRecord, decode_record
-from quorate.simulation.campaigns.random_faults import campaign
 from quorate.simulation.cluster import FenceDevice
 from quorate.tools.report.recordings import PlaceholderMasker
 from tests.simulation.regressions import assert_catches

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from quorate.analysis.shell import run_crm
+from quorate.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
-from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.world import World
 

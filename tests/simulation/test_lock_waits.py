@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from quorate.campaigns.daily.configuration import format_primitive
 from quorate.core import effects as fx
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.simulation.campaigns.daily.configuration import format_primitive
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.ground_truth import RunningService
 from quorate.simulation.observers import Observer

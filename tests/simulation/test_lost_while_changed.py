@@ -7,10 +7,10 @@ from __future__ import annotations
 import msgspec
 import pytest
 
+from quorate.campaigns.life.cluster import AdministeredCluster
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings import changes
 from quorate.simulation import idle
-from quorate.simulation.campaigns.life.cluster import AdministeredCluster
 from quorate.simulation.world import World
 
 NODES = ("n1", "n2")

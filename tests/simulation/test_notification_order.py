@@ -6,11 +6,11 @@ import random
 from unittest import mock
 
 from quorate.analysis.shell import run_crm
+from quorate.campaigns.daily import configuration
+from quorate.campaigns.daily.run import SimulatedDay
 from quorate.core import effects as fx
 from quorate.core.controller import firing, transition
 from quorate.model.ids import SECOND
-from quorate.simulation.campaigns.daily import configuration
-from quorate.simulation.campaigns.daily.run import SimulatedDay
 from quorate.simulation.faults.nodes import ActionsFail
 
 from .regressions import assert_catches

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from quorate.campaigns.daily.checkers import ExclusiveResourceChecker
+from quorate.campaigns.life.cluster import initial_cib, initial_settings
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.alerts import Alerts
@@ -12,8 +14,6 @@ from quorate.core.manager.clients.status_page import StatusReplyBuilder
 from quorate.core.manager.updating import RollingUpdateCoordinator
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
-from quorate.simulation.campaigns.daily.checkers import ExclusiveResourceChecker
-from quorate.simulation.campaigns.life.cluster import initial_cib, initial_settings
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.engines.views_node import ViewsEngines
 from quorate.simulation.faults.nodes import PowerCut

@@ -7,13 +7,13 @@ import json
 import pytest
 
 from quorate.analysis.shell import run_crm
+from quorate.campaigns.daily import unexplained_outage
+from quorate.campaigns.daily.campaign import find_catching_seed, run_day
+from quorate.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
+from quorate.campaigns.daily.mutants import BUGS
+from quorate.campaigns.daily.run import SimulatedDay
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
-from quorate.simulation.campaigns.daily import unexplained_outage
-from quorate.simulation.campaigns.daily.campaign import find_catching_seed, run_day
-from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
-from quorate.simulation.campaigns.daily.mutants import BUGS
-from quorate.simulation.campaigns.daily.run import SimulatedDay
 from quorate.simulation.engines.views import ViewModel
 from quorate.simulation.world import Violation
 

@@ -4,11 +4,11 @@ from pathlib import Path
 
 import pytest
 
+from quorate.campaigns.daily.configuration import format_primitive
 from quorate.core.addresses import address
 from quorate.core.arbitration import machine as arbitration
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
-from quorate.simulation.campaigns.daily.configuration import format_primitive
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.observers import Observer
 from quorate.simulation.world import World

@@ -6,10 +6,10 @@ import inspect
 
 import pytest
 
-from quorate.simulation.campaigns.daily.mutants import BUGS as DAILY
-from quorate.simulation.campaigns.life.mutants import BUGS as LIFE
-from quorate.simulation.campaigns.random_faults.mutants import MUTANTS
-from quorate.simulation.campaigns.storage.mutants import BUGS as STORAGE
+from quorate.campaigns.daily.mutants import BUGS as DAILY
+from quorate.campaigns.life.mutants import BUGS as LIFE
+from quorate.campaigns.random_faults.mutants import MUTANTS
+from quorate.campaigns.storage.mutants import BUGS as STORAGE
 
 ALL = {
     f"{part}:{name}": bug.make_patches

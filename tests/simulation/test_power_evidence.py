@@ -6,13 +6,13 @@ from unittest import mock
 
 import pytest
 
+from quorate.campaigns.daily.configuration import format_primitive
 from quorate.core import effects as fx
 from quorate.core.controller.absence import AbsentNodeWaits
 from quorate.core.fencing import power_evidence
 from quorate.core.fencing.power_evidence import EvidenceContext, PowerEvidence
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
-from quorate.simulation.campaigns.daily.configuration import format_primitive
 from quorate.simulation.cluster import FenceDevice, SimulatedCluster
 from quorate.simulation.engines.heartbeat import HeartbeatEngines
 from quorate.simulation.world import World

@@ -14,6 +14,8 @@ from lxml import etree
 
 from quorate.analysis.replay.player import SegmentPlayer
 from quorate.analysis.replay.sources import find_recordings
+from quorate.campaigns.random_faults.cluster import PlannedCluster
+from quorate.campaigns.random_faults.plan import SeedPlan
 from quorate.core import events as ev
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.recording import moments
@@ -24,8 +26,6 @@ from quorate.model.ids import SECOND
 from quorate.model.messages import peer_requests, protocol
 from quorate.model.settings.agreed import SETTINGS_SET_ID, AgreedSettings
 from quorate.model.state.recording import decode_recording
-from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
-from quorate.simulation.campaigns.random_faults.plan import SeedPlan
 from quorate.tools import pacemaker_commands
 from quorate.tools.report import collection
 from quorate.tools.report.recordings import PlaceholderMasker, masked_recordings

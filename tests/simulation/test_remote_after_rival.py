@@ -4,10 +4,10 @@ from unittest import mock
 
 import pytest
 
+from quorate.campaigns.crossed.faults import isolation
 from quorate.core.replication import apply, establish
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
-from quorate.simulation.campaigns.crossed.faults import isolation
 from quorate.simulation.faults.nodes import PowerCut
 from quorate.simulation.faults.surroundings import RemoteNodeCut
 from tests.simulation.crossed_cluster import form_cluster

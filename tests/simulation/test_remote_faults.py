@@ -5,6 +5,7 @@ from unittest import mock
 import pytest
 
 from quorate.analysis.shell import run_crm
+from quorate.campaigns.daily.configuration import format_primitive
 from quorate.core.remotes import hosts
 from quorate.core.replication import apply
 from quorate.core.scheduler.actions import fencing as fencing_actions
@@ -17,7 +18,6 @@ from quorate.model.messages.settings import SettingsChange
 from quorate.model.secrets import MARK
 from quorate.model.settings.agreed import agreed_settings
 from quorate.model.settings.changes import remove_node
-from quorate.simulation.campaigns.daily.configuration import format_primitive
 from quorate.simulation.faults.nodes import KillManager, PowerCut
 from quorate.simulation.faults.surroundings import Partition, RemoteNodeCut
 from tests.simulation.regressions import assert_catches

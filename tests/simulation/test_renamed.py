@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from quorate.campaigns.life.cluster import AdministeredCluster
+from quorate.campaigns.life.run import LOCK_ARBITER
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings import changes
-from quorate.simulation.campaigns.life.cluster import AdministeredCluster
-from quorate.simulation.campaigns.life.run import LOCK_ARBITER
 from quorate.simulation.world import World
 
 

@@ -5,19 +5,19 @@ from __future__ import annotations
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.model.ids import SECOND
-from quorate.simulation.campaigns.daily import configuration
-from quorate.simulation.campaigns.daily.configuration import (
+from quorate.campaigns.daily import configuration
+from quorate.campaigns.daily.configuration import (
     ConfigurationPiece,
     format_cib,
     format_nvset,
     format_operation,
     format_primitive,
 )
-from quorate.simulation.campaigns.daily.run import SimulatedDay
-from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
-from quorate.simulation.campaigns.random_faults.pairs import plan_for_script
-from quorate.simulation.campaigns.random_faults.plan import single_service_configuration
+from quorate.campaigns.daily.run import SimulatedDay
+from quorate.campaigns.random_faults.cluster import PlannedCluster
+from quorate.campaigns.random_faults.pairs import plan_for_script
+from quorate.campaigns.random_faults.plan import single_service_configuration
+from quorate.model.ids import SECOND
 from quorate.simulation.faults.surroundings import Partition
 
 NODES = ("n1", "n2", "n3")

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from quorate.analysis.shell import run_crm
+from quorate.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
+from quorate.campaigns.daily.run import SimulatedDay
 from quorate.model.ids import SECOND
-from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
-from quorate.simulation.campaigns.daily.run import SimulatedDay
 
 
 def failing_clone(meta: str, stickiness: int) -> SimulatedDay:

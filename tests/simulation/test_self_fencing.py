@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
+from quorate.campaigns.random_faults import self_fencing
+from quorate.campaigns.random_faults.campaign import find_failing_seed, run_seed
+from quorate.campaigns.random_faults.command import main
+from quorate.campaigns.random_faults.mutants import MUTANTS
+from quorate.campaigns.random_faults.plan import SELF_FENCING_RECIPES
 from quorate.model.ids import SECOND
-from quorate.simulation.campaigns.random_faults import self_fencing
-from quorate.simulation.campaigns.random_faults.campaign import find_failing_seed, run_seed
-from quorate.simulation.campaigns.random_faults.command import main
-from quorate.simulation.campaigns.random_faults.mutants import MUTANTS
-from quorate.simulation.campaigns.random_faults.plan import SELF_FENCING_RECIPES
 from quorate.simulation.faults.nodes import MachinePause, PowerCut, WatchdogMissing
 
 from . import regressions

@@ -3,9 +3,9 @@
 import msgspec
 import pytest
 
+from quorate.campaigns.random_faults.self_fencing import SERVICE
 from quorate.model.ids import SECOND
 from quorate.model.settings.agreed import agreed_settings
-from quorate.simulation.campaigns.random_faults.self_fencing import SERVICE
 from quorate.simulation.faults.nodes import SlowStops
 
 from .schedules import Schedule

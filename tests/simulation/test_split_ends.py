@@ -5,15 +5,15 @@ from __future__ import annotations
 import msgspec
 import pytest
 
+from quorate.campaigns.daily.configuration import (
+    format_primitive,
+)
+from quorate.campaigns.group.split import run_split
+from quorate.campaigns.random_faults.cluster import PlannedCluster
+from quorate.campaigns.random_faults.pairs import plan_for_script
 from quorate.core.messaging.engine import HeartbeatEngine
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.simulation.campaigns.daily.configuration import (
-    format_primitive,
-)
-from quorate.simulation.campaigns.group.split import run_split
-from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
-from quorate.simulation.campaigns.random_faults.pairs import plan_for_script
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.engines.heartbeat import HeartbeatEngines
 from quorate.simulation.world import World

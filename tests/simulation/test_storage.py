@@ -8,13 +8,13 @@ import sys
 
 import pytest
 
-from quorate.simulation.campaigns.runner import find_first_failure
-from quorate.simulation.campaigns.storage.campaign import main, run_seed
-from quorate.simulation.campaigns.storage.mutants import BUGS
-from quorate.simulation.campaigns.storage.scenarios import SCENARIOS
+from quorate.campaigns.runner import find_first_failure
+from quorate.campaigns.storage.campaign import main, run_seed
+from quorate.campaigns.storage.mutants import BUGS
+from quorate.campaigns.storage.scenarios import SCENARIOS
 
 ONE = """
-from quorate.simulation.campaigns.storage.campaign import run_seed
+from quorate.campaigns.storage.campaign import run_seed
 print([run_seed(seed).digest for seed in (3, 8)])
 """
 

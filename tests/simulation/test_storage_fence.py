@@ -4,14 +4,14 @@ import pytest
 from msgspec.structs import replace
 
 from quorate.analysis.shell import run_crm
+from quorate.campaigns.daily.configuration import format_cib
+from quorate.campaigns.daily.run import SimulatedDay
+from quorate.campaigns.daily.scenarios import isolate_node
 from quorate.core.events import MetadataLoaded
 from quorate.core.fencing.metadata import MetadataLoads
 from quorate.core.replication import refuted
 from quorate.model.fencing.devices import FenceDevice
 from quorate.model.ids import SECOND
-from quorate.simulation.campaigns.daily.configuration import format_cib
-from quorate.simulation.campaigns.daily.run import SimulatedDay
-from quorate.simulation.campaigns.daily.scenarios import isolate_node
 from quorate.simulation.node import SimulatedNode
 from quorate.simulation.observers import Observer
 

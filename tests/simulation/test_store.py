@@ -8,13 +8,13 @@ import sys
 
 import pytest
 
-from quorate.simulation.campaigns.runner import find_first_failure
-from quorate.simulation.campaigns.store.campaign import main, run_seed
-from quorate.simulation.campaigns.store.mutants import BUGS
-from quorate.simulation.campaigns.store.scenarios import SCENARIOS
+from quorate.campaigns.runner import find_first_failure
+from quorate.campaigns.store.campaign import main, run_seed
+from quorate.campaigns.store.mutants import BUGS
+from quorate.campaigns.store.scenarios import SCENARIOS
 
 ONE = """
-from quorate.simulation.campaigns.store.campaign import run_seed
+from quorate.campaigns.store.campaign import run_seed
 print([run_seed(seed).digest for seed in (3, 8)])
 """
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from quorate.analysis.shell import run_crm
+from quorate.campaigns.daily.configuration import format_cib
+from quorate.campaigns.daily.run import SimulatedDay
+from quorate.campaigns.daily.scenarios import heal_network, isolate_node
 from quorate.model.ids import SECOND
-from quorate.simulation.campaigns.daily.configuration import format_cib
-from quorate.simulation.campaigns.daily.run import SimulatedDay
-from quorate.simulation.campaigns.daily.scenarios import heal_network, isolate_node
 from quorate.simulation.cluster import FenceDevice
 from quorate.simulation.expected import is_ticket_granted
 from tests.messages import has_message

@@ -5,9 +5,9 @@ from __future__ import annotations
 import random
 
 from quorate.analysis.shell import run_crm
+from quorate.campaigns.daily.configuration import database, format_cib
+from quorate.campaigns.daily.run import SimulatedDay
 from quorate.model.ids import SECOND
-from quorate.simulation.campaigns.daily.configuration import database, format_cib
-from quorate.simulation.campaigns.daily.run import SimulatedDay
 
 
 def test_a_dependent_waits_for_a_promotion_that_becomes_unmanaged() -> None:

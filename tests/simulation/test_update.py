@@ -8,10 +8,10 @@ from __future__ import annotations
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.simulation.campaigns.daily import update_scenarios
-from quorate.simulation.campaigns.daily.campaign import PLAYBOOK, run_seed
-from quorate.simulation.campaigns.daily.mutants import BUGS
-from quorate.simulation.campaigns.daily.run import SimulatedDay
+from quorate.campaigns.daily import update_scenarios
+from quorate.campaigns.daily.campaign import PLAYBOOK, run_seed
+from quorate.campaigns.daily.mutants import BUGS
+from quorate.campaigns.daily.run import SimulatedDay
 
 
 def test_a_day_of_updates_among_faults() -> None:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.simulation.campaigns.watching.campaign import run_seed
-from quorate.simulation.campaigns.watching.mutants import BUGS
-from quorate.simulation.campaigns.watching.plan import SCENARIOS
+from quorate.campaigns.watching.campaign import run_seed
+from quorate.campaigns.watching.mutants import BUGS
+from quorate.campaigns.watching.plan import SCENARIOS
 
 CATCHING_SEEDS = {
     "nothing-held": (11, "worse-than-polling"),

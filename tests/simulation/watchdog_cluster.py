@@ -3,9 +3,9 @@
 from pathlib import Path
 
 from quorate.analysis.shell import run_crm
+from quorate.campaigns.daily.configuration import format_primitive
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
-from quorate.simulation.campaigns.daily.configuration import format_primitive
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.engines.heartbeat import HeartbeatEngines
 from quorate.simulation.observers import Observer

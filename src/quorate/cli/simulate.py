@@ -30,40 +30,40 @@ def simulate(arguments: tuple[str, ...]) -> None:
     gc.set_threshold(50_000, 20, 50)
     if DAILY_OPTION in arguments:
         from quorate.analysis.shell import run_crm
-        from quorate.simulation.campaigns.daily import campaign as daily
-        from quorate.simulation.campaigns.daily.mutants import BUGS
+        from quorate.campaigns.daily import campaign as daily
+        from quorate.campaigns.daily.mutants import BUGS
 
         raise SystemExit(daily.main([argument for argument in arguments if argument != DAILY_OPTION], run_crm, BUGS))
     if CROSSED_OPTION in arguments:
         from quorate.analysis.shell import run_crm
-        from quorate.simulation.campaigns.crossed import campaign as crossed
+        from quorate.campaigns.crossed import campaign as crossed
 
         raise SystemExit(crossed.main([argument for argument in arguments if argument != CROSSED_OPTION], run_crm))
     if DISKS_OPTION in arguments:
         from quorate.analysis.shell import run_crm
-        from quorate.simulation.campaigns.disks import campaign as disks
+        from quorate.campaigns.disks import campaign as disks
 
         raise SystemExit(disks.main([argument for argument in arguments if argument != DISKS_OPTION], run_crm))
     if LIFE_OPTION in arguments:
-        from quorate.simulation.campaigns.life import campaign as life
+        from quorate.campaigns.life import campaign as life
 
         raise SystemExit(life.main([argument for argument in arguments if argument != LIFE_OPTION]))
     if SERVICES_OPTION in arguments:
-        from quorate.simulation.campaigns.watching import campaign as services
+        from quorate.campaigns.watching import campaign as services
 
         raise SystemExit(services.main([argument for argument in arguments if argument != SERVICES_OPTION]))
     if ADDRESSES_OPTION in arguments:
-        from quorate.simulation.campaigns.addresses import campaign as addresses
+        from quorate.campaigns.addresses import campaign as addresses
 
         raise SystemExit(addresses.main([argument for argument in arguments if argument != ADDRESSES_OPTION]))
     if STORAGE_OPTION in arguments:
-        from quorate.simulation.campaigns.storage import campaign as storage
+        from quorate.campaigns.storage import campaign as storage
 
         raise SystemExit(storage.main([argument for argument in arguments if argument != STORAGE_OPTION]))
     if STORE_OPTION in arguments:
-        from quorate.simulation.campaigns.store import campaign as store
+        from quorate.campaigns.store import campaign as store
 
         raise SystemExit(store.main([argument for argument in arguments if argument != STORE_OPTION]))
-    from quorate.simulation.campaigns.random_faults import command
+    from quorate.campaigns.random_faults import command
 
     raise SystemExit(command.main(list(arguments)))

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.simulation.campaigns.group.cluster import GroupCluster
+from quorate.campaigns.group.cluster import GroupCluster
 
 SCRIPTS = sorted(Path(__file__).parent.glob("*.txt"))
 SHOWN = ("link-up", "link-down", "proposing", "VIEW", "GOT", "LOST", "paused", "diagnosis", "does-not")

@@ -44,8 +44,8 @@ NO_CHECKS = {
         "supervisor/handover.py",
         "supervisor/supervisor.py",
         "host/update/service.py",
-        "simulation/campaigns/runner.py",
-        "simulation/campaigns/random_faults/pairs.py",
+        "campaigns/runner.py",
+        "campaigns/random_faults/pairs.py",
         "tools/report/collection.py",
     ),
     "runs the command that its caller has typed, as the caller": (

@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from quorate.campaigns.life.cluster import initial_settings
 from quorate.console.cluster import Principal, RequestRefused
 from quorate.console.live import actions, visible_status
 from quorate.console.live.actions import RequestSubmitter
@@ -22,7 +23,6 @@ from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol
 from quorate.model.zones import UTC, LocalTime
-from quorate.simulation.campaigns.life.cluster import initial_settings
 from tests.messages import has_message
 from tests.unit.core.manager.arbitration_inputs_helpers import PERSON
 

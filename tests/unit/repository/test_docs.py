@@ -9,16 +9,16 @@ from pathlib import Path
 
 import pytest
 
-from quorate.simulation.campaigns.addresses.mutants import BUGS as ADDRESS_BUGS
-from quorate.simulation.campaigns.crossed.mutants import BUGS as CROSSED_BUGS
-from quorate.simulation.campaigns.daily.mutants import BUGS
-from quorate.simulation.campaigns.group.mutants import MUTANTS as GROUP_MUTANTS
-from quorate.simulation.campaigns.life.mutants import BUGS as LIFE_BUGS
+from quorate.campaigns.addresses.mutants import BUGS as ADDRESS_BUGS
+from quorate.campaigns.crossed.mutants import BUGS as CROSSED_BUGS
+from quorate.campaigns.daily.mutants import BUGS
+from quorate.campaigns.group.mutants import MUTANTS as GROUP_MUTANTS
+from quorate.campaigns.life.mutants import BUGS as LIFE_BUGS
 
 # Importing them registers their mutants.
-from quorate.simulation.campaigns.random_faults import mutants_arbitration, mutants_promises
-from quorate.simulation.campaigns.random_faults.mutants import MUTANTS
-from quorate.simulation.campaigns.watching.mutants import BUGS as SERVICES_BUGS
+from quorate.campaigns.random_faults import mutants_arbitration, mutants_promises
+from quorate.campaigns.random_faults.mutants import MUTANTS
+from quorate.campaigns.watching.mutants import BUGS as SERVICES_BUGS
 from tests import REPO_ROOT
 
 PAGES = ("docs/dev/rules.md", "docs/dev/scenarios.md", "docs/dev/security.md", "docs/dev/extending.md")

@@ -13,7 +13,7 @@ from tests import REPO_ROOT
 
 SOURCE = REPO_ROOT / "src/quorate"
 MODULE_NAME = re.compile(r"(?<![\w./-])quorate(?:\.\w+)+")
-CAMPAIGNS = "quorate.simulation.campaigns"
+CAMPAIGNS = "quorate.campaigns"
 ALLOWED = {
     ("model/python.py", "quorate.command"): "the one function that starts the command",
     ("model/messages/peer_requests.py", "quorate.courier"): "the name of a process group, not of a module",

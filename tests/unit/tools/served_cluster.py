@@ -12,10 +12,10 @@ import msgspec
 
 from quorate.analysis.shell import SimulatedConnection, run_crm
 from quorate.base import frames
+from quorate.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
-from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.world import World
 

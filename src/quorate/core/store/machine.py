@@ -18,7 +18,7 @@ It decides when a change is committed, when this node continues alone, and how t
   replaces it.
 
 A claim is a named lock that at most one node holds; a command can run under it. A reason is a message code, such as
-"may-be-old", whose text is in `model/words/english/store`. Invariants: see `simulation/campaigns/store/checks`.
+"may-be-old", whose text is in `model/words/english/store`. Invariants: see `campaigns/store/checks`.
 """
 
 from __future__ import annotations

@@ -10,12 +10,12 @@ import contextlib
 import sys
 from unittest import mock
 
-from quorate.cli import main as command
-from quorate.model.cib.overlap import OverlapDeclarations
-from quorate.simulation.campaigns.random_faults import (
+from quorate.campaigns.random_faults import (
     campaign as campaign,  # the import registers all mutants of a cluster
 )
-from quorate.simulation.campaigns.random_faults import mutants
+from quorate.campaigns.random_faults import mutants
+from quorate.cli import main as command
+from quorate.model.cib.overlap import OverlapDeclarations
 
 HARMLESS_FREES_DATABASE = "harmless-frees-database"  # with one harmless service, all services count as harmless
 NAMES = (*mutants.MUTANTS, HARMLESS_FREES_DATABASE)

@@ -7,6 +7,8 @@ from __future__ import annotations
 import pytest
 
 from quorate.analysis.shell import run_crm
+from quorate.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
+from quorate.campaigns.daily.run import SimulatedDay
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor import Executor
@@ -15,8 +17,6 @@ from quorate.model.cib.recovery import is_monitored_on_event, predict_recovery
 from quorate.model.cib.status import set_attribute
 from quorate.model.entries import ActionResult, HistoryCleared
 from quorate.model.ids import SECOND
-from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
-from quorate.simulation.campaigns.daily.run import SimulatedDay
 from tests import REPO_ROOT
 
 from .rig import NOTHING, ExecutorRig, request

@@ -4,15 +4,15 @@ knows that it need not delay fencing.
 
 from __future__ import annotations
 
+from quorate.campaigns.random_faults.cluster import PlannedCluster
+from quorate.campaigns.random_faults.pairs import plan_for_script
+from quorate.campaigns.random_faults.plan import single_service_configuration
 from quorate.core import effects as fx
 from quorate.core.fencing.race import FAULTY_LINKS_ATTRIBUTE, LINK_FAULT_DURATION_NS, RESUBMIT_NS, has_reported_fault
 from quorate.model import entries
 from quorate.model.cib.private import set_private_attribute
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
-from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
-from quorate.simulation.campaigns.random_faults.pairs import plan_for_script
-from quorate.simulation.campaigns.random_faults.plan import single_service_configuration
 
 from .fencer_helpers import lost, rig_with
 from .race_helpers import HEAD_START_MS, first_shot_ms, half

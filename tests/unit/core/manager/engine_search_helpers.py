@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import msgspec
 
+from quorate.campaigns.life.cluster import AdministeredCluster
 from quorate.model.ids import SECOND
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.simulation import idle
-from quorate.simulation.campaigns.life.cluster import AdministeredCluster
 from quorate.simulation.world import World
 
 

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from quorate.campaigns.daily.checkers import ExclusiveResourceChecker, FencingChecker
+from quorate.campaigns.life.cluster import AdministeredCluster
 from quorate.model.arbiters import Arbiter
 from quorate.model.ids import SECOND
 from quorate.model.messages.settings import SettingsReply
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.simulation import idle
-from quorate.simulation.campaigns.daily.checkers import ExclusiveResourceChecker, FencingChecker
-from quorate.simulation.campaigns.life.cluster import AdministeredCluster
 from quorate.simulation.world import World
 
 

@@ -8,6 +8,8 @@ from collections.abc import Callable
 
 import msgspec
 
+from quorate.campaigns.daily.checkers import ExclusiveResourceChecker, FencingChecker
+from quorate.campaigns.life.cluster import AdministeredCluster, initial_settings
 from quorate.core.manager import Manager
 from quorate.core.quorum.conditions import Presence
 from quorate.core.quorum.rights import Electorate, QuorumFacts, compute_rights
@@ -15,8 +17,6 @@ from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.simulation import idle
-from quorate.simulation.campaigns.daily.checkers import ExclusiveResourceChecker, FencingChecker
-from quorate.simulation.campaigns.life.cluster import AdministeredCluster, initial_settings
 from quorate.simulation.world import World
 
 PAIR, THREE = (AgreedSettings.from_settings(initial_settings(names)) for names in (["n1", "n2"], ["n1", "n2", "n3"]))

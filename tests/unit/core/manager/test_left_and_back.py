@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from quorate.campaigns.life.cluster import AdministeredCluster
 from quorate.model.ids import SECOND
 from quorate.model.settings.changes import remove_node
-from quorate.simulation.campaigns.life.cluster import AdministeredCluster
 from quorate.simulation.world import World
 
 from .settings_helpers import Life

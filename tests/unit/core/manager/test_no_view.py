@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from quorate.campaigns.life.cluster import AdministeredCluster
 from quorate.core.manager.no_view import NO_VIEW_STOP_NS
 from quorate.model.engine import group
 from quorate.model.ids import SECOND
-from quorate.simulation.campaigns.life.cluster import AdministeredCluster
 from quorate.simulation.world import World
 
 

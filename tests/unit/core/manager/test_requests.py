@@ -6,6 +6,7 @@ import msgspec
 import pytest
 from lxml import etree
 
+from quorate.campaigns.life.cluster import initial_settings
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import Manager, ManagerConfiguration
@@ -26,7 +27,6 @@ from quorate.model.sentences import say
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.changes import change_link, remove_node
 from quorate.model.words import can_localize
-from quorate.simulation.campaigns.life.cluster import initial_settings
 
 from .requests_helpers import OPTION, change
 from .rig import ManagerRig

@@ -8,6 +8,7 @@ import msgspec
 import pytest
 from lxml import etree
 
+from quorate.campaigns.life.cluster import initial_settings, node_address
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.manager.settings.steps import removed_nodes_in_ring_refusal
 from quorate.core.quorum import agreement
@@ -17,7 +18,6 @@ from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.changes import add_node, remove_node, set_options
 from quorate.model.words import in_words
 from quorate.simulation import idle
-from quorate.simulation.campaigns.life.cluster import initial_settings, node_address
 from quorate.simulation.observers import Observer
 from tests.messages import has_message
 

@@ -6,6 +6,7 @@ import re
 
 import pytest
 
+from quorate.campaigns.group.cluster import engine_configuration
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import Manager
@@ -22,7 +23,6 @@ from quorate.model.engine import group
 from quorate.model.ids import SECOND, NodeId
 from quorate.model.messages import protocol
 from quorate.model.words import in_words
-from quorate.simulation.campaigns.group.cluster import engine_configuration
 from tests.messages import has_message
 
 from .arbitration_inputs_helpers import LOCK, WithArbiters

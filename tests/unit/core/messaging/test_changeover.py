@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
+from quorate.campaigns.group.changes import ReconfigurableCluster, make_settings
 from quorate.core.membership.configuration import (
     EngineConfiguration,
     SettingsNotApplicableError,
@@ -17,7 +18,6 @@ from quorate.core.messaging.interface import ManagerRequest, PacketRefused, Star
 from quorate.model.engine import group
 from quorate.model.ids import SECOND, NodeId
 from quorate.model.settings import SerialLink
-from quorate.simulation.campaigns.group.changes import ReconfigurableCluster, make_settings
 
 ME = NodeId(1)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
+from quorate.campaigns.group.cluster import engine_configuration
 from quorate.core.membership.links import LinkChange
 from quorate.core.messaging.engine import HeartbeatEngine
 from quorate.core.messaging.interface import (
@@ -26,7 +27,6 @@ from quorate.core.messaging.interface import (
 )
 from quorate.model.engine import group, wire
 from quorate.model.ids import MILLISECOND, SECOND, NodeId, ViewId
-from quorate.simulation.campaigns.group.cluster import engine_configuration
 from tests.rig import Rig
 
 

@@ -7,6 +7,7 @@ import random
 from hypothesis import given
 from hypothesis import strategies as st
 
+from quorate.campaigns.group.cluster import engine_configuration
 from quorate.host.engine.parts import (
     BUFFERED_BYTES_MAX,
     INCOMPLETE_PACKETS_MAX,
@@ -16,7 +17,6 @@ from quorate.host.engine.parts import (
     split_packet,
 )
 from quorate.model.engine import wire
-from quorate.simulation.campaigns.group.cluster import engine_configuration
 
 ROOM = 1400
 SENDER = (0, 2)

@@ -1,0 +1,25 @@
+"""The command `quorate simulate --addresses`."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Sequence
+from functools import partial
+
+from quorate.campaigns.runner import ScenarioMutant, bug_applied, parse_options, print_totals, run_campaign
+
+from .mutants import BUGS
+from .plan import draw_plan
+from .run import AddressOutcome, AddressRun
+from .scenarios import SCENARIOS
+
+
+def run_seed(seed: int, scenario_names: tuple[str, ...] = (), mutant: ScenarioMutant | None = None) -> AddressOutcome:
+    with bug_applied(mutant):
+        return AddressRun(seed, draw_plan(random.Random(f"{seed}/plan")), scenario_names).run()
+
+
+def main(arguments: Sequence[str]) -> int:
+    description = "A harmless virtual IP, often beside a database, with faults of the nodes and of the clients' LAN."
+    options, kinds = parse_options(arguments, "--addresses", description, SCENARIOS, BUGS)
+    return run_campaign(options, kinds, BUGS, run_seed, partial(print_totals, "--addresses"))

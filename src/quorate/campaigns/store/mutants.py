@@ -1,0 +1,480 @@
+"""Mutants (deliberate bugs) of the two-node replicated key-value store. The store simulation must catch each of them.
+
+Each function returns the patches of one mutant, and its name, with hyphens, is the mutant's name on the command line.
+Its decorator gives a description and the names of the scenarios that expose it (see `scenarios`). For example,
+`one-disk` commits a change that only one disk has, and the scenarios "power" and "cable" must detect that.
+
+The descriptions and names use these terms:
+
+- replica set ("crew" in names): the disks that must have every acknowledged change. Its generation grows with each
+  change of the set. The joint replica set has both disks. `replica_rules` is the module `core.store.replica_set`.
+- continue alone: to serve requests without the peer.
+- joiner, source: when the nodes synchronise, they exchange hellos, which describe their disks. Then the joiner copies
+  the state of the source. Scenario names call this a meeting.
+- unbroken: the node knows that it has missed no acknowledged change. Otherwise it is broken.
+- step aside: a node stops serving, so that its peer may continue alone.
+- claim: a named lock under which a job runs.
+- accept a loss, give up values: an operator declares one disk authoritative, and so abandons the values on the other.
+- disabled store: what runs in place of the store after the store has raised an exception.
+"""
+
+from __future__ import annotations
+
+import functools
+from typing import Any
+from unittest import mock
+
+import msgspec
+
+from quorate.campaigns.runner import ScenarioMutant, register_mutant
+from quorate.core.store import leases
+from quorate.core.store import replica_set as replica_rules
+from quorate.core.store.disabled import DisabledStore
+from quorate.core.store.effects import ChangesCommitted, SetUnbrokenMark, StateReplaced
+from quorate.core.store.events import LeaveRequested, ManagerReport
+from quorate.core.store.leases import LeaseTracker
+from quorate.core.store.log import StoreLog
+from quorate.core.store.machine import Store, StoreMode
+from quorate.core.store.table import KeyTable
+from quorate.model.ids import SECOND
+from quorate.model.store.entries import ContinuityMarker, KeyEvent, ReplicaSet, RestorePart, StoreSnapshot, encode
+from quorate.model.store.peer_messages import JoinerReady, StorePeerMessage
+from quorate.model.store.requests import ClaimRequest, RefusedReply, ReleaseClaimRequest
+
+from . import scenarios
+from .manager import Managers
+from .node import InjectedFault
+
+BUGS: dict[str, ScenarioMutant] = {}
+bug = functools.partial(register_mutant, BUGS)
+
+
+@bug("a node that has booted continues alone when its peer is off", "stays-off power-both")
+def confirmed_is_enough() -> list[Any]:
+    return [
+        mock.patch.object(
+            replica_rules, "can_continue_alone", lambda disk, replica_set, *, is_unbroken: disk in replica_set.disks
+        )
+    ]
+
+
+@bug("a node continues alone before its peer is known to be off", "cable no-fencing")
+def opens_unsettled() -> list[Any]:
+    def can_continue_alone(self: Store) -> bool:
+        return (
+            replica_rules.can_continue_alone(self.disk, self.log.replica_set, is_unbroken=self.is_unbroken)
+            and not self.has_withdrawn
+        )
+
+    return [mock.patch.object(Store, "_can_continue_alone", can_continue_alone)]
+
+
+@bug("a change is committed when one disk has it", "power cable")
+def one_disk() -> list[Any]:
+    original = Store._on_saved
+
+    def on_saved(self: Store, number: int, now: int) -> None:
+        self._peer_saved_count = 1 << 60
+        original(self, number, now)
+
+    return [mock.patch.object(Store, "_on_saved", on_saved)]
+
+
+@bug("a node that continues alone keeps the generation", "power stays-off cable")
+def generation_not_raised() -> list[Any]:
+    return [
+        mock.patch.object(
+            replica_rules, "solo_replica_set", lambda disk, replica_set: ReplicaSet(replica_set.generation, (disk,))
+        )
+    ]
+
+
+@bug(
+    "a node continues alone while it is still saving the joint replica set: one generation gets two replica sets",
+    "leave-meeting",
+)
+def overtakes_a_crew() -> list[Any]:
+    original = Store._can_continue_alone
+
+    def can_continue_alone(self: Store) -> bool:
+        with mock.patch.object(StoreLog, "is_saving_replica_set", False):
+            return original(self)
+
+    return [mock.patch.object(Store, "_can_continue_alone", can_continue_alone)]
+
+
+@bug("a node that steps aside keeps its unbroken mark", "leave stays-off cable")
+def left_is_off() -> list[Any]:
+    original = Store._withdraw
+
+    def step_aside(self: Store, reason: str, now: int) -> None:
+        mark = ContinuityMarker(
+            boot_id=self.boot, generation=self.log.replica_set.generation, peer_boot=self._peer_boot
+        )
+        original(self, reason, now)
+        self._effects.append(SetUnbrokenMark(mark))
+
+    return [mock.patch.object(Store, "_withdraw", step_aside)]
+
+
+@bug("the longer log wins, whatever the generation", "short-reign")
+def longest_log_wins() -> list[Any]:
+    return [
+        mock.patch.object(
+            replica_rules,
+            "_source_rank",
+            lambda hello: (bool(hello.replica_set.disks), hello.log_length, hello.replica_set.generation, hello.node),
+        )
+    ]
+
+
+@bug("a new, empty disk counts as a member", "swapped-disk")
+def empty_disk_counts() -> list[Any]:
+    return [mock.patch.object(replica_rules, "has_all_changes", lambda hello, other: True)]
+
+
+@bug("a node still counts as having stepped aside after the two have synchronised again", "leave hang no-fencing")
+def aside_for_ever() -> list[Any]:
+    original = Store._on_hellos_exchanged
+
+    def on_hellos_exchanged(self: Store, now: int) -> None:
+        was_peer_gone = self._is_peer_withdrawn_or_off
+        original(self, now)
+        self._is_peer_withdrawn_or_off |= was_peer_gone
+
+    def on_manager_report(self: Store, report: ManagerReport) -> None:
+        self.manager_report = msgspec.structs.replace(report, may_fail_over=True)
+
+    return [
+        mock.patch.object(Store, "_on_hellos_exchanged", on_hellos_exchanged),
+        mock.patch.object(Store, "_on_manager_report", on_manager_report),
+    ]
+
+
+@bug("a device that only fences the disk counts as power fencing", "cable")
+def disk_fence_is_off() -> list[Any]:
+    def fence(self: Managers, fencing_node: Any) -> None:
+        if not self._reaches_peer(fencing_node) and not fencing_node.manager_report.is_off:
+            self._update_report(
+                fencing_node, ManagerReport(boot=fencing_node.manager_report.boot, is_off=True, may_fail_over=True)
+            )
+
+    return [mock.patch.object(Managers, "_fence", fence)]
+
+
+@bug("a node counts as broken when it briefly lacks the permission to fail over", "cable")
+def broken_by_a_moment_without_rights() -> list[Any]:
+    original = Store._on_manager_report
+
+    def on_manager_report(self: Store, report: ManagerReport) -> None:
+        original(self, report)
+        if not report.may_fail_over:
+            self._set_unbroken(False)
+
+    return [mock.patch.object(Store, "_on_manager_report", on_manager_report)]
+
+
+@bug("the joiner writes the joint replica set before the source has it", "broken-meeting")
+def joiner_first() -> list[Any]:
+    original = Store._confirm_joined
+
+    def confirm_joined(self: Store) -> None:
+        if self.log.replica_set.disks != self._disk_pair():
+            hellos = self._hellos[self.node], self._hellos[self.peer_name]
+            self._effects.append(
+                self.log.save_replica_set(
+                    replica_rules.joint_replica_set(*hellos, self.log.replica_set), self.leases._clock_advanced_at
+                )
+            )
+        original(self)
+
+    return [mock.patch.object(Store, "_confirm_joined", confirm_joined)]
+
+
+@bug("of two disks with one generation, the one that is not in its replica set may be the source", "broken-meeting")
+def outsider_as_source() -> list[Any]:
+    return [
+        mock.patch.object(
+            replica_rules,
+            "_source_rank",
+            lambda hello: (bool(hello.replica_set.disks), hello.replica_set.generation, hello.log_length, hello.node),
+        )
+    ]
+
+
+@bug("a joiner with the whole state may continue alone without the joint replica set on its disk", "broken-meeting")
+def unbroken_is_enough() -> list[Any]:
+    original = Store._confirm_joined
+
+    def confirm_joined(self: Store) -> None:
+        self._set_unbroken(True)
+        original(self)
+
+    return [
+        mock.patch.object(Store, "_confirm_joined", confirm_joined),
+        mock.patch.object(
+            replica_rules,
+            "can_continue_alone",
+            lambda disk, replica_set, *, is_unbroken: is_unbroken or replica_set.disks == (disk,),
+        ),
+    ]
+
+
+@bug("each synchronisation raises the generation, although the replica set already had both disks", "broken-meeting")
+def raises_each_time() -> list[Any]:
+    original = Store._on_message
+
+    def on_message(self: Store, message: StorePeerMessage, is_own: bool, now: int) -> None:
+        is_synchronising = self.mode is StoreMode.SYNCING and len(self._hellos) == 2 and message.view == self._view
+        generation = max((hello.replica_set.generation for hello in self._hellos.values()), default=0)
+        if not (
+            is_synchronising
+            and isinstance(message, JoinerReady)
+            and message.replica_set == ReplicaSet(generation, self._disk_pair())
+        ):
+            original(self, message, is_own, now)
+        elif not is_own:
+            self._effects.append(self.log.save_replica_set(ReplicaSet(generation + 1, self._disk_pair()), now))
+
+    return [mock.patch.object(Store, "_on_message", on_message)]
+
+
+@bug("a node that is back with a new boot id does not count as having been off", "quick-boot")
+def newer_boot_is_not_off() -> list[Any]:
+    original = Store._on_manager_report
+
+    def on_manager_report(self: Store, report: ManagerReport) -> None:
+        self._manager_saw_peer_boot = False
+        original(self, report)
+
+    return [mock.patch.object(Store, "_on_manager_report", on_manager_report)]
+
+
+@bug("a node that has stepped aside is unbroken again as soon as its disk answers", "hang-cut")
+def hung_process_wakes_unbroken() -> list[Any]:
+    original = Store._on_saved
+
+    def on_saved(self: Store, number: int, now: int) -> None:
+        was_aside = self.has_withdrawn
+        original(self, number, now)
+        if was_aside and not self.has_withdrawn:
+            self._set_unbroken(True)
+
+    return [mock.patch.object(Store, "_on_saved", on_saved)]
+
+
+@bug("a write counts as saved after an fsync error", "disk-error power-both")
+def retries_fsync() -> list[Any]:
+    return [
+        mock.patch.object(Store, "_on_save_failed", lambda self, event, now: self._on_saved(event.write_number, now))
+    ]
+
+
+@bug("a change is committed as soon as it arrives", "power cable hang")
+def reads_uncommitted() -> list[Any]:
+    original = Store._append_entry
+
+    def append_and_commit(self: Store, *args: Any) -> None:
+        original(self, *args)
+        self._commit(self.log.length)
+
+    return [mock.patch.object(Store, "_append_entry", append_and_commit)]
+
+
+@bug("a lease expires although it was renewed", "flap")
+def ends_renewed_lease() -> list[Any]:
+    return [mock.patch.object(LeaseTracker, "renew", lambda self, number: self.tracked_by_id.get(number))]
+
+
+@bug("leases are timed by the wall clock, which can jump", "flap")
+def lease_by_wall_clock() -> list[Any]:
+    original = LeaseTracker.advance_clock
+
+    def advance_clock(self: LeaseTracker, now: int) -> None:
+        original(self, now + 3600 * SECOND * (now > 20 * SECOND))
+
+    return [
+        mock.patch.object(LeaseTracker, "advance_clock", advance_clock),
+        mock.patch.object(leases, "CLOCK_STEP_NS_MAX", 10**18),
+    ]
+
+
+@bug("a node that has stepped aside renews leases", "hang")
+def renews_when_aside() -> list[Any]:
+    is_renewable = property(lambda self: True)
+    closed_reason = property(lambda self: "")
+    return [
+        mock.patch.object(Store, "is_renewable", is_renewable),
+        mock.patch.object(Store, "closed_reason", closed_reason),
+    ]
+
+
+@bug("a watcher is not notified that the values were replaced by those of the peer", "hang")
+def watch_skips_snapshot() -> list[Any]:
+    original = Store._on_state_replaced
+
+    def on_state_replaced(self: Store, *args: Any) -> None:
+        original(self, *args)
+        self._effects = [effect for effect in self._effects if not isinstance(effect, StateReplaced)]
+
+    return [mock.patch.object(Store, "_on_state_replaced", on_state_replaced)]
+
+
+@bug("a watcher is notified of a change before it is committed", "short-reign")
+def watch_before_commit() -> list[Any]:
+    original_handle, original_append = Store.handle, Store._append_entry
+
+    class UncommittedChange(ChangesCommitted, frozen=True):
+        pass
+
+    def append_and_notify(self: Store, *args: Any) -> None:
+        original_append(self, *args)
+        table = KeyTable(self.log.image())
+        events = [table.apply(entry)[1] for entry in self.log.uncommitted_entries()][-1]
+        if events:
+            self._effects.append(UncommittedChange(tuple(events)))
+
+    def handle_without_gaps(self: Store, event: Any, now: int) -> list[Any]:
+        """Handle an event, but report only uncommitted changes to the watchers.
+
+        Each report follows a `StateReplaced`, so the checker does not complain about skipped revisions. It can then
+        detect only a reported change that is never committed.
+        """
+        effects = [effect for effect in original_handle(self, event, now) if type(effect) is not ChangesCommitted]
+        return [
+            output
+            for effect in effects
+            for output in ((StateReplaced(), effect) if isinstance(effect, UncommittedChange) else (effect,))
+        ]
+
+    return [
+        mock.patch.object(Store, "_append_entry", append_and_notify),
+        mock.patch.object(Store, "handle", handle_without_gaps),
+    ]
+
+
+@bug("the claims of a node that has left are free at once if it had stepped aside long before", "hang-leave")
+def frees_too_soon() -> list[Any]:
+    original = Store._on_manager_report
+
+    def on_manager_report(self: Store, report: ManagerReport) -> None:
+        original(self, report)
+        self._peer_left_at = self._peer_withdrew_at
+
+    return [mock.patch.object(Store, "_on_manager_report", on_manager_report)]
+
+
+@bug("a change is accepted while the other joins", "process flap power")
+def accepts_change_while_joining() -> list[Any]:
+    original = Store._do_pending_work
+
+    def advance(self: Store, now: int) -> None:
+        original(self, now)
+        if self.mode is StoreMode.SYNCING and len(self._hellos) == 2 and self.is_unbroken:
+            while self.clients.queued_changes:
+                request = self.clients.queued_changes.popleft()
+                self._append_entry(request, encode(request.entry), now)
+                self._commit(self.log.length)
+
+    return [mock.patch.object(Store, "_do_pending_work", advance)]
+
+
+@bug("an operator starts a node alone although its values were given up", "found-disk")
+def given_up_disk_alone() -> list[Any]:
+    def boot_alone(pair: Any, abandoned_node: Any) -> None:
+        pair.checker.barred_disks.clear()
+        abandoned_node.peer.power_off()
+        abandoned_node.switch_on()
+        pair.manager.confirm_peer_off(abandoned_node)
+
+    return [mock.patch.object(scenarios, "boot_abandoned_node", boot_alone)]
+
+
+@bug("an accepted loss raises the generation by one, instead of to the current time", "found-disk")
+def accept_loss_adds_one() -> list[Any]:
+    original = StoreLog.replace_state
+
+    def replace_state(self: StoreLog, image: StoreSnapshot, now: int) -> Any:
+        if image.loss_accepted_generation == image.replica_set.generation != self.loss_accepted_generation:
+            generation = self.replica_set.generation + 1
+            image = msgspec.structs.replace(
+                image, replica_set=ReplicaSet(generation, image.replica_set.disks), loss_accepted_generation=generation
+            )
+        return original(self, image, now)
+
+    return [mock.patch.object(StoreLog, "replace_state", replace_state)]
+
+
+@bug("each part of a restore is applied at once", "restore")
+def restores_in_parts() -> list[Any]:
+    original = KeyTable._apply_restore_part
+
+    def apply_restore_part(self: KeyTable, part: RestorePart, events: list[KeyEvent]) -> str:
+        return original(self, msgspec.structs.replace(part, index=0, is_last=True), events)
+
+    return [mock.patch.object(KeyTable, "_apply_restore_part", apply_restore_part)]
+
+
+@bug("a node that leaves the store does not wait until its peer continues alone", "leave-store")
+def leaves_at_once() -> list[Any]:
+    original = Store._withdraw
+
+    def step_aside(self: Store, *args: Any) -> None:
+        original(self, *args)
+        self.is_withdrawal_confirmed = self.has_withdrawn
+
+    return [mock.patch.object(Store, "_withdraw", step_aside)]
+
+
+@bug("a node that wants to leave while it is alone has forgotten it when its peer returns", "leave-alone")
+def forgets_to_leave() -> list[Any]:
+    original = Store.handle
+
+    def handle(self: Store, event: Any, now: int) -> list[Any]:
+        return [] if isinstance(event, LeaveRequested) and self.mode is StoreMode.ALONE else original(self, event, now)
+
+    return [mock.patch.object(Store, "handle", handle)]
+
+
+@bug("the expiry of a lease is forgotten while the disk is failing", "hang-alone")
+def forgets_an_end() -> list[Any]:
+    original = Store._do_pending_work
+
+    def advance(self: Store, now: int) -> None:
+        if self.is_open and self.reason_to_refuse_writes():
+            for number in self.leases.expired_leases():
+                self.leases.mark_ending(number)
+        original(self, now)
+
+    return [mock.patch.object(Store, "_do_pending_work", advance)]
+
+
+@bug("an operator can give up the values of a node that is just joining", "late-word")
+def accepts_loss_while_joining() -> list[Any]:
+    return [mock.patch.object(Store, "reason_to_refuse_data_loss", lambda self: "is-open" if self.is_open else "")]
+
+
+@bug("a replica skips an entry that it has failed to apply", "exception")
+def skips_a_failed_entry() -> list[Any]:
+    original = StoreLog.commit
+
+    def commit(self: StoreLog) -> Any:
+        entry = next(iter(self.uncommitted_entries()))
+        try:
+            return original(self)
+        except InjectedFault:
+            return entry, RefusedReply(code="full"), []
+
+    return [mock.patch.object(StoreLog, "commit", commit)]
+
+
+@bug("a disabled store releases a claim while its job still runs", "exception")
+def releases_before_the_job_stops() -> list[Any]:
+    original = DisabledStore._on_request
+
+    def on_request(self: DisabledStore, number: int, request: Any, now: int) -> Any:
+        return original(
+            self, number, ReleaseClaimRequest(request.name) if isinstance(request, ClaimRequest) else request, now
+        )
+
+    return [mock.patch.object(DisabledStore, "_on_request", on_request)]
