@@ -42,7 +42,6 @@ STARTED = (  # these are started by module name in a new process, so they can mo
     "quorate.tools.store.guardian",
 )
 OPENED = (  # these are opened by path, so they cannot move; the updater watches its own file
-    "checks/sandbox_init.py",
     "host/agents/resident_program.py",
     "host/alerts/launch.py",
     "host/update/service.py",

@@ -106,7 +106,7 @@ def is_refusal(result: object) -> bool:
 
 # Decoders that take more than bytes or text, and parsers with unusual names. Each call gets the module and the case.
 CALLS: dict[str, Callable[[Any, Any], object]] = {
-    "checks.sandbox_init:parse_mounts": lambda module, case: module.parse_mounts(_mount_table(case)),
+    "base.checks.sandbox_init:parse_mounts": lambda module, case: module.parse_mounts(_mount_table(case)),
     "core.arbitration.disk_format:read_again": lambda module, case: module.read_again(as_bytes(case), HEADER),
     "core.arbitration.disk_format:read_record": _slot,
     "core.controller.transition:parse_int": lambda module, case: module.parse_int(as_text(case), 0),
@@ -197,7 +197,7 @@ EXEMPT: dict[str, str] = {
     **_each(
         "_commit", "read_commit _read_head", "It reads files of the installation, which are as trusted as its code."
     ),
-    "checks.programs:_parse_sandbox_reply": "It reads what `sandbox_init` has written with `json.dumps`.",
+    "base.checks.programs:_parse_sandbox_reply": "It reads what `sandbox_init` has written with `json.dumps`.",
     "console.pages.actions:parse_action": "It gets the fields of a form that Starlette has parsed, from a user who has logged in.",
     "core.scheduler.facts.history_entries:parse_operation": _SCHEDULER,
     "core.scheduler.facts.history_migration:_parse_history_early": _SCHEDULER,

@@ -38,9 +38,9 @@ from quorate.analysis.drill.services import (
 )
 from quorate.analysis.drill.trial import DrillPlan, DrillRunner, ProbingClient
 from quorate.base import atomic_file
+from quorate.base.checks.programs import NotChecked, require_trusted
+from quorate.base.checks.trusted_paths import command_paths
 from quorate.base.locations import config_path
-from quorate.checks.programs import NotChecked, require_trusted
-from quorate.checks.trusted_paths import command_paths
 from quorate.core.prediction import LiveState
 from quorate.core.scheduler import unpack
 from quorate.model.cib import Cib, CibError

@@ -18,9 +18,9 @@ import stat
 from collections.abc import Callable, Mapping
 from functools import partial
 
+from quorate.base.checks.links import open_file
 from quorate.base.shortages import is_shortage
 from quorate.base.timestamps import timestamp
-from quorate.checks.links import open_file
 from quorate.host.disk_threads import WriteQueue
 from quorate.host.journal import Journal
 from quorate.model.masks import mask_commands

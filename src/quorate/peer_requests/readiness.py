@@ -21,7 +21,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.checks import programs
+from quorate.base.checks import programs
 from quorate.core import effects as fx
 from quorate.core.scheduler import WorkingSet, unpack
 from quorate.core.scheduler.facts.resource_options import parameters

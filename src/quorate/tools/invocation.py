@@ -200,7 +200,7 @@ def private_opener(path: str, flags: int) -> int:
     root overwrite some other file. `open_file` therefore follows another user's link only if that user also owns its
     target.
     """
-    from quorate.checks.links import open_file  # imported late, because most commands write no file
+    from quorate.base.checks.links import open_file  # imported late, because most commands write no file
 
     return open_file(path, flags, 0o600)
 

@@ -28,7 +28,7 @@ EXCEPTIONS: dict[str, dict[str, str]] = {
         "model/decoding.py": "the way",
         "host/agents/resident_program.py": "runs with the standard library alone, and reads only its manager's orders",
         "host/inspector/program.py": "runs with the standard library alone, and reads only its manager's request",
-        "checks/sandbox_init.py": "runs with the standard library alone, and reads only its caller's task",
+        "base/checks/sandbox_init.py": "runs with the standard library alone, and reads only its caller's task",
         "tools/apply/document.py": "the caller's own file; it needs line numbers and duplicate keys, and catches all errors itself",
     },
     "xml": {
@@ -67,7 +67,9 @@ EXCEPTIONS: dict[str, dict[str, str]] = {
     },
     "kernel": {},
     "surrogates": {
-        **dict.fromkeys(("checks/sandbox_init.py", "checks/trusted_paths.py"), "must open files by their exact names"),
+        **dict.fromkeys(
+            ("base/checks/sandbox_init.py", "base/checks/trusted_paths.py"), "must open files by their exact names"
+        ),
         "base/kernel.py": "the way",
         "_commit.py": "must find git's files by their exact paths, and imports nothing of quorate",
         "_build.py": "must find the installed package by its exact path",

@@ -59,7 +59,7 @@ JOBS = {
                     "host/engine/corosync_process.py",
                     "host/manager/storage.py",
                     "host/remote/container.py",
-                    "package_managers.py",
+                    "base/package_managers.py",
                     "arbiter_servers/witness/record.py",
                     "store/files.py",
                     "cli/leave.py",

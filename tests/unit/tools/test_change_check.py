@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from quorate.checks.programs import ProgramResult
+from quorate.base.checks.programs import ProgramResult
 from quorate.host.readiness import proposals, sandboxed_tests
 from quorate.model.arbiters import Arbiter
 from quorate.model.cib import Cib

@@ -22,8 +22,8 @@ from contextlib import suppress
 
 import msgspec
 
-from quorate.checks.programs import NotChecked, run
-from quorate.checks.trusted_paths import command_paths
+from quorate.base.checks.programs import NotChecked, run
+from quorate.base.checks.trusted_paths import command_paths
 from quorate.core.prediction import Prediction
 from quorate.model.cib import Cib
 from quorate.model.cib.detour import PREFER_ID_PREFIX, RULE_ID_PREFIX, build_detour_constraint

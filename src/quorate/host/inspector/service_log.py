@@ -10,7 +10,7 @@ import re
 import stat
 import time
 
-from quorate.checks.links import open_file
+from quorate.base.checks.links import open_file
 
 TAIL_BYTES = 64 * 1024
 _LINE_CHARACTERS_MAX = 1000

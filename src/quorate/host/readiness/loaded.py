@@ -15,7 +15,7 @@ import os
 import re
 from collections.abc import Iterable, Iterator, Mapping
 
-from quorate.checks.programs import NotChecked
+from quorate.base.checks.programs import NotChecked
 from quorate.model.readiness import PATHS_MAX
 from quorate.model.sentences import say
 

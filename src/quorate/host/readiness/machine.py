@@ -12,7 +12,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
-from quorate.checks.programs import output, run
+from quorate.base.checks.programs import output, run
 from quorate.model.readiness import ReadinessFact
 
 # The few sysctl settings that can stop a service or change its behaviour.

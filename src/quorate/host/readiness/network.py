@@ -15,7 +15,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.checks.programs import output
+from quorate.base.checks.programs import output
 from quorate.model.readiness import ReadinessFact
 from quorate.model.untrusted import decode_json
 

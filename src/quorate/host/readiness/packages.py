@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator, Mapping
 
 import msgspec
 
-from quorate.checks.programs import output
+from quorate.base.checks.programs import output
 from quorate.model.readiness import ReadinessFact
 
 _PATHS_PER_QUERY_MAX = 1000

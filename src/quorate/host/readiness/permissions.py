@@ -15,7 +15,7 @@ import time
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
-from quorate.checks.programs import output
+from quorate.base.checks.programs import output
 from quorate.host.accounts import group_name
 from quorate.host.sockets.credentials import group_id
 from quorate.model.readiness import ReadinessFact

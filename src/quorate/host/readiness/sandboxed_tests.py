@@ -18,7 +18,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.checks.programs import NotChecked, ProgramResult, Sandbox, run
+from quorate.base.checks.programs import NotChecked, ProgramResult, Sandbox, run
 from quorate.model.readiness import Candidate, Look, ReadinessFact
 from quorate.model.sentences import LocalizedText, Sentence
 

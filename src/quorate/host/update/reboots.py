@@ -15,9 +15,9 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from quorate.base.package_managers import UpdateProgramRunner
 from quorate.model.patterns import lazy_pattern
 from quorate.model.update import Package
-from quorate.package_managers import UpdateProgramRunner
 
 if TYPE_CHECKING:
     from dbus_fast.aio import MessageBus

@@ -30,6 +30,13 @@ import msgspec
 
 from quorate import _build
 from quorate.base import atomic_file, directories
+from quorate.base.package_managers import (
+    PackageManager,
+    TaskFailed,
+    UpdateProgramRunner,
+    detect_package_manager,
+    require_program,
+)
 from quorate.core.update.updater import ClusterUpdateState, TaskResult, UpdateJob, Updater, UpdaterTask
 from quorate.host import builds, clock, places
 from quorate.host.keys import read_private_file
@@ -45,13 +52,6 @@ from quorate.model.sentences import say
 from quorate.model.untrusted import decode_json
 from quorate.model.update import PAUSED_STEPS, RESULT_ATTRIBUTE, Package, PackageSurvey, UpdateStep
 from quorate.model.words import in_words
-from quorate.package_managers import (
-    PackageManager,
-    TaskFailed,
-    UpdateProgramRunner,
-    detect_package_manager,
-    require_program,
-)
 
 from . import reboots
 from .reboots import RebootInhibitor

@@ -164,7 +164,7 @@ def _load_metadata(agent: str) -> bytes:
 
 
 def _run_program(*argv: str, environ: Mapping[str, str] | None = None) -> bytes:
-    from quorate.checks.programs import run
+    from quorate.base.checks.programs import run
 
     result = run(list(argv), environ=environ, seconds=EXCERPT_TIMEOUT_SECONDS, bytes_max=None)
     if result.code != 0:

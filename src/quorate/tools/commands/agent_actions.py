@@ -13,8 +13,8 @@ from collections.abc import Mapping
 
 import msgspec
 
-from quorate.checks.programs import NotChecked, require_trusted
-from quorate.checks.trusted_paths import with_interpreter
+from quorate.base.checks.programs import NotChecked, require_trusted
+from quorate.base.checks.trusted_paths import with_interpreter
 from quorate.core.scheduler import WorkingSet
 from quorate.core.scheduler.facts.resource_options import parameters
 from quorate.core.scheduler.working_set import Resource, ResourceVariant

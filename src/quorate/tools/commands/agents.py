@@ -12,8 +12,8 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from quorate import _build
+from quorate.base.checks.programs import NotChecked, run
 from quorate.base.locations import installation_prefixes
-from quorate.checks.programs import NotChecked, run
 from quorate.model.agents import programs
 from quorate.model.agents.programs import (
     INIT_DIRECTORY,

@@ -10,8 +10,8 @@ import shutil
 from collections.abc import Collection, Sequence
 from pathlib import Path
 
+from quorate.base.checks.programs import DEFAULT_PATH, NotChecked, run
 from quorate.base.drbd import drbd8_resources
-from quorate.checks.programs import DEFAULT_PATH, NotChecked, run
 from quorate.core.doctor import ClusterDrbdResource, drbd_resources
 from quorate.model.cib import Cib
 from quorate.model.drbd import DrbdReport, DrbdResource, DrbdSettings, parse_resources, parse_settings

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, TypedDict
 
 from quorate.base import kernel, watchdog_sysfs
-from quorate.checks.programs import NotChecked, run
+from quorate.base.checks.programs import NotChecked, run
 from quorate.core.doctor import NetworkInterface
 from quorate.model.messages.peer_requests import MachineProblem
 from quorate.model.patterns import lazy_pattern

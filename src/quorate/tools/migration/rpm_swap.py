@@ -11,9 +11,16 @@ from __future__ import annotations
 from pathlib import Path
 
 from quorate.base import atomic_file, directories
-from quorate.checks.programs import NotChecked, require_trusted
+from quorate.base.checks.programs import NotChecked, require_trusted
+from quorate.base.package_managers import (
+    Dnf,
+    RpmDatabase,
+    TaskFailed,
+    UpdateProgramRunner,
+    Zypper,
+    detect_package_manager,
+)
 from quorate.model.settings import Settings
-from quorate.package_managers import Dnf, RpmDatabase, TaskFailed, UpdateProgramRunner, Zypper, detect_package_manager
 
 from ..failure import CommandFailed, Exit
 from ..installation.layout import has_packaged_unit, is_installed_by_rpm, is_masked, path_in_root

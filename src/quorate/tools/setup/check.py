@@ -30,7 +30,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from quorate.base import locations, softdog, watchdog_sysfs
-from quorate.checks.programs import NotChecked, run
+from quorate.base.checks.programs import NotChecked, run
 from quorate.model import python, watchdog_driver
 from quorate.model.alerts.answers import USER as ANSWERS
 from quorate.model.arbiters import Nature

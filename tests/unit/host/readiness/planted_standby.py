@@ -20,7 +20,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from quorate.checks import sandbox_init
+from quorate.base.checks import sandbox_init
 from quorate.host.readiness.look import collect_readiness
 from quorate.model.readiness import Candidate, Look
 

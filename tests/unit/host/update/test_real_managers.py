@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
+from quorate.base.package_managers import TaskFailed
 from quorate.model.update import Package
-from quorate.package_managers import TaskFailed
 
 from .package_roots import DNF_PLUGINS, INSTALL_HINT, PackageRoot
 

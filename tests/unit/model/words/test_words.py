@@ -103,7 +103,7 @@ PARTS = {
     "settings": ("core/quorum", "model/settings"),
     "update": (
         "host/update",
-        "package_managers.py",
+        "base/package_managers.py",
         "core/update",
         "core/doctor/departure.py",
         "core/manager/updating.py",

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.checks.programs import ProgramResult
+from quorate.base.checks.programs import ProgramResult
 from quorate.model.cib import Cib
 from quorate.tools.doctor import drbd
 from tests.unit.core.doctor.clusters import WEB, pair_cib

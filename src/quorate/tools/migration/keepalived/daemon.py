@@ -17,7 +17,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.checks import programs
+from quorate.base.checks import programs
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.installation.layout import LOCAL_UNIT_DIR, has_systemd
 from quorate.tools.migration.old_cluster import COMMAND_TIMEOUT_SECONDS, run_command

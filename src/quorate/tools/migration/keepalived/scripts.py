@@ -7,7 +7,7 @@ import shlex
 import shutil
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from quorate.checks.trusted_paths import foreign_writer
+from quorate.base.checks.trusted_paths import foreign_writer
 from quorate.model.cib import Cib, apply
 from quorate.model.cib.nvpairs import resource_location, set_pair
 from quorate.model.masks import mask_secrets

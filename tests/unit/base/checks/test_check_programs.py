@@ -1,4 +1,4 @@
-"""Checks start programs only through `quorate.checks.programs.run`.
+"""Checks start programs only through `quorate.base.checks.programs.run`.
 
 It runs nothing that a less privileged user can change.
 """
@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from quorate.checks.programs import NotChecked, run
-from quorate.checks.trusted_paths import foreign_writer
+from quorate.base.checks.programs import NotChecked, run
+from quorate.base.checks.trusted_paths import foreign_writer
 from quorate.model.words import in_words
 from tests import REPO_ROOT
 from tests.messages import has_message
@@ -26,7 +26,7 @@ STARTS = re.compile(
 )
 # A new file that starts programs must use `run`, or be listed here with the reason why it is not a check.
 NO_CHECKS = {
-    "the way itself": ("checks/programs.py", "checks/sandbox_init.py"),
+    "the way itself": ("base/checks/programs.py", "base/checks/sandbox_init.py"),
     "runs the checkout's own fence agents to generate their man pages": ("cli/other_man_pages.py",),
     "runs agents, services and alerts for the cluster": (
         "host/agents/process.py",
@@ -57,7 +57,7 @@ NO_CHECKS = {
         "tools/store/jobs.py",
     ),
     "administers the machine with the system's programs": (
-        "package_managers.py",
+        "base/package_managers.py",
         "supervisor/unsupervised.py",
         "host/volume_export/system.py",
         "tools/confinement/policy.py",
@@ -95,7 +95,7 @@ def starts_programs(source: str) -> bool:
 def test_no_check_starts_a_program_in_another_way() -> None:
     files = (path for path in SOURCE.rglob("*.py") if path.relative_to(SOURCE).parts[0] != "lab")
     starting = {str(path.relative_to(SOURCE)) for path in files if starts_programs(path.read_text())}
-    assert starting == {name for names in NO_CHECKS.values() for name in names}, "use quorate.checks.programs.run"
+    assert starting == {name for names in NO_CHECKS.values() for name in names}, "use quorate.base.checks.programs.run"
 
 
 @pytest.mark.parametrize(

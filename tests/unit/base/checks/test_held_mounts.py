@@ -9,14 +9,14 @@ from typing import Any
 
 import pytest
 
-from quorate.checks.programs import ProgramResult
+from quorate.base.checks.programs import ProgramResult
 from quorate.host.readiness import sandboxed_tests
 from quorate.model.readiness import Candidate, Look
 
 # The sandbox waits for its task on standard input. Meanwhile, its caller lets go of the disk, as if it were killed.
 SCRIPT = """
 import os, subprocess, sys
-from quorate.checks import programs
+from quorate.base.checks import programs
 
 disk = sys.argv[1]
 subprocess.check_call(["mount", "-n", "-t", "tmpfs", "disk", disk])

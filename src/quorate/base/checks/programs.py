@@ -19,8 +19,8 @@ from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec
 
+from quorate.base.checks.trusted_paths import foreign_writer, with_interpreter
 from quorate.base.kernel import decode_name
-from quorate.checks.trusted_paths import foreign_writer, with_interpreter
 from quorate.model.sentences import Sentence, say
 from quorate.model.untrusted import decode_json
 from quorate.model.words import in_words

@@ -26,9 +26,9 @@ from typing import Protocol
 import msgspec
 
 from quorate.base import atomic_file, directories
+from quorate.base.checks.programs import NotChecked, require_trusted
+from quorate.base.checks.trusted_paths import command_paths
 from quorate.base.timestamps import timestamp
-from quorate.checks.programs import NotChecked, require_trusted
-from quorate.checks.trusted_paths import command_paths
 from quorate.model import python
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import say
