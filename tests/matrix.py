@@ -2,7 +2,7 @@
 
 Run it with `python -m tests.matrix` or `make matrix`. The reader judges whether each view's first sentence is true,
 whether it is the most important one, and whether the suggested next step helps. The states and their expected message
-codes are in tests/unit/core/doctor/test_verdict.py.
+codes are in tests/unit/diagnosis/doctor/test_verdict.py.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from lxml import html
 
 from quorate.console.reading.snapshot import build_snapshot
 from quorate.console.reading.status import build_console_status as console_status
-from quorate.core.doctor import MachineFacts, RunningClusterFacts, examine_cluster
+from quorate.diagnosis.doctor import MachineFacts, RunningClusterFacts, examine_cluster
 from quorate.model.cib import Cib
 from quorate.model.messages.peer_requests import MachineProblem
 from quorate.model.messages.protocol import StatusReply
@@ -26,9 +26,9 @@ from quorate.tools.monitor.status import build_status
 from quorate.tools.monitor.text import BANNER_PREFIX, render
 from tests.console.standin import StandIn, application
 from tests.unit.console.asking import ask
-from tests.unit.core.doctor import clusters
-from tests.unit.core.doctor.states import NOW, State
-from tests.unit.core.doctor.verdict_helpers import MATRIX
+from tests.unit.diagnosis.doctor import clusters
+from tests.unit.diagnosis.doctor.states import NOW, State
+from tests.unit.diagnosis.doctor.verdict_helpers import MATRIX
 
 _PRESENCES = {
     "online": "is up",

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from quorate.console.web.guard import SECURITY_HEADERS
-from quorate.core.doctor import DoctorDiagnosis, DoctorFacts, Finding, Severity
+from quorate.diagnosis.doctor import DoctorDiagnosis, DoctorFacts, Finding, Severity
 from quorate.model.sentences import say
 from quorate.tools.doctor.console_report import build_report
 from quorate.tools.doctor.gathering import GatheredFacts

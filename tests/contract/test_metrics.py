@@ -23,7 +23,7 @@ from quorate.model.messages.protocol import PendingDecision, StatusReply
 from tests.build import monitored
 from tests.unit.console import clusters
 from tests.unit.console.clusters import CHANGED_AT, DRBD, HEALTHY, NODE_LOST, STOPPED, facts
-from tests.unit.core.doctor.verdict_helpers import MATRIX
+from tests.unit.diagnosis.doctor.verdict_helpers import MATRIX
 from tests.waiting import until
 
 from . import prometheus

@@ -373,7 +373,7 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "arbiter_servers.lock_service.config:_parse_address": ("127.0.0.1", "::1"),
     "console.metrics.pacemaker:_parse_timestamp": ("Sat Nov 21 11:59:11 2026",),
     "console.web.guard:parse_form": ("a=1&b=%C3%A4",),
-    "core.doctor.quorum:_parse_ip": ("127.0.0.1", "::1"),
+    "diagnosis.doctor.quorum:_parse_ip": ("127.0.0.1", "::1"),
     "host.agents.plans:_parse_lsb_header": (
         "### BEGIN INIT INFO\n# Provides: a\n# Description: b\n#  c\n### END INIT INFO\n",
     ),

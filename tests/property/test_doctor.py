@@ -8,13 +8,13 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 from lxml import etree
 
-from quorate.core.doctor import FINDING_CODES, examine_cluster
+from quorate.diagnosis.doctor import FINDING_CODES, examine_cluster
 from quorate.model.cib import Cib
 from quorate.tools.doctor import text
 from quorate.tools.doctor.gathering import GatheredFacts
 from tests.property.cib_strategies import documents
 from tests.property.cluster_shapes import shaped
-from tests.unit.core.doctor.clusters import ARBITRATED, DELAY, DISK, GATEWAY, SETTINGS, WATCHDOG, facts, tried
+from tests.unit.diagnosis.doctor.clusters import ARBITRATED, DELAY, DISK, GATEWAY, SETTINGS, WATCHDOG, facts, tried
 
 TEXTS = (
     SETTINGS,

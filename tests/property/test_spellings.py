@@ -10,11 +10,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from quorate.analysis.proof.configured import read_services
-from quorate.core.doctor.facts import planned_promises
 from quorate.core.quorum.stop_timeouts import clean_stop_ms, stop_timeout_ms
 from quorate.core.remotes.rights import TRUSTED_META_ATTRIBUTE, is_trusted
 from quorate.core.scheduler import unpack
 from quorate.core.scheduler.facts.operations import operation_parameters, operation_settings
+from quorate.diagnosis.doctor.facts import planned_promises
 from quorate.model.cib import Cib, options_at, validate
 from quorate.model.cib.start_requirements import requires_nothing
 from quorate.model.fencing.configuration import disabled_devices, read_devices
@@ -22,8 +22,8 @@ from quorate.tools.commands.fencing import device_configuration
 from tests import build
 from tests.property.spellings import Speller
 from tests.unit.core.controller.rig import ControllerRig
-from tests.unit.core.doctor.clusters import NOW, diagnosed, facts
 from tests.unit.core.fencing.fencer_helpers import lost, want
+from tests.unit.diagnosis.doctor.clusters import NOW, diagnosed, facts
 
 MONITOR = {("monitor", "10s"): "30s"}
 LOGIN = {"ip": "192.0.2.9", "password": "sesame", "pcmk_host_map": "n2:7", "pcmk_reboot_timeout": "45s"}

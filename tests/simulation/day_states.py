@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from quorate.analysis.shell import SimulatedConnection
 from quorate.campaigns.daily.run import SimulatedDay
-from quorate.core.prediction import LiveState
+from quorate.diagnosis.prediction import LiveState
 from quorate.model.cib import Cib
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
-from tests.unit.core.doctor.clusters import SETTINGS, three
+from tests.unit.diagnosis.doctor.clusters import SETTINGS, three
 
 PROMOTABLE = "db"
 Places = dict[str, set[str]]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from quorate.analysis.prediction import EventSimulation
 from quorate.analysis.proof.proof import form_cluster
-from quorate.core.prediction import (
+from quorate.diagnosis.prediction import (
     LiveState,
     ServiceMoves,
     predict,

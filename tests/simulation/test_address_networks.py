@@ -11,8 +11,8 @@ from quorate.campaigns.addresses.plan import ADDRESS, NETWORK
 from quorate.core.addresses import announcements
 from quorate.core.addresses.address import VirtualAddress
 from quorate.core.addresses.reachability import NetworkWatch
-from quorate.core.doctor.address_states import address_states, standby_points
 from quorate.core.scheduler import unpack
+from quorate.diagnosis.doctor.address_states import address_states, standby_points
 from quorate.model.ids import SECOND
 from quorate.simulation.faults.lans import LanCut, NicRemoval
 from quorate.simulation.faults.nodes import MachinePause, PowerCut

@@ -14,7 +14,7 @@ from quorate.analysis.drill.trial import DrillPlan
 from quorate.analysis.prediction import EventSimulation
 from quorate.analysis.proof.times import usual_durations
 from quorate.cli import drill
-from quorate.core.prediction import LiveState
+from quorate.diagnosis.prediction import LiveState
 from quorate.model.cib import Cib
 from quorate.model.ids import SECOND
 from quorate.model.incidents import Fact, FactKind

@@ -12,7 +12,7 @@ from quorate.campaigns.daily.configuration import (
     format_primitive,
 )
 from quorate.campaigns.daily.run import SimulatedDay
-from quorate.core.doctor import summarize_health
+from quorate.diagnosis.doctor import summarize_health
 from quorate.model.cib import Cib
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol

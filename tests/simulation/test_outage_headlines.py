@@ -7,7 +7,7 @@ from collections.abc import Callable
 import pytest
 
 from quorate.analysis.shell import SimulatedConnection
-from quorate.core.doctor import format_point, summarize_health
+from quorate.diagnosis.doctor import format_point, summarize_health
 from quorate.model.cib import Cib
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol

@@ -14,7 +14,7 @@ from quorate.analysis.shell import run_crm
 from quorate.campaigns.daily.configuration import format_nvset
 from quorate.campaigns.daily.run import SimulatedDay
 from quorate.core import effects as fx
-from quorate.core.prediction import Event, NodeFails, NodesStandBy, NodesStop, ServiceMoves, predict
+from quorate.diagnosis.prediction import Event, NodeFails, NodesStandBy, NodesStop, ServiceMoves, predict
 from quorate.model.messages import protocol
 from quorate.simulation.observers import Observer
 

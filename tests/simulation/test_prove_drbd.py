@@ -10,11 +10,11 @@ from quorate.analysis.proof.proof import NO_FAULT_KEY, Proof, form_cluster, prov
 from quorate.analysis.proof.text import drbd_messages, format_proof
 from quorate.analysis.proof.verdicts import FaultOutcome
 from quorate.cli.prove import EXIT_UNSAFE, EXIT_WARNING, exit_code
-from quorate.core.doctor import Finding, Severity
+from quorate.diagnosis.doctor import Finding, Severity
 from quorate.model.cib import Cib, status
 from quorate.model.ids import SECOND
 from quorate.simulation.faults.nodes import PowerCut
-from tests.unit.core.doctor.drbd_helpers import recorded_cib
+from tests.unit.diagnosis.doctor.drbd_helpers import recorded_cib
 
 from .proved import given, settings
 

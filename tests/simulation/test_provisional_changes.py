@@ -9,11 +9,11 @@ import pytest
 
 from quorate.analysis.shell import SimulatedConnection, run_crm
 from quorate.core import effects as fx
-from quorate.core.doctor import objection_to_reload
 from quorate.core.manager.clients import fencing_repairs, overlap_changes
 from quorate.core.replication import establish, machine, provisional, saving
 from quorate.core.replication.entry_log import EntryLog
 from quorate.core.replication.state import ReplicatedState
+from quorate.diagnosis.doctor import objection_to_reload
 from quorate.model import entries
 from quorate.model.messages.settings import SettingsChange, SettingsReply
 from quorate.model.settings.agreed import agreed_settings

@@ -12,7 +12,7 @@ from quorate.analysis.proof.times import ActionDurations, longest_durations, usu
 from quorate.analysis.proof.verdicts import FaultOutcome
 from quorate.analysis.update.plan import UpdatePlan
 from quorate.analysis.update.predicted import predict_update
-from quorate.core.prediction import (
+from quorate.diagnosis.prediction import (
     CibChanges,
     Event,
     LiveState,

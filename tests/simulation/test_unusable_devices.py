@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.core.doctor import summarize_health
+from quorate.diagnosis.doctor import summarize_health
 from quorate.model.cib import Cib
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol

@@ -40,7 +40,7 @@ def _indirect_keys() -> dict[str, set[str]]:
 
 def _service_keys() -> set[str]:
     try:
-        service_list = find_object("core.doctor.service_list:")
+        service_list = find_object("diagnosis.doctor.service_list:")
     except ImportError:  # Earlier releases list no services.
         return set()
     return {f"services.{key}" for key in struct_keys(service_list.ListedService)}

@@ -13,7 +13,7 @@ def list_codes() -> Iterator[str]:
     for module in import_submodules(find_object("model.words.english")):
         component = module.__name__.rpartition(".")[2]
         yield from (f"message {component}.{name}" for name in module.SENTENCES)
-    codes = find_object("core.doctor:ACCEPTABLE_CODES", "core.doctor:FINDING_CODES", "core.doctor:CODES")
+    codes = find_object("diagnosis.doctor:ACCEPTABLE_CODES", "diagnosis.doctor:FINDING_CODES", "diagnosis.doctor:CODES")
     yield from (f"finding {code}" for code in codes)
 
 

@@ -17,7 +17,7 @@ import click
 import msgspec
 import tomlkit
 
-from quorate.core.prediction import Event, LiveState, Prediction
+from quorate.diagnosis.prediction import Event, LiveState, Prediction
 from quorate.model.cib import Cib
 from quorate.model.cib.agent_state import remove_agent_state
 from quorate.model.escaping import escape_one_line

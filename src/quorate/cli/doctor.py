@@ -11,7 +11,7 @@ import shutil
 import click
 
 from quorate.base.locations import config_path
-from quorate.core.doctor import FINDING_CODES, examine_cluster, explanation_of
+from quorate.diagnosis.doctor import FINDING_CODES, examine_cluster, explanation_of
 from quorate.model.cib import Cib, CibError
 from quorate.model.masks import mask_commands
 from quorate.model.settings import SettingsError

@@ -41,8 +41,8 @@ from quorate.base import atomic_file
 from quorate.base.checks.programs import NotChecked, require_trusted
 from quorate.base.checks.trusted_paths import command_paths
 from quorate.base.locations import config_path
-from quorate.core.prediction import LiveState
 from quorate.core.scheduler import unpack
+from quorate.diagnosis.prediction import LiveState
 from quorate.model.cib import Cib, CibError
 from quorate.model.cib.resolved import resolved
 from quorate.model.escaping import escape_one_line

@@ -28,7 +28,7 @@ from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import invocation_from_process
 
 if TYPE_CHECKING:
-    from quorate.core.doctor import Finding
+    from quorate.diagnosis.doctor import Finding
 
 
 def _drbd_inspector() -> InspectDrbd:

@@ -20,7 +20,7 @@ import msgspec
 
 from quorate import __version__
 from quorate.base.locations import config_path, corosync_conf_path
-from quorate.core.doctor import DoctorFacts, Severity, examine_cluster
+from quorate.diagnosis.doctor import DoctorFacts, Severity, examine_cluster
 from quorate.host import clock
 from quorate.model.cib import Cib
 from quorate.model.cib.remotes import remote_and_guest_names

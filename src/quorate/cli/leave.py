@@ -16,8 +16,8 @@ from pathlib import Path
 import click
 import msgspec
 
-from quorate.core.doctor import impact_of_leaving
-from quorate.core.prediction.text import format_services
+from quorate.diagnosis.doctor import impact_of_leaving
+from quorate.diagnosis.prediction.text import format_services
 from quorate.model.cib import Cib
 from quorate.model.cib.node_names import node_references
 from quorate.model.messages import peer_requests

@@ -201,8 +201,8 @@ def _format_unaware_warning(name: str) -> str:
 def _warn_of_primary(cluster: SettingsClient, name: str) -> None:
     """Warn if stopping the node would affect a primary that was elected through the store."""
     # imported late: the other subcommands do not need the scheduler
-    from quorate.core.prediction import LiveState, NodesStop, predict
-    from quorate.core.prediction.text import format_primaries
+    from quorate.diagnosis.prediction import LiveState, NodesStop, predict
+    from quorate.diagnosis.prediction.text import format_primaries
 
     status = cluster.status()
     if name not in dict(status.leader_keys_by_node):

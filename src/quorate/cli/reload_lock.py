@@ -15,7 +15,7 @@ import os
 import time
 from collections.abc import Callable
 
-from quorate.core.doctor import objection_to_reload
+from quorate.diagnosis.doctor import objection_to_reload
 from quorate.host import clock, places
 from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning

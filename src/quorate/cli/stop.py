@@ -30,7 +30,7 @@ from quorate.tools.progress import set_step
 from .wrapper import config_option
 
 if TYPE_CHECKING:
-    from quorate.core.prediction import LiveState, NodesStop, Prediction
+    from quorate.diagnosis.prediction import LiveState, NodesStop, Prediction
 
 TIMING_SECONDS_MAX = 5.0  # how long the question whether to go on waits for the durations of the outages
 _POLL_SECONDS = 0.05
@@ -102,8 +102,8 @@ def confirm_stop(
     The answer is yes if neither quorum nor a service would be lost, or if the user confirms or forces the stop. Raises
     NotRunning.
     """
-    from quorate.core.doctor import impact_of_leaving
-    from quorate.core.prediction import LiveState, NodesStop
+    from quorate.diagnosis.doctor import impact_of_leaving
+    from quorate.diagnosis.prediction import LiveState, NodesStop
     from quorate.model.cib import Cib
     from quorate.model.cib.remotes import remote_names
 
@@ -158,7 +158,7 @@ def _timed_if_quick(state: LiveState, event: NodesStop, prediction: Prediction) 
 
 
 def _print_notes(prediction: Prediction) -> None:
-    from quorate.core.prediction.text import format_services
+    from quorate.diagnosis.prediction.text import format_services
 
     for message in format_services(prediction):
         click.echo(f"note: {in_words(message)}", err=True)

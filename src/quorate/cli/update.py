@@ -492,7 +492,7 @@ def look(cluster: UpdateClient, what: str, node: str) -> int:
     The updater calls this command, because it cannot run the scheduler itself.
     """
     from quorate.analysis.update.plan import readiness_problems
-    from quorate.core.doctor.departure import objection_to_leaving, objection_to_stopping_primary
+    from quorate.diagnosis.doctor.departure import objection_to_leaving, objection_to_stopping_primary
     from quorate.tools.setup.check import faulty_arbiters
 
     reply, cib = cluster.status_and_cib()

@@ -15,8 +15,8 @@ from contextlib import closing
 
 import click
 
-from quorate.core.doctor import MemoryShortage, memory_shortages, peak_memory_by_service
-from quorate.core.doctor.unmeasured import Unmeasured, find_unmeasured, format_unmeasured
+from quorate.diagnosis.doctor import MemoryShortage, memory_shortages, peak_memory_by_service
+from quorate.diagnosis.doctor.unmeasured import Unmeasured, find_unmeasured, format_unmeasured
 from quorate.model.cib import Cib, options_at
 from quorate.model.state.usage import NodeUsage, ServiceUsage
 from quorate.model.words import in_words

@@ -27,9 +27,9 @@ _SHARED_MODULES = (
     "encodings.ascii",
     "encodings.idna",
     "lxml.etree",
-    "quorate.core.doctor",  # crm_mon imports this late, and a fresh tool server must not have to load it.
+    "quorate.diagnosis.doctor",  # crm_mon imports this late, and a fresh tool server must not have to load it.
     "quorate.core.manager",
-    "quorate.core.prediction.text",
+    "quorate.diagnosis.prediction.text",
     "quorate.core.scheduler.actions.in_flight",
     "quorate.core.scheduler.facts.configuration",
     "quorate.core.scheduler.facts.nodes",

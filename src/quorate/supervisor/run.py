@@ -37,7 +37,7 @@ from .unsupervised import stop_survivors_with_unit, wait_beside_survivors
 def _warn_on_first_start(node_settings: settings.Settings, log: Log) -> None:
     """Log the unsafe settings at a node's first start. Later, `quorate doctor` and the cluster status report them."""
     # This imports much of the core, and is needed only at the first start.
-    doctor = importlib.import_module("quorate.core.doctor")
+    doctor = importlib.import_module("quorate.diagnosis.doctor")
     for finding in doctor.examine_cluster(doctor.DoctorFacts(settings=node_settings)).findings:
         if finding.severity >= doctor.Severity.UNSAFE:
             log.write("warning", "not-safe-yet", {"what": finding.problem, "remedy": finding.remedy})

@@ -12,9 +12,9 @@ from pathlib import Path
 import msgspec
 
 from quorate.base.locations import config_file
-from quorate.core.doctor import foreign_addresses, malformed_addresses, node_address_findings
-from quorate.core.prediction import CibChanges, LiveState, predict_with_transitions
 from quorate.core.scheduler import unpack
+from quorate.diagnosis.doctor import foreign_addresses, malformed_addresses, node_address_findings
+from quorate.diagnosis.prediction import CibChanges, LiveState, predict_with_transitions
 from quorate.model.addresses.parameters import AddressParameterError, parse_address_parameters
 from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.cib import Cib

@@ -17,7 +17,7 @@ from typing import Any, Literal
 
 import msgspec
 
-from quorate.core.doctor import MachineProblem, NetworkInterface
+from quorate.diagnosis.doctor import MachineProblem, NetworkInterface
 from quorate.model import dlm
 from quorate.model.sentences import LocalizedText, say, with_remedy
 from quorate.model.settings import SerialLink, Settings

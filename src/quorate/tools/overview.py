@@ -12,15 +12,15 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING, NamedTuple
 
+from quorate.diagnosis.promise_summary import summarize_promises
 from quorate.model.escaping import escape_one_line
 from quorate.model.messages import protocol
-from quorate.model.promise_summary import summarize_promises
 
 from .client import Connection, run_dir
 from .invocation import invocation_from_process
 
 if TYPE_CHECKING:
-    from quorate.core.doctor import ListedService
+    from quorate.diagnosis.doctor import ListedService
 
 # What a partition may do, by the name of the right.
 PARTITION_RIGHTS = {
@@ -56,7 +56,7 @@ def assess_health(reply: protocol.StatusReply) -> Health:
         return Health(top_lines=reply.banners)
     from lxml import etree
 
-    from quorate.core.doctor import list_services, summarize_health
+    from quorate.diagnosis.doctor import list_services, summarize_health
     from quorate.model.cib import Cib
 
     from .monitor.headlines import format_points, format_top_lines

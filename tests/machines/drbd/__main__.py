@@ -13,7 +13,7 @@ import time
 from contextlib import closing
 from pathlib import Path
 
-from quorate.core.doctor import drbd
+from quorate.diagnosis.doctor import drbd
 from tests.machines.storage.machines import CONTROLLERS, Trouble, other_than, say
 from tests.machines.storage.stack import until
 from tests.machines.vms.site import FENCE_DEVICES, WAIT_SECONDS, Site

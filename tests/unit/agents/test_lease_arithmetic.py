@@ -8,7 +8,7 @@ from types import ModuleType
 import msgspec
 import pytest
 
-from quorate.core.doctor.services import DEFAULT_LEASE_PLAN
+from quorate.diagnosis.doctor.services import DEFAULT_LEASE_PLAN
 from quorate.model.arbiters.lease import LeasePlan, longest_use_ms, timing_problems, usable_ms
 from quorate.model.words import in_words
 from tests import REPO_ROOT

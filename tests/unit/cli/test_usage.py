@@ -17,7 +17,7 @@ from quorate.model.state.usage import NodeUsage, ServiceUsage
 from quorate.tools.backends.offline import OfflineBackend
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import Invocation
-from tests.unit.core.doctor.states import APP, POWER, State, cluster, resource, up
+from tests.unit.diagnosis.doctor.states import APP, POWER, State, cluster, resource, up
 
 GIB = 1024
 STATE = cluster(up("power", "app"), up("db"), size=2, resources=APP + resource("db") + POWER)

@@ -30,8 +30,8 @@ from quorate.model.store.won import WonKeysReport
 from quorate.tools.monitor.status import build_status
 from tests import REPO_ROOT
 from tests.build import monitored
-from tests.unit.core.doctor.states import AT
-from tests.unit.core.doctor.verdict_helpers import MATRIX
+from tests.unit.diagnosis.doctor.states import AT
+from tests.unit.diagnosis.doctor.verdict_helpers import MATRIX
 from tests.unit.tools.printed import parse_command
 
 from . import clusters

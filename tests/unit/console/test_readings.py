@@ -13,7 +13,7 @@ from lxml import etree
 from quorate.console.actions.plan import preview_event
 from quorate.console.reading.resources import explain_placement
 from quorate.console.reading.snapshot import build_snapshot, parse_cib
-from quorate.core.prediction import CibChanges, LiveState
+from quorate.diagnosis.prediction import CibChanges, LiveState
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
@@ -21,8 +21,8 @@ from quorate.model.zones import UTC, LocalTime
 from tests import REPO_ROOT
 from tests.incident_samples import FAILOVER, record_of
 from tests.messages import has_message
-from tests.unit.core.doctor.states import NOW
-from tests.unit.core.doctor.verdict_helpers import MATRIX
+from tests.unit.diagnosis.doctor.states import NOW
+from tests.unit.diagnosis.doctor.verdict_helpers import MATRIX
 
 from .readings_helpers import (
     AT,

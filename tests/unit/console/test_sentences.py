@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 import quorate.console
-import quorate.core.doctor
+import quorate.diagnosis.doctor
 from quorate.model.words import LANGUAGES, table
 
-SOURCES = (Path(quorate.console.__path__[0]), Path(quorate.core.doctor.__path__[0]))
+SOURCES = (Path(quorate.console.__path__[0]), Path(quorate.diagnosis.doctor.__path__[0]))
 FUNCTIONS = {"told": "cluster", "effect": "effects"}  # the catalog part that each function uses
 ANY = "**"
 SPEAKERS = {"told": ("cluster_text", "make_point"), "effect": ("effect_text",)}  # the doctor has its own function

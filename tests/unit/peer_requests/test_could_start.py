@@ -21,7 +21,7 @@ from quorate.model.readiness import CouldStart, Look, ParameterProposal, Readine
 from quorate.peer_requests import readiness
 from quorate.peer_requests.work import PeerRequestExecutor
 from quorate.tools.failure import CommandFailed
-from tests.unit.core.doctor.clusters import NOW, POWER, pair_cib, started
+from tests.unit.diagnosis.doctor.clusters import NOW, POWER, pair_cib, started
 from tests.unit.peer_requests.work_helpers import FILE
 
 pytestmark = pytest.mark.namespaces

@@ -68,7 +68,9 @@ def test_the_search_finds_hidden_imports() -> None:
     for name in ("quorate.console.process", "quorate.tools.server", "quorate.command"):
         assert list(forbidden_names("host", f"import_module('{name}')")) == [name]
     assert list(forbidden_names("analysis", f"import_module('{CAMPAIGNS}')")) == [CAMPAIGNS]
-    assert list(forbidden_names("host", "'See quorate.cli.main.'\nload('quorate.core.doctor', 'quorate.toml')")) == []
+    assert (
+        list(forbidden_names("host", "'See quorate.cli.main.'\nload('quorate.diagnosis.doctor', 'quorate.toml')")) == []
+    )
 
 
 def test_each_subcommand_is_in_the_module_of_its_name() -> None:

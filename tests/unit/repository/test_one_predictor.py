@@ -10,7 +10,7 @@ SOURCE = REPO_ROOT / "src" / "quorate"
 CALL = re.compile(r"(?<![\w`])(schedule|TransitionSimulator)\(")
 # The modules and packages that may run the scheduler or execute its transitions. All others call `predict`.
 ALLOWED = (
-    "core/prediction/",
+    "diagnosis/prediction/",
     "core/scheduler/",
     # These run the cluster, or the simulated one.
     "host/scheduler/worker.py",
@@ -20,7 +20,7 @@ ALLOWED = (
     "analysis/incidents/advice.py",
     "cli/dot.py",
     "console/reading/resources.py",
-    "core/doctor/cluster_states.py",
+    "diagnosis/doctor/cluster_states.py",
     "tools/explain/",
     "tools/pacemaker_commands/crm_simulate.py",
     "tools/pacemaker_commands/crm_verify.py",

@@ -89,7 +89,7 @@ import sys
 from quorate.supervisor import preloading
 preloading.preload_modules(preloading._SHARED_MODULES)
 from quorate.peer_requests.work import LATE_MODULES
-assert "quorate.core.doctor" in sys.modules, "crm_mon needs it"
+assert "quorate.diagnosis.doctor" in sys.modules, "crm_mon needs it"
 print([name for name in LATE_MODULES if name in sys.modules])
 """
     assert subprocess.check_output([sys.executable, "-c", script], text=True, timeout=PATIENCE_SECONDS) == "[]\n"

@@ -17,7 +17,7 @@ from quorate.tools.change_check import find_objections, find_proposals
 from quorate.tools.invocation import invocation_from_process
 from quorate.tools.shell.agents import AgentRegistry
 from tests.build import cib, meta, parameters, primitive, settings_toml
-from tests.unit.core.doctor.states import NOW, POWER, cluster, up
+from tests.unit.diagnosis.doctor.states import NOW, POWER, cluster, up
 
 IPV6_LINK = '\n[[links]]\nname = "six"\nkind = "udp"\naddresses = { n1 = "fd00::1", n2 = "fd00::2" }\n'
 PROPOSAL = ParameterProposal(resource="db", node="n1", changes={"port": "x"})

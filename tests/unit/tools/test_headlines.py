@@ -15,8 +15,8 @@ from quorate.tools.invocation import capturing_invocation
 from quorate.tools.monitor.headlines import headlines
 from quorate.tools.monitor.status import build_status
 from quorate.tools.monitor.text import format_simple_status
-from tests.unit.core.doctor.states import NOW
-from tests.unit.core.doctor.verdict_helpers import MATRIX
+from tests.unit.diagnosis.doctor.states import NOW
+from tests.unit.diagnosis.doctor.verdict_helpers import MATRIX
 from tests.unit.tools.monitor.monitor_helpers import run
 
 from .fake_manager import CIB, FakeManager

@@ -12,13 +12,13 @@ import msgspec
 import pytest
 
 from quorate.cli.stop import stop
-from quorate.core.prediction import LiveState, NodesStop, Prediction
+from quorate.diagnosis.prediction import LiveState, NodesStop, Prediction
 from quorate.model.messages import protocol
 from quorate.model.store.won import WonKeysReport
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import capturing_invocation
 from tests.messages import has_message
-from tests.unit.core.doctor.clusters import SETTINGS
+from tests.unit.diagnosis.doctor.clusters import SETTINGS
 from tests.unit.host.arbiters.answering import Service
 
 from .fake_manager import FakeManager
@@ -266,7 +266,7 @@ def test_a_failed_prediction_does_not_prevent_a_forced_stop(
     def fail(*_: object) -> None:
         raise KeyError("web")
 
-    monkeypatch.setattr("quorate.core.prediction.rehearsal.Rehearsal.run", fail)
+    monkeypatch.setattr("quorate.diagnosis.prediction.rehearsal.Rehearsal.run", fail)
     assert stop.callback is not None
     assert stop.callback(config=None, node="node2", timeout_s=9, force=False) == 107 and manager.stopped() == []
     assert has_message(capsys.readouterr().err, "prediction.failed")

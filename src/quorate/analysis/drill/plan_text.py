@@ -7,8 +7,8 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from quorate.core.prediction import Prediction
-from quorate.core.prediction.text import format_services
+from quorate.diagnosis.prediction import Prediction
+from quorate.diagnosis.prediction.text import format_services
 from quorate.model.state.drills import Drill
 from quorate.model.words import in_words
 

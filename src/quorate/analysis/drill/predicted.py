@@ -8,7 +8,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from quorate.analysis.prediction import EventSimulation
-from quorate.core.prediction import Event, LiveState, NodeFails, Prediction, ServiceMoves, predict
+from quorate.diagnosis.prediction import Event, LiveState, NodeFails, Prediction, ServiceMoves, predict
 from quorate.model.cib import parse_fragment, status
 from quorate.model.cib.detour import RULE_ID_PREFIX, build_detour_constraint
 

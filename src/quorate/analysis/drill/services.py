@@ -10,9 +10,13 @@ from collections.abc import Collection, Iterator, Mapping
 
 import msgspec
 
-from quorate.core.doctor.fencing import FENCING_TEST_AGE_DAYS_MAX
-from quorate.core.doctor.next_loss import constrained_working_set
-from quorate.core.prediction import (
+from quorate.core.scheduler import WorkingSet, unpack
+from quorate.core.scheduler.outcome import primitives
+from quorate.core.scheduler.working_set import Node, Resource, Role
+from quorate.core.scheduler.working_set.reasons import Cause
+from quorate.diagnosis.doctor.fencing import FENCING_TEST_AGE_DAYS_MAX
+from quorate.diagnosis.doctor.next_loss import constrained_working_set
+from quorate.diagnosis.prediction import (
     CibChanges,
     Fate,
     LiveState,
@@ -23,10 +27,6 @@ from quorate.core.prediction import (
     predict,
     rules_following,
 )
-from quorate.core.scheduler import WorkingSet, unpack
-from quorate.core.scheduler.outcome import primitives
-from quorate.core.scheduler.working_set import Node, Resource, Role
-from quorate.core.scheduler.working_set.reasons import Cause
 from quorate.model.cib import Cib, options_at
 from quorate.model.cib.status import find_history, set_attribute
 from quorate.model.messages.protocol import StatusReply

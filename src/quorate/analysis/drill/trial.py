@@ -24,7 +24,7 @@ import msgspec
 
 from quorate.base.checks.programs import NotChecked, run
 from quorate.base.checks.trusted_paths import command_paths
-from quorate.core.prediction import Prediction
+from quorate.diagnosis.prediction import Prediction
 from quorate.model.cib import Cib
 from quorate.model.cib.detour import PREFER_ID_PREFIX, RULE_ID_PREFIX, build_detour_constraint
 from quorate.model.state.drills import Drill, DrillStep

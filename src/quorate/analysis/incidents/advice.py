@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.core.doctor import summarize_health
 from quorate.core.scheduler import WorkingSet, schedule, unpack
 from quorate.core.scheduler.conditions import format_retry
 from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.working_set import Role
+from quorate.diagnosis.doctor import summarize_health
 from quorate.model.cib import Cib
 from quorate.model.incident_reasons import list_started_resources
 from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, primitive_name

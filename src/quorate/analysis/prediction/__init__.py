@@ -1,4 +1,4 @@
-"""Times the outages that `core.prediction` names, in a simulated cluster that starts from the live state."""
+"""Times the outages that `diagnosis.prediction` names, in a simulated cluster that starts from the live state."""
 
 from __future__ import annotations
 

@@ -15,7 +15,8 @@ from quorate.analysis.proof.proved_cluster import (
     initial_cib,
 )
 from quorate.core import effects as fx
-from quorate.core.prediction import (
+from quorate.core.scheduler import unpack
+from quorate.diagnosis.prediction import (
     CibChanges,
     NodeFails,
     NodesStandBy,
@@ -24,8 +25,7 @@ from quorate.core.prediction import (
     ServiceMoves,
     StopFails,
 )
-from quorate.core.prediction.injection import add_move, override_attribute
-from quorate.core.scheduler import unpack
+from quorate.diagnosis.prediction.injection import add_move, override_attribute
 from quorate.model.cib import Cib
 from quorate.model.ids import MILLISECOND
 from quorate.model.messages import protocol

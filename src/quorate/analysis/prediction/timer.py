@@ -17,7 +17,7 @@ from quorate.analysis.proof.proof import form_cluster
 from quorate.analysis.proof.proved_cluster import BOOT_NS, FORM_TIMEOUT_NS, STEP_NS, SimulatedUserCluster
 from quorate.analysis.proof.runs import OBSERVATION_NS, QUIET_NS
 from quorate.analysis.proof.times import LONGEST, SHORTEST, MeasuredDurations, read_recorded_durations, with_extreme
-from quorate.core.prediction import (
+from quorate.diagnosis.prediction import (
     CibChanges,
     Event,
     Fate,

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 
 from quorate.core import effects as fx
-from quorate.core.doctor.fencing import SINGLE_HOST_BMC_AGENTS
+from quorate.diagnosis.doctor.fencing import SINGLE_HOST_BMC_AGENTS
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.values import parse_score
 from quorate.simulation.ground_truth import RunningService

@@ -18,10 +18,10 @@ from collections.abc import Iterable, Iterator
 
 import msgspec
 
-from quorate.core.doctor.dependencies import device_dependencies
-from quorate.core.doctor.fencing import example_device_commands, is_single_target
-from quorate.core.doctor.primitives import top_level_id_of
-from quorate.core.prediction import rules_following
+from quorate.diagnosis.doctor.dependencies import device_dependencies
+from quorate.diagnosis.doctor.fencing import example_device_commands, is_single_target
+from quorate.diagnosis.doctor.primitives import top_level_id_of
+from quorate.diagnosis.prediction import rules_following
 from quorate.model.addresses.remedies import agent_change_command
 from quorate.model.arbiters import Arbiter
 from quorate.model.cib import Cib, effective_option_name, options_at

@@ -18,7 +18,7 @@ import msgspec
 from lxml import etree
 
 from quorate.core import effects as fx
-from quorate.core.doctor.fencing import SINGLE_HOST_BMC_AGENTS
+from quorate.diagnosis.doctor.fencing import SINGLE_HOST_BMC_AGENTS
 from quorate.model.arbiters import Nature
 from quorate.model.fencing.devices import FenceDevice
 from quorate.model.ids import MILLISECOND, SECOND

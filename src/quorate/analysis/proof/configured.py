@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec
 
-from quorate.core.doctor.fencing import is_single_target
+from quorate.diagnosis.doctor.fencing import is_single_target
 from quorate.model.addresses.parameters import parse_stock_parameters
 from quorate.model.addresses.reports import ADDRESS_AGENT, STOCK_ADDRESS_AGENTS
 from quorate.model.cib import Cib, bundles

@@ -12,8 +12,8 @@ from collections.abc import Collection, Iterable
 from lxml import etree
 
 from quorate.core import effects as fx
-from quorate.core.doctor.primitives import agent_spec_of, all_primitives, parameters_of, top_level_id_of
 from quorate.core.scheduler.facts.drbd import DrbdObstacle
+from quorate.diagnosis.doctor.primitives import agent_spec_of, all_primitives, parameters_of, top_level_id_of
 from quorate.model.cib import Cib
 from quorate.model.drbd import AGENT, BAN_ID_PREFIX, promotion_scores_of
 from quorate.model.ids import SECOND

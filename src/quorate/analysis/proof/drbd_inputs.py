@@ -11,9 +11,9 @@ from collections.abc import Collection
 
 from lxml import etree
 
-from quorate.core.doctor import drbd_resources
-from quorate.core.doctor.next_loss import constrained_working_set
 from quorate.core.scheduler.facts.drbd import DrbdObstacle, find_obstacles
+from quorate.diagnosis.doctor import drbd_resources
+from quorate.diagnosis.doctor.next_loss import constrained_working_set
 from quorate.model.cib import Cib
 from quorate.simulation.node import WALL_EPOCH
 

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from typing import Protocol
 
 from quorate.core import effects as fx
-from quorate.core.prediction import LiveState, leader_keys
+from quorate.diagnosis.prediction import LiveState, leader_keys
 from quorate.model.cib import Cib, status
 from quorate.model.ids import MILLISECOND
 from quorate.model.settings import Settings

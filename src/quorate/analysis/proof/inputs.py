@@ -14,10 +14,10 @@ from pathlib import Path
 import msgspec
 
 from quorate.base.locations import config_path
-from quorate.core.doctor.facts import planned_promises
-from quorate.core.doctor.next_loss import MemoryShortage, memory_shortages
-from quorate.core.doctor.unmeasured import find_unmeasured, format_unmeasured
-from quorate.core.prediction import LiveState
+from quorate.diagnosis.doctor.facts import planned_promises
+from quorate.diagnosis.doctor.next_loss import MemoryShortage, memory_shortages
+from quorate.diagnosis.doctor.unmeasured import find_unmeasured, format_unmeasured
+from quorate.diagnosis.prediction import LiveState
 from quorate.model.cib import Cib, CibError, options_at, status, validate
 from quorate.model.cib.document import Element
 from quorate.model.cib.resolved import resolved

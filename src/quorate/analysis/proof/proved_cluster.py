@@ -18,9 +18,9 @@ from lxml import etree
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration import disk_majority, disk_timing
-from quorate.core.doctor.dependencies import device_dependencies
-from quorate.core.doctor.facts import planned_promises
 from quorate.core.quorum.stop_timeouts import longest_stop_ms
+from quorate.diagnosis.doctor.dependencies import device_dependencies
+from quorate.diagnosis.doctor.facts import planned_promises
 from quorate.model.arbiters import Nature, Verdict
 from quorate.model.cib import Cib, options_at
 from quorate.model.cib.overlap import has_only_harmless_services

@@ -18,7 +18,7 @@ from collections.abc import Collection
 import msgspec
 from lxml import etree
 
-from quorate.core.prediction import CibChanges, LiveState, leader_keys, predict, resources_following
+from quorate.diagnosis.prediction import CibChanges, LiveState, leader_keys, predict, resources_following
 from quorate.model.cib import Cib
 from quorate.model.decoding import decoded
 from quorate.model.sentences import Sentence, say

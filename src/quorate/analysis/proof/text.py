@@ -12,9 +12,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from quorate.diagnosis.promise_summary import summarize_promises
 from quorate.model.cib.remotes import remote_nodes
 from quorate.model.fencing.configuration import read_devices
-from quorate.model.promise_summary import summarize_promises
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import in_words
 from quorate.tools.explain.causes import ExplainedCause

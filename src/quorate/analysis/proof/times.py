@@ -16,7 +16,7 @@ import msgspec
 
 from quorate.analysis.incidents.facts import Fact, FactKind, FactReader, fencing_duration_ns
 from quorate.analysis.replay.sources import RecordingSegment, find_recordings
-from quorate.core.prediction.timetable import COUNTERPARTS
+from quorate.diagnosis.prediction.timetable import COUNTERPARTS
 from quorate.model.cib import Cib
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.fencing.stored_times import longest_stored_ms

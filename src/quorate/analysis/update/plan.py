@@ -15,11 +15,11 @@ from msgspec.structs import replace
 
 from quorate.analysis.drill.check import check_readiness
 from quorate.analysis.drill.services import DrilledService, find_services, possible_targets
-from quorate.core.doctor.departure import objection_to_leaving
-from quorate.core.prediction import LiveState, leader_keys, resources_following
-from quorate.core.prediction.quorum import quorum_without
 from quorate.core.scheduler import unpack
 from quorate.core.scheduler.outcome import primitives
+from quorate.diagnosis.doctor.departure import objection_to_leaving
+from quorate.diagnosis.prediction import LiveState, leader_keys, resources_following
+from quorate.diagnosis.prediction.quorum import quorum_without
 from quorate.model.cib import Cib
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.settings import Settings

@@ -20,9 +20,9 @@ from __future__ import annotations
 from collections import Counter
 
 from quorate.core import effects as fx
-from quorate.core.doctor.departure import objection_to_leaving
 from quorate.core.replication.stored import replay_journal
 from quorate.core.update.updater import TaskResult, UpdateJob, UpdaterTask
+from quorate.diagnosis.doctor.departure import objection_to_leaving
 from quorate.model.cib import Cib
 from quorate.model.cib.update_marks import read_update_state
 from quorate.model.ids import MILLISECOND, SECOND

@@ -21,8 +21,10 @@ from lxml import etree
 from quorate.console.reading.snapshot import parse_cib
 from quorate.core.access import changes
 from quorate.core.access.visible import RESOURCE_TAGS, hidden_names, mentions_any, resource_ids_in
-from quorate.core.doctor import DoctorFacts, Finding, RunningClusterFacts, Severity, examine_cluster
-from quorate.core.prediction import (
+from quorate.core.replication.stored import apply_stored_change
+from quorate.core.scheduler.pipeline import Schedule
+from quorate.diagnosis.doctor import DoctorFacts, Finding, RunningClusterFacts, Severity, examine_cluster
+from quorate.diagnosis.prediction import (
     CibChanges,
     Event,
     Fate,
@@ -33,11 +35,9 @@ from quorate.core.prediction import (
     estimate_outages,
     predict_with_transitions,
 )
-from quorate.core.prediction.text import format_primaries
-from quorate.core.prediction.timetable import Timetable
-from quorate.core.prediction.timetable import recorded_durations as durations_in_status
-from quorate.core.replication.stored import apply_stored_change
-from quorate.core.scheduler.pipeline import Schedule
+from quorate.diagnosis.prediction.text import format_primaries
+from quorate.diagnosis.prediction.timetable import Timetable
+from quorate.diagnosis.prediction.timetable import recorded_durations as durations_in_status
 from quorate.model import entries
 from quorate.model.cib import Cib, acl, options_at, status
 from quorate.model.cib.clearing import clear_history
@@ -98,7 +98,7 @@ def _text_of_finding(finding: Finding) -> Text:
 
 
 # The preview of a prediction: the cluster's actions in order, and the downtime of each service. The durations come from
-# `core/prediction/estimates`, or from the simulator.
+# `diagnosis/prediction/estimates`, or from the simulator.
 
 
 RecordedDurations = Mapping[tuple[str, ...], int]  # See `analysis/proof/times`.

@@ -11,7 +11,9 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from quorate.core.doctor import (
+from quorate.core.scheduler import WorkingSet
+from quorate.core.scheduler.outcome import primitives
+from quorate.diagnosis.doctor import (
     TRANSITIONAL_STATES,
     failed_resource_ids,
     is_serving,
@@ -19,8 +21,6 @@ from quorate.core.doctor import (
     summarize_health,
     unreachable_resources,
 )
-from quorate.core.scheduler import WorkingSet
-from quorate.core.scheduler.outcome import primitives
 from quorate.model.arbiters import Verdict
 from quorate.model.cib import Cib
 from quorate.model.ids import SECOND

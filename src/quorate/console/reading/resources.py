@@ -1,7 +1,7 @@
 """Builds the web console's values for resources: their states, locations and failures, and the explanation of their
 placement.
 
-`ws` is the scheduler's working set. The state of a resource comes from `quorate.core.doctor.resource_state`. A short
+`ws` is the scheduler's working set. The state of a resource comes from `quorate.diagnosis.doctor.resource_state`. A short
 string such as "failed-there" is the code of a message in `quorate.model.words.english.cluster`.
 
 A placement explanation gives each node a *verdict*, which says whether the resource can run there. A *trial* is a
@@ -13,11 +13,17 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Literal
 
-from quorate.core.doctor import OverallState, failed_resource_ids, state_of, unreachable_notes, unreachable_resources
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.working_set import Resource as ScheduledResource
 from quorate.core.scheduler.working_set import ResourceVariant
+from quorate.diagnosis.doctor import (
+    OverallState,
+    failed_resource_ids,
+    state_of,
+    unreachable_notes,
+    unreachable_resources,
+)
 from quorate.model.sentences import Sentence
 from quorate.model.words import in_words
 from quorate.tools.explain import causes, drbd, text, trials

@@ -16,7 +16,9 @@ from typing import Any, Literal
 import msgspec
 from msgspec.structs import replace
 
-from quorate.core.doctor import (
+from quorate.core.scheduler.working_set import Node as ScheduledNode
+from quorate.core.scheduler.working_set import WorkingSet
+from quorate.diagnosis.doctor import (
     NodeState,
     VerdictPoint,
     format_details,
@@ -26,14 +28,12 @@ from quorate.core.doctor import (
     state_of_remote_node,
     summarize_health,
 )
-from quorate.core.scheduler.working_set import Node as ScheduledNode
-from quorate.core.scheduler.working_set import WorkingSet
+from quorate.diagnosis.promise_summary import summarize_promises
 from quorate.model.blake2 import blake2b
 from quorate.model.cib import Cib
 from quorate.model.masks import HIDDEN, SecretMasker
 from quorate.model.messages import protocol
 from quorate.model.messages.protocol import StatusReply
-from quorate.model.promise_summary import summarize_promises
 from quorate.model.sentences import LocalizedText, Sentence
 from quorate.model.state.usage import NodeUsage
 from quorate.model.store.won import WonKeysReport
@@ -116,7 +116,7 @@ def fencing_history(reply: StatusReply) -> tuple[Fencing, ...]:
     )
 
 
-# The verdict on the cluster's state (`quorate.core.doctor.summary`), converted to the console's texts.
+# The verdict on the cluster's state (`quorate.diagnosis.doctor.summary`), converted to the console's texts.
 
 
 # For verdict points with these codes, the reason is not shown separately: the manager's own messages already give it.

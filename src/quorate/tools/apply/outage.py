@@ -1,4 +1,4 @@
-"""Describes the outage that `quorate apply` would cause, from the prediction of `core.prediction`.
+"""Describes the outage that `quorate apply` would cause, from the prediction of `diagnosis.prediction`.
 
 In a running cluster, the caller's timer supplies the durations. A CIB in a file has no cluster to simulate, so its
 durations are estimated from the scheduler's transitions and the execution times in the status section.
@@ -10,7 +10,10 @@ from collections.abc import Iterator
 
 import msgspec
 
-from quorate.core.prediction import (
+from quorate.core.scheduler import WorkingSet
+from quorate.core.scheduler.outcome import primitives
+from quorate.core.scheduler.working_set import Role
+from quorate.diagnosis.prediction import (
     CibChanges,
     Fate,
     LiveState,
@@ -20,9 +23,6 @@ from quorate.core.prediction import (
     predict,
     predict_with_transitions,
 )
-from quorate.core.scheduler import WorkingSet
-from quorate.core.scheduler.outcome import primitives
-from quorate.core.scheduler.working_set import Role
 from quorate.model.cib import Cib
 from quorate.model.masks import SecretMasker
 from quorate.model.words import in_words

@@ -18,7 +18,7 @@ import msgspec
 from lxml import etree
 
 from quorate.base.locations import config_path
-from quorate.core.prediction import LiveState, OutageTimer
+from quorate.diagnosis.prediction import LiveState, OutageTimer
 from quorate.model.cib import Cib, options_at
 from quorate.model.fencing.configuration import configured_agents
 from quorate.model.fencing.scope import changes_only_fencing

@@ -134,9 +134,9 @@ def confirm_standby(
     if not backend.live:
         return True
     # imported late: a shell that only changes an option does not need them
-    from quorate.core.doctor import lost_services_of
-    from quorate.core.prediction import LiveState, NodesStandBy, predict_with_estimates
-    from quorate.core.prediction.text import format_failure, format_primaries, format_services
+    from quorate.diagnosis.doctor import lost_services_of
+    from quorate.diagnosis.prediction import LiveState, NodesStandBy, predict_with_estimates
+    from quorate.diagnosis.prediction.text import format_failure, format_primaries, format_services
 
     cib = backend.cib()
     state = LiveState(cib=cib, now=now, status=backend.status(cib=False))

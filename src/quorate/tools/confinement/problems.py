@@ -18,7 +18,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.base import kernel
-from quorate.core.doctor import MachineProblem
+from quorate.diagnosis.doctor import MachineProblem
 from quorate.model import confinement
 from quorate.model.confinement import APPARMOR, Need, Unconfined
 from quorate.model.sentences import LocalizedText, say, with_remedy

@@ -1,1 +1,1 @@
-"""`quorate doctor`, the cluster's safety check: gathers the facts for `core/doctor` and prints its findings."""
+"""`quorate doctor`, the cluster's safety check: gathers the facts for `diagnosis/doctor` and prints its findings."""

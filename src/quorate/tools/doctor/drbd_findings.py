@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from pathlib import Path
 
-from quorate.core.doctor import Finding, examine_cluster
+from quorate.diagnosis.doctor import Finding, examine_cluster
 from quorate.model.sentences import Sentence
 from quorate.model.settings import SettingsError
 

@@ -16,7 +16,7 @@ import msgspec
 
 from quorate._version import FULL_VERSION
 from quorate.base.locations import LAST_EXIT_FILE
-from quorate.core.doctor import (
+from quorate.diagnosis.doctor import (
     DoctorFacts,
     MachineFacts,
     PeerFacts,

@@ -16,7 +16,7 @@ from typing import Any, TypedDict
 
 from quorate.base import kernel, watchdog_sysfs
 from quorate.base.checks.programs import NotChecked, run
-from quorate.core.doctor import NetworkInterface
+from quorate.diagnosis.doctor import NetworkInterface
 from quorate.model.messages.peer_requests import MachineProblem
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import LocalizedText, say, with_remedy

@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from quorate.core.doctor import MachineProblem
+from quorate.diagnosis.doctor import MachineProblem
 from quorate.model.patterns import lazy_pattern
 from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.sentences import LocalizedText, say, with_remedy

@@ -8,7 +8,14 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from quorate.core.doctor import UNKNOWN_STATE_CODES, DoctorDiagnosis, Finding, Severity, format_point, format_unmeasured
+from quorate.diagnosis.doctor import (
+    UNKNOWN_STATE_CODES,
+    DoctorDiagnosis,
+    Finding,
+    Severity,
+    format_point,
+    format_unmeasured,
+)
 from quorate.model.masks import mask_commands
 from quorate.model.words import in_words
 from quorate.model.words.english import format_short_list

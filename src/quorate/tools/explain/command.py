@@ -8,11 +8,11 @@ from contextlib import closing
 import msgspec
 from lxml import etree
 
-from quorate.core.doctor import holds_harmless_services, unreachable_notes
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.working_set import WorkingSet
 from quorate.core.scheduler.working_set.terms import Requires
+from quorate.diagnosis.doctor import holds_harmless_services, unreachable_notes
 from quorate.model.escaping import escape_one_line
 from quorate.model.messages import protocol
 from quorate.model.time import clamp_to_calendar

@@ -16,7 +16,7 @@ from quorate.model.values import INFINITY
 from .explanation import ExplainedCause, Explanation, with_detail
 
 if TYPE_CHECKING:
-    from quorate.core.doctor import Finding
+    from quorate.diagnosis.doctor import Finding
 
 CAUSE_KIND_PREFIX = "drbd-"
 # The doctor's findings that have another way out than the CIB alone suggests.

@@ -12,7 +12,11 @@ from collections.abc import Iterator
 import msgspec
 from lxml import etree
 
-from quorate.core.doctor import (
+from quorate.core.scheduler import schedule
+from quorate.core.scheduler.outcome import primitives
+from quorate.core.scheduler.pipeline import Schedule
+from quorate.core.scheduler.working_set import Resource, Role
+from quorate.diagnosis.doctor import (
     OverallState,
     VerdictPoint,
     failed_resource_ids,
@@ -23,10 +27,6 @@ from quorate.core.doctor import (
     summarize_health,
     unreachable_resources,
 )
-from quorate.core.scheduler import schedule
-from quorate.core.scheduler.outcome import primitives
-from quorate.core.scheduler.pipeline import Schedule
-from quorate.core.scheduler.working_set import Resource, Role
 from quorate.model.cib import Cib
 from quorate.model.escaping import escape_one_line
 from quorate.model.messages.protocol import StatusReply

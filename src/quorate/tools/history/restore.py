@@ -14,8 +14,8 @@ from collections.abc import Collection
 import msgspec
 from lxml import etree
 
-from quorate.core.prediction import CibChanges, LiveState, predict_with_transitions
 from quorate.core.replication.stored import apply_stored_change, without_internal_sets
+from quorate.diagnosis.prediction import CibChanges, LiveState, predict_with_transitions
 from quorate.model import entries
 from quorate.model.cib import Cib, create_patchset
 from quorate.model.cib.agent_state import keep_agent_state

@@ -25,7 +25,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.base import directories
-from quorate.core.doctor import DoctorFacts, Severity, examine_cluster, unarmed_nodes
+from quorate.diagnosis.doctor import DoctorFacts, Severity, examine_cluster, unarmed_nodes
 from quorate.model.cib import Cib, options_at
 from quorate.model.cib.options import literal_option_values
 from quorate.model.cib.resolved import resolved

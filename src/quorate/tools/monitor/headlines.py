@@ -24,7 +24,7 @@ from quorate.model.messages.protocol import StatusReply
 from quorate.model.words import in_words
 
 if TYPE_CHECKING:
-    from quorate.core.doctor import VerdictPoint
+    from quorate.diagnosis.doctor import VerdictPoint
 
 # The codes of the points that the manager's own warnings already cover.
 _COVERED_BY_MANAGER = (
@@ -48,13 +48,13 @@ _SHOWN_NOTICES = ("served-there",)  # This one says why a service is shown as st
 def headlines(cib: etree._Element, now: int, reply: StatusReply, *, outages_only: bool = False) -> tuple[str, ...]:
     """Return the headlines, the most important first. With `outages_only`, return only those about what is down."""
     # imported late: it loads much of the core, and only a live status needs it
-    from quorate.core.doctor import summarize_health
+    from quorate.diagnosis.doctor import summarize_health
 
     return format_points(summarize_health(Cib(cib), now, reply), now, outages_only=outages_only)
 
 
 def is_service_down(cib: etree._Element, now: int, reply: StatusReply) -> bool:
-    from quorate.core.doctor import summarize_health
+    from quorate.diagnosis.doctor import summarize_health
 
     return any(point.is_service_down for point in summarize_health(Cib(cib), now, reply))
 
@@ -65,14 +65,14 @@ def top_lines(cib: etree._Element, now: int, reply: StatusReply, extra_lines: It
     They say what is down, what the manager waits for, and what the next loss would take down. The manager's other
     warnings follow, and then `extra_lines`.
     """
-    from quorate.core.doctor import summarize_health
+    from quorate.diagnosis.doctor import summarize_health
 
     return (*format_top_lines(summarize_health(Cib(cib), now, reply), now, reply), *extra_lines)
 
 
 def format_top_lines(points: Sequence[VerdictPoint], now: int, reply: StatusReply) -> tuple[str, ...]:
     """Return the lines of `top_lines` for a health summary that the caller already has."""
-    from quorate.core.doctor import VerdictRank
+    from quorate.diagnosis.doctor import VerdictRank
 
     outage_lines, main_lines = (
         format_points(points, now, outages_only=True),
@@ -105,7 +105,7 @@ def format_top_lines(points: Sequence[VerdictPoint], now: int, reply: StatusRepl
 
 def format_points(points: Iterable[VerdictPoint], now: int, *, outages_only: bool = False) -> tuple[str, ...]:
     """Return a line for each warning or error among `points` that the manager does not report itself."""
-    from quorate.core.doctor import UNKNOWN_STATE_CODES, VerdictRank, format_point_with_command
+    from quorate.diagnosis.doctor import UNKNOWN_STATE_CODES, VerdictRank, format_point_with_command
 
     lines, ranks = [], (VerdictRank.OUTAGE,) if outages_only else tuple(VerdictRank)
     for point in points:

@@ -7,8 +7,8 @@ from contextlib import closing
 
 from lxml import etree
 
-from quorate.core.doctor import format_dangerous_settings
 from quorate.core.scheduler import schedule
+from quorate.diagnosis.doctor import format_dangerous_settings
 from quorate.model.cib import Cib, CibError, validate
 from quorate.model.cib.acl import unsupported_xpaths
 from quorate.model.escaping import escape_one_line, invisible_character_names

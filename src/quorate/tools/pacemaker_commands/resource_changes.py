@@ -79,7 +79,7 @@ def _check_parameters(context: OperationContext, operations: list[Operation]) ->
     call, is_forced = context.call, "force" in context.parsed
     if context.parameter_kind != resources.INSTANCE or "OCF_RESOURCE_INSTANCE" in call.environ:
         return
-    from quorate.core.doctor import format_dangerous_settings
+    from quorate.diagnosis.doctor import format_dangerous_settings
 
     from ..change_check import check_change
 

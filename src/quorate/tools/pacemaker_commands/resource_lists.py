@@ -408,7 +408,7 @@ def show_state_reasons(output: CommandOutput, ws: WorkingSet, name: str, node: s
 def _address_notes(ws: WorkingSet, rsc: Resource) -> list[str]:
     """Return why a virtual IP of the resource is not started, or cannot be reached."""
     # imported late: it loads much of the core, and only --why needs it
-    from quorate.core.doctor import address_notes
+    from quorate.diagnosis.doctor import address_notes
 
     return [f"'{rsc.id}': {in_words(note)}" for note in address_notes(ws, rsc)]
 

@@ -72,7 +72,7 @@ def log_excerpt(path: str, since: int, until: int) -> LogExcerpt:
 
 
 def _doctor_report(config: Path) -> DoctorReport:
-    from quorate.core.doctor import examine_cluster
+    from quorate.diagnosis.doctor import examine_cluster
 
     from ..doctor.console_report import build_report
     from ..doctor.gathering import gather_facts

@@ -260,7 +260,7 @@ def _check_split_brain_protection(cib: Cib, now: float) -> Iterator[ConfigFindin
 
 
 def _check_dangerous_settings(cib: Cib, now: float) -> Iterator[ConfigFinding]:
-    from quorate.core.doctor import format_dangerous_settings
+    from quorate.diagnosis.doctor import format_dangerous_settings
 
     for text in format_dangerous_settings(cib, int(now)):
         yield ConfigFinding(is_error=False, text=text, is_note=True)
@@ -271,7 +271,7 @@ def _check_unmonitored(cib: Cib, changed_objects: Iterable[ConfigObject]) -> Ite
     primitives = [obj.element for obj in changed_objects if obj.keyword == "primitive"]
     if all(element.find("operations/op[@name='monitor']") is not None for element in primitives):
         return
-    from quorate.core.doctor import unmonitored_ids
+    from quorate.diagnosis.doctor import unmonitored_ids
 
     names = tuple(unmonitored_ids(cib, primitives))
     if names:
@@ -289,7 +289,7 @@ def _check_database_storage(cib: Cib, changed_objects: Iterable[ConfigObject]) -
     )
     if not primitives:
         return
-    from quorate.core.doctor import databases_with_local_data
+    from quorate.diagnosis.doctor import databases_with_local_data
 
     for name in databases_with_local_data(cib, primitives):
         text = f"{in_words(say('advice.data-stays', service=name))}. {in_words(say('advice.take-data-along'))}"

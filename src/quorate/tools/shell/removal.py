@@ -11,8 +11,8 @@ from contextlib import contextmanager
 
 from lxml import etree
 
-from quorate.core.prediction import CibChanges, Fate, LiveState, predict
 from quorate.core.scheduler import WorkingSet, unpack
+from quorate.diagnosis.prediction import CibChanges, Fate, LiveState, predict
 from quorate.model.cib import Cib, Operation, apply
 
 from ..commands import resources

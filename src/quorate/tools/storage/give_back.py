@@ -16,9 +16,9 @@ from collections.abc import Callable, Iterator
 
 import click
 
-from quorate.core.prediction import LiveState, ServiceMoves, predict_with_transitions
 from quorate.core.scheduler import WorkingSet
 from quorate.core.scheduler.working_set import Node
+from quorate.diagnosis.prediction import LiveState, ServiceMoves, predict_with_transitions
 from quorate.model.cib import Cib
 from quorate.model.ids import SECOND
 from quorate.model.values import parse_digits

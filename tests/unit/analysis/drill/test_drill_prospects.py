@@ -13,8 +13,8 @@ from quorate.cli import drill
 from quorate.model.cib import Cib
 from quorate.model.cib.status import set_attribute
 from quorate.model.settings import Settings
-from tests.unit.core.doctor.clusters import NOW, SETTINGS
-from tests.unit.core.doctor.departure_helpers import running, status
+from tests.unit.diagnosis.doctor.clusters import NOW, SETTINGS
+from tests.unit.diagnosis.doctor.departure_helpers import running, status
 
 BOTH = ("web", "n1"), ("db", "n1")
 

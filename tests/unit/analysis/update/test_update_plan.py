@@ -14,7 +14,7 @@ from quorate.analysis.update import text
 from quorate.analysis.update.plan import make_plan
 from quorate.analysis.update.predicted import predict_update
 from quorate.cli.update import update
-from quorate.core.doctor.departure import objection_to_leaving
+from quorate.diagnosis.doctor.departure import objection_to_leaving
 from quorate.model.cib import Cib
 from quorate.model.cib.status import set_attribute
 from quorate.model.messages.protocol import NodeInfo, StatusReply

@@ -6,15 +6,15 @@ import pytest
 from msgspec.structs import replace
 
 from quorate.core.controller.requests import internal_cleanup
-from quorate.core.doctor import RunningClusterFacts, Severity, examine_cluster
+from quorate.diagnosis.doctor import RunningClusterFacts, Severity, examine_cluster
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.copies import detect_multiple_active, multiple_active_findings
 from quorate.model.words import in_words
 from tests.messages import has_message
 from tests.unit.core.controller.rig import ControllerRig, cib_with
-from tests.unit.core.doctor.clusters import facts
-from tests.unit.core.doctor.states import APP, AT, NOW, PING, POWER, State, cluster, history, ran, up
+from tests.unit.diagnosis.doctor.clusters import facts
+from tests.unit.diagnosis.doctor.states import APP, AT, NOW, PING, POWER, State, cluster, history, ran, up
 
 ENDED = {2: {"#found-twice-app": f"{AT} n1 n2"}}
 

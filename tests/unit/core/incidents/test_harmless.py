@@ -12,7 +12,7 @@ from quorate.core.scheduler import unpack
 from quorate.model import entries
 from quorate.model.addresses.reports import TROUBLE_ATTRIBUTE_PREFIX, AddressTrouble, attribute_value
 from quorate.model.incidents import FactKind, IncidentCause, select_incident
-from tests.unit.core.doctor.states import NOW, cluster, resource, up
+from tests.unit.diagnosis.doctor.states import NOW, cluster, resource, up
 
 from .told import done, fact, runs
 

@@ -9,14 +9,14 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.doctor import live
-from quorate.core.doctor.facts import RunningClusterFacts
+from quorate.diagnosis.doctor import live
+from quorate.diagnosis.doctor.facts import RunningClusterFacts
 from quorate.model.graph import Graph
 from quorate.model.messages import protocol
 from quorate.model.messages.protocol import WaitReason
 from quorate.model.words import in_words
 from quorate.tools.explain.command import format_explanation
-from tests.unit.core.doctor.clusters import facts
+from tests.unit.diagnosis.doctor.clusters import facts
 
 from .requests_helpers import OPTION, change
 from .rig import ManagerRig

@@ -11,8 +11,8 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.alerts.content import RULES_BY_CODE
-from quorate.core.doctor import format_point_with_command, summarize_health
 from quorate.core.manager.updating import UPDATE_CHECK_TIMER
+from quorate.diagnosis.doctor import format_point_with_command, summarize_health
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol

@@ -14,9 +14,9 @@ from quorate.tools.shell.agents import AgentRegistry
 from quorate.tools.shell.checks import check_configuration
 from tests.build import NOW, clone, history, live_cib, primitive
 from tests.messages import has_message
-from tests.unit.core.doctor.clusters import WEB
-from tests.unit.core.doctor.clusters import pair_cib as document
 from tests.unit.core.scheduler.schedule_helpers import actions
+from tests.unit.diagnosis.doctor.clusters import WEB
+from tests.unit.diagnosis.doctor.clusters import pair_cib as document
 
 REFUSED = {TWO_NODE_DEFENCE_OPTION: "refused"}
 LOCK = '<primitive id="lock" class="ocf" provider="quorate" type="lock"/>'

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 import quorate
-from quorate.core.doctor import ACCEPTABLE_CODES, explanation_of
+from quorate.diagnosis.doctor import ACCEPTABLE_CODES, explanation_of
 from quorate.model import words
 from quorate.model.options import CLUSTER_OPTIONS_BY_NAME
 from quorate.model.options.option import OptionError
@@ -22,12 +22,12 @@ from quorate.model.words.reports import format_report
 SOURCE = Path(quorate.__path__[0])
 PARTS = {
     "addressing": ("host/addresses", "model/addresses"),
-    "advice": ("model/settings/__init__.py", "model/settings/short_token.py", "core/doctor/dependencies.py"),
+    "advice": ("model/settings/__init__.py", "model/settings/short_token.py", "diagnosis/doctor/dependencies.py"),
     "agents": ("model/agents",),
     "answers": ("model/alerts", "host/alerts/alert_links.py", "core/manager/clients/liveness_checks.py"),
     "changes": ("model/settings",),
     "commit": (
-        "core/doctor/wrong_addresses.py",
+        "diagnosis/doctor/wrong_addresses.py",
         "tools/change_check.py",
         "host/readiness/proposals.py",
         "peer_requests/proposals.py",
@@ -41,7 +41,7 @@ PARTS = {
     "detector": ("core/detector", "model/files/detector.py"),
     "devices": ("model/fencing",),
     "disk": ("core/arbitration",),
-    "doctor": ("core/doctor", "tools/doctor/gathering.py"),
+    "doctor": ("diagnosis/doctor", "tools/doctor/gathering.py"),
     "drill": ("checks", "core/readiness", "host/readiness"),
     "entry": (
         "console/access",
@@ -53,11 +53,11 @@ PARTS = {
     ),
     "enrolment": ("model/messages/enrolment.py",),
     "errands": ("peer_requests", "model/messages/peer_requests.py"),
-    "failures": ("host/agents/failures", "model/state/full_file_systems.py", "core/doctor/file_systems.py"),
+    "failures": ("host/agents/failures", "model/state/full_file_systems.py", "diagnosis/doctor/file_systems.py"),
     "flaws": ("model/reports.py", "model/sentences.py", "model/cib", "model/settings", "core/arbitration"),
     "forms": ("console", "peer_requests/visitors"),
-    "harmless": ("core/doctor", "core/manager", "model/addresses"),
-    "healing": ("core/doctor", "core/executor", "core/scheduler/conditions.py", "tools/explain"),
+    "harmless": ("diagnosis/doctor", "core/manager", "model/addresses"),
+    "healing": ("diagnosis/doctor", "core/executor", "core/scheduler/conditions.py", "tools/explain"),
     "history": ("model/state/history.py",),
     "imported": ("tools/doctor/imported_scripts.py", "tools/migration/keepalived/scripts.py"),
     "provisional": ("core/manager", "core/replication", "tools/backends/live.py"),
@@ -92,12 +92,12 @@ PARTS = {
     ),
     "mistakes": ("model/settings", "model/arbiters", "model/files/saved_text.py", "model/files/toml.py"),
     "notifications": ("model/migration/keepalived",),
-    "outage": ("core/doctor",),
+    "outage": ("diagnosis/doctor",),
     "pages": ("console/pages",),
     "patterns": ("model/posix",),
     "recordings": ("core/recording", "model/state/recording.py", "tools/report/recordings.py"),
     "refusals": ("core/access", "core/fencing", "core/manager", "core/quorum", "core/remotes", "core/replication"),
-    "remedies": ("core/doctor", "tools/setup"),
+    "remedies": ("diagnosis/doctor", "tools/setup"),
     "rules": ("model/rules",),
     "secrets": ("host/secrets.py", "host/agents/runner.py", "model/secrets.py"),
     "settings": ("core/quorum", "model/settings"),
@@ -105,7 +105,7 @@ PARTS = {
         "host/update",
         "base/package_managers.py",
         "core/update",
-        "core/doctor/departure.py",
+        "diagnosis/doctor/departure.py",
         "core/manager/updating.py",
         "core/replication/guard.py",
     ),

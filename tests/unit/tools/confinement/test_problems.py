@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.doctor import MachineFacts, Severity, examine_cluster
+from quorate.diagnosis.doctor import MachineFacts, Severity, examine_cluster
 from quorate.model import confinement
 from quorate.model.confinement import APPARMOR, SELINUX, Need, Unconfined
 from quorate.model.words import LANGUAGES, in_words
@@ -18,7 +18,7 @@ from quorate.tools.confinement.problems import (
     parse_denials,
     running_processes,
 )
-from tests.unit.core.doctor.clusters import facts
+from tests.unit.diagnosis.doctor.clusters import facts
 
 AVC = (
     'type=AVC msg=audit(1700000000.250:91): avc:  denied  { read } for  pid=7 comm="quorate-engine" name="authkey" dev="ubda" ino=5 '

@@ -10,8 +10,8 @@ import pytest
 from quorate.base.checks.programs import ProgramResult
 from quorate.model.cib import Cib
 from quorate.tools.doctor import drbd
-from tests.unit.core.doctor.clusters import WEB, pair_cib
-from tests.unit.core.doctor.drbd_helpers import DUMP, FENCED, RECORDED
+from tests.unit.diagnosis.doctor.clusters import WEB, pair_cib
+from tests.unit.diagnosis.doctor.drbd_helpers import DUMP, FENCED, RECORDED
 
 CIB = Cib.parse((RECORDED / "in-sync.cib.xml").read_bytes())
 SPLIT = b"[ 9.1] block drbd0: Split-Brain detected but unresolved, dropping connection!\n"

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 
 import pytest
 
-from quorate.core.doctor import MachineProblem, NetworkInterface
+from quorate.diagnosis.doctor import MachineProblem, NetworkInterface
 from quorate.model.settings import Settings
 from quorate.model.words import in_words
 from quorate.tools import firewall

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.doctor import MachineProblem, NetworkInterface
+from quorate.diagnosis.doctor import MachineProblem, NetworkInterface
 from quorate.host import last_exit
 from quorate.host.manager.storage import StateStorage
 from quorate.model import entries
@@ -21,7 +21,7 @@ from quorate.tools.doctor import gathering, machine
 from quorate.tools.doctor.stored import read_stored_cib
 from quorate.tools.installation import accounts
 from tests import REPO_ROOT
-from tests.unit.core.doctor.clusters import POWER, SETTINGS, WEB, pair_cib
+from tests.unit.diagnosis.doctor.clusters import POWER, SETTINGS, WEB, pair_cib
 
 Run = Callable[..., tuple[int, str, str]]
 

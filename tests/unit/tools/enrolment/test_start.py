@@ -15,7 +15,7 @@ from lxml import etree
 
 from quorate.cli import init, init_addresses
 from quorate.cli import main as command
-from quorate.core.doctor import DoctorFacts, examine_cluster
+from quorate.diagnosis.doctor import DoctorFacts, examine_cluster
 from quorate.host.probes import ProbeError, neighbour
 from quorate.host.readiness.network import Nic
 from quorate.model.addresses.reports import TROUBLE_ATTRIBUTE_PREFIX, AddressTrouble, Obstacle, attribute_value

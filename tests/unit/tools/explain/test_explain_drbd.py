@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from quorate.core.doctor import MachineFacts, PeerFacts, RunningClusterFacts
+from quorate.diagnosis.doctor import MachineFacts, PeerFacts, RunningClusterFacts
 from quorate.model.cib import Cib
 from quorate.model.drbd import DrbdConnection, DrbdDevice, DrbdReport, DrbdResource
 from quorate.tools.doctor import drbd_findings
@@ -16,8 +16,8 @@ from quorate.tools.doctor.gathering import GatheredFacts
 from quorate.tools.explain.command import format_explanation
 from quorate.tools.explain.overview import format_overview
 from tests.build import NOW
-from tests.unit.core.doctor.clusters import facts, status
-from tests.unit.core.doctor.drbd_helpers import BAN, FENCED, recorded_cib
+from tests.unit.diagnosis.doctor.clusters import facts, status
+from tests.unit.diagnosis.doctor.drbd_helpers import BAN, FENCED, recorded_cib
 
 from .explain_helpers import told
 

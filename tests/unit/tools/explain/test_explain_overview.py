@@ -15,8 +15,8 @@ from quorate.core.scheduler.outcome import primitives
 from quorate.tools.explain import causes
 from quorate.tools.explain.overview import format_overview
 from tests.build import meta, primitive
-from tests.unit.core.doctor.states import NOW, cluster, up
-from tests.unit.core.doctor.verdict_helpers import MATRIX, ONE
+from tests.unit.diagnosis.doctor.states import NOW, cluster, up
+from tests.unit.diagnosis.doctor.verdict_helpers import MATRIX, ONE
 
 from .explain_helpers import scenario
 from .explain_way_out_helpers import failed, histories

@@ -8,7 +8,7 @@ from click.testing import CliRunner, Result
 
 from quorate.cli.import_ import import_
 from quorate.model.settings import Settings
-from tests.unit.core.doctor.departure_helpers import running
+from tests.unit.diagnosis.doctor.departure_helpers import running
 
 CONF = """# Größe in latin-1
 totem {

@@ -17,7 +17,7 @@ from quorate.model.options import CLUSTER_OPTIONS_BY_NAME
 from quorate.model.options.cluster import no_effect_reason
 from quorate.tools.migration import old_cluster, switch
 from tests import build
-from tests.unit.core.doctor.departure_helpers import running
+from tests.unit.diagnosis.doctor.departure_helpers import running
 
 from .import_helpers import Place
 

@@ -21,7 +21,7 @@ from quorate.tools.doctor.old_stack import old_stack_problems
 from quorate.tools.failure import Exit
 from quorate.tools.invocation import COMPAT_COMMANDS
 from quorate.tools.migration import old_cluster, switch
-from tests.unit.core.doctor.departure_helpers import running
+from tests.unit.diagnosis.doctor.departure_helpers import running
 from tests.unit.host.update.package_roots import INSTALL_HINT, PackageRoot
 
 from .import_helpers import Place

@@ -10,7 +10,7 @@ import pytest
 
 from quorate.cli import import_disks
 from quorate.core.arbitration import disk_timing
-from quorate.core.doctor import DoctorFacts
+from quorate.diagnosis.doctor import DoctorFacts
 from quorate.host.disk import setup as disk_setup
 from quorate.model.cib import Cib
 from quorate.model.cib.document import parse_fragment
@@ -22,7 +22,7 @@ from quorate.model.settings.corosync import needs_two_node
 from quorate.model.state.files import decode_generation
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.migration import old_cluster, resets, steps, switch
-from tests.unit.core.doctor.departure_helpers import running, status
+from tests.unit.diagnosis.doctor.departure_helpers import running, status
 
 from .import_helpers import Place
 

@@ -11,7 +11,7 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.cli import setup
-from quorate.core.doctor import DoctorFacts, MachineFacts, Severity, examine_cluster
+from quorate.diagnosis.doctor import DoctorFacts, MachineFacts, Severity, examine_cluster
 from quorate.host import clock
 from quorate.model.cib import Cib, status
 from quorate.model.cib.holdings import holder_boot_ids
@@ -19,7 +19,7 @@ from quorate.model.state.files import decode_generation
 from quorate.tools.doctor.old_stack import old_stack_problems
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.migration import old_cluster, switch, unit_ties
-from tests.unit.core.doctor.departure_helpers import running
+from tests.unit.diagnosis.doctor.departure_helpers import running
 
 from .import_helpers import Place
 

@@ -15,7 +15,7 @@ from quorate.model.migration.configuration import active_nodes_by_resource, buil
 from quorate.model.migration.members import ImportedNode
 from quorate.tools.doctor.stored import read_stored_cib
 from quorate.tools.migration import old_cluster, switch
-from tests.unit.core.doctor.departure_helpers import running
+from tests.unit.diagnosis.doctor.departure_helpers import running
 
 from .import_helpers import CONF, Place
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.doctor import storage
+from quorate.diagnosis.doctor import storage
 from quorate.model.cib import Cib
 from quorate.model.storage_sets import storage_of
 from quorate.tools.failure import Exit
@@ -16,7 +16,7 @@ from quorate.tools.invocation import invocation_from_process
 from quorate.tools.monitor.storage_sets import StorageSetLocation
 from quorate.tools.shell.session import Session
 from quorate.tools.shell.structure import add_group_member
-from tests.unit.core.doctor.clusters import facts
+from tests.unit.diagnosis.doctor.clusters import facts
 from tests.unit.tools.storage.agents import install
 from tests.unit.tools.storage.controllers import BARE, A, B, Controllers, call, in_order
 from tests.unit.tools.storage.living import LivingManager

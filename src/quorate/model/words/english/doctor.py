@@ -1,4 +1,4 @@
-"""Findings of `quorate doctor`, each followed by its remedies. The checks in `core/doctor` create them.
+"""Findings of `quorate doctor`, each followed by its remedies. The checks in `diagnosis/doctor` create them.
 
 Terms:
 - arbiter: a third party, such as a lock service, a quorum disk or a witness, that helps to decide which partition may

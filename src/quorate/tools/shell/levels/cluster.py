@@ -17,8 +17,8 @@ from pathlib import Path
 
 from quorate.base.locations import config_file
 from quorate.base.manual import with_installed_pages
-from quorate.core.doctor import Finding, Severity, examine_cluster, impact_of_leaving
-from quorate.core.prediction.text import format_services
+from quorate.diagnosis.doctor import Finding, Severity, examine_cluster, impact_of_leaving
+from quorate.diagnosis.prediction.text import format_services
 from quorate.model import python
 from quorate.model.messages import protocol
 from quorate.model.node_names import canonical_name

@@ -186,8 +186,8 @@ def _warn_of_primary(session: Session, name: str) -> None:
     if status is None or name not in dict(status.leader_keys_by_node):
         return
     # imported late: no other command of this level needs them
-    from quorate.core.prediction import LiveState, NodeFails, predict
-    from quorate.core.prediction.text import format_failure, format_primaries
+    from quorate.diagnosis.prediction import LiveState, NodeFails, predict
+    from quorate.diagnosis.prediction.text import format_failure, format_primaries
 
     state = LiveState(cib=session.cib(), now=session.call.now(), status=status)
     try:

@@ -135,7 +135,7 @@ def _dangers(session: Session, args: list[str]) -> list[str]:
     element = cib.find_configured(name)
     if element is None or not (attribute == "requires" or is_fence_device(cib, element)):
         return []
-    from quorate.core.doctor import format_dangerous_settings
+    from quorate.diagnosis.doctor import format_dangerous_settings
 
     return format_dangerous_settings(cib, int(session.call.now()))
 

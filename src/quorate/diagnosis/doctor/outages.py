@@ -1,0 +1,295 @@
+"""The findings of `quorate doctor` about the services of a running cluster.
+
+They say what is down, what the next node failure would take down, and what trial failovers (`quorate drill`) found.
+
+The outage findings are converted from the cluster's health summary (`summarize_health`). A *point* (`VerdictPoint`) is
+one statement of that summary, such as "web is down". Its code names a message in `quorate.model.words.english.cluster`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from datetime import UTC, datetime
+
+from msgspec.structs import replace
+
+from quorate.diagnosis.prediction import leader_keys, resources_following
+from quorate.model.cib.copies import multiple_active_findings as copies_of
+from quorate.model.sentences import LocalizedText, Sentence, say
+from quorate.model.time import clamp_to_calendar
+
+from .cluster_states import NO_NODE_REASONS, nodes_being_fenced
+from .facts import DoctorFacts
+from .findings import Condition, Finding, NodeConditions, Severity, VerdictPoint, VerdictRank, on_nodes
+from .point_text import UNKNOWN_STATE_CODES, format_point
+from .summary import summarize_health
+
+# Finding codes, by the code of the summary's point. Codes that begin with "next-" say what the next node failure would
+# take down. Points that are not listed, such as those about nodes, links or fencing, are covered by other modules.
+_FINDING_CODE_BY_POINT: Mapping[str, str] = {
+    "down": "service-down",
+    "down-part": "service-down",  # a member of a group is down
+    "down-lost": "service-down",  # down while a node is lost
+    "down-here": "service-down",  # not running in this partition, which has no quorum
+    "unpromoted": "service-down",
+    "stuck": "service-blocked",  # blocked, so the cluster takes no further action
+    "found-twice": "service-twice",
+    "perhaps-twice": "service-twice",
+    "partly": "instance-failed",  # a clone does not run everywhere
+    "next-failed": "no-other-node",
+    "next-banned": "no-other-node",
+    "next-unready": "no-other-node",  # no other instance may be promoted
+    "next-unhealthy": "no-other-node",
+    "next-apart": "no-other-node",  # every other node runs a service that it must not run with
+    "next-configured": "no-other-node",
+    "next-resting": "no-other-node",  # the other nodes are in standby or maintenance
+    "next-quorum": "quorum-thin",
+    "next-crowded": "memory-short",
+    "unmanaged": "not-managed",
+    "unwatched": "not-managed",  # the cluster is in maintenance mode
+    "stopped-all": "not-managed",
+    "in-part": "not-managed",  # the operator has stopped a member of a group
+    "none-wanted": "not-managed",  # the operator has stopped all services
+    "no-ticket": "ticket-elsewhere",
+    "failed-before": "failure-left",  # an earlier failure has not been cleaned up
+    "at-work": "not-settled",  # services are being started, stopped or probed
+    "not-joined": "not-joined",
+    "unreachable": "address-unreachable",
+    "next-carrier": "address-no-standby",
+    "served-there": "address-awaited",
+    "address-conflict": "address-conflict",
+    "overlap": "overlap-now",
+}
+_REMEDIES_BY_FINDING: Mapping[str, str] = {  # The message code of the remedy, by finding code.
+    "service-down": "doctor.mend-service",
+    "service-blocked": "doctor.mend-blocked",
+    "instance-failed": "doctor.mend-service",
+    "quorum-thin": "doctor.power-nodes",
+    "memory-short": "doctor.make-room",
+    "not-managed": "doctor.manage-again",
+    "not-joined": "doctor.wait-to-join",
+    "ticket-elsewhere": "doctor.see-ticket",
+    "failure-left": "doctor.clean-up-later",
+    "not-settled": "doctor.look-again",
+    "address-awaited": "harmless.restore-heartbeats",
+}
+# The message code of the remedy, by the point's code. It takes precedence over `_REMEDIES_BY_FINDING`.
+_REMEDIES_BY_POINT: Mapping[str, str] = {
+    "next-banned": "doctor.take-out",
+    "next-unready": "doctor.see-replicas",
+    "next-unhealthy": "doctor.see-health",
+    "next-apart": "doctor.add-room",
+    "next-configured": "doctor.allow-another",
+    "next-resting": "doctor.bring-nodes-back",
+}
+# The findings whose remedy is the next step of their point.
+_CODES_WITH_OWN_STEP = ("service-twice", "address-unreachable", "address-no-standby", "address-conflict", "overlap-now")
+_CLUSTER_WIDE_REASONS = (
+    "",
+    "cluster.no-quorum",
+    "cluster.no-quorum-harmless",
+    "cluster.stands-still",
+    "cluster.waits-harmless",
+)
+_INCIDENT_COMMAND = "quorate explain --incident"
+CODES = tuple(dict.fromkeys(_FINDING_CODE_BY_POINT.values()))
+_SEVERITIES: Mapping[str, Severity] = {"notice": Severity.ADVICE, "warning": Severity.WARNING, "error": Severity.UNSAFE}
+
+
+def verdict_points(facts: DoctorFacts) -> tuple[VerdictPoint, ...]:
+    """Return the health summary of a running cluster, or nothing if the cluster is stopped or only planned."""
+    if facts.running_cluster is None or facts.cib is None or facts.is_planned:
+        return ()
+    return summarize_health(facts.cib, facts.now, facts.running_cluster.status)
+
+
+def outage_findings(facts: DoctorFacts, points: Sequence[VerdictPoint], waits: Sequence[Finding]) -> Iterator[Finding]:
+    """Yield the findings for the points. The services of a lost node get one only if none of `waits` reports them."""
+    is_loss_reported = any(wait.is_down for wait in waits)
+    fence_targets = nodes_being_fenced(facts.running_cluster.status) if facts.running_cluster is not None else ()
+    for point in points:
+        is_unreported = point.code in UNKNOWN_STATE_CODES and not is_loss_reported
+        if (code := "service-down" if is_unreported else _FINDING_CODE_BY_POINT.get(point.code)) is not None:
+            yield Finding(
+                code=code,
+                severity=_SEVERITIES[point.level],
+                is_down=point.rank is VerdictRank.OUTAGE and point.level != "notice" and code != "not-joined",
+                is_transient=code in ("not-settled", "overlap-now"),
+                is_intended=code in ("ticket-elsewhere", "address-awaited"),
+                problem=format_point(
+                    point if _is_step_informational(point) else replace(point, next_step=""), facts.now
+                ),
+                location=say("doctor.services", names=point.services) if point.services else say("doctor.all-nodes"),
+                remedy=say("doctor.after-fencing")
+                if _awaits_fencing(point, fence_targets)
+                else say("prediction.keep-leader-rule")
+                if _is_pinned_by_leader(point, facts)
+                else _remedy(code, point),
+                remedy_lines=_commands(code, point),
+                results_from=_possible_causes(point, facts.settings.node),
+            )
+
+
+def _possible_causes(point: VerdictPoint, own_node: str) -> NodeConditions:
+    if point.code == "next-quorum":
+        return on_nodes(Condition.ABSENT, point.message.fields["nodes"])  # type: ignore[arg-type]  # names
+    if point.code == "next-unhealthy":
+        return on_nodes(Condition.UNHEALTHY, point.message.fields["others"])  # type: ignore[arg-type]  # names
+    has_own_reason = point.needs_cleanup or point.next_step or _reason_code(point) not in _CLUSTER_WIDE_REASONS
+    return on_nodes(Condition.STARTS_NOTHING, [own_node]) if point.is_service_down and not has_own_reason else ()
+
+
+def multiple_active_findings(facts: DoctorFacts, points: Sequence[VerdictPoint]) -> Iterator[Finding]:
+    """Yield a finding for each resource that was active on several nodes and no longer is.
+
+    The cluster has resolved that, but no operator has checked the data yet.
+    """
+    still_duplicated = {point.message.fields["name"] for point in points if point.code == "found-twice"}
+    if facts.running_cluster is None or facts.cib is None:
+        return
+    # the cluster's records of resources that it found active on several nodes
+    for duplicate in copies_of(facts.cib.root):
+        if (
+            duplicate.resource not in still_duplicated and facts.cib.find_id(duplicate.resource) is not None
+        ):  # it may have been deleted since
+            yield Finding(
+                code="service-twice",
+                severity=Severity.WARNING,
+                problem=say("cluster.was-twice", name=duplicate.resource, nodes=duplicate.nodes),
+                location=say("doctor.services", names=(duplicate.resource,)),
+                remedy=say("doctor.look-at-data", command=_INCIDENT_COMMAND),
+                remedy_lines=(_INCIDENT_COMMAND, f"crm resource cleanup {duplicate.resource}"),
+            )
+
+
+def _is_step_informational(point: VerdictPoint) -> bool:
+    """Return whether the point's `next_step` only states a fact, and so belongs in the finding's problem text."""
+    return isinstance(point.next_step, Sentence) and point.next_step.code == "cluster.not-tried"
+
+
+def _heals_by_itself(point: VerdictPoint) -> bool:
+    return isinstance(point.next_step, Sentence) and point.next_step.code == "healing.fix"
+
+
+def _awaits_fencing(point: VerdictPoint, fence_targets: Collection[str]) -> bool:
+    """Return whether the point is about a quorum risk from a node that is being fenced right now."""
+    return point.code == "next-quorum" and any(name in fence_targets for name in point.message.fields["nodes"])  # type: ignore[union-attr]  # names
+
+
+def _is_pinned_by_leader(point: VerdictPoint, facts: DoctorFacts) -> bool:
+    """Return whether the point is about a service without another node that has a rule on a leader attribute."""
+    state = facts.live_state if point.code == "next-configured" else None
+    return state is not None and not resources_following(state.cib, leader_keys(state)).isdisjoint(point.services)
+
+
+def _remedy(code: str, point: VerdictPoint) -> LocalizedText:
+    if code in _CODES_WITH_OWN_STEP or point.next_step == say("outage.let-recover"):
+        return point.next_step
+    if _heals_by_itself(point):
+        return point.next_step
+    if point.code == "next-failed":
+        return say("doctor.mend-there", command=point.command_line)
+    return (
+        say(_remedy_code(code, point), nodes=point.message.fields["nodes"])
+        if code == "quorum-thin"
+        else say(_remedy_code(code, point))
+    )
+
+
+def _remedy_code(code: str, point: VerdictPoint) -> str:
+    if code != "service-down" or point.needs_cleanup:
+        return _REMEDIES_BY_POINT.get(point.code) or _REMEDIES_BY_FINDING[code]
+    if point.code == "down-here":
+        return "doctor.starts-with-quorum"
+    if _reason_code(point) == "cluster.starts-soon":
+        return "doctor.wait-for-start"
+    return "doctor.bring-nodes-back" if _reason_code(point) in NO_NODE_REASONS else "doctor.see-reasons"
+
+
+def _reason_code(point: VerdictPoint) -> str:
+    """Return the code of a point's reason; with several services, that of the first."""
+    reason = point.reason
+    # this message wraps the reason of one service among several
+    if isinstance(reason, Sentence) and reason.code == "cluster.of-one":
+        reason = reason.fields["why"]  # type: ignore[assignment]  # this field is a Sentence
+    return reason.code if isinstance(reason, Sentence) else ""
+
+
+def _commands(code: str, point: VerdictPoint) -> tuple[str, ...]:
+    """Return the commands to show with a finding.
+
+    The explain command comes first, and a cleanup is offered only after a failure. A command that appears in the
+    remedy's text is not repeated.
+    """
+    if _heals_by_itself(point):
+        return point.commands
+    if point.code == "perhaps-twice":
+        return (f"crm resource cleanup {point.services[0]}",)
+    if point.code == "found-twice":
+        # "cluster.ended-twice" means that the cluster itself stops the duplicate instances
+        is_resolved = isinstance(point.next_step, Sentence) and point.next_step.code == "cluster.ended-twice"
+        return (f"crm resource stop {point.services[0]}",) if is_resolved else point.commands
+    if code == "service-blocked":
+        return (f"crm resource cleanup {point.services[0]}",)
+    if code == "instance-failed" or point.code == "next-failed" or (code == "service-down" and point.needs_cleanup):
+        explain_commands = point.commands or (f"quorate explain {point.services[0]}",)
+        return (*explain_commands, f"crm resource cleanup {point.services[0]}")
+    return point.commands
+
+
+# Findings about failovers: what the last `quorate drill --check` found, and how long ago a failover was really tested.
+
+DRILL_CODES = ("cannot-take-over", "drill-old")
+DRILL_AGE_DAYS_MAX = 400  # once a year, plus some weeks to schedule it
+CHECK_AGE_DAYS_MAX = 30  # an older check may no longer be true
+_DAY_S = 86_400
+
+
+def drill_findings(facts: DoctorFacts) -> Iterator[Finding]:
+    """Yield the findings from recorded drills and `quorate drill --check` runs, for services that still exist."""
+    if facts.cib is None or facts.drills is None or facts.is_planned:
+        return
+    for check in facts.drills.checks:
+        is_configured = facts.cib.find_id(check.service) is not None
+        if not is_configured or facts.now - check.checked_at > CHECK_AGE_DAYS_MAX * _DAY_S:
+            continue
+        for node in dict.fromkeys(
+            shortcoming.node for shortcoming in check.problems if shortcoming.severity == "error"
+        ):
+            shortcomings = [
+                shortcoming.localized_message
+                for shortcoming in check.problems
+                if shortcoming.node == node and shortcoming.severity == "error"
+            ]
+            yield Finding(
+                code="cannot-take-over",
+                severity=Severity.WARNING,
+                problem=say(
+                    "doctor.cannot-take-over",
+                    service=check.service,
+                    node=node,
+                    lack=shortcomings[0],
+                    day=_format_day(check.checked_at),
+                ),
+                location=say("doctor.services", names=(check.service,)),
+                remedy=say("doctor.check-again"),
+                remedy_lines=(f"quorate drill --check {check.service}",),
+            )
+    last_drill_at: dict[str, int] = {}
+    for drill in facts.drills.drills:
+        if drill.is_done and facts.cib.find_id(drill.service) is not None:
+            last_drill_at[drill.service] = max(drill.at, last_drill_at.get(drill.service, 0))
+    for service, at in sorted(last_drill_at.items()):
+        if facts.now - at > DRILL_AGE_DAYS_MAX * _DAY_S:
+            yield Finding(
+                code="drill-old",
+                severity=Severity.ADVICE,
+                problem=say("doctor.drill-old", service=service, day=_format_day(at)),
+                location=say("doctor.services", names=(service,)),
+                remedy=say("doctor.drill-again"),
+                remedy_lines=(f"quorate drill {service}",),
+            )
+
+
+def _format_day(at: int) -> str:
+    return f"{datetime.fromtimestamp(clamp_to_calendar(at), UTC):%F}"
