@@ -15,10 +15,10 @@ from pathlib import Path
 
 import pytest
 
+from quorate.arbiter_servers.core.locks import Lock
 from quorate.arbiter_servers.lock_service.config import EtcdConfig
 from quorate.arbiter_servers.lock_service.etcd_store import EtcdStore
 from quorate.arbiter_servers.lock_service.store import Doubt, StoreContents, StoreError, WriteBatch
-from quorate.core.locks import Lock
 from tests.ports import free_port
 from tests.waiting import PATIENCE_SECONDS, until
 

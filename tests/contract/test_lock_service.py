@@ -15,7 +15,7 @@ MS = 1_000_000
 
 FORGETFUL = """
 import sys
-from quorate.core.locks import LockTable
+from quorate.arbiter_servers.core.locks import LockTable
 whole = LockTable.__init__
 def forgetful(self, **fields):
     whole(self, **{**fields, "locks": (), "settle_ms": 0})

@@ -14,8 +14,8 @@ from hypothesis import HealthCheck, Phase, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule, run_state_machine_as_test
 
-from quorate.core import locks as table
-from quorate.core.locks import Lock, LockOutcome, LockRequest, LockTable
+from quorate.arbiter_servers.core import locks as table
+from quorate.arbiter_servers.core.locks import Lock, LockOutcome, LockRequest, LockTable
 from quorate.model.arbiters import Operation
 from quorate.model.arbiters.lease import usable_ms
 from tests.examples import at_least

@@ -8,8 +8,8 @@ import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
+from quorate.arbiter_servers.core.witness import NodeState, Partition, Witness
 from quorate.arbiter_servers.witness.api import GrantRequest, PowerRequest, StateReport
-from quorate.core.witness import NodeState, Partition, Witness
 from quorate.model.ids import MILLISECOND, SECOND
 
 NODES = ("n1", "n2", "n3")

@@ -11,9 +11,9 @@ from typing import Any, get_args, get_type_hints
 
 import pytest
 
+from quorate.arbiter_servers.core.plain_locks import PlainOperation
 from quorate.console.api.endpoint import API_ROOT
 from quorate.console.api.routes import ENDPOINTS
-from quorate.core.plain_locks import PlainOperation
 from quorate.host.sockets import admission, credentials
 from quorate.model.access import table
 from quorate.model.access.rules import Listener, Role, Share

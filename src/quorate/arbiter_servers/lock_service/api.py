@@ -27,9 +27,9 @@ from starlette.requests import ClientDisconnect, Request
 from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
-from quorate.core import locks
-from quorate.core.locks import LockOutcome
-from quorate.core.plain_locks import PlainOperation
+from quorate.arbiter_servers.core import locks
+from quorate.arbiter_servers.core.locks import LockOutcome
+from quorate.arbiter_servers.core.plain_locks import PlainOperation
 from quorate.host import clock
 from quorate.host.web.access import RateLimiter, network_of
 from quorate.host.web.entrance import mark_authenticated

@@ -17,7 +17,7 @@ from typing import Annotated, Any, Literal
 import msgspec
 from msgspec.structs import replace
 
-from quorate.core import locks, plain_locks
+from quorate.arbiter_servers.core import locks, plain_locks
 from quorate.model.files import toml as toml_file
 from quorate.model.patterns import lazy_pattern
 

@@ -34,7 +34,7 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from quorate.core.locks import Lock
+from quorate.arbiter_servers.core.locks import Lock
 from quorate.host.arbiters import tls
 from quorate.model.files.saved_text import NotText, secret_in
 from quorate.model.untrusted import decode_json

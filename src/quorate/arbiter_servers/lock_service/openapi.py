@@ -18,7 +18,7 @@ from typing import Annotated, Any, Literal
 
 import msgspec
 
-from quorate.core.locks import LockOutcome
+from quorate.arbiter_servers.core.locks import LockOutcome
 
 from .config import ArbiterConfig
 

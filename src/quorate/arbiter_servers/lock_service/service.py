@@ -21,9 +21,9 @@ from typing import TypeVar
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, generate_latest
 
-from quorate.core import plain_locks as core_plain_locks
-from quorate.core.locks import NS_PER_MS, LockReply, LockRequest, LockTable
-from quorate.core.plain_locks import PlainAnswer, PlainOperation
+from quorate.arbiter_servers.core import plain_locks as core_plain_locks
+from quorate.arbiter_servers.core.locks import NS_PER_MS, LockReply, LockRequest, LockTable
+from quorate.arbiter_servers.core.plain_locks import PlainAnswer, PlainOperation
 from quorate.host import clock
 from quorate.model.arbiters import LEASE_MS_DEFAULT
 

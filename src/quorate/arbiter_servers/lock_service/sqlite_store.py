@@ -19,8 +19,8 @@ import sqlite3
 import time
 from pathlib import Path
 
+from quorate.arbiter_servers.core.locks import Lock
 from quorate.base import atomic_file, directories
-from quorate.core.locks import Lock
 from quorate.host import clock
 
 from .store import FORMAT, Doubt, RunMarker, StoreContents, StoreError, WriteBatch

@@ -16,7 +16,7 @@ from typing import Protocol
 
 import msgspec
 
-from quorate.core.locks import Lock
+from quorate.arbiter_servers.core.locks import Lock
 from quorate.host import clock
 
 # The format of the store (docs/operate/upgrade.md). Format 2 only adds to format 1, so the number is stored

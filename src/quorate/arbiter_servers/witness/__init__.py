@@ -2,7 +2,7 @@
 
 The nodes report their state to the witness over HTTP/JSON with TLS, each with its own token. The witness gives its
 *grant* (the right to continue) to one partition at a time, and powers off the other nodes through their fence devices.
-`core/witness` makes these decisions.
+`arbiter_servers/core/witness` makes these decisions.
 
 The grant is implemented as a lock with a lease, using the code of the lock service in `../lock_service`.
 

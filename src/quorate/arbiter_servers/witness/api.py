@@ -27,14 +27,14 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
+from quorate.arbiter_servers.core import locks
+from quorate.arbiter_servers.core.locks import LockOutcome
+from quorate.arbiter_servers.core.witness import NodeState, Partition, PowerOffOrder, Witness
 from quorate.arbiter_servers.lock_service import openapi
 from quorate.arbiter_servers.lock_service.api import EXCEPTION_HANDLERS, HttpRefusal, JsonApi, json_response
 from quorate.arbiter_servers.lock_service.config import TokenClient
 from quorate.arbiter_servers.lock_service.openapi import JSON_SAFE_INTEGER, STATUS_BY_OUTCOME
 from quorate.arbiter_servers.lock_service.service import LockService, LockServiceMetrics
-from quorate.core import locks
-from quorate.core.locks import LockOutcome
-from quorate.core.witness import NodeState, Partition, PowerOffOrder, Witness
 from quorate.host import clock
 from quorate.host.web.access import RateLimiter
 from quorate.host.web.listed import allowed_routes
@@ -60,7 +60,7 @@ Name = Annotated[str, msgspec.Meta(max_length=64)]
 
 
 class StateReport(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """The state that a node reports about itself (`core/witness.NodeState`)."""
+    """The state that a node reports about itself (`arbiter_servers/core/witness.NodeState`)."""
 
     boot_id: Name
     members: Annotated[tuple[Name, ...], msgspec.Meta(max_length=MEMBERS_MAX)]  # the nodes in its membership

@@ -15,12 +15,12 @@ from typing import Any
 import msgspec
 import pytest
 
+from quorate.arbiter_servers.core.locks import Lock, LockOutcome, LockRequest
+from quorate.arbiter_servers.core.plain_locks import PlainOperation
 from quorate.arbiter_servers.lock_service.config import ArbiterConfig, TokenClient
 from quorate.arbiter_servers.lock_service.service import LockService, LockServiceMetrics, ServiceUnavailable
 from quorate.arbiter_servers.lock_service.sqlite_store import SqliteStore
 from quorate.arbiter_servers.lock_service.store import Doubt, StoreContents, StoreError, WriteBatch
-from quorate.core.locks import Lock, LockOutcome, LockRequest
-from quorate.core.plain_locks import PlainOperation
 from quorate.model.arbiters import Operation
 from tests.waiting import PATIENCE_SECONDS, until
 

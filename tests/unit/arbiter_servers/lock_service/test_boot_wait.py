@@ -7,10 +7,10 @@ from contextlib import closing
 
 import pytest
 
+from quorate.arbiter_servers.core.locks import LockOutcome, LockRequest
 from quorate.arbiter_servers.lock_service.config import ArbiterConfig
 from quorate.arbiter_servers.lock_service.service import LockService, LockServiceMetrics
 from quorate.arbiter_servers.lock_service.sqlite_store import FILE_NAME, SqliteStore
-from quorate.core.locks import LockOutcome, LockRequest
 from quorate.model.arbiters import Operation
 from quorate.model.ids import SECOND
 

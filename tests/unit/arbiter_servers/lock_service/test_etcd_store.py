@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
+from quorate.arbiter_servers.core.locks import Lock
 from quorate.arbiter_servers.lock_service.config import EtcdConfig
 from quorate.arbiter_servers.lock_service.etcd_store import EtcdStore
 from quorate.arbiter_servers.lock_service.store import StoreError, WriteBatch
-from quorate.core.locks import Lock
 from tests.unit.arbiter_servers.lock_service.etcd_mock import EtcdMock, etcd_mock
 
 

@@ -114,7 +114,7 @@ PARTS = {
     "warnings": ("core/scheduler",),
     "watchdog": ("model/watchdog_driver.py",),
     "why": ("tools/explain",),
-    "witness": ("core/witness.py",),
+    "witness": ("arbiter_servers/core/witness.py",),
 }
 FROM_TABLES = ("drill",)  # many codes come from a table, and are used with the same fields
 SPEAKERS = ("say", "i18n")  # `i18n(code, ...)` is what pages call

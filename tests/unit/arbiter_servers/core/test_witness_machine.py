@@ -6,7 +6,14 @@ import itertools
 
 import pytest
 
-from quorate.core.witness import RECENT_POWER_OFF_NS, NodeState, Partition, PowerOffOrder, Witness, rank_partitions
+from quorate.arbiter_servers.core.witness import (
+    RECENT_POWER_OFF_NS,
+    NodeState,
+    Partition,
+    PowerOffOrder,
+    Witness,
+    rank_partitions,
+)
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.words import in_words
 from tests.messages import has_message

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.locks import Lock, LockTable
-from quorate.core.plain_locks import LEASE_MS_DEFAULT, PlainOperation, handle_plain
+from quorate.arbiter_servers.core.locks import Lock, LockTable
+from quorate.arbiter_servers.core.plain_locks import LEASE_MS_DEFAULT, PlainOperation, handle_plain
 
 MS = 1_000_000
 

@@ -18,7 +18,7 @@ import enum
 
 import msgspec
 
-from quorate.core.locks import Lock, LockContext, LockRequest, LockTable, grant_lease
+from quorate.arbiter_servers.core.locks import Lock, LockContext, LockRequest, LockTable, grant_lease
 from quorate.model.arbiters import Operation
 
 LEASE_MS_DEFAULT = 8_000

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.locks import Lock, LockOutcome, LockRequest, LockTable
+from quorate.arbiter_servers.core.locks import Lock, LockOutcome, LockRequest, LockTable
 from quorate.model.arbiters import Operation
 
 MS = 1_000_000
