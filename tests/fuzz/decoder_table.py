@@ -244,7 +244,7 @@ EXEMPT: dict[str, str] = {
     "core.manager.settings.files:_parse_settings_or_none": "It passes the text to the parser of the settings.",
     "core.store.table:KeyTable.read_range": "It looks up keys and decodes nothing.",
     "core.volume_export.interface:parse_notification": "It looks up variables that the manager has set for an agent.",
-    "host.detector.probes:_read_includes": "It opens files. `model.files.keepalived:parse` gets their text.",
+    "detector.probes:_read_includes": "It opens files. `model.files.keepalived:parse` gets their text.",
     **_each(
         "host.slowness.sockets",
         "_parse_address _parse_reply",
@@ -382,7 +382,7 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "model.migration.sbd:parse_sbd_settings": ('SBD_DEVICE="/dev/a;/dev/b"\nSBD_OPTS="-1 9"\n',),
     "model.drbd:parse_settings": (b'<config><resource name="data"/></config>',),
     "host.alerts.answering:parse_fields": ("a=1&b=%C3%A4",),
-    "host.detector.probes:parse_addresses": ("    inet 127.0.0.1/8 scope host lo\n::1\n",),
+    "detector.probes:parse_addresses": ("    inet 127.0.0.1/8 scope host lo\n::1\n",),
     "host.manager.icmp_refusals:parse_ipv4_refusal": (
         b"E" + bytes(19) + b"\3\3" + bytes(6) + b"E" + bytes(8) + b"\x11" + bytes(18),
     ),

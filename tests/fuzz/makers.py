@@ -25,13 +25,13 @@ from quorate.base import frames
 from quorate.core.arbitration import disk_format
 from quorate.core.recording import moments
 from quorate.core.replication import state
+from quorate.detector.core import config as detector
 from quorate.host.engine.adapters import serial
 from quorate.model import network, signed
 from quorate.model.alerts import answers
 from quorate.model.cib.document import Cib
 from quorate.model.engine import applications, wire
 from quorate.model.entries import Position
-from quorate.model.files import detector
 from quorate.model.messages import enrolment
 from quorate.model.settings import SETTINGS_KEYS
 from quorate.model.state import files, recording
@@ -341,7 +341,7 @@ MAKERS: dict[str, Maker] = {
     "model.alerts.answers:read": _answer_token,
     "model.engine.applications:decode_enveloped": _enveloped,
     "model.engine.wire:unpack_header": _packet_header,
-    "model.files.detector:parse": _document(_DETECTOR, detector.DetectorFile),
+    "detector.core.config:parse": _document(_DETECTOR, detector.DetectorFile),
     "model.state.recording:decode_recording": _recording,
     "model.messages.enrolment:parse_code": _enrolment_code,
     "model.network:parse_advertisement": _advertisement,

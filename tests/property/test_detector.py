@@ -6,7 +6,7 @@ import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.core.detector import (
+from quorate.detector.core import (
     AddressObservation,
     ClusterObservation,
     ExpectedNodeRole,
@@ -16,7 +16,7 @@ from quorate.core.detector import (
     check_observation,
     worst_state,
 )
-from quorate.core.detector.keepalived import check_configurations
+from quorate.detector.core.keepalived import check_configurations
 from quorate.model.files import keepalived as keepalived_conf
 
 MACS = [f"52:54:00:00:00:0{n}" for n in range(5)]

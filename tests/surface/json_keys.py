@@ -31,7 +31,7 @@ def _indirect_keys() -> dict[str, set[str]]:
         "quorate arbiters": returned_keys(
             find_object("core.manager.arbiter_status:arbiters_report", "core.manager.arbiters_told:describe")
         ),
-        "quorate detect": printed_keys(find_object("host.detector.report:format_json", "host.detector.report:as_json")),
+        "quorate detect": printed_keys(find_object("detector.report:format_json", "detector.report:as_json")),
         "quorate explain": _incident_keys(),
         "quorate status": _service_keys(),
         "quorate store status": {key for key in store_keys if not key.startswith(("because", "is_counted"))},

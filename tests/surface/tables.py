@@ -33,7 +33,7 @@ def list_settings() -> Iterator[str]:
     for program, location in (
         ("lock-service", "third_party.lock_service.config:ArbiterConfig"),
         ("witness", "third_party.witness.config:WitnessConfig"),
-        ("detector", "model.files.detector:DetectorFile"),
+        ("detector", "detector.core.config:DetectorFile"),
     ):
         yield from (f"setting {program} {key}" for key in struct_keys(find_object(location)))
 
@@ -57,6 +57,6 @@ def _metrics_with_labels() -> Iterator[tuple[str, list[str]]]:
     for call in find_calls(service, "Counter", "Gauge", "Histogram"):
         if literals := string_literals(call):
             yield literals[0], literals[2:]
-    for call in find_calls(parse_file(find_object("host.detector.report").__file__), "add_metric", "metric"):
+    for call in find_calls(parse_file(find_object("detector.report").__file__), "add_metric", "metric"):
         labels = [key.value for node in ast.walk(call) if isinstance(node, ast.Dict) for key in node.keys]
         yield f"quorate_detect_{call.args[0].value}", labels

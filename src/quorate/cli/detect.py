@@ -16,7 +16,8 @@ import click
 import msgspec
 
 from quorate.base import atomic_file
-from quorate.core.detector import (
+from quorate.detector import report
+from quorate.detector.core import (
     ClusterObservation,
     DetectorFinding,
     FindingDebouncer,
@@ -24,12 +25,11 @@ from quorate.core.detector import (
     check_observation,
     worst_state,
 )
+from quorate.detector.core import config as detector_file
+from quorate.detector.probes import Prober
+from quorate.detector.programs import ProbeProgramRunner
 from quorate.host import clock
-from quorate.host.detector import report
-from quorate.host.detector.probes import Prober
-from quorate.host.detector.programs import ProbeProgramRunner
 from quorate.host.probes import ProbeError
-from quorate.model.files import detector as detector_file
 from quorate.model.settings import SettingsError
 
 from .json_output import json_option

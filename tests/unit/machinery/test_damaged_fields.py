@@ -7,9 +7,9 @@ import struct
 
 import pytest
 
+from quorate.detector.core import config as detector
 from quorate.host.probes import ProbeError, interface
 from quorate.model.entries import Position
-from quorate.model.files import detector
 from quorate.model.files.problems import SettingsError
 from quorate.model.state import files
 from quorate.tools.shell.language import lexer

@@ -8,7 +8,7 @@ from ipaddress import ip_address
 
 import pytest
 
-from quorate.host.detector import probes
+from quorate.detector import probes
 from quorate.host.volume_export.driver import port_of
 from quorate.model.files import keepalived
 from quorate.model.rules.date_spec import Range, parse_range

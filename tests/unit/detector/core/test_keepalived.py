@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.detector.keepalived import check_configurations, primary_nodes_by_address
+from quorate.detector.core.keepalived import check_configurations, primary_nodes_by_address
 from quorate.model.files.keepalived import IncludeReader, KeepalivedConf, parse
 from quorate.model.sentences import say
 from quorate.model.words import in_words

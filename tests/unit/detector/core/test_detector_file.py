@@ -13,7 +13,8 @@ from click.testing import CliRunner
 
 from quorate.cli import detect as command
 from quorate.cli.detect import detect
-from quorate.core.detector import (
+from quorate.detector import report
+from quorate.detector.core import (
     AddressObservation,
     ClusterObservation,
     ExpectedNodeRole,
@@ -22,10 +23,9 @@ from quorate.core.detector import (
     ProbeFailure,
     check_observation,
 )
-from quorate.host.detector import report
-from quorate.host.detector.probes import ProbeRound, parse_addresses, parse_dc, read_keepalived
+from quorate.detector.core import config as detector_file
+from quorate.detector.probes import ProbeRound, parse_addresses, parse_dc, read_keepalived
 from quorate.host.probes import ProbeError
-from quorate.model.files import detector as detector_file
 from quorate.model.settings import SettingsError
 from tests.messages import pattern_of
 

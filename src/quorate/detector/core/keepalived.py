@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from quorate.core.detector import DetectorFinding, PluginState
+from quorate.detector.core import DetectorFinding, PluginState
 from quorate.model.files.keepalived import KeepalivedConf, VrrpInstance
 from quorate.model.sentences import LocalizedText, Sentence, say
 

@@ -8,8 +8,8 @@ from typing import Any
 import msgspec
 import pytest
 
-from quorate.host.detector.probes import probe_service
-from quorate.model.files.detector import WatchedService
+from quorate.detector.core.config import WatchedService
+from quorate.detector.probes import probe_service
 
 HEAD = b"HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\n"
 

@@ -1,7 +1,7 @@
 """Runs one round of the probes of the split-brain detector (`quorate detect`), on all nodes, services and virtual
 (floating) IPs in detect.toml.
 
-The probes run concurrently, each with its own timeout. Their results form a `ClusterObservation`, which `core/detector`
+The probes run concurrently, each with its own timeout. Their results form a `ClusterObservation`, which `detector/core`
 evaluates. Most results are a `ProbeAnswer`: YES, NO or UNKNOWN. A probe that could not be run is reported as a
 `ProbeFailure`.
 """
@@ -21,7 +21,7 @@ from urllib.parse import quote
 import h11
 import msgspec
 
-from quorate.core.detector import (
+from quorate.detector.core import (
     AddressObservation,
     ClusterObservation,
     DetectorFinding,
@@ -30,13 +30,13 @@ from quorate.core.detector import (
     ProbeAnswer,
     ProbeFailure,
 )
-from quorate.core.detector import keepalived as mismatches
+from quorate.detector.core import config as detector_file
+from quorate.detector.core import keepalived as mismatches
+from quorate.detector.core.config import WatchedService
+from quorate.detector.programs import ProbeProgramRunner
 from quorate.host.arbiters import tls
-from quorate.host.detector.programs import ProbeProgramRunner
 from quorate.host.probes import ProbeError, echo, interface, neighbour
-from quorate.model.files import detector as detector_file
 from quorate.model.files import keepalived as keepalived_conf
-from quorate.model.files.detector import WatchedService
 from quorate.model.files.keepalived import KeepalivedConf
 from quorate.model.patterns import lazy_pattern
 

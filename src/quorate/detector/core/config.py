@@ -12,11 +12,10 @@ from typing import Annotated, Literal
 
 import msgspec
 
+from quorate.model.files import problems
+from quorate.model.files import toml as toml_file
 from quorate.model.node_names import NAME_PATTERN
 from quorate.model.sentences import say
-
-from . import problems
-from . import toml as toml_file
 
 DETECTOR_FILE_DEFAULT = "/etc/quorate/detect.toml"
 NODES_MAX = 64

@@ -10,7 +10,7 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 
-from quorate.core.detector import (
+from quorate.detector.core import (
     ClusterObservation,
     DetectorFinding,
     PluginState,

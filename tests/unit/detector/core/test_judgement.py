@@ -6,7 +6,7 @@ import itertools
 
 import pytest
 
-from quorate.core.detector import (
+from quorate.detector.core import (
     AddressObservation,
     ClusterObservation,
     DetectorFinding,

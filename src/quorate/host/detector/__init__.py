@@ -1,3 +1,0 @@
-"""The probes of nodes and networks for the split-brain detector (`quorate detect`). `core/detector` interprets their
-results.
-"""
