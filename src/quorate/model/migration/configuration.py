@@ -20,8 +20,8 @@ from quorate.model.cib.document import Element
 from quorate.model.cib.holdings import HOLDING_ATTRIBUTE, UNKNOWN_BOOT, possibly_active_resources
 from quorate.model.cib.nvpairs import cluster_options_location, set_pair
 from quorate.model.cib.old_defaults import NEW_LOCATION_BY_OLD_DEFAULT, old_default_move_operations
+from quorate.model.cib.pitfalls import ambiguous_dates, is_clustermon_with_agent
 from quorate.model.cib.remotes import remote_and_guest_names
-from quorate.model.cib.resolved import resolve_resource
 from quorate.model.cib.status import ensure_node_state, find_node_state, set_attribute, transient_attributes
 from quorate.model.cib.unsupported import dlm_resources, unsupported_resources
 from quorate.model.fencing.advice import ineffective_devices
@@ -32,8 +32,7 @@ from quorate.model.options import CLUSTER_OPTIONS_BY_NAME
 from quorate.model.options.cluster import SILENTLY_IGNORED_OPTIONS, no_effect_reason
 from quorate.model.patterns import lazy_pattern
 from quorate.model.promises import AUTO, FAILOVER_TIME
-from quorate.model.sentences import Sentence, say
-from quorate.model.time import ambiguous_month_warning
+from quorate.model.sentences import say
 
 from . import BehaviourDifference
 from .members import ImportedNode
@@ -41,7 +40,6 @@ from .old_spellings import convert_fence_actions, spelling_differences
 
 _GENERATED_OPTIONS = ("dc-version", "cluster-infrastructure", "have-watchdog")  # The cluster sets these options itself.
 PAUSE_OPTIONS = {"maintenance-mode": "true", "startup-fencing": "false"}  # In force until all nodes have joined.
-_EXTERNAL_AGENT_OPTION = lazy_pattern(r"(?:^|\s)(?:-[A-Za-z0-9]*E|--external-agent)")
 _OFFLINE_STATE = (("in_ccm", "false"), ("crmd", "offline"), ("join", "down"), ("expected", "down"))
 # Transient attributes that belong to Pacemaker's own bookkeeping, or to the history that the probes replace.
 _OLD_STACK_ATTRIBUTE = lazy_pattern(r"(?:shutdown|terminate|probe_complete)$|fail-count-|last-failure-|#(?!health)")
@@ -204,24 +202,6 @@ def configuration_differences(
         yield BehaviourDifference(place=id, consequence=message)
     for device, limitation in ineffective_devices(pacemaker_cib, read_devices(pacemaker_cib)):
         yield BehaviourDifference(place=device.id, consequence=format_agent_problem(device.agent, limitation))
-
-
-def ambiguous_dates(element: Element) -> Iterator[tuple[str, Sentence]]:
-    """Yield (ID, warning) for each date expression whose start or end gives only a year and a month."""
-    for expression in element.iter("date_expression"):
-        for name in ("start", "end"):
-            if (message := ambiguous_month_warning(expression.get(name) or "")) is not None:
-                yield expression.get("id") or "", message
-
-
-def is_clustermon_with_agent(primitive: Element) -> bool:
-    """Return whether this is a ClusterMon that makes crm_mon call a program for each event. In quorate, an alert does
-    that.
-    """
-    resource = resolve_resource(primitive)
-    if resource.agent_type != "ClusterMon":
-        return False
-    return _EXTERNAL_AGENT_OPTION.search(resource.parameters().get("extra_options", "")) is not None
 
 
 def active_nodes_by_resource(cib: Cib) -> dict[str, set[str]]:

@@ -9,8 +9,6 @@ from __future__ import annotations
 import contextlib
 import os
 import socket
-import subprocess
-from collections.abc import Sequence
 from pathlib import Path
 
 import msgspec
@@ -23,6 +21,7 @@ from quorate.model.settings.corosync import Section
 
 from ..failure import CommandFailed, Exit
 from ..group_facts import real_command_path
+from ..installation.programs import run_command
 from ..invocation import Invocation
 
 SAVED_CIB = "/var/lib/pacemaker/cib/cib.xml"
@@ -109,26 +108,6 @@ def run_pacemaker_command(name: str, *arguments: str, timeout_seconds: int = COM
             Exit.NOT_INSTALLED, f"Pacemaker's {name} is not installed here; run this on one of its nodes"
         )
     return run_command([real_path, *arguments], timeout_seconds)
-
-
-def run_command(command: Sequence[str], timeout_seconds: int) -> str:
-    """Run a command, and return its output. Raises CommandFailed."""
-    try:
-        result = subprocess.run(
-            command,
-            capture_output=True,
-            text=True,
-            errors="replace",
-            timeout=timeout_seconds,
-            check=False,
-            stdin=subprocess.DEVNULL,
-        )
-    except (OSError, subprocess.TimeoutExpired) as error:
-        raise CommandFailed(Exit.OSERR, f"{' '.join(command)}: {error}") from None
-    if result.returncode:
-        output = " ".join((result.stderr or result.stdout).split())
-        raise CommandFailed(Exit.ERROR, f"{' '.join(command)} exited with code {result.returncode}: {output}")
-    return result.stdout
 
 
 def is_process_running(program: str) -> bool:

@@ -17,11 +17,11 @@ import msgspec
 from quorate.model.agents.programs import is_unsafe_variable
 from quorate.model.cib import Cib, bundles, unsupported, validate
 from quorate.model.cib.old_defaults import NEW_LOCATION_BY_OLD_DEFAULT
+from quorate.model.cib.pitfalls import ambiguous_dates, is_clustermon_with_agent
 from quorate.model.cib.remotes import remote_and_guest_names
 from quorate.model.cib.resolved import Resolver, resolve_resource
 from quorate.model.dlm import DAEMON_AGENT as DLM_AGENT
 from quorate.model.fencing.advice import fencing_findings
-from quorate.model.migration.configuration import ambiguous_dates, is_clustermon_with_agent
 from quorate.model.options import (
     CLUSTER_OPTIONS_BY_NAME,
     RESOURCE_OPTIONS_BY_NAME,

@@ -66,7 +66,7 @@ NO_CHECKS = {
         "tools/installation/accounts.py",
         "tools/installation/diversions.py",
         "cli/setup.py",
-        "tools/migration/old_cluster.py",
+        "tools/installation/programs.py",
         "tools/shell/levels/cluster.py",
         "tools/storage/steps.py",
     ),

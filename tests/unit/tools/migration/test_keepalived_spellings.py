@@ -8,10 +8,11 @@ from pathlib import Path
 import pytest
 
 from quorate.model.cib import Cib
+from quorate.model.cib.imported import stored_losses
 from quorate.model.files.keepalived import statement_tree
 from quorate.model.migration import MigrationError
 from quorate.model.migration.keepalived.conversion import Conversion, add_conversion, convert
-from quorate.model.migration.keepalived.differences import Grade, stored_losses
+from quorate.model.migration.keepalived.differences import Grade
 from quorate.model.migration.keepalived.node import interpret_node
 from tests.messages import has_message
 

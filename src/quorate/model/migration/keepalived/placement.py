@@ -13,9 +13,11 @@ import math
 from collections import Counter
 from collections.abc import Sequence
 
+from quorate.model.cib.imported import CHECK_AGENT
+
 from .roles import OWNER_PRIORITY, Check, Role, Track
 from .services import Service, priority_cases
-from .writer import CHECK_AGENT, HARMLESS_META, ResourceWriter
+from .writer import HARMLESS_META, ResourceWriter
 
 SCORE_PER_PRIORITY = 100
 _STAY_SCORE = (OWNER_PRIORITY + 1) * SCORE_PER_PRIORITY  # More than any difference of priorities.

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from quorate.model.addresses.reports import ADDRESS_AGENT
+from quorate.model.cib.imported import CHECK_AGENT
 
 from .notifications import SCRIPT_META, add_notifications
 from .placement import placement_tracks, stickiness
@@ -16,7 +17,7 @@ from .roles import Check, NodeConfiguration
 from .routes import add_routes
 from .services import Service
 from .statements import SECONDS_MAX
-from .writer import CHECK_AGENT, COMMON_META, ResourceWriter, command_parameters
+from .writer import COMMON_META, ResourceWriter, command_parameters
 
 _MONITOR_MARGIN_S = 20  # What a check's action may take beyond its script's own timeout.
 

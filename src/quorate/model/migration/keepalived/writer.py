@@ -10,13 +10,11 @@ from lxml import etree
 
 from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
+from quorate.model.cib.imported import IMPORTED_META, IMPORTED_VALUE
 from quorate.model.cib.overlap import HARMLESS, OVERLAP_META
 
 from .roles import Check, Command
 
-IMPORTED_META = "imported-from"  # The steps of the import find their groups and clones by this meta attribute.
-IMPORTED_VALUE = "keepalived"
-CHECK_AGENT = "ocf:quorate:check"
 HARMLESS_META = {OVERLAP_META: HARMLESS}
 COMMON_META = {**HARMLESS_META, IMPORTED_META: IMPORTED_VALUE}
 

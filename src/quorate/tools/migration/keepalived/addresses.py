@@ -19,7 +19,8 @@ from quorate.model.cib import Cib
 from quorate.model.cib.resolved import resolved
 from quorate.model.untrusted import decode_json
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.migration.old_cluster import COMMAND_TIMEOUT_SECONDS, run_command
+from quorate.tools.installation.programs import run_command
+from quorate.tools.migration.old_cluster import COMMAND_TIMEOUT_SECONDS
 
 START_SECONDS = 30  # What keepalived may take to start, and to see its checks pass.
 _DEFAULT_SILENCE_MS = 3000

@@ -20,7 +20,8 @@ import msgspec
 from quorate.base.checks import programs
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.installation.layout import LOCAL_UNIT_DIR, has_systemd
-from quorate.tools.migration.old_cluster import COMMAND_TIMEOUT_SECONDS, run_command
+from quorate.tools.installation.programs import run_command
+from quorate.tools.migration.old_cluster import COMMAND_TIMEOUT_SECONDS
 
 from .files import CONF_NAME, DIRECTORY
 

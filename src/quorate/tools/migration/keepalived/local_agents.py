@@ -7,7 +7,8 @@ from collections.abc import Mapping
 
 from quorate.tools.commands.agents import find_agent_path
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.migration.old_cluster import COMMAND_TIMEOUT_SECONDS, run_command
+from quorate.tools.installation.programs import run_command
+from quorate.tools.migration.old_cluster import COMMAND_TIMEOUT_SECONDS
 
 
 def run_local_agent(agent: str, action: str, resource: str, parameters: Mapping[str, str]) -> None:

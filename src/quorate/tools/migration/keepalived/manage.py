@@ -17,11 +17,11 @@ from quorate.core.scheduler import schedule
 from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.cib import Cib, options_at
 from quorate.model.cib.document import Element
+from quorate.model.cib.imported import IMPORTED_META, IMPORTED_VALUE
 from quorate.model.cib.resolved import resolve_resource, resolved
 from quorate.model.cib.status import get_attribute
 from quorate.model.migration.configuration import active_nodes_by_resource
 from quorate.model.migration.keepalived.notifications import NOTIFY_AGENT
-from quorate.model.migration.keepalived.writer import IMPORTED_META, IMPORTED_VALUE
 from quorate.model.settings import Settings
 from quorate.model.values import is_true
 from quorate.tools.backends import open_backend
