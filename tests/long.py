@@ -70,9 +70,9 @@ LONG = {
     "unit/tools/apply/test_state.py": ALL,
     "unit/tools/confinement/test_entering.py": ALL,
     "unit/tools/enrolment/test_enrolment.py": ALL,
-    "unit/tools/migration/test_keepalived_election.py": ALL,
-    "unit/tools/migration/test_rpm_swap.py": ALL,
-    "unit/tools/migration/test_switch.py": ALL,
+    "unit/migration/test_keepalived_election.py": ALL,
+    "unit/migration/test_rpm_swap.py": ALL,
+    "unit/migration/test_switch.py": ALL,
     "unit/tools/report/test_report.py": ALL,
     "unit/tools/shell/test_growth.py": "grows_linearly",
     "unit/tools/storage/test_storage_create.py": "time_that_its_agent_advises",
@@ -191,7 +191,7 @@ EXTENDED = {
     "simulation/test_store.py": r"change_is_lost\[[h-z]|frees-too-soon",
     "simulation/test_watching.py": r"caught\[(?:all-nodes|no-probe|start-not|ban-stays|stop-not)",
     "simulation/test_what_if.py": "longer_stop_timeout",
-    "unit/tools/migration/test_rpm_swap.py": "killed_swap",
+    "unit/migration/test_rpm_swap.py": "killed_swap",
 }
 
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from quorate.migration.core.configuration import active_nodes_by_resource, build_first_cib, configuration_differences
+from quorate.migration.core.members import ImportedNode
 from quorate.model.cib import Cib, options_at
-from quorate.model.migration.configuration import active_nodes_by_resource, build_first_cib, configuration_differences
-from quorate.model.migration.members import ImportedNode
 from tests.conformance.shared import shared
 
 COUNT = 662  # configurations

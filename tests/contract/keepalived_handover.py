@@ -12,7 +12,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from quorate.tools.migration.keepalived import addresses, daemon
+from quorate.migration.keepalived import addresses, daemon
 from tests.waiting import make_punctual
 
 CLIENT = """

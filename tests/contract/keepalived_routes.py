@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from quorate.model.migration.keepalived.director import DIRECTOR_AGENT
-from quorate.model.migration.keepalived.routes import ROUTES_AGENT
+from quorate.migration.core.keepalived.director import DIRECTOR_AGENT
+from quorate.migration.core.keepalived.routes import ROUTES_AGENT
+from quorate.migration.keepalived import addresses, daemon, director, routes
+from quorate.migration.keepalived.local_agents import run_local_agent
 from quorate.tools.failure import CommandFailed
-from quorate.tools.migration.keepalived import addresses, daemon, director, routes
-from quorate.tools.migration.keepalived.local_agents import run_local_agent
-from tests.unit.tools.migration.keepalived_pairs import IP, instance, plan_of
+from tests.unit.migration.keepalived_pairs import IP, instance, plan_of
 
 from .keepalived_handover import wait_until
 

@@ -9,9 +9,9 @@ from quorate.campaigns.daily.configuration import format_primitive
 from quorate.core.arbitration import machine
 from quorate.core.arbitration.own_carrier import OwnCarrier
 from quorate.core.events import FromEngine
+from quorate.migration.core.sbd import arbiter_names, node_vote_factor
 from quorate.model.engine import group
 from quorate.model.ids import SECOND
-from quorate.model.migration.sbd import arbiter_names, node_vote_factor
 from quorate.model.settings import Settings
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.engines.heartbeat import HeartbeatEngines

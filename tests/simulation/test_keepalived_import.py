@@ -9,14 +9,14 @@ import msgspec
 import pytest
 
 from quorate.analysis.shell import SimulatedConnection
+from quorate.migration import steps
+from quorate.migration.keepalived import manage
 from quorate.model.ids import SECOND
 from quorate.simulation.cluster import SimulatedCluster, manager_configurations
 from quorate.simulation.ground_truth import KernelAddress, RunningService
 from quorate.simulation.world import World
 from quorate.tools.failure import CommandFailed
-from quorate.tools.migration import steps
-from quorate.tools.migration.keepalived import manage
-from tests.unit.tools.migration.keepalived_pairs import IP, NODES, instance, plan_of, script
+from tests.unit.migration.keepalived_pairs import IP, NODES, instance, plan_of, script
 
 ADDRESS = f"ip-{IP}"
 MEMBERS = {ADDRESS: "address", "notify-web": "notify"}

@@ -4,8 +4,8 @@ from unittest import mock
 
 from quorate.analysis.shell import SimulatedConnection
 from quorate.core.controller import machine as controller
+from quorate.migration.core.configuration import PAUSE_OPTIONS
 from quorate.model.messages import protocol
-from quorate.model.migration.configuration import PAUSE_OPTIONS
 
 from .outages import Outage
 from .regressions import assert_catches

@@ -22,20 +22,22 @@ from quorate import __version__
 from quorate.base.locations import config_path, corosync_conf_path
 from quorate.diagnosis.doctor import DoctorFacts, Severity, examine_cluster
 from quorate.host import clock
-from quorate.model.cib import Cib
-from quorate.model.cib.remotes import remote_and_guest_names
-from quorate.model.cib.resolved import resolved
-from quorate.model.migration import BehaviourDifference, MigrationError
-from quorate.model.migration.configuration import build_first_cib, configuration_differences, with_watchdog_fencing
-from quorate.model.migration.corosync import ImportedSettings, convert_corosync_conf
-from quorate.model.migration.members import NodeLookup
-from quorate.model.migration.other_settings import corosync_differences
-from quorate.model.migration.sbd import (
+from quorate.migration import boot_start, old_cluster, other_files, steps, switch, unit_ties
+from quorate.migration.core import BehaviourDifference, MigrationError
+from quorate.migration.core.configuration import build_first_cib, configuration_differences, with_watchdog_fencing
+from quorate.migration.core.corosync import ImportedSettings, convert_corosync_conf
+from quorate.migration.core.members import NodeLookup
+from quorate.migration.core.other_settings import corosync_differences
+from quorate.migration.core.sbd import (
     SbdSettings,
     convert_sbd_configuration,
     sbd_differences,
     uses_sbd,
 )
+from quorate.migration.sbd import SbdDisk, load_sbd_settings, save_disks
+from quorate.model.cib import Cib
+from quorate.model.cib.remotes import remote_and_guest_names
+from quorate.model.cib.resolved import resolved
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.model.settings import corosync as corosync_conf
@@ -45,8 +47,6 @@ from quorate.tools.commands import agents
 from quorate.tools.failure import CommandFailed, Exit, print_error_and_return
 from quorate.tools.installation.layout import has_systemd
 from quorate.tools.invocation import invocation_from_process
-from quorate.tools.migration import boot_start, old_cluster, other_files, steps, switch, unit_ties
-from quorate.tools.migration.sbd import SbdDisk, load_sbd_settings, save_disks
 from quorate.tools.node_files import is_local_address
 from quorate.tools.pacemaker_commands.crm_verify import verify_cib
 
@@ -324,7 +324,7 @@ def check_corosync_conf(conf_path: Path, conversion: ImportedSettings) -> list[c
 
 def _local_node_name(corosync_config: corosync_conf.Section, known_members: NodeLookup) -> str:
     """Return the name of the local node, identified by the host name or else by a local address."""
-    from quorate.model.migration.members import read_nodes
+    from quorate.migration.core.members import read_nodes
 
     members, _ = read_nodes(corosync_config, known_members)
     hostname = os.uname().nodename

@@ -19,15 +19,15 @@ from quorate.core.arbitration import disk_format
 from quorate.host.disk import setup as disk_setup
 from quorate.host.disk.access import BUFFER_BYTES, DiskError, DiskFile, open_disk
 from quorate.host.disk.service import disk_keys
+from quorate.migration.core.sbd import SbdSettings, arbiter_names, arbiter_options, parse_sbd_header
+from quorate.migration.sbd import SbdDisk, load_saved_disks
 from quorate.model.files.authkey import AuthKeyError
-from quorate.model.migration.sbd import SbdSettings, arbiter_names, arbiter_options, parse_sbd_header
 from quorate.model.settings import Settings, SettingsError, changes
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.raw import SettingsChangeError
 from quorate.tools.changes.cluster import SettingsClient
 from quorate.tools.changes.proposal import check_proposal
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.migration.sbd import SbdDisk, load_saved_disks
 
 _SECTOR_BYTES = 4096  # the largest sector size
 _SBD_HEADER_BYTES = 512  # includes the disk's UUID

@@ -2,7 +2,7 @@
 
 This module implements the first step: it reads the files of all nodes, reports what will differ, and writes this
 node's files. The other nodes get them with `quorate invite` and `quorate join`. The later steps are in
-`tools.migration.keepalived`.
+`migration.keepalived`.
 """
 
 from __future__ import annotations
@@ -20,16 +20,18 @@ import msgspec
 
 from quorate import __version__
 from quorate.core.replication.guard import two_node_refusal_element
+from quorate.migration import steps
+from quorate.migration.core.configuration import build_first_cib
+from quorate.migration.core.keepalived.conversion import Conversion, add_conversion, convert
+from quorate.migration.core.keepalived.differences import Difference, Grade
+from quorate.migration.core.keepalived.roles import NodeConfiguration
+from quorate.migration.core.keepalived.services import Service, priority_cases
+from quorate.migration.core.members import ImportedNode
+from quorate.migration.keepalived import addresses, files, manage, origin, scripts, switch
 from quorate.model.cib import Cib, apply
 from quorate.model.cib.nvpairs import cluster_options_location, set_pair
 from quorate.model.files import authkey
-from quorate.model.migration.configuration import build_first_cib
-from quorate.model.migration.keepalived.conversion import Conversion, add_conversion, convert
-from quorate.model.migration.keepalived.daemon_uses import UseKind
-from quorate.model.migration.keepalived.differences import Difference, Grade
-from quorate.model.migration.keepalived.roles import NodeConfiguration
-from quorate.model.migration.keepalived.services import Service, priority_cases
-from quorate.model.migration.members import ImportedNode
+from quorate.model.files.daemon_uses import UseKind
 from quorate.model.promises import AUTO, FAILOVER_TIME
 from quorate.model.sentences import Sentence
 from quorate.model.settings import FILE_BYTES_MAX, Settings, SettingsError
@@ -39,8 +41,6 @@ from quorate.model.words.english import format_list
 from quorate.tools.doctor.imported_scripts import Locator, find_script_uses, locate_here
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.import_progress import ORIGIN_FILE, command_of
-from quorate.tools.migration import steps
-from quorate.tools.migration.keepalived import addresses, files, manage, origin, scripts, switch
 from quorate.tools.node_files import is_manager_running
 
 from .import_other_machines import check_no_other_machine

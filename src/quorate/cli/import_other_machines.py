@@ -13,13 +13,13 @@ from ipaddress import ip_address
 import msgspec
 
 from quorate.host.probes import ProbeError, neighbour, vrrp
+from quorate.migration.keepalived import addresses, manage
 from quorate.model.addresses.reports import probe_report
 from quorate.model.cib import Cib
 from quorate.model.cib.resolved import resolved
 from quorate.model.settings import Settings
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.import_progress import command_of
-from quorate.tools.migration.keepalived import addresses, manage
 
 _PROBE_SECONDS = 0.6
 

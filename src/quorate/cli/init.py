@@ -211,8 +211,8 @@ def _check_new_cluster(
     """Check what --virtual-ip and --start need, and return the first CIB if there are addresses. Raises CommandFailed."""
     if not start and not virtual_ips:
         return None
+    from quorate.migration import steps
     from quorate.tools.enrolment.start import check_can_start
-    from quorate.tools.migration import steps
 
     from .init_addresses import build_first_cib, check_addresses
 

@@ -201,7 +201,7 @@ def write_files(plan: JoinPlan, key: str, settings_path: Path) -> None:
 
 def _write_imported_cib(settings: Settings, cib: Cib) -> None:
     """Give this node the same state as the node that has imported. Earlier state is kept aside. Raises OSError."""
-    from quorate.tools.migration.steps import write_initial_state
+    from quorate.migration.steps import write_initial_state
 
     if not is_manager_running(settings):
         write_initial_state(settings, cib, ORIGIN_FILE, cib.serialize(pretty=True).decode())

@@ -16,7 +16,7 @@ import pytest
 
 from quorate.host.agents.resident_program import load_agent
 from tests import REPO_ROOT
-from tests.unit.tools.migration.keepalived_pairs import instance, parameters_of, plan_of
+from tests.unit.migration.keepalived_pairs import instance, parameters_of, plan_of
 
 AGENTS = REPO_ROOT / "agents/resource/quorate"
 IDS = {"notifier": "notifier", "notify": "member", "check": "alive"}

@@ -26,13 +26,13 @@ FILES_BY_REASON = {
     "edits the XML, or advises where to edit it": """
         analysis/proof/candidates.py analysis/proof/present_state.py analysis/whatif/changes.py cli/lab.py
         console/actions/editing.py model/addresses/remedies.py model/cib/agent_state.py model/cib/node_names.py
-        model/cib/nvpairs.py model/cib/schema.py model/migration/sbd.py tools/apply/operator_state.py
+        model/cib/nvpairs.py model/cib/schema.py migration/core/sbd.py tools/apply/operator_state.py
         tools/apply/resources.py tools/commands/attributes.py tools/commands/shared_addresses.py
         tools/explain/changes.py tools/pacemaker_commands/cibsecret.py tools/shell/configuration.py
         tools/shell/insertion.py tools/shell/levels/configure_changes.py tools/shell/levels/resource.py
         tools/shell/removal.py
         tools/shell/structure.py tools/storage/renaming.py core/manager/watchdog_option.py
-        console/reading/inherited.py tools/migration/keepalived/director.py
+        console/reading/inherited.py migration/keepalived/director.py
     """,
     "shows, masks or checks what is written": """
         cli/import_.py console/reading/definitions.py core/access/changes.py core/scheduler/facts/configuration.py
@@ -44,7 +44,7 @@ FILES_BY_REASON = {
     "reads cluster options or node attributes": """
         cli/history.py core/manager/clients/promise_status.py core/quorum/agreement.py core/remotes/rights.py
         model/cib/acl_changes.py model/options/reading.py model/cib/private.py model/cib/status.py
-        model/fencing/stored_times.py model/migration/configuration.py peer_requests/visitors/console_socket.py
+        model/fencing/stored_times.py migration/core/configuration.py peer_requests/visitors/console_socket.py
         core/incidents/entries.py tools/shell/levels/configure_load.py tools/shell/levels/node.py core/scheduler/execution.py
         core/replication/provisional_scope.py
     """,

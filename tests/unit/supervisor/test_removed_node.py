@@ -9,10 +9,10 @@ import pytest
 
 from quorate.host.places import load_settings
 from quorate.host.removal_mark import REMOVAL_MARK_FILE, set_removal_mark
+from quorate.migration import steps
 from quorate.model.messages.peer_requests import MarkRemovedRequest
 from quorate.peer_requests.work import PeerRequestExecutor
 from quorate.supervisor import run
-from quorate.tools.migration import steps
 from tests import build
 
 

@@ -18,8 +18,8 @@ import msgspec
 from quorate.model.cib import Cib
 from quorate.model.cib.imported import CHECK_AGENT, IMPORTED_META, IMPORTED_VALUE, stored_losses
 from quorate.model.cib.resolved import ResolvedResource, resolved
+from quorate.model.files.daemon_uses import DaemonUse, ScriptScanner, UseKind
 from quorate.model.messages.peer_requests import MachineProblem
-from quorate.model.migration.keepalived.daemon_uses import DaemonUse, ScriptScanner, UseKind
 from quorate.model.sentences import LocalizedText, say, with_remedy
 from quorate.model.settings import Settings
 from quorate.model.words import in_words

@@ -7,11 +7,11 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.manager.clients.status_page import untrusted_device_banners
+from quorate.migration.core.configuration import configuration_differences
+from quorate.migration.core.members import ImportedNode
 from quorate.model.cib import status
 from quorate.model.fencing.advice import fencing_findings, unfenceable_nodes
 from quorate.model.fencing.agents import UNGUARDED_DISK_AGENTS_ATTRIBUTE
-from quorate.model.migration.configuration import configuration_differences
-from quorate.model.migration.members import ImportedNode
 from quorate.model.words import in_words
 from tests.build import device
 from tests.messages import has_message

@@ -18,11 +18,11 @@ from quorate.diagnosis.doctor import (
     drbd,
     examine_cluster,
 )
+from quorate.migration.steps import check_safe_to_manage
 from quorate.model.cib import Cib
 from quorate.model.drbd import DrbdReport, DrbdSettings, parse_resources, parse_settings
 from quorate.model.words import LANGUAGES, can_localize, in_words
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.migration.steps import check_safe_to_manage
 
 from .clusters import facts, status
 from .drbd_helpers import DUMP, FENCED, RECORDED
