@@ -77,7 +77,7 @@ LONG = {
     "unit/tools/shell/test_growth.py": "grows_linearly",
     "unit/tools/storage/test_storage_create.py": "time_that_its_agent_advises",
     "unit/tools/storage/test_storage_renaming.py": ALL,
-    "unit/tools/store/test_claim_command.py": ALL,
+    "unit/store/commands/test_claim_command.py": ALL,
     "unit/tools/test_named_commands.py": ALL,
     "unit/tools/test_printed_commands.py": "every_printed_command_is_one",
     "unit/tools/test_server.py": ALL,

@@ -28,6 +28,7 @@ FORMER_NAMES = {
     "quorate.third_party.lock_service.command": "quorate.cli.quorate_arbiter",
     "quorate.third_party.witness.command": "quorate.cli.quorate_witness",
     "quorate.tools.cli": "quorate.tools.pacemaker_commands",
+    "quorate.tools.store.guardian": "quorate.store.commands.guardian",
     # Only in a checkout: see packages/editable/laboratory.py.
     "laboratory": "quorate.lab",
     "laboratory.bmc": "tests.machines.bmc",

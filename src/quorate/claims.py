@@ -16,9 +16,9 @@ import os
 from collections.abc import Generator
 from contextlib import ExitStack, closing, contextmanager, suppress
 
+from quorate.store.commands.guarding import GuardedClaim
 from quorate.tools.failure import CommandFailed
 from quorate.tools.store.client import StoreConnection
-from quorate.tools.store.guarding import GuardedClaim
 
 
 class ClaimError(Exception):

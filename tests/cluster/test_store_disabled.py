@@ -1,6 +1,6 @@
 """Inject exceptions into the store of a live node.
 
-`make soak-claims` runs this test. The quick ones are in tests/unit/core/store/test_disabled.py.
+`make soak-claims` runs this test. The quick ones are in tests/unit/store/core/test_disabled.py.
 """
 
 from __future__ import annotations
@@ -19,8 +19,8 @@ pytestmark = [pytest.mark.namespaces, pytest.mark.soak]
 # This runs quorate with methods that raise while a file of their name exists.
 FAULTY = """
 import os, runpy
-from quorate.core.store.machine import Store
-from quorate.core.store.table import KeyTable
+from quorate.store.core.machine import Store
+from quorate.store.core.table import KeyTable
 from quorate.store.service import StoreService
 
 def inject(owner, name):

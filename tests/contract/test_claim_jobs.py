@@ -20,7 +20,7 @@ from pathlib import Path
 import pytest
 
 from quorate.model.store import requests as rq
-from tests.unit.tools.store.claim_command_helpers import Played, guardians
+from tests.unit.store.commands.claim_command_helpers import Played, guardians
 from tests.waiting import PATIENCE_SECONDS, until
 
 from .claim_jobs_helpers import QUORATE, WORKER, crontab_command

@@ -242,7 +242,7 @@ EXEMPT: dict[str, str] = {
         "`read_header` or `read_record` calls it.",
     ),
     "core.manager.settings.files:_parse_settings_or_none": "It passes the text to the parser of the settings.",
-    "core.store.table:KeyTable.read_range": "It looks up keys and decodes nothing.",
+    "store.core.table:KeyTable.read_range": "It looks up keys and decodes nothing.",
     "core.volume_export.interface:parse_notification": "It looks up variables that the manager has set for an agent.",
     "detector.probes:_read_includes": "It opens files. `model.files.keepalived:parse` gets their text.",
     **_each(

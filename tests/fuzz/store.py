@@ -15,11 +15,11 @@ from unittest import mock
 
 import msgspec
 
-from quorate.core.store import effects as fx
-from quorate.core.store import events as ev
-from quorate.core.store.machine import TICK_NS, Store
 from quorate.model.store import entries, peer_messages, requests
 from quorate.store import watches
+from quorate.store.core import effects as fx
+from quorate.store.core import events as ev
+from quorate.store.core.machine import TICK_NS, Store
 from quorate.store.etcd import messages as etcd
 
 from .target import PART_DISABLED, Finding, Target, timed

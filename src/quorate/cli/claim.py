@@ -13,13 +13,13 @@ import click
 import msgspec
 
 from quorate.model.store import requests
+from quorate.store.commands import holding, running
+from quorate.store.commands.channel import JobFinished
+from quorate.store.commands.guarding import GuardedClaim
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.progress import finish_progress
 from quorate.tools.staging import with_error_reporting
-from quorate.tools.store import holding, running
-from quorate.tools.store.channel import JobFinished
 from quorate.tools.store.client import StoreConnection, format_job, reply_error
-from quorate.tools.store.guarding import GuardedClaim
 
 from .json_output import json_option, print_json
 

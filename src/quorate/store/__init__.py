@@ -1,4 +1,5 @@
-"""The `store` process of a node: a key-value store that two nodes replicate, each on its own disk.
+"""A key-value store that two nodes replicate, each on its own disk.
 
-This package does the I/O. The decisions are made in `core/store`.
+The modules here are the `store` process of a node, and do the I/O. `core` makes the decisions, `etcd` serves Patroni,
+and `commands` has `quorate store` and `quorate claim`.
 """

@@ -1,7 +1,7 @@
 """The stand-in that runs in place of the replicated key-value store after an unexpected exception (a *fault*) has
 disabled it on this node.
 
-The stand-in serves no data. Its state machine (`core/store/disabled`) asks the other node to serve the data alone. It
+The stand-in serves no data. Its state machine (`store/core/disabled`) asks the other node to serve the data alone. It
 makes sure that local jobs stop if they run under one of the store's locks. This module also reports the fault to the
 cluster manager.
 
@@ -16,13 +16,13 @@ import signal
 import traceback
 from collections.abc import Awaitable, Callable
 
-from quorate.core.store import effects as fx
-from quorate.core.store import events as ev
-from quorate.core.store.disabled import DisabledStore
-from quorate.core.store.machine import TICK_NS
 from quorate.host import clock
 from quorate.model.ids import SECOND
 from quorate.model.sentences import say
+from quorate.store.core import effects as fx
+from quorate.store.core import events as ev
+from quorate.store.core.disabled import DisabledStore
+from quorate.store.core.machine import TICK_NS
 
 from .acls import AclState
 from .facts import FaultReporter

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.core.store.log import StoreLog
-from quorate.core.store.table import KeyTable
 from quorate.host import clock
 from quorate.model.ids import MILLISECOND
 from quorate.model.store.entries import StoreEntry, decode_entry
+from quorate.store.core.log import StoreLog
+from quorate.store.core.table import KeyTable
 
 SLICE_NS = 100 * MILLISECOND  # One request applies entries for this long, so that a long journal stalls nothing.
 

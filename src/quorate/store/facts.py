@@ -25,8 +25,6 @@ from pathlib import Path
 import msgspec
 
 from quorate.base import frames
-from quorate.core.store.events import LeaveRequested, ManagerReport
-from quorate.core.store.machine import Store
 from quorate.host import clock
 from quorate.model.agents import AgentError
 from quorate.model.cib import Cib, CibError, options_at
@@ -40,6 +38,8 @@ from quorate.model.state.fencings import MANUAL_DEVICE
 from quorate.model.store import won
 from quorate.model.store.won import INDEX_ATTRIBUTE, PUBLISHED_VALUE
 from quorate.model.words import in_words
+from quorate.store.core.events import LeaveRequested, ManagerReport
+from quorate.store.core.machine import Store
 
 # The keys that this node has won are published as node attributes, such as `service-main-leader` for Patroni's
 # `/service/main/leader`. Rules can refer to them, so a virtual IP can follow a primary that no cluster agent manages. A

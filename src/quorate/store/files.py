@@ -25,8 +25,6 @@ import msgspec
 
 from quorate.base import atomic_file, directories
 from quorate.base.shortages import try_start_thread
-from quorate.core.store.effects import AppendToJournal, RewriteStoreFiles
-from quorate.core.store.events import WriteCompleted, WriteFailed
 from quorate.host import clock
 from quorate.model.ids import SECOND
 from quorate.model.store.entries import (
@@ -38,6 +36,8 @@ from quorate.model.store.entries import (
     encode,
     replay_journal,
 )
+from quorate.store.core.effects import AppendToJournal, RewriteStoreFiles
+from quorate.store.core.events import WriteCompleted, WriteFailed
 
 _MAGIC = b"quorate store 1\n"
 _RECORD_HEADER = struct.Struct(">II")  # length, checksum

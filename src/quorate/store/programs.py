@@ -23,8 +23,6 @@ from functools import partial
 import msgspec
 
 from quorate.base import frames
-from quorate.core.store import events as ev
-from quorate.core.store.machine import Store
 from quorate.host import clock
 from quorate.host.sockets import credentials
 from quorate.host.sockets.admission import ConnectionQuota, role_of
@@ -34,6 +32,8 @@ from quorate.model.sentences import Sentence
 from quorate.model.store import requests
 from quorate.model.store.entries import REQUEST_BYTES_MAX, KeyEvent
 from quorate.model.store.requests import RefusedReply, is_within_prefix
+from quorate.store.core import events as ev
+from quorate.store.core.machine import Store
 
 from .quotas import UserQuotas
 from .watches import ChangeFeed

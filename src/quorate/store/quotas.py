@@ -14,13 +14,13 @@ from collections.abc import Iterator
 
 import msgspec
 
-from quorate.core.store import claims
-from quorate.core.store.machine import Store
 from quorate.model.access import table as access
 from quorate.model.ids import SECOND
 from quorate.model.store import requests
 from quorate.model.store.entries import Put, Transaction
 from quorate.model.store.requests import RefusedReply, UnavailableReply
+from quorate.store.core import claims
+from quorate.store.core.machine import Store
 
 _STORE_LIMITS = access.STORE.limits
 _ROW_OVERHEAD_BYTES = 64  # the overhead that the table counts for a row, besides its key and value

@@ -1,6 +1,6 @@
 """The process that runs the two-node replicated key-value store on a node.
 
-It connects the state machine of `core/store` to the disk, the cluster manager, the clients and the process group. The
+It connects the state machine of `store/core` to the disk, the cluster manager, the clients and the process group. The
 process group provides ordered messaging between the two nodes, and a view is one membership of it. The process rejoins
 the group when its membership has ended. Meanwhile, a node that serves alone keeps serving.
 
@@ -37,10 +37,6 @@ import msgspec
 
 from quorate import group
 from quorate.base import atomic_file
-from quorate.core.store import claims
-from quorate.core.store import effects as fx
-from quorate.core.store import events as ev
-from quorate.core.store.machine import TICK_NS, Store
 from quorate.host import clock, places, run_reserve, unprivileged
 from quorate.host.log import Log
 from quorate.host.retries import PatientExecutor, start_thread_when_possible
@@ -53,6 +49,10 @@ from quorate.model.store import backup, peer_messages, requests
 from quorate.model.store.backup import persistent_values
 from quorate.model.store.entries import ContinuityMarker, ReplicaSet, StoreSnapshot
 from quorate.model.untrusted import decode_msgpack
+from quorate.store.core import claims
+from quorate.store.core import effects as fx
+from quorate.store.core import events as ev
+from quorate.store.core.machine import TICK_NS, Store
 
 from . import faults
 from .acls import AclState

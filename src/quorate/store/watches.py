@@ -17,10 +17,10 @@ from collections.abc import Callable, Hashable, Iterable
 from dataclasses import dataclass
 from itertools import groupby
 
-from quorate.core.store.table import KeyTable
 from quorate.model.access.table import STORE, WATCHES
 from quorate.model.store.entries import KeyEvent, is_key_in_range
 from quorate.model.store.requests import RefusedReply, WatchEnded, WatchEvents, WatchRequest, WatchStarted
+from quorate.store.core.table import KeyTable
 
 # How much history is kept so that a new watch can start at a past revision.
 HISTORY_EVENTS_MAX = 10_000

@@ -76,7 +76,7 @@ EXCEPTIONS: dict[str, dict[str, str]] = {
         "host/services/keeper_program.py": "must start the agent by its exact path, and imports only built-in modules",
         "host/web/access.py": "hashes the bytes of a token",
         "model/escaping.py": "writes a command's arguments back as they came",
-        "tools/store/guardian.py": "puts a path back into an environment",
+        "store/commands/guardian.py": "puts a path back into an environment",
         **dict.fromkeys(
             (
                 "tools/pacemaker_commands/cibadmin.py",

@@ -16,13 +16,13 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from quorate.core.store import effects as fx
-from quorate.core.store import events as ev
-from quorate.core.store.machine import TICK_NS, Store
 from quorate.host import clock
 from quorate.host.web.server import bind, make_server
 from quorate.model.ids import SECOND
 from quorate.model.store.entries import StoreSnapshot
+from quorate.store.core import effects as fx
+from quorate.store.core import events as ev
+from quorate.store.core.machine import TICK_NS, Store
 from quorate.store.etcd.application import EtcdApplication, UserAuthorizer
 from quorate.store.etcd.link import StoreLink
 from quorate.store.programs import ClientServer

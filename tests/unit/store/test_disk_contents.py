@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.store.machine import Store
 from quorate.model.store.entries import Put, ReplicaSet, StoreSnapshot, Transaction, TransactionEntry, encode
 from quorate.store import disk_contents
+from quorate.store.core.machine import Store
 from quorate.store.service import StoreService
 
 from .store_service_helpers import made

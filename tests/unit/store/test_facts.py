@@ -10,13 +10,13 @@ import msgspec
 import pytest
 
 from quorate.base import frames
-from quorate.core.store.events import ManagerReport
 from quorate.model.messages import protocol
 from quorate.model.messages.protocol import FenceRecord, NodeInfo, StatusReply
 from quorate.model.sentences import say
 from quorate.model.store import won
 from quorate.model.store.requests import UnavailableReply, unavailable_message
 from quorate.model.words import in_words
+from quorate.store.core.events import ManagerReport
 from quorate.store.facts import ANSWER_TIMEOUT_SECONDS, ManagerStatusFollower, peer_report, store_wait_reason
 
 

@@ -9,9 +9,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from quorate.core.store.effects import AppendToJournal, RewriteStoreFiles
-from quorate.core.store.events import WriteCompleted, WriteFailed
 from quorate.model.store.entries import EntryRecord, ReplicaSet, ReplicaSetRecord, StoreSnapshot
+from quorate.store.core.effects import AppendToJournal, RewriteStoreFiles
+from quorate.store.core.events import WriteCompleted, WriteFailed
 from quorate.store.files import BackgroundStoreWriter, StoreFiles, StoreFileWriter
 
 IMAGE = StoreSnapshot(store_id=9, replica_set=ReplicaSet(1, ("d1", "d2")))

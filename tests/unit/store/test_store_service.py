@@ -10,11 +10,11 @@ import sys
 import pytest
 
 from quorate import group
-from quorate.core.store.machine import Store
 from quorate.model.store import requests as rq
 from quorate.model.store.entries import StoreSnapshot
 from quorate.model.store.peer_messages import EntriesAck
 from quorate.store import service as module
+from quorate.store.core.machine import Store
 from quorate.store.service import group_name
 
 from .store_service_helpers import made

@@ -13,7 +13,6 @@ from typing import Any
 
 import pytest
 
-from quorate.core.store import clients
 from quorate.host.listening import bound
 from quorate.host.sockets.admission import ConnectionQuota
 from quorate.model.access import table as access
@@ -22,6 +21,7 @@ from quorate.model.messages import protocol
 from quorate.model.store import entries, requests
 from quorate.model.store.entries import Delete, Put, RestorePart, Transaction
 from quorate.store import acls
+from quorate.store.core import clients
 from quorate.store.etcd import entrance
 
 from .store_users_helpers import ANNA, BERT, OUTSIDER, Rig, put

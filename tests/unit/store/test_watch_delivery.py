@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 
 from quorate.base import frames
-from quorate.core.store import events as ev
 from quorate.model.store import requests
 from quorate.model.store.entries import KeyEvent, KeyValue, Put, Transaction
+from quorate.store.core import events as ev
 from quorate.store.etcd.link import StoreLink
 from quorate.store.programs import RETRY_SECONDS
 

@@ -32,10 +32,10 @@ The other modules of this package check the rest.
 
 from __future__ import annotations
 
-from quorate.core.store.machine import Store, StoreMode
 from quorate.model.ids import SECOND
 from quorate.model.store.entries import KeyEvent
 from quorate.simulation.world import Violation
+from quorate.store.core.machine import Store, StoreMode
 
 from .interfaces import Node, StorePair
 

@@ -10,12 +10,12 @@ import random
 
 import msgspec
 
-from quorate.core.store import effects as fx
-from quorate.core.store import events as ev
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.store import requests as rq
 from quorate.model.store.entries import Compare, Put, RestorePart, Transaction
 from quorate.simulation.world import Violation
+from quorate.store.core import effects as fx
+from quorate.store.core import events as ev
 
 from .interfaces import Node, StorePair
 

@@ -17,10 +17,10 @@ from __future__ import annotations
 import functools
 import random
 
-from quorate.core.store.events import MessageDelivered, ProposalDeliveryUnknown, ViewStarted
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.store.peer_messages import EntryProposal, StorePeerMessage, decode, encode
 from quorate.simulation.world import World
+from quorate.store.core.events import MessageDelivered, ProposalDeliveryUnknown, ViewStarted
 
 from .interfaces import Node
 

@@ -11,12 +11,12 @@ import random
 from collections.abc import Callable, Mapping
 from typing import Protocol
 
-from quorate.core.store import effects as fx
-from quorate.core.store import events as ev
-from quorate.core.store.machine import Store
 from quorate.model.store.entries import KeyEvent
 from quorate.model.store.peer_messages import StorePeerMessage
 from quorate.simulation.world import World
+from quorate.store.core import effects as fx
+from quorate.store.core import events as ev
+from quorate.store.core.machine import Store
 
 
 class Node(Protocol):

@@ -11,9 +11,9 @@ from __future__ import annotations
 import functools
 import random
 
-from quorate.core.store.events import ManagerReport
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.world import World
+from quorate.store.core.events import ManagerReport
 
 from .interfaces import Node, StorePair
 

@@ -7,7 +7,7 @@ Its decorator gives a description and the names of the scenarios that expose it 
 The descriptions and names use these terms:
 
 - replica set ("crew" in names): the disks that must have every acknowledged change. Its generation grows with each
-  change of the set. The joint replica set has both disks. `replica_rules` is the module `core.store.replica_set`.
+  change of the set. The joint replica set has both disks. `replica_rules` is the module `store.core.replica_set`.
 - continue alone: to serve requests without the peer.
 - joiner, source: when the nodes synchronise, they exchange hellos, which describe their disks. Then the joiner copies
   the state of the source. Scenario names call this a meeting.
@@ -27,19 +27,19 @@ from unittest import mock
 import msgspec
 
 from quorate.campaigns.runner import ScenarioMutant, register_mutant
-from quorate.core.store import leases
-from quorate.core.store import replica_set as replica_rules
-from quorate.core.store.disabled import DisabledStore
-from quorate.core.store.effects import ChangesCommitted, SetUnbrokenMark, StateReplaced
-from quorate.core.store.events import LeaveRequested, ManagerReport
-from quorate.core.store.leases import LeaseTracker
-from quorate.core.store.log import StoreLog
-from quorate.core.store.machine import Store, StoreMode
-from quorate.core.store.table import KeyTable
 from quorate.model.ids import SECOND
 from quorate.model.store.entries import ContinuityMarker, KeyEvent, ReplicaSet, RestorePart, StoreSnapshot, encode
 from quorate.model.store.peer_messages import JoinerReady, StorePeerMessage
 from quorate.model.store.requests import ClaimRequest, RefusedReply, ReleaseClaimRequest
+from quorate.store.core import leases
+from quorate.store.core import replica_set as replica_rules
+from quorate.store.core.disabled import DisabledStore
+from quorate.store.core.effects import ChangesCommitted, SetUnbrokenMark, StateReplaced
+from quorate.store.core.events import LeaveRequested, ManagerReport
+from quorate.store.core.leases import LeaseTracker
+from quorate.store.core.log import StoreLog
+from quorate.store.core.machine import Store, StoreMode
+from quorate.store.core.table import KeyTable
 
 from . import scenarios
 from .manager import Managers

@@ -17,15 +17,15 @@ from unittest import mock
 
 import msgspec
 
-from quorate.core.store import effects as fx
-from quorate.core.store import events as ev
-from quorate.core.store.disabled import DisabledStore
-from quorate.core.store.effects import AppendToJournal, RewriteStoreFiles
-from quorate.core.store.events import WriteCompleted, WriteFailed
-from quorate.core.store.machine import TICK_NS, Store, StoreMode
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.store.entries import ContinuityMarker, JournalRecord, ReplicaSet, StoreSnapshot, replay_journal
 from quorate.simulation.world import World
+from quorate.store.core import effects as fx
+from quorate.store.core import events as ev
+from quorate.store.core.disabled import DisabledStore
+from quorate.store.core.effects import AppendToJournal, RewriteStoreFiles
+from quorate.store.core.events import WriteCompleted, WriteFailed
+from quorate.store.core.machine import TICK_NS, Store, StoreMode
 
 from . import interfaces
 from .interfaces import StorePair

@@ -17,9 +17,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from quorate.core.store.events import DataLossAccepted, LeaveRequested
-from quorate.core.store.machine import StoreMode
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.store.core.events import DataLossAccepted, LeaveRequested
+from quorate.store.core.machine import StoreMode
 
 from .node import Disk, StoreFile
 
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from .node import Node
     from .run import Scenario, StorePair
 
-# After a node has left, its jobs may keep running under their claims for this long (`tools/store/holding`).
+# After a node has left, its jobs may keep running under their claims for this long (`store/commands/holding`).
 COMMAND_GRACE_NS = 10 * SECOND
 
 

@@ -1,4 +1,1 @@
-"""The client of the two-node key-value store, and the code behind `quorate store` and `quorate claim`.
-
-A claim is a named lock in the store that at most one node holds.
-"""
+"""The client of the two-node key-value store, which `quorate doctor` shares with `store/commands`."""

@@ -53,8 +53,8 @@ NO_CHECKS = {
         "tools/pacemaker_commands/crm_shadow.py",
         "tools/group_facts.py",
         "tools/shell/levels/configure_show.py",
-        "tools/store/guarding.py",
-        "tools/store/jobs.py",
+        "store/commands/guarding.py",
+        "store/commands/jobs.py",
     ),
     "administers the machine with the system's programs": (
         "base/package_managers.py",

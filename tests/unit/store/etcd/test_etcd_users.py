@@ -7,12 +7,12 @@ import socket
 
 import pytest
 
-from quorate.core.store.table import KeyTable
 from quorate.host.sockets.connections import socket_owner
 from quorate.model.store import requests as rq
 from quorate.model.store.entries import Delete, Put, StoreSnapshot, Transaction, TransactionEntry
 from quorate.model.store.requests import is_within_prefix, prefix_end
 from quorate.store import watches
+from quorate.store.core.table import KeyTable
 
 
 @pytest.mark.parametrize("address", ["127.0.0.1", "::1"])

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from quorate.core.store import claims
-from quorate.core.store.table import KeyTable
 from quorate.model.store import entries
 from quorate.model.store.entries import (
     Compare,
@@ -18,6 +16,8 @@ from quorate.model.store.entries import (
 )
 from quorate.model.store.requests import RefusedReply, TransactionDone
 from quorate.model.store.won import WonKeysReport
+from quorate.store.core import claims
+from quorate.store.core.table import KeyTable
 
 
 def put(key: bytes, value: bytes = b"", lease: int = 0) -> TransactionEntry:

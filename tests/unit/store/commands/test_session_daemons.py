@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.tools.store.session_daemons import is_daemon_command
+from quorate.store.commands.session_daemons import is_daemon_command
 
 
 @pytest.mark.parametrize(

@@ -10,10 +10,6 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.store import effects as fx
-from quorate.core.store import events as ev
-from quorate.core.store.machine import Store
-from quorate.core.store.table import KeyTable
 from quorate.host import clock
 from quorate.model.store import requests as rq
 from quorate.model.store.entries import (
@@ -30,6 +26,10 @@ from quorate.model.store.entries import (
     TransactionEntry,
     decode_entry,
 )
+from quorate.store.core import effects as fx
+from quorate.store.core import events as ev
+from quorate.store.core.machine import Store
+from quorate.store.core.table import KeyTable
 from quorate.store.files import StoreFiles
 from tests.unit.store.alone import Alone, coded, served
 

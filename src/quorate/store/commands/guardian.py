@@ -26,11 +26,11 @@ import sys
 import syslog
 
 from quorate.model.store import requests
+from quorate.tools.failure import CommandFailed
+from quorate.tools.store.client import StoreConnection
 
-from ..failure import CommandFailed
 from . import holding
 from .channel import DismissGuardian, GuardianReady, JobFinished, JobSpec, StartJob, receive, send
-from .client import StoreConnection
 from .jobs import BlockJob, CommandJob
 from .releasing import release_with_retries
 

@@ -14,9 +14,10 @@ from concurrent.futures import ThreadPoolExecutor
 from threading import get_ident
 from typing import NoReturn
 
+from quorate.tools.store.client import StoreConnection
+
 from . import processes
 from .channel import JobFinished
-from .client import StoreConnection
 from .guarding import GuardedClaim
 
 _FORWARDED_SIGNALS = (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, signal.SIGUSR1, signal.SIGUSR2)

@@ -14,9 +14,10 @@ import os
 import time
 from collections.abc import Callable
 
-from ..failure import CommandFailed, Exit
+from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.store.client import StoreConnection, StoreUnreachable
+
 from . import holding
-from .client import StoreConnection, StoreUnreachable
 
 RETRY_SECONDS_MAX = 5.0
 STORE_ABSENT_SECONDS_MAX = 24 * 3600.0  # longer than any restart of quorate, or a day's maintenance

@@ -4,9 +4,6 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.core.store import effects as fx
-from quorate.core.store import events as ev
-from quorate.core.store.machine import Store, StoreMode
 from quorate.model.ids import SECOND
 from quorate.model.store import requests as rq
 from quorate.model.store.entries import ContinuityMarker, KeyValue, Lease, ReplicaSet, StoreSnapshot
@@ -20,6 +17,9 @@ from quorate.model.store.peer_messages import (
     Withdrawal,
 )
 from quorate.model.store.won import WonKeysReport
+from quorate.store.core import effects as fx
+from quorate.store.core import events as ev
+from quorate.store.core.machine import Store, StoreMode
 from quorate.store.facts import local_holdings
 
 CREW = ReplicaSet(3, ("d1", "d2"))

@@ -11,12 +11,6 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from quorate.core.store import effects as fx
-from quorate.core.store import events as ev
-from quorate.core.store.clients import REQUEST_TIMEOUT_NS
-from quorate.core.store.disabled import DisabledStore
-from quorate.core.store.machine import Store
-from quorate.core.store.table import KeyTable
 from quorate.host import clock
 from quorate.model.ids import SECOND
 from quorate.model.sentences import say
@@ -24,6 +18,12 @@ from quorate.model.store import requests as rq
 from quorate.model.store.entries import ReplicaSet, StoreSnapshot
 from quorate.store import faults
 from quorate.store import service as module
+from quorate.store.core import effects as fx
+from quorate.store.core import events as ev
+from quorate.store.core.clients import REQUEST_TIMEOUT_NS
+from quorate.store.core.disabled import DisabledStore
+from quorate.store.core.machine import Store
+from quorate.store.core.table import KeyTable
 from quorate.store.service import StoreService
 from tests.unit.store.alone import Alone
 from tests.unit.store.store_service_helpers import made

@@ -21,6 +21,7 @@ import msgspec
 
 from .holding import boottime_now
 
+# Every release recognizes a guardian by this name in its command line. `quorate._former_names` resolves it.
 GUARDIAN_MODULE = "quorate.tools.store.guardian"
 KILL_DELAY_SECONDS = 5.0  # between SIGTERM and SIGKILL
 _POLL_SECONDS = 0.05

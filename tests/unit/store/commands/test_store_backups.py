@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.store.table import KeyTable
 from quorate.model.store import backup, entries
 from quorate.model.store import requests as rq
 from quorate.model.store.entries import Lease, Put, RestorePart, StoreSnapshot, Transaction, TransactionEntry
+from quorate.store.commands import backups
+from quorate.store.core.table import KeyTable
 from quorate.tools.failure import CommandFailed
-from quorate.tools.store import backups
 from tests.messages import pattern_of
 
 LEASE = Lease(7, 5000, "n1", "b1")

@@ -17,8 +17,9 @@ from collections.abc import Callable, Mapping, Sequence
 
 from quorate.model import python
 from quorate.model.store import requests
+from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.store.client import StoreConnection
 
-from ..failure import CommandFailed, Exit
 from . import holding
 from .channel import (
     DismissGuardian,
@@ -32,7 +33,6 @@ from .channel import (
     send,
     socket_pair,
 )
-from .client import StoreConnection
 from .jobs import marker_variable
 from .processes import GUARDIAN_MODULE
 

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from quorate.model.store import requests as rq
+from quorate.store.commands import holding, releasing
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.store import holding, releasing
 from quorate.tools.store.client import StoreConnection, StoreUnreachable
 
 DAY = 24 * 3600

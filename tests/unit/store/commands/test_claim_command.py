@@ -19,7 +19,7 @@ from click.testing import CliRunner
 from quorate import claims
 from quorate.cli.claim import claim
 from quorate.model.store import requests as rq
-from quorate.tools.store import holding
+from quorate.store.commands import holding
 from tests.messages import has_message
 from tests.waiting import until
 

@@ -11,9 +11,8 @@ import time
 from collections.abc import Callable
 
 from quorate.model.store import requests
-
-from ..failure import CommandFailed, Exit
-from .client import StoreConnection, StoreUnreachable, reply_error
+from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.store.client import StoreConnection, StoreUnreachable, reply_error
 
 # The pause between two attempts.
 RETRY_PAUSE_SECONDS = 0.5
