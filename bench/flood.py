@@ -19,7 +19,7 @@ import sys
 import time
 from pathlib import Path
 
-from quorate.host.stamp import StampWriter
+from quorate.host.shared_memory.stamp import StampWriter
 from quorate.model.engine import group
 
 IN_FLIGHT_MAX = 64

@@ -13,7 +13,7 @@ import hypothesis
 import pytest
 from hypothesis.internal.conjecture import providers
 
-from quorate.host import disk_threads
+from quorate.host.event_loop import disk_threads
 from quorate.lab import missing_prerequisite
 from quorate.tools.monitor import output_schema
 from tests import REPO_ROOT

@@ -48,7 +48,7 @@ LONG = {
     "unit/host/agents/test_residents.py": ALL,
     "unit/host/disk/test_disk_service.py": ALL,
     "unit/host/manager/test_storage.py": "every_flipped_byte|every_cut_of_every_file",
-    "unit/host/test_recycling.py": ALL,
+    "unit/host/process/test_recycling.py": ALL,
     "unit/host/update/test_real_managers.py": ALL,
     "unit/host/volume_export/test_keeper.py": ALL,
     "unit/host/web/test_entrance.py": ALL,

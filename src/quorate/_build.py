@@ -1,6 +1,6 @@
 """Finds the directory from which this process imports quorate.
 
-That is either the installed package or a copy of it, which a package upgrade leaves untouched. `host/builds.py` makes
+That is either the installed package or a copy of it, which a package upgrade leaves untouched. `host/process/builds.py` makes
 one such copy per build, with this layout:
 
     site-packages/.quorate-builds/ID/quorate/       the package

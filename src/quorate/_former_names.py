@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 FORMER_NAMES = {
     "quorate.command": "quorate.cli.main",
     "quorate.courier": "quorate.peer_requests",
+    "quorate.host.lean_imports": "quorate.host.process.lean_imports",
     "quorate.host.supervisor": "quorate.supervisor",
     "quorate.lab.command": "quorate.cli.lab",
     "quorate.laboratory": "quorate.lab",

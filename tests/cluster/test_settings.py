@@ -20,7 +20,7 @@ PATIENT_S = 20  # a node that counted votes by its own file would have fenced th
 CHANGE = """
 import sys, msgspec
 from pathlib import Path
-from quorate.host import manager_client
+from quorate.host.sockets import manager_client
 from quorate.host import places
 from quorate.model.messages import protocol
 from quorate.model.settings.changes import set_options

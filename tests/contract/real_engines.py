@@ -14,8 +14,8 @@ from types import TracebackType
 
 from quorate.base import frames
 from quorate.host import clock
+from quorate.host.shared_memory.stamp import StampWriter
 from quorate.host.sockets import connect
-from quorate.host.stamp import StampWriter
 from quorate.model.engine import group
 from quorate.model.files import authkey
 from quorate.model.ids import SECOND

@@ -23,8 +23,8 @@ from click.testing import CliRunner
 
 from quorate.cli.main import quorate
 from quorate.host import clock
-from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning
+from quorate.host.sockets.manager_client import ask
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from tests.messages import has_message

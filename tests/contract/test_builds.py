@@ -14,11 +14,18 @@ import pytest
 
 from quorate import _build
 
-PINNING_MODULES = ("__init__.py", "_build.py", "_commit.py", "_former_names.py", "host/builds.py", "model/python.py")
+PINNING_MODULES = (
+    "__init__.py",
+    "_build.py",
+    "_commit.py",
+    "_former_names.py",
+    "host/process/builds.py",
+    "model/python.py",
+)
 PROCESS = """
 import importlib, subprocess, sys
 from quorate import _build
-from quorate.host import builds
+from quorate.host.process import builds
 from quorate.model import python
 
 exec(sys.argv[1])

@@ -22,8 +22,8 @@ import pytest
 
 from quorate.base import frames
 from quorate.host import clock
-from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning
+from quorate.host.sockets.manager_client import ask
 from quorate.model.messages import protocol
 from quorate.model.store import requests as rq
 from quorate.model.store.entries import Compare, Delete, Put, Transaction

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 CONFIG_FILE_DEFAULT = "/etc/quorate/quorate.toml"
-LAST_EXIT_FILE = "last-exit"  # In the run directory. It says why quorate is not running (host/last_exit.py).
+LAST_EXIT_FILE = "last-exit"  # In the run directory. It says why quorate is not running (host/state/last_exit.py).
 _COROSYNC_PATH = "/usr/sbin:/usr/local/sbin:/sbin:/usr/bin"
 
 

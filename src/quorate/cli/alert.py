@@ -10,8 +10,8 @@ from pathlib import Path
 import click
 
 from quorate.host import places
-from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotPermitted, NotRunning
+from quorate.host.sockets.manager_client import ask
 from quorate.model import settings
 from quorate.model.alerts import QUORATE_KINDS
 from quorate.model.messages import protocol

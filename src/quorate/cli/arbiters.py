@@ -30,8 +30,8 @@ from quorate.host import places
 from quorate.host.arbiters import arbiter_client
 from quorate.host.arbiters.arbiter_client import node_context
 from quorate.host.manager.daemon import manager_configuration
-from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotPermitted, NotRunning
+from quorate.host.sockets.manager_client import ask
 from quorate.model import settings
 from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.escaping import escape_one_line

@@ -22,7 +22,7 @@ import msgspec
 
 from quorate.base.handshake import AuthenticationError
 from quorate.base.locations import config_path
-from quorate.host.removal_mark import set_removal_mark
+from quorate.host.state.removal_mark import set_removal_mark
 from quorate.model.cib import Cib, CibError
 from quorate.model.messages import enrolment
 from quorate.model.settings import Settings, SettingsError

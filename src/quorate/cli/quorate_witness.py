@@ -19,8 +19,8 @@ from quorate._version import FULL_VERSION
 from quorate.arbiter_servers.lock_service import access
 from quorate.arbiter_servers.witness import config
 from quorate.arbiter_servers.witness.config import WitnessConfig
-from quorate.host import confinement
 from quorate.host.arbiters import tls
+from quorate.host.process import confinement
 from quorate.model.escaping import escape_one_line
 from quorate.model.files.toml import FILE_BYTES_MAX
 from quorate.model.reports import ExitCode

@@ -14,8 +14,9 @@ from pathlib import Path
 import click
 
 from quorate._version import FULL_VERSION
-from quorate.host import clock, last_exit, places
-from quorate.host.kept_settings import node_settings
+from quorate.host import clock, places
+from quorate.host.state import last_exit
+from quorate.host.state.kept_settings import node_settings
 from quorate.model import settings
 from quorate.model.ids import SECOND
 from quorate.model.reports import ExitCode

@@ -17,8 +17,8 @@ from collections.abc import Callable
 
 from quorate.diagnosis.doctor import objection_to_reload
 from quorate.host import clock, places
-from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning
+from quorate.host.sockets.manager_client import ask
 from quorate.model import settings
 from quorate.model.cib import Cib
 from quorate.model.cib.handovers import RELOAD_ATTRIBUTE

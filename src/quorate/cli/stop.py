@@ -15,9 +15,10 @@ from typing import TYPE_CHECKING
 
 import click
 
-from quorate.host import clock, last_exit, places
-from quorate.host.manager_client import ask
+from quorate.host import clock, places
 from quorate.host.sockets.exchange import NotPermitted, NotRunning
+from quorate.host.sockets.manager_client import ask
+from quorate.host.state import last_exit
 from quorate.model import settings
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol

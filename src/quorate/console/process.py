@@ -25,12 +25,13 @@ from starlette.routing import BaseRoute, Route
 from starlette.types import Message, Scope
 
 from quorate._version import FULL_VERSION
-from quorate.host import clock, places, unprivileged
+from quorate.host import clock, places
 from quorate.host.arbiters import tls
-from quorate.host.listening import CONSOLE_LISTENER, METRICS_LISTENER
 from quorate.host.log import Log
 from quorate.host.log_for_others import LogForOthers
 from quorate.host.places import Places
+from quorate.host.process import unprivileged
+from quorate.host.sockets.listening import CONSOLE_LISTENER, METRICS_LISTENER
 from quorate.host.web import server as web
 from quorate.host.web.listed import allowed_routes
 from quorate.host.web.methods import allow_header

@@ -21,8 +21,8 @@ from functools import partial
 from quorate.base.checks.links import open_file
 from quorate.base.shortages import is_shortage
 from quorate.base.timestamps import timestamp
-from quorate.host.disk_threads import WriteQueue
-from quorate.host.journal import Journal
+from quorate.host.event_loop.disk_threads import WriteQueue
+from quorate.host.linux.journal import Journal
 from quorate.model.masks import mask_commands
 from quorate.model.sentences import LocalizedText
 from quorate.model.words.reports import format_log_entry

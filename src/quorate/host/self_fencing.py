@@ -20,8 +20,9 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from quorate.base.shortages import try_start_thread
-from quorate.host import clock, realtime
-from quorate.host.disk_threads import finish_writes
+from quorate.host import clock
+from quorate.host.event_loop.disk_threads import finish_writes
+from quorate.host.process import realtime
 
 if TYPE_CHECKING:
     from quorate.host.log import Log

@@ -1,6 +1,6 @@
 """Confinement by SELinux or AppArmor: the names that the processes, the policies and `quorate doctor` share.
 
-The policies are in share/quorate/confinement. Each process enters its own confinement (`host/confinement`), and
+The policies are in share/quorate/confinement. Each process enters its own confinement (`host/process/confinement`), and
 `tools/confinement` inspects it.
 """
 

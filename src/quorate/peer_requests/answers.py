@@ -18,9 +18,9 @@ from pathlib import Path
 import msgspec
 
 from quorate.base import frames
-from quorate.host import manager_client, unprivileged
 from quorate.host.alerts.answering import MANAGER_SECONDS, QUESTION_BYTES_MAX, SOCKET
-from quorate.host.sockets import listen
+from quorate.host.process import unprivileged
+from quorate.host.sockets import listen, manager_client
 from quorate.model.access.rules import Role
 from quorate.model.access.table import ANSWERS_BACKEND, CONNECTIONS
 from quorate.model.alerts import answers

@@ -25,13 +25,14 @@ import msgspec
 
 from quorate import group
 from quorate.base import directories, frames
-from quorate.host import places, secret_exchange
+from quorate.host import places
+from quorate.host.event_loop.retries import PatientExecutor
 from quorate.host.log import Log
-from quorate.host.retries import PatientExecutor
 from quorate.host.secrets import SecretError, SecretStore
 from quorate.host.sockets import listen, listen_for_group
 from quorate.host.sockets.admission import is_allowed
 from quorate.host.sockets.credentials import CLIENT_GROUP, ClientGroupWatcher, group_id
+from quorate.host.state import secret_exchange
 from quorate.model import settings
 from quorate.model.access.table import CONNECTIONS, PEER_REQUESTS
 from quorate.model.messages import peer_requests

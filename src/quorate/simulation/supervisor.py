@@ -103,7 +103,7 @@ class SimulatedSupervisor:
     def is_removed(self) -> bool:
         """Whether the node's own files say that it was removed from the cluster.
 
-        Then none of its processes starts (`host/kept_settings`).
+        Then none of its processes starts (`host/state/kept_settings`).
         """
         agreed_settings = self.machine.disk.settings
         return agreed_settings is not None and agreed_settings.name_of(self.machine.id) is None

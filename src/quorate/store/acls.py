@@ -15,8 +15,9 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.host import clock, manager_client, run_reserve
-from quorate.host.ipc import CallerCache
+from quorate.host import clock, run_reserve
+from quorate.host.sockets import manager_client
+from quorate.host.sockets.ipc import CallerCache
 from quorate.model.access.rules import Role
 from quorate.model.cib.acl import UNRESTRICTED_USERS
 from quorate.model.ids import MILLISECOND

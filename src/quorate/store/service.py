@@ -37,9 +37,10 @@ import msgspec
 
 from quorate import group
 from quorate.base import atomic_file
-from quorate.host import clock, places, run_reserve, unprivileged
+from quorate.host import clock, places, run_reserve
+from quorate.host.event_loop.retries import PatientExecutor, start_thread_when_possible
 from quorate.host.log import Log
-from quorate.host.retries import PatientExecutor, start_thread_when_possible
+from quorate.host.process import unprivileged
 from quorate.host.sockets import listen, listen_for_group
 from quorate.model import settings
 from quorate.model.ids import SECOND

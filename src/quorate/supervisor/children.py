@@ -32,13 +32,15 @@ from quorate.base.shortages import (
     TryAgain,
     require_descriptors,
 )
-from quorate.host import kept_settings, places, recycling
+from quorate.host import places
 from quorate.host.disk import coming
-from quorate.host.disk_threads import read_in_thread
-from quorate.host.listening import ANSWERS, CONSOLE_LISTENER, ETCD_LISTENER, METRICS_LISTENER
+from quorate.host.event_loop.disk_threads import read_in_thread
 from quorate.host.log import Log
 from quorate.host.log_for_others import LogForOthers
 from quorate.host.places import file_version
+from quorate.host.process import recycling
+from quorate.host.sockets.listening import ANSWERS, CONSOLE_LISTENER, ETCD_LISTENER, METRICS_LISTENER
+from quorate.host.state import kept_settings
 from quorate.model import settings
 from quorate.model.promises import has_feeder
 from quorate.model.settings.parts import ConsoleTable

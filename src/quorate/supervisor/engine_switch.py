@@ -18,10 +18,11 @@ import msgspec
 from quorate.base.shortages import (
     is_shortage,
 )
-from quorate.host import kept_settings, places
+from quorate.host import places
 from quorate.host.engine import corosync_process
 from quorate.host.log import Log
-from quorate.host.wanted_engine import FILE_NAME, EngineRequest, request_engine
+from quorate.host.state import kept_settings
+from quorate.host.state.wanted_engine import FILE_NAME, EngineRequest, request_engine
 from quorate.model import python, settings
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.untrusted import decode_json
@@ -42,7 +43,7 @@ def engine_programs(engine: str, config: Path) -> Programs:
 
 def engine_command(engine: str, config: Path) -> list[str]:
     module = "quorate.host.engine.heartbeat" if engine == "heartbeat" else "quorate.host.engine.corosync"
-    interpreter, *arguments = python.module("quorate.host.lean_imports", module, "--config", str(config))
+    interpreter, *arguments = python.module("quorate.host.process.lean_imports", module, "--config", str(config))
     # The option drops the column numbers of all code. Tracebacks keep their line numbers.
     return [interpreter, "-Xno_debug_ranges", *arguments]
 

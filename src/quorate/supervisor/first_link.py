@@ -15,10 +15,11 @@ from __future__ import annotations
 import signal
 from pathlib import Path
 
-from quorate.host import clock, kept_settings, last_exit, places
+from quorate.host import clock, places
 from quorate.host.engine.adapters import LinkError
 from quorate.host.engine.link_set import make_links
 from quorate.host.log import Log
+from quorate.host.state import kept_settings, last_exit
 from quorate.model import settings
 from quorate.model.ids import SECOND
 from quorate.model.settings.agreed import AgreedSettings

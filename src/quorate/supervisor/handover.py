@@ -17,7 +17,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.host.stop_signals import STOP_SIGNALS
+from quorate.host.process.stop_signals import STOP_SIGNALS
 from quorate.model.python import interpreter_options
 from quorate.model.untrusted import decode_json
 

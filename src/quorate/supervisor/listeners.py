@@ -5,7 +5,7 @@ They also survive a reload, because the next supervisor inherits them.
 
 If a port is in use by another program, binding it is retried. Each time the web console's socket is bound, a new
 identifier for it is written to the run directory. Sessions without TLS expire when it changes, because another program
-may have received their cookies while the port was free (see `host/listening`).
+may have received their cookies while the port was free (see `host/sockets/listening`).
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.host.listening import CONSOLE_LISTENER, bound, open_guard_socket, remove_socket_id, write_socket_id
 from quorate.host.log import Log
+from quorate.host.sockets.listening import CONSOLE_LISTENER, bound, open_guard_socket, remove_socket_id, write_socket_id
 
 Address = tuple[str, int]
 

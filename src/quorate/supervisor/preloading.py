@@ -17,7 +17,8 @@ import sys
 from collections.abc import Iterable
 from pathlib import Path
 
-from quorate.host import lean_imports, memory, places
+from quorate.host import places
+from quorate.host.process import lean_imports, memory
 from quorate.model import settings
 from quorate.model.arbiters import Nature
 

@@ -10,8 +10,10 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
-from quorate.host import builds, kept_settings, places, realtime, state_format
+from quorate.host import places
 from quorate.host.log import Log
+from quorate.host.process import builds, realtime
+from quorate.host.state import kept_settings, state_format
 
 from . import handover, preloading, run
 

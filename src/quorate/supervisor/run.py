@@ -13,11 +13,13 @@ from pathlib import Path
 import click
 
 from quorate.base.locations import CONFIG_FILE_DEFAULT
-from quorate.host import builds, kept_settings, keys, last_exit, places, realtime, removal_mark, state_format
+from quorate.host import keys, places
 from quorate.host.engine import corosync_process
 from quorate.host.engine.adapters import LinkError
 from quorate.host.engine.process import report_start_failure
 from quorate.host.log import Log
+from quorate.host.process import builds, realtime
+from quorate.host.state import kept_settings, last_exit, removal_mark, state_format
 from quorate.model import settings
 from quorate.model.files import authkey
 

@@ -23,9 +23,9 @@ import msgspec
 
 from quorate._version import FULL_VERSION
 from quorate.host.log import Log
-from quorate.host.spare import START_SIGNAL, WAIT, is_ready
-from quorate.host.stamp import StampReader
-from quorate.host.stop_signals import REPLACEMENT_SIGNAL
+from quorate.host.process.spare import START_SIGNAL, WAIT, is_ready
+from quorate.host.process.stop_signals import REPLACEMENT_SIGNAL
+from quorate.host.shared_memory.stamp import StampReader
 from quorate.host.watchdog.device import HANDOVER_SIGNAL
 from quorate.model import python
 from quorate.model.ids import MILLISECOND, SECOND

@@ -44,12 +44,14 @@ from quorate._version import FULL_VERSION
 from quorate.base.shortages import (
     is_shortage,
 )
-from quorate.host import clock, last_exit, memory, places, realtime
-from quorate.host.disk_threads import finish_writes, resume_writes
+from quorate.host import clock, places
+from quorate.host.event_loop.disk_threads import finish_writes, resume_writes
 from quorate.host.log import STANDARD_ERROR, Log
-from quorate.host.spare import START_SIGNAL, WAIT
-from quorate.host.stamp import StampReader
-from quorate.host.stop_signals import STOP_SIGNALS, StopSignals, forward_to_manager
+from quorate.host.process import memory, realtime
+from quorate.host.process.spare import START_SIGNAL, WAIT
+from quorate.host.process.stop_signals import STOP_SIGNALS, StopSignals, forward_to_manager
+from quorate.host.shared_memory.stamp import StampReader
+from quorate.host.state import last_exit
 from quorate.host.watchdog.device import ORPHANED_SIGNAL
 from quorate.host.watchdog.disk_list import DiskListWriter
 from quorate.model import settings

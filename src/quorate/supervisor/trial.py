@@ -14,8 +14,10 @@ from pathlib import Path
 
 from quorate._version import FULL_VERSION
 from quorate.core.replication.stored import replay_journal
-from quorate.host import builds, kept_settings, keys, places, state_format
+from quorate.host import keys, places
 from quorate.host.engine import corosync_process
+from quorate.host.process import builds
+from quorate.host.state import kept_settings, state_format
 from quorate.model import settings
 from quorate.model.cib import CibError
 from quorate.model.files import authkey

@@ -12,8 +12,8 @@ import subprocess
 import time
 from pathlib import Path
 
+from quorate.host.process.stop_signals import STOP_SIGNALS
 from quorate.host.services.processes import Process
-from quorate.host.stop_signals import STOP_SIGNALS
 
 from .adoption import ProcessList, find_survivors
 from .notify import Notifier

@@ -14,8 +14,8 @@ from starlette.routing import Route
 from quorate.console.access.entry import form_token
 from quorate.console.process import Console
 from quorate.host import places
-from quorate.host.listening import write_socket_id
 from quorate.host.log import Log
+from quorate.host.sockets.listening import write_socket_id
 from quorate.host.web.access import token_hash
 from quorate.model.state.console import REGISTRY_FILE, ApiToken, Book, TokenScope
 from quorate.peer_requests.visitors import sessions

@@ -11,7 +11,7 @@ import msgspec
 
 from quorate.base.frames import frame
 from quorate.console.access.entry import SessionAuthenticator
-from quorate.host.accounts import NoSuchUser
+from quorate.host.linux.accounts import NoSuchUser
 from quorate.host.places import Places
 from quorate.model.messages import protocol, visits
 from quorate.model.state.console import REGISTRY_FILE, Book, TokenScope

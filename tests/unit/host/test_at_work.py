@@ -10,7 +10,7 @@ import signal
 import time
 from collections.abc import Callable
 
-from quorate.host.stamp import BusyHeartbeat
+from quorate.host.shared_memory.stamp import BusyHeartbeat
 from quorate.model.ids import MILLISECOND, SECOND
 
 

@@ -8,8 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from quorate.host import clock, realtime, self_fencing
+from quorate.host import clock, self_fencing
 from quorate.host.log import Log
+from quorate.host.process import realtime
 from tests import REPO_ROOT
 from tests.waiting import PATIENCE_SECONDS
 

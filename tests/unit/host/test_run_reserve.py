@@ -20,8 +20,8 @@ from quorate.host import places, run_reserve
 from quorate.host.agents.agents_log import DEBUG_LOG_VARIABLE, AgentsLog
 from quorate.host.manager.reserve import DiskSpaceReserve
 from quorate.host.manager.run_directory import CHECK_INTERVAL_NS, RECOVERY_DELAY_NS, RunDirectoryCheck
-from quorate.host.shared_record import RecordWriter
-from quorate.host.stamp import StampReader, StampWriter
+from quorate.host.shared_memory.shared_record import RecordWriter
+from quorate.host.shared_memory.stamp import StampReader, StampWriter
 from quorate.model.messages import protocol
 
 

@@ -8,8 +8,8 @@ from pathlib import Path
 from quorate import group
 from quorate.host import places
 from quorate.host.log import Log
-from quorate.host.secret_exchange import SecretExchange
 from quorate.host.secrets import SecretStore
+from quorate.host.state.secret_exchange import SecretExchange
 from quorate.model.messages import peer_requests
 from quorate.model.secrets import Secret
 from quorate.peer_requests.service import PeerRpcService

@@ -5,7 +5,7 @@ import stat
 
 import pytest
 
-from quorate.host.kept_settings import update_config_file
+from quorate.host.state.kept_settings import update_config_file
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.changes import set_options

@@ -15,7 +15,7 @@ from quorate.arbiter_servers.lock_service.server import log_line
 from quorate.host import keys
 from quorate.host.log import Log
 from quorate.host.log_for_others import LogForOthers
-from quorate.host.stamp import StampReader, StampWriter
+from quorate.host.shared_memory.stamp import StampReader, StampWriter
 from quorate.model.files import authkey
 from quorate.model.words.english.reports import SENTENCES
 from quorate.model.words.reports import format_report
@@ -38,9 +38,7 @@ def test_a_timestamp_round_trips_and_a_new_writer_replaces_it(tmp_path: Path) ->
 def test_a_timestamp_is_never_read_half_written(tmp_path: Path) -> None:
     """A torn read would make the reader kill a healthy manager, or let the watchdog expire."""
     path, times = tmp_path / "stamp", (2**56 - 1, 2**56)
-    stamping = (
-        f"from quorate.host.stamp import *\nw = StampWriter(Path({str(path)!r}), {times[0]})\nprint(flush=True)\n"
-    )
+    stamping = f"from quorate.host.shared_memory.stamp import *\nw = StampWriter(Path({str(path)!r}), {times[0]})\nprint(flush=True)\n"
     stamping += f"for _ in range(200_000):\n for now in {times}: w.write_timestamp(now, 1)"
     reader, seen = StampReader(path), set()
     with subprocess.Popen([sys.executable, "-Pc", stamping], stdout=subprocess.PIPE) as writer:

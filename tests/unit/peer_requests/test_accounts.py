@@ -8,7 +8,7 @@ from typing import NoReturn
 
 import pytest
 
-from quorate.host.accounts import DirectoryUnavailable, NoSuchUser, groups_of, name_of
+from quorate.host.linux.accounts import DirectoryUnavailable, NoSuchUser, groups_of, name_of
 from quorate.peer_requests.visitors import judge
 from quorate.peer_requests.visitors.judge import CACHE_FALLBACK_NS, LOOKUP_INTERVAL_NS, UserGroupCache
 from tests.waiting import come

@@ -16,8 +16,8 @@ from click.testing import Result
 
 from quorate.base.frames import frame
 from quorate.cli import console
-from quorate.host.listening import remove_socket_id, write_socket_id
 from quorate.host.places import Places
+from quorate.host.sockets.listening import remove_socket_id, write_socket_id
 from quorate.model.access.table import CONNECTIONS, LOGIN
 from quorate.model.state.console import AUTHORITY_FILE, CERTIFICATE_FILE, REGISTRY_FILE, Book
 from quorate.peer_requests.visitors import login_socket

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from quorate.host import kept_settings
 from quorate.host.secrets import SecretStore
+from quorate.host.state import kept_settings
 from quorate.model.messages.peer_requests import CheckSettingsRequest
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.changes import set_options

@@ -29,7 +29,7 @@ OPENING = re.compile(
 )
 NOT_SERVED = {
     "host/sockets/__init__.py": (2, "the functions that open Unix sockets"),
-    "host/listening.py": (1, "the function that opens TCP ports"),
+    "host/sockets/listening.py": (1, "the function that opens TCP ports"),
     "host/web/entrance.py": (1, "the function that opens the ports of HTTP servers"),
     "tools/server.py": (1, "calls its own method `listen`"),
     "host/manager/address_driver.py": (1, "overhears ARP and NDP about its virtual IPs, and takes no requests"),

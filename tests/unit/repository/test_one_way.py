@@ -52,8 +52,8 @@ JOBS = {
             "host/services/keeper_program.py": "runs apart, with the standard library alone",
             "host/run_reserve.py": "renames a spare file when there is no room for a new one",
             "tools/server.py": "a socket",
-            "host/lean_imports.py": "replaces the constants of a code object, not a file",
-            "host/builds.py": "renames a whole directory, after one flush of its file system",
+            "host/process/lean_imports.py": "replaces the constants of a code object, not a file",
+            "host/process/builds.py": "renames a whole directory, after one flush of its file system",
             **dict.fromkeys(
                 (
                     "host/engine/corosync_process.py",
@@ -105,11 +105,11 @@ JOBS = {
         },
     ),
     "ask": Job(
-        "quorate.host.manager_client or quorate.tools.client",
+        "quorate.host.sockets.manager_client or quorate.tools.client",
         r"protocol\.decode_answer/1",
         "protocol.decode_answer(data)",
         {
-            "host/manager_client.py": "the way",
+            "host/sockets/manager_client.py": "the way",
             "tools/client.py": "the way",
             "console/live/connection.py": "asks the courier, for many visitors at once on one connection",
             "peer_requests/visitors/console_socket.py": "reads some of the answers that `manager_client` passes on",

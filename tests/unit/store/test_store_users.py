@@ -13,8 +13,8 @@ from typing import Any
 
 import pytest
 
-from quorate.host.listening import bound
 from quorate.host.sockets.admission import ConnectionQuota
+from quorate.host.sockets.listening import bound
 from quorate.model.access import table as access
 from quorate.model.access.rules import Limit, Role
 from quorate.model.messages import protocol
@@ -214,7 +214,7 @@ def test_the_last_answer_of_the_manager_holds_while_there_is_none(
         return protocol.Reply(serial=1, rc=exit_codes.pop())
 
     monkeypatch.setattr(acls.manager_client, "ask_async", ask)
-    monkeypatch.setattr("quorate.host.accounts.name_of", lambda uid: "hacluster" if uid == BERT else "anna")
+    monkeypatch.setattr("quorate.host.linux.accounts.name_of", lambda uid: "hacluster" if uid == BERT else "anna")
 
     async def test() -> None:
         start = partial(acls.AclState, tmp_path / "manager.sock", tmp_path)

@@ -10,8 +10,8 @@ import pytest
 
 from quorate.host.disk import coming
 from quorate.host.disk.service import arbiter_of
-from quorate.host.kept_settings import store_agreed_settings
 from quorate.host.log import Log
+from quorate.host.state.kept_settings import store_agreed_settings
 from quorate.model.arbiters import COMING, Arbiter
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import AgreedSettings

@@ -6,7 +6,7 @@ import pytest
 
 from quorate.host.log import Log
 from quorate.host.places import load_settings, make_places, places
-from quorate.host.wanted_engine import EngineRequest, request_engine
+from quorate.host.state.wanted_engine import EngineRequest, request_engine
 from quorate.supervisor.engine_switch import AGREEMENT_TIMEOUT_NS, EngineSwitch
 from tests import build
 

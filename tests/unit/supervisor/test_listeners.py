@@ -13,8 +13,8 @@ import pytest
 
 from quorate.host.engine.adapters import LinkError
 from quorate.host.engine.adapters.udp import UdpLink
-from quorate.host.listening import CONSOLE_LISTENER, METRICS_LISTENER, read_socket_id
 from quorate.host.log import Log
+from quorate.host.sockets.listening import CONSOLE_LISTENER, METRICS_LISTENER, read_socket_id
 from quorate.supervisor.listeners import InheritedSocket, Listeners
 from tests.ports import free_port
 

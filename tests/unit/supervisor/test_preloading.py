@@ -97,7 +97,7 @@ print([name for name in LATE_MODULES if name in sys.modules])
 
 def test_preloading_leaves_few_gaps_in_the_heap() -> None:
     script = """
-from quorate.host import memory
+from quorate.host.process import memory
 from quorate.supervisor import preloading
 preloading.preload_modules(preloading._SHARED_MODULES)
 mallinfo2 = memory._libc_function("mallinfo2")

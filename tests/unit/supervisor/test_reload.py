@@ -14,9 +14,10 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.cli.reload import reload
-from quorate.host import clock, places, state_format
+from quorate.host import clock, places
 from quorate.host.manager.storage import StateStorage
-from quorate.host.stamp import StampReader, StampWriter
+from quorate.host.shared_memory.stamp import StampReader, StampWriter
+from quorate.host.state import state_format
 from quorate.model.entries import Position
 from quorate.model.ids import SECOND
 from quorate.supervisor import handover, reloading, trial
@@ -136,7 +137,7 @@ def test_a_supervisor_that_cannot_start_the_next_one_goes_on_as_it_was(tmp_path:
 MAKES_WAY = """
 import os, subprocess, sys
 from pathlib import Path
-from quorate.host import realtime
+from quorate.host.process import realtime
 from quorate.supervisor import handover
 parent = os.getpid()
 child = subprocess.Popen(["sleep", "600"], preexec_fn=lambda: realtime.end_with_parent(parent))

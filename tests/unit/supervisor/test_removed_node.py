@@ -8,7 +8,7 @@ from unittest import mock
 import pytest
 
 from quorate.host.places import load_settings
-from quorate.host.removal_mark import REMOVAL_MARK_FILE, set_removal_mark
+from quorate.host.state.removal_mark import REMOVAL_MARK_FILE, set_removal_mark
 from quorate.migration import steps
 from quorate.model.messages.peer_requests import MarkRemovedRequest
 from quorate.peer_requests.work import PeerRequestExecutor

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.host.shared_record import RecordReader
+from quorate.host.shared_memory.shared_record import RecordReader
 from quorate.host.watchdog.disk_list import DiskList
 from quorate.supervisor import supervisor
 from quorate.supervisor.adoption import find_survivors
@@ -38,7 +38,7 @@ from pathlib import Path
 from quorate.host import clock, places
 from quorate.supervisor import supervisor
 from quorate.host.log import Log
-from quorate.host.stamp import StampWriter
+from quorate.host.shared_memory.stamp import StampWriter
 from quorate.model.settings import Settings
 
 directory, manager_does = Path(sys.argv[1]), sys.argv[2]

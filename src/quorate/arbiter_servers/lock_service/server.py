@@ -19,9 +19,9 @@ from pathlib import Path
 from starlette.applications import Starlette
 
 from quorate.base.timestamps import timestamp
-from quorate.host import confinement
 from quorate.host.arbiters import tls
 from quorate.host.log import is_read_by_journal
+from quorate.host.process import confinement
 from quorate.host.web.server import SHUTDOWN_SECONDS, WebServer, make_server
 from quorate.host.web.server import bind as bind
 from quorate.model.confinement import Need
@@ -32,7 +32,7 @@ from .config import ArbiterConfig, ListenConfig
 from .service import LockService, LockServiceMetrics
 from .store import LockStore, StoreError, run_directory
 
-# `host/confinement` tests access to the paths from this function before it confines the process.
+# `host/process/confinement` tests access to the paths from this function before it confines the process.
 
 
 def required_paths(configuration: ArbiterConfig, runtime_directory: Path | None) -> Iterator[Need]:

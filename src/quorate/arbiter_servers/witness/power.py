@@ -17,10 +17,10 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.host import realtime
 from quorate.host.agents import plans
 from quorate.host.agents.process import Exit, SpawnError, start_when_possible
 from quorate.host.agents.settings import AgentSettings
+from quorate.host.process import realtime
 from quorate.model.agents import AgentError
 from quorate.model.agents.programs import NoSuchAgent
 from quorate.model.fencing.devices import parse_agent_capabilities

@@ -16,7 +16,7 @@ from quorate.arbiter_servers.lock_service.server import enter_confinement, http_
 from quorate.arbiter_servers.lock_service.service import LockService, LockServiceMetrics
 from quorate.arbiter_servers.lock_service.sqlite_store import SqliteStore
 from quorate.arbiter_servers.lock_service.store import StoreError, run_directory
-from quorate.host import confinement
+from quorate.host.process import confinement
 from quorate.host.web.server import SHUTDOWN_SECONDS, bind
 
 from .api import WitnessApi

@@ -22,7 +22,7 @@ import msgspec
 
 from quorate.base import frames
 from quorate.console.proving.task import ProofResult, Task, failed_result
-from quorate.host import realtime
+from quorate.host.process import realtime
 from quorate.model import python
 from quorate.model.sentences import say
 from quorate.model.untrusted import decode_json

@@ -20,7 +20,7 @@ from quorate.analysis.proof.text import changed_verdicts, detail_message, format
 from quorate.analysis.proof.times import read_recorded_durations
 from quorate.analysis.proof.verdicts import FaultVerdict
 from quorate.core.recording import format_1, tags
-from quorate.host import realtime
+from quorate.host.process import realtime
 from quorate.model.cib import Cib
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words

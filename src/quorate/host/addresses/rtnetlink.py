@@ -12,8 +12,8 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 import msgspec
 
 from quorate.base import kernel
-from quorate.host import netlink
-from quorate.host.netlink import pack_attribute
+from quorate.host.linux import netlink
+from quorate.host.linux.netlink import pack_attribute
 
 IFA_F_SECONDARY, IFA_F_NODAD, IFA_F_DADFAILED, IFA_F_DEPRECATED, IFA_F_NOPREFIXROUTE = 0x1, 0x2, 0x8, 0x20, 0x200
 SCOPE_GLOBAL = 0

@@ -24,7 +24,7 @@ from quorate.core.addresses.interface import (
     PacketHeard,
     SendPacket,
 )
-from quorate.host.timers import Loop
+from quorate.host.event_loop.timers import Loop
 from quorate.model import network
 from quorate.model.addresses import packets
 

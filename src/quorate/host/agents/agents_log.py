@@ -22,8 +22,8 @@ from functools import partial
 from pathlib import Path
 
 from quorate.base.shortages import TryAgain
-from quorate.host.disk_threads import read_in_thread
-from quorate.host.retries import wait_until_possible
+from quorate.host.event_loop.disk_threads import read_in_thread
+from quorate.host.event_loop.retries import wait_until_possible
 
 from .process import Exit, SpawnError, start_when_possible
 

@@ -19,7 +19,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.host.timers import Loop, Timer
+from quorate.host.event_loop.timers import Loop, Timer
 from quorate.model.fencing.devices import RETRY_PAUSE_MS, RETRY_TIME_FRACTION, device_address
 
 from .plans import OCF_ERROR

@@ -23,9 +23,9 @@ from typing import Any
 import msgspec
 
 from quorate.base.shortages import TryAgain
+from quorate.host.event_loop.timers import Loop, Timer
 from quorate.host.services.keeper_copy import KeeperInstaller
 from quorate.host.services.keeper_program import MESSAGE_BYTES_MAX, STAY_LOADED_OPTION
-from quorate.host.timers import Loop, Timer
 from quorate.model import python
 
 from .process import RunningProcess, SpawnError, kill_group, spawn

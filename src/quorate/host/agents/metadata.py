@@ -17,9 +17,9 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.host.disk_threads import read_in_thread
-from quorate.host.retries import call_when_possible
-from quorate.host.timers import Loop
+from quorate.host.event_loop.disk_threads import read_in_thread
+from quorate.host.event_loop.retries import call_when_possible
+from quorate.host.event_loop.timers import Loop
 from quorate.model.agents import AgentError, parse_metadata
 from quorate.model.agents.error_output import REASON_CHARACTERS_MAX, likeliest_cause
 from quorate.model.agents.programs import NoSuchAgent

@@ -15,7 +15,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.core.effects import RunAgent
-from quorate.host.disk_threads import read_in_thread
+from quorate.host.event_loop.disk_threads import read_in_thread
 from quorate.model.agents import format_fence_agent_input
 from quorate.model.agents.programs import find_program, find_script, is_script_path
 from quorate.model.escaping import escape_markup

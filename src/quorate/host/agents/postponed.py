@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from quorate.base.shortages import RETRY_SECONDS
 from quorate.host import clock
-from quorate.host.timers import Loop, Timer
+from quorate.host.event_loop.timers import Loop, Timer
 from quorate.model.ids import SECOND
 
 ResumeCallback = Callable[

@@ -20,10 +20,10 @@ from typing import Any
 import msgspec
 
 from quorate.base.shortages import TryAgain, is_shortage
-from quorate.host.disk_threads import read_in_thread
-from quorate.host.realtime import with_ordinary_oom_score
-from quorate.host.retries import wait_until_possible
-from quorate.host.timers import Loop
+from quorate.host.event_loop.disk_threads import read_in_thread
+from quorate.host.event_loop.retries import wait_until_possible
+from quorate.host.event_loop.timers import Loop
+from quorate.host.process.realtime import with_ordinary_oom_score
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.words import LocalizedError, in_words
 

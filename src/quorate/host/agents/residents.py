@@ -17,8 +17,8 @@ from typing import Any
 import msgspec
 
 from quorate.base.shortages import TryAgain
-from quorate.host.disk_threads import read_in_thread
-from quorate.host.timers import Loop
+from quorate.host.event_loop.disk_threads import read_in_thread
+from quorate.host.event_loop.timers import Loop
 from quorate.model import python
 from quorate.model.decoding import decoded
 

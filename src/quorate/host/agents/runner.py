@@ -32,14 +32,14 @@ from quorate.base.shortages import TryAgain, require_descriptors
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host import clock
-from quorate.host.disk_threads import read_in_thread
-from quorate.host.optional_parts import OptionalPartGuard
-from quorate.host.secret_exchange import SecretExchange
+from quorate.host.event_loop.disk_threads import read_in_thread
+from quorate.host.event_loop.optional_parts import OptionalPartGuard
+from quorate.host.event_loop.timers import Loop
 from quorate.host.secrets import SecretError, with_secrets
 from quorate.host.services.clearing import CleanupResult, format_processes
 from quorate.host.services.definition import ServiceDefinition
 from quorate.host.services.lifecycle import SPAWNING_ACTIONS, ServiceTracker
-from quorate.host.timers import Loop
+from quorate.host.state.secret_exchange import SecretExchange
 from quorate.model.agents import AgentError, parse_metadata
 from quorate.model.agents.programs import NoSuchAgent, is_script_path, is_valid_name
 from quorate.model.masks import mask_known_values, mask_secrets

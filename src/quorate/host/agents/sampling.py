@@ -18,7 +18,7 @@ import msgspec
 
 import quorate
 from quorate.base.shortages import TryAgain
-from quorate.host.timers import Loop, Timer
+from quorate.host.event_loop.timers import Loop, Timer
 from quorate.model import python
 from quorate.model.agents.waits import WaitSample
 from quorate.model.decoding import decoded

@@ -11,9 +11,9 @@ from collections.abc import Callable
 from pathlib import Path
 
 from quorate.host import clock
-from quorate.host.disk_threads import read_in_thread
-from quorate.host.retries import call_when_possible
-from quorate.host.timers import Loop
+from quorate.host.event_loop.disk_threads import read_in_thread
+from quorate.host.event_loop.retries import call_when_possible
+from quorate.host.event_loop.timers import Loop
 from quorate.model.ids import SECOND
 
 from .process import Exit, RunningProcess, SpawnError

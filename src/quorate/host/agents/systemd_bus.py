@@ -20,8 +20,8 @@ from typing import Any
 from quorate.base.shortages import (
     TryAgain,
 )
-from quorate.host.disk_threads import read_in_thread
-from quorate.host.retries import wait_until_possible
+from quorate.host.event_loop.disk_threads import read_in_thread
+from quorate.host.event_loop.retries import wait_until_possible
 
 SYSTEMD_BUS_NAME = "org.freedesktop.systemd1"
 MANAGER_PATH = "/org/freedesktop/systemd1"

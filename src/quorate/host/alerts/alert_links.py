@@ -25,7 +25,7 @@ from urllib.parse import quote
 import msgspec
 
 from quorate.host import keys
-from quorate.host.disk_threads import PolledValue
+from quorate.host.event_loop.disk_threads import PolledValue
 from quorate.model import alerts
 from quorate.model.alerts import AlertEvent, answers
 from quorate.model.files import authkey

@@ -18,9 +18,9 @@ from urllib.parse import parse_qs
 
 import msgspec
 
-from quorate.host.manager_client import ask
-from quorate.host.retries import PatientExecutor
+from quorate.host.event_loop.retries import PatientExecutor
 from quorate.host.sockets.exchange import NotRunning
+from quorate.host.sockets.manager_client import ask
 from quorate.model.alerts import answers
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say

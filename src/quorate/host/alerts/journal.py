@@ -30,7 +30,7 @@ import msgspec
 from quorate.base import atomic_file
 from quorate.base.shortages import try_start_thread
 from quorate.host import clock
-from quorate.host.optional_parts import OptionalPartGuard, guarded
+from quorate.host.event_loop.optional_parts import OptionalPartGuard, guarded
 from quorate.model import alerts
 
 ReportCallback = Callable[[str, str, dict[str, str]], None]

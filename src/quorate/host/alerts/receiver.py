@@ -28,10 +28,11 @@ import h11
 import msgspec
 
 from quorate._version import FULL_VERSION
-from quorate.host import places, unprivileged
-from quorate.host.listening import ANSWERS
+from quorate.host import places
 from quorate.host.log import Log
 from quorate.host.log_for_others import LogForOthers
+from quorate.host.process import unprivileged
+from quorate.host.sockets.listening import ANSWERS
 from quorate.host.web.entrance import limit_listener
 from quorate.model import settings
 from quorate.model.access import table as access

@@ -33,9 +33,9 @@ from quorate.host.agents.environment import PATH_DEFAULT
 from quorate.host.agents.ledger import ACTION_MARK_VARIABLE, ActionLedger
 from quorate.host.agents.process import Exit, RunningProcess, SpawnError
 from quorate.host.agents.settings import shipped_agents_directory
-from quorate.host.disk_threads import read_in_thread
-from quorate.host.retries import call_when_possible, start_thread_when_possible
-from quorate.host.timers import Loop, Timer
+from quorate.host.event_loop.disk_threads import read_in_thread
+from quorate.host.event_loop.retries import call_when_possible, start_thread_when_possible
+from quorate.host.event_loop.timers import Loop, Timer
 from quorate.model import alerts, python
 from quorate.model.agents.programs import is_unsafe_variable
 from quorate.model.alerts import answers

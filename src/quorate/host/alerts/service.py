@@ -14,9 +14,9 @@ from quorate.core import effects, events
 from quorate.core.manager.clients.answers import reply_to_request
 from quorate.host import clock
 from quorate.host.agents.settings import command_directory
-from quorate.host.optional_parts import GuardedLoop, OptionalPartGuard, guarded
+from quorate.host.event_loop.optional_parts import GuardedLoop, OptionalPartGuard, guarded
+from quorate.host.event_loop.timers import Loop
 from quorate.host.places import Places
-from quorate.host.timers import Loop
 from quorate.model import alerts, settings
 from quorate.model.alerts import answers
 from quorate.model.ids import SECOND

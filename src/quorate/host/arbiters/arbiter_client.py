@@ -25,10 +25,10 @@ from quorate.base.shortages import (
 from quorate.core import events
 from quorate.host import clock
 from quorate.host.arbiters import Driver, Surroundings, open_driver
-from quorate.host.disk_threads import read_in_thread
+from quorate.host.event_loop.disk_threads import read_in_thread
+from quorate.host.event_loop.retries import wait_until_possible
 from quorate.host.keys import load_keys
 from quorate.host.places import Places
-from quorate.host.retries import wait_until_possible
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Nature, Operation, Question, Verdict
 from quorate.model.files.authkey import AuthKeyError
 from quorate.model.settings import SerialLink, Settings

@@ -25,7 +25,7 @@ import msgspec
 from quorate.base.shortages import TryAgain
 from quorate.host.agents.process import Exit, RunningProcess, SpawnError
 from quorate.host.arbiters import Surroundings
-from quorate.host.retries import wait_until_possible
+from quorate.host.event_loop.retries import wait_until_possible
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Question, Verdict
 from quorate.model.sentences import say
 

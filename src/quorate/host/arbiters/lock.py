@@ -22,7 +22,7 @@ import msgspec
 from quorate.base.shortages import (
     TryAgain,
 )
-from quorate.host.disk_threads import read_in_thread
+from quorate.host.event_loop.disk_threads import read_in_thread
 from quorate.model.arbiters import KIND_OPTIONS, Arbiter, ArbiterAnswer, Operation, Question, Verdict
 from quorate.model.decoding import decoded
 from quorate.model.files.saved_text import NotText, secret_in

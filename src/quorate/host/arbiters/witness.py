@@ -27,9 +27,9 @@ from quorate.base.shortages import (
 from quorate.host.arbiters import Surroundings, tls
 from quorate.host.arbiters.http import HttpAnswer, HttpClient, HttpError
 from quorate.host.arbiters.lock import decode_lock_answer, error_message, read_token, verdict_of
-from quorate.host.disk_threads import read_in_thread
 from quorate.host.engine.carrier import fault_of
-from quorate.host.manager_client import ask_async
+from quorate.host.event_loop.disk_threads import read_in_thread
+from quorate.host.sockets.manager_client import ask_async
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Operation, Question, Verdict
 from quorate.model.messages import protocol
 

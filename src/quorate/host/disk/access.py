@@ -28,7 +28,7 @@ from pathlib import Path
 
 from quorate.core.arbitration import disk_format
 from quorate.core.arbitration.disk_format import Fault, Header, Letter, Record
-from quorate.host import ioctl
+from quorate.host.linux import ioctl
 
 _BLKSSZGET, _BLKPBSZGET = ioctl.request(0x12, 104), ioctl.request(0x12, 123)  # linux/fs.h
 BUFFER_BYTES = 1024 * 1024  # more than a quorum disk needs

@@ -45,17 +45,18 @@ from quorate.base import frames
 from quorate.base.shortages import TryAgain, pause_after_failed_accept, require_descriptors, try_start_thread
 from quorate.core.arbitration import disk, disk_format, disk_timing
 from quorate.core.arbitration.disk_majority import count_spare_disks
-from quorate.host import clock, keys, places, realtime, run_reserve, sockets
-from quorate.host.disk_threads import read_in_thread
-from quorate.host.kept_settings import node_settings
+from quorate.host import clock, keys, places, run_reserve, sockets
+from quorate.host.event_loop.disk_threads import read_in_thread
+from quorate.host.event_loop.timers import Timers
 from quorate.host.log import Log
+from quorate.host.process import realtime
+from quorate.host.process.spare import WAIT, wait_for_go
 from quorate.host.self_fencing import COMMAND_MS, call_with_short_wait, self_fence
-from quorate.host.shared_record import RecordReader
+from quorate.host.shared_memory.shared_record import RecordReader
+from quorate.host.shared_memory.stamp import ARMED, StampReader, StampWriter, watchdog_stamp_of
 from quorate.host.sockets.admission import is_allowed
 from quorate.host.sockets.half_sent import Deadlines
-from quorate.host.spare import WAIT, wait_for_go
-from quorate.host.stamp import ARMED, StampReader, StampWriter, watchdog_stamp_of
-from quorate.host.timers import Timers
+from quorate.host.state.kept_settings import node_settings
 from quorate.model import settings
 from quorate.model.access.table import CONNECTIONS, QUORUM_DISK
 from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Question, Verdict

@@ -27,9 +27,9 @@ from quorate.core.corosync import interface
 from quorate.core.corosync.machine import CorosyncGroup
 from quorate.core.groups.machine import GroupLayer
 from quorate.host import clock, places
+from quorate.host.event_loop.timers import Timers
 from quorate.host.log import Log
-from quorate.host.stamp import StampReader
-from quorate.host.timers import Timers
+from quorate.host.shared_memory.stamp import StampReader
 from quorate.model import settings
 from quorate.model.engine import control as engine_control
 from quorate.model.engine import group

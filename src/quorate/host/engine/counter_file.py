@@ -6,7 +6,7 @@ from pathlib import Path
 
 from quorate.base import atomic_file
 from quorate.host import clock
-from quorate.host.disk_threads import WriteQueue
+from quorate.host.event_loop.disk_threads import WriteQueue
 from quorate.host.log import Log
 from quorate.model.ids import SECOND
 

@@ -39,11 +39,12 @@ from quorate.core.membership import configuration
 from quorate.core.membership.configuration import engine_configuration_for
 from quorate.core.messaging import interface, replay
 from quorate.core.messaging.engine import HeartbeatEngine
-from quorate.host import clock, confinement, keys, places
+from quorate.host import clock, keys, places
+from quorate.host.event_loop.timers import Timers
 from quorate.host.log import Log
-from quorate.host.shared_record import RecordWriter
-from quorate.host.stamp import StampReader
-from quorate.host.timers import Timers
+from quorate.host.process import confinement
+from quorate.host.shared_memory.shared_record import RecordWriter
+from quorate.host.shared_memory.stamp import StampReader
 from quorate.model import settings
 from quorate.model.confinement import Need
 from quorate.model.engine import control as engine_control

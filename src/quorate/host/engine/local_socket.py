@@ -36,9 +36,9 @@ from quorate.core.groups import interface
 from quorate.core.groups.machine import GroupLayer
 from quorate.host import clock
 from quorate.host.log import Log
+from quorate.host.shared_memory.stamp import StampReader
 from quorate.host.sockets import credentials, listen_for_group
 from quorate.host.sockets.half_sent import Deadlines, heaviest_user
-from quorate.host.stamp import StampReader
 from quorate.model.access.rules import Role
 from quorate.model.access.table import CONNECTIONS, ENGINE
 from quorate.model.decoding import decoded

@@ -14,10 +14,12 @@ import sys
 from collections.abc import Callable
 from typing import Protocol
 
-from quorate.host import last_exit, places, realtime
-from quorate.host.kept_settings import node_settings
+from quorate.host import places
 from quorate.host.log import Log
-from quorate.host.spare import WAIT, wait_for_go
+from quorate.host.process import realtime
+from quorate.host.process.spare import WAIT, wait_for_go
+from quorate.host.state import last_exit
+from quorate.host.state.kept_settings import node_settings
 from quorate.model import settings
 
 EXIT_CONFIGURATION = 78

@@ -26,7 +26,7 @@ from quorate.core.addresses.planner import AddressPlanner
 from quorate.core.addresses.renewal import expiring_addresses
 from quorate.core.addresses.table import AddressTable
 from quorate.core.manager import Manager
-from quorate.host import clock, netlink
+from quorate.host import clock
 from quorate.host.addresses.local import AddressError, LocalAddresses, heartbeat_addresses
 from quorate.host.addresses.memory_file import MemoryFile
 from quorate.host.addresses.renewal import RenewalList
@@ -34,9 +34,10 @@ from quorate.host.addresses.wire import PacketListener, PacketSender
 from quorate.host.agents.plans import OCF_ERROR, OCF_NOT_CONFIGURED
 from quorate.host.agents.runner import reason_fields
 from quorate.host.engine.carrier import open_netlink_monitor
-from quorate.host.optional_parts import OptionalPartGuard
+from quorate.host.event_loop.optional_parts import OptionalPartGuard
+from quorate.host.event_loop.timers import Loop, Timer
+from quorate.host.linux import netlink
 from quorate.host.places import Places
-from quorate.host.timers import Loop, Timer
 from quorate.model.addresses.parameters import AddressParameterError, AddressParameters, parse_address_parameters
 from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.bounded import put_bounded

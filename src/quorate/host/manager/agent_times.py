@@ -16,7 +16,7 @@ from quorate.base.shortages import try_start_thread
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host import clock
-from quorate.host.timers import Loop
+from quorate.host.event_loop.timers import Loop
 from quorate.model.cib import Cib
 from quorate.model.state import durations
 

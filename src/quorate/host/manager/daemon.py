@@ -45,25 +45,28 @@ from quorate.core import effects, events
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.manager.settings.meeting import EngineChangeBarrier
 from quorate.core.quorum.conditions import Presence
-from quorate.host import clock, last_exit, netlink, places, realtime
+from quorate.host import clock, places
 from quorate.host.alerts.service import AlertService
 from quorate.host.arbiters.arbiter_client import ArbiterClient, node_context
-from quorate.host.disk_threads import PolledValue, WriteQueue, resume_writes
-from quorate.host.ipc import IpcServer
-from quorate.host.kept_settings import (
+from quorate.host.event_loop.disk_threads import PolledValue, WriteQueue, resume_writes
+from quorate.host.event_loop.optional_parts import OptionalPartGuards
+from quorate.host.event_loop.retries import PatientExecutor
+from quorate.host.event_loop.timers import Timers
+from quorate.host.linux import netlink
+from quorate.host.log import Log
+from quorate.host.process import realtime
+from quorate.host.process.stop_signals import REPLACEMENT_SIGNAL, STOP_SIGNALS, StopSignals
+from quorate.host.self_fencing import call_with_short_wait, self_fence
+from quorate.host.shared_memory.stamp import LIVENESS_INTERVAL_NS, BusyHeartbeat, StampWriter
+from quorate.host.sockets.ipc import IpcServer
+from quorate.host.state import last_exit
+from quorate.host.state.kept_settings import (
     SUPERSEDED_FILE,
     load_agreed_settings,
     load_engine_switch,
     matches_agreed_settings,
     node_settings,
 )
-from quorate.host.log import Log
-from quorate.host.optional_parts import OptionalPartGuards
-from quorate.host.retries import PatientExecutor
-from quorate.host.self_fencing import call_with_short_wait, self_fence
-from quorate.host.stamp import LIVENESS_INTERVAL_NS, BusyHeartbeat, StampWriter
-from quorate.host.stop_signals import REPLACEMENT_SIGNAL, STOP_SIGNALS, StopSignals
-from quorate.host.timers import Timers
 from quorate.model import settings
 from quorate.model.cib.file_systems import find_needed_directories
 from quorate.model.cib.remotes import remote_names

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from quorate.core import events
-from quorate.host.optional_parts import OptionalPartGuards
+from quorate.host.event_loop.optional_parts import OptionalPartGuards
 from quorate.model.messages import protocol
 from quorate.model.state import optional_parts
 from quorate.model.words.reports import format_report

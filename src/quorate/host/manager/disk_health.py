@@ -22,8 +22,8 @@ import msgspec
 from quorate.base import kernel
 from quorate.core import events
 from quorate.host import clock
-from quorate.host.retries import start_thread_when_possible
-from quorate.host.timers import Loop
+from quorate.host.event_loop.retries import start_thread_when_possible
+from quorate.host.event_loop.timers import Loop
 from quorate.model.ids import SECOND
 from quorate.model.mounts import Mount, disk_mounts, mount_of
 from quorate.model.state import failed_disks

@@ -15,8 +15,8 @@ from collections.abc import Callable, Iterable, Mapping
 
 from quorate.base.shortages import try_start_thread
 from quorate.core import events
+from quorate.host.event_loop.timers import Loop
 from quorate.host.slowness.files import read_mounts
-from quorate.host.timers import Loop
 from quorate.model.cib.file_systems import writable_directory
 from quorate.model.entries import ActionRequest
 from quorate.model.state import full_file_systems

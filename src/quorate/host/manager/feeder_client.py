@@ -23,7 +23,7 @@ from quorate.core import effects, events
 from quorate.core.manager.feeder_terms import is_promise_covered_start, start_refusal_event
 from quorate.host import clock
 from quorate.host.places import Places
-from quorate.host.shared_record import RecordReader, RecordWriter
+from quorate.host.shared_memory.shared_record import RecordReader, RecordWriter
 from quorate.model.promises import FeederReport, FeederState, FeederTerms, Renewals
 
 

@@ -7,7 +7,7 @@ from collections import deque
 from pathlib import Path
 
 from quorate.base import atomic_file
-from quorate.host.disk_threads import WriteQueue
+from quorate.host.event_loop.disk_threads import WriteQueue
 from quorate.model.state import recording
 from quorate.model.state.incidents import BYTES_MAX, FILE_NAME
 

@@ -29,13 +29,13 @@ from quorate.base.shortages import TryAgain, require_descriptors, try_start_thre
 from quorate.core import events
 from quorate.core.fencing.watchdog_fencing import WATCHDOG_UNARMED_ATTRIBUTE
 from quorate.host import clock
-from quorate.host.disk_threads import read_in_thread
-from quorate.host.optional_parts import GuardedLoop, OptionalPartGuard, guarded
-from quorate.host.retries import start_thread_when_possible
+from quorate.host.event_loop.disk_threads import read_in_thread
+from quorate.host.event_loop.optional_parts import GuardedLoop, OptionalPartGuard, guarded
+from quorate.host.event_loop.retries import start_thread_when_possible
+from quorate.host.event_loop.timers import Loop
 from quorate.host.services.left_running import LeftRunningProcesses
 from quorate.host.services.usage import ServiceLocation, Usage, machine_memory, measure_usage
-from quorate.host.stamp import ARMED, StampReader, watchdog_stamp_of
-from quorate.host.timers import Loop
+from quorate.host.shared_memory.stamp import ARMED, StampReader, watchdog_stamp_of
 from quorate.model import dlm
 from quorate.model.fencing.agents import (
     GUARD_SCRIPT_PREFIXES,

@@ -26,8 +26,9 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import Manager
 from quorate.core.recording import checkpoint, moments
-from quorate.host import clock, memory
-from quorate.host.optional_parts import OptionalPartGuard, guarded
+from quorate.host import clock
+from quorate.host.event_loop.optional_parts import OptionalPartGuard, guarded
+from quorate.host.process import memory
 from quorate.model.ids import SECOND
 from quorate.model.state.recording import FILE_NAME, FrameEncoder, RecordingHeader
 

@@ -18,9 +18,10 @@ from pathlib import Path
 
 from quorate.base.shortages import TryAgain, require_descriptors
 from quorate.core import effects, events
-from quorate.host import kept_settings, places, wanted_engine
-from quorate.host.disk_threads import read_in_thread
+from quorate.host import places
+from quorate.host.event_loop.disk_threads import read_in_thread
 from quorate.host.places import Places
+from quorate.host.state import kept_settings, wanted_engine
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.agreed import AgreedSettings
 

@@ -44,7 +44,7 @@ import msgspec
 from quorate.base import atomic_file, directories
 from quorate.core.events import StoredState
 from quorate.core.replication.survivor_mark import LONE_STARTS_MAX
-from quorate.host import state_format
+from quorate.host.state import state_format
 from quorate.model.entries import MAJORITY_STEP, Position
 from quorate.model.state.files import (
     GENERATION_NAME,

@@ -27,7 +27,8 @@ from typing import Protocol
 import msgspec
 
 from quorate.core import effects, events
-from quorate.host import clock, memory
+from quorate.host import clock
+from quorate.host.process import memory
 from quorate.model.cib.private import without_private_attributes
 from quorate.model.entries import Position
 from quorate.model.state.history import (

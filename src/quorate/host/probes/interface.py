@@ -14,7 +14,7 @@ from ipaddress import ip_address
 
 import msgspec
 
-from quorate.host.netlink import pack_attribute, split_attributes
+from quorate.host.linux.netlink import pack_attribute, split_attributes
 from quorate.host.probes import ProbeError
 from quorate.model import network
 

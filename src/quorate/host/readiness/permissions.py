@@ -16,7 +16,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
 from quorate.base.checks.programs import output
-from quorate.host.accounts import group_name
+from quorate.host.linux.accounts import group_name
 from quorate.host.sockets.credentials import group_id
 from quorate.model.readiness import ReadinessFact
 from quorate.model.values import parse_digits

@@ -25,11 +25,11 @@ from quorate.base.shortages import (
 from quorate.core import effects, events
 from quorate.core.remotes import rights
 from quorate.host.agents import bundle_keys
-from quorate.host.disk_threads import read_in_thread
+from quorate.host.event_loop.disk_threads import read_in_thread
+from quorate.host.event_loop.retries import wait_until_possible
 from quorate.host.keys import remote_key_of
-from quorate.host.retries import wait_until_possible
-from quorate.host.secret_arrival import ARRIVAL_POLL_SECONDS, ARRIVAL_WAIT_SECONDS
 from quorate.host.secrets import SecretError, SecretStore
+from quorate.host.state.secret_arrival import ARRIVAL_POLL_SECONDS, ARRIVAL_WAIT_SECONDS
 from quorate.model.cib import bundles
 from quorate.model.entries import ActionRequest
 from quorate.model.files import remote_key

@@ -30,17 +30,18 @@ from quorate.core import effects, events
 from quorate.core.remotes import RemoteNode
 from quorate.core.remotes.hosts import parse_port
 from quorate.core.remotes.node import AllowDaemonExit, RemoteOutput, SendToHost
-from quorate.host import builds, clock, places, realtime, run_reserve
+from quorate.host import clock, places, run_reserve
 from quorate.host.agents import AgentRunner, AgentSettings, bundle_keys
-from quorate.host.disk_threads import WriteQueue, read_in_thread
-from quorate.host.ipc import IpcServer
+from quorate.host.event_loop.disk_threads import WriteQueue, read_in_thread
+from quorate.host.event_loop.optional_parts import OptionalPartGuards
+from quorate.host.event_loop.retries import PatientExecutor, wait_until_possible
+from quorate.host.event_loop.timers import Timers
 from quorate.host.keys import read_private_file
 from quorate.host.log import Log
-from quorate.host.optional_parts import OptionalPartGuards
-from quorate.host.retries import PatientExecutor, wait_until_possible
+from quorate.host.process import builds, realtime
 from quorate.host.secrets import SecretError, SecretStore
 from quorate.host.sockets import connect
-from quorate.host.timers import Timers
+from quorate.host.sockets.ipc import IpcServer
 from quorate.model.access.rules import Role
 from quorate.model.access.table import REMOTE_NODE
 from quorate.model.cib import bundles

@@ -7,7 +7,7 @@ to the number in the option pe-input-series-max. They are written after the answ
 proceed.
 
 Memory is bounded by RLIMIT_AS, and a run that exceeds it fails with an error. The caller enforces the time limit by
-killing the main process. The jobs run in a fork of it, which is replaced when it has been idle (`host/recycling`).
+killing the main process. The jobs run in a fork of it, which is replaced when it has been idle (`host/process/recycling`).
 """
 
 from __future__ import annotations
@@ -33,8 +33,10 @@ from quorate.base import atomic_file, directories, frames
 from quorate.base.shortages import RETRY_SECONDS, is_shortage, try_start_thread
 from quorate.core.scheduler import schedule_bytes
 from quorate.core.scheduler.problems import find_placement_problems
-from quorate.host import clock, disk_threads, memory, places, recycling
+from quorate.host import clock, places
+from quorate.host.event_loop import disk_threads
 from quorate.host.log import Log
+from quorate.host.process import memory, recycling
 from quorate.host.sockets import listen
 from quorate.host.sockets.admission import is_allowed
 from quorate.host.sockets.half_sent import REQUEST_TIMEOUT_NS

@@ -20,8 +20,8 @@ from pathlib import Path
 import msgspec
 
 from quorate.core.events import ServiceStopHint
-from quorate.host.optional_parts import OptionalPartGuard, guarded
-from quorate.host.timers import Loop
+from quorate.host.event_loop.optional_parts import OptionalPartGuard, guarded
+from quorate.host.event_loop.timers import Loop
 
 from .exit_status import is_crash
 from .processes import Process, boot_ticks_before_now, children, only_child_chain, read_process

@@ -17,7 +17,7 @@ from pathlib import Path
 
 from quorate.base import directories
 from quorate.host import run_reserve
-from quorate.host.disk_threads import read_in_thread
+from quorate.host.event_loop.disk_threads import read_in_thread
 from quorate.model import python
 
 from . import keeper_program

@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection
 from pathlib import Path
 
 from quorate.core.leftovers import ServiceProcess
-from quorate.host.timers import Loop
+from quorate.host.event_loop.timers import Loop
 
 from .groups import Groups
 from .left_running import LeftRunningProcesses

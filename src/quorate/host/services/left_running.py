@@ -16,7 +16,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.host import run_reserve
-from quorate.host.timers import Loop
+from quorate.host.event_loop.timers import Loop
 from quorate.model.decoding import decoded
 from quorate.model.state.left_running import format_attribute
 

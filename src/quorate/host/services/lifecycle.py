@@ -28,8 +28,8 @@ from pathlib import Path
 
 from quorate.core.events import ServiceStopHint
 from quorate.core.leftovers import ServiceProcess, service_pids
-from quorate.host.optional_parts import OptionalPartGuard
-from quorate.host.timers import Loop
+from quorate.host.event_loop.optional_parts import OptionalPartGuard
+from quorate.host.event_loop.timers import Loop
 
 from . import keeper_program
 from .clearing import CleanupResult, ProcessCleanup

@@ -20,9 +20,10 @@ from functools import partial
 from pathlib import Path
 
 from quorate.base import kernel
-from quorate.host import clock, netlink
-from quorate.host.optional_parts import GuardedLoop, OptionalPartGuard, guarded
-from quorate.host.timers import Loop
+from quorate.host import clock
+from quorate.host.event_loop.optional_parts import GuardedLoop, OptionalPartGuard, guarded
+from quorate.host.event_loop.timers import Loop
+from quorate.host.linux import netlink
 from quorate.model.ids import SECOND
 
 from .exit_status import read_wait_status

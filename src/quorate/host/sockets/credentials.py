@@ -12,7 +12,7 @@ import struct
 from pathlib import Path
 
 from quorate.base.shortages import TryAgain
-from quorate.host.disk_threads import read_in_thread
+from quorate.host.event_loop.disk_threads import read_in_thread
 
 CLIENT_GROUP = "haclient"  # Members of this group may send requests to the cluster.
 _UCRED = struct.Struct("3i")

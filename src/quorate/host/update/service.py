@@ -38,11 +38,12 @@ from quorate.base.package_managers import (
     require_program,
 )
 from quorate.core.update.updater import ClusterUpdateState, TaskResult, UpdateJob, Updater, UpdaterTask
-from quorate.host import builds, clock, places
+from quorate.host import clock, places
 from quorate.host.keys import read_private_file
 from quorate.host.log import Log
-from quorate.host.manager_client import ask
+from quorate.host.process import builds
 from quorate.host.sockets.exchange import NotRunning
+from quorate.host.sockets.manager_client import ask
 from quorate.model import python, settings
 from quorate.model.files import remote_key
 from quorate.model.files.authkey import AuthKeyError

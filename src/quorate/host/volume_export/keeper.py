@@ -30,8 +30,9 @@ import msgspec
 from quorate.base import directories
 from quorate.core.volume_export import interface
 from quorate.core.volume_export.interface import next_promoted_node, parse_notification, promoted_peer
-from quorate.host import builds, clock, places, run_reserve
-from quorate.host.realtime import set_oom_score
+from quorate.host import clock, places, run_reserve
+from quorate.host.process import builds
+from quorate.host.process.realtime import set_oom_score
 from quorate.host.services.groups import leave_service_cgroup
 from quorate.host.services.survey import SHARED_PROCESS_NAME
 from quorate.host.sockets import listen

@@ -15,7 +15,7 @@ from quorate.core.arbitration import disk_timing
 from quorate.core.promises.feeding import watchdog_timeout_ms
 from quorate.host import clock
 from quorate.host.log import Log
-from quorate.host.stamp import ARMED, StampWriter
+from quorate.host.shared_memory.stamp import ARMED, StampWriter
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.promises import FeederTerms, Promise
 from quorate.model.watchdog_driver import expiries_to_reset

@@ -30,9 +30,10 @@ from typing import Protocol
 import msgspec
 
 from quorate.base import softdog, watchdog_sysfs
-from quorate.host import ioctl, sockets
+from quorate.host import sockets
+from quorate.host.linux import ioctl
+from quorate.host.process.spare import START_SIGNAL, show_as_ready
 from quorate.host.sockets.admission import is_allowed
-from quorate.host.spare import START_SIGNAL, show_as_ready
 from quorate.model import watchdog_driver
 from quorate.model.access.table import WATCHDOG
 from quorate.model.untrusted import decode_json

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 
 from quorate.host import places
 from quorate.host.disk.service import DiskList, stamp_of
-from quorate.host.shared_record import RecordWriter
+from quorate.host.shared_memory.shared_record import RecordWriter
 from quorate.model.arbiters import COMING
 
 

@@ -33,14 +33,15 @@ import msgspec
 
 from quorate.core.arbitration import disk_majority, disk_timing
 from quorate.core.promises.feeding import URGENT_CHECK_INTERVAL_NS, FeederAction, PromiseEnforcer
-from quorate.host import clock, places, realtime
+from quorate.host import clock, places
 from quorate.host.disk.service import DiskList, stamp_of
-from quorate.host.kept_settings import node_settings
 from quorate.host.log import Log
+from quorate.host.process import realtime
+from quorate.host.process.spare import START_SIGNAL, WAIT
 from quorate.host.self_fencing import call_with_short_wait, self_fence
-from quorate.host.shared_record import RecordReader, RecordWriter
-from quorate.host.spare import START_SIGNAL, WAIT
-from quorate.host.stamp import StampReader, StampWriter, watchdog_stamp_of
+from quorate.host.shared_memory.shared_record import RecordReader, RecordWriter
+from quorate.host.shared_memory.stamp import StampReader, StampWriter, watchdog_stamp_of
+from quorate.host.state.kept_settings import node_settings
 from quorate.model import settings
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.promises import FeederState, FeederTerms, Renewals

@@ -15,7 +15,7 @@ from typing import Any
 import msgspec
 
 from quorate.host import clock
-from quorate.host.listening import bound
+from quorate.host.sockets.listening import bound
 from quorate.model.ids import SECOND
 
 from .access import network_of

@@ -38,7 +38,7 @@ def _restricted_rule(description: str, access: Share) -> Rule:
 MANAGER = Listener(
     title="The manager",
     address="`manager.sock`, also on a remote node",
-    files=("host/ipc.py",),
+    files=("host/sockets/ipc.py",),
     limits={CONNECTIONS: Limit(root=256, each=256, others=256)},
     requests={
         "CibQuery": _restricted_rule("read the configuration and the status section", Share.READABLE),

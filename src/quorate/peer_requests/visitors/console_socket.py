@@ -25,7 +25,8 @@ from lxml import etree
 
 from quorate.base import frames
 from quorate.core.access import changes
-from quorate.host import clock, manager_client
+from quorate.host import clock
+from quorate.host.sockets import manager_client
 from quorate.model import entries
 from quorate.model.access.rules import Role
 from quorate.model.access.table import CONNECTIONS, CONSOLE_BACKEND

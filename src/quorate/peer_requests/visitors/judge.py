@@ -19,11 +19,11 @@ from typing import TypeVar
 import msgspec
 
 from quorate.host import clock
-from quorate.host.accounts import DirectoryUnavailable, NoSuchUser, groups_of
 from quorate.host.alerts.alert_links import sign_token
-from quorate.host.listening import read_socket_id
+from quorate.host.event_loop.retries import PatientExecutor
+from quorate.host.linux.accounts import DirectoryUnavailable, NoSuchUser, groups_of
 from quorate.host.places import Places
-from quorate.host.retries import PatientExecutor
+from quorate.host.sockets.listening import read_socket_id
 from quorate.host.web.access import token_hash
 from quorate.model import signed
 from quorate.model.decoding import decoded
@@ -73,7 +73,7 @@ class _CacheEntry(msgspec.Struct):
 
 
 class UserGroupCache:
-    """A cache of the users' groups. `lookup_groups` works like `host/accounts.groups_of`, and is called in a thread."""
+    """A cache of the users' groups. `lookup_groups` works like `host/linux/accounts.groups_of`, and is called in a thread."""
 
     def __init__(
         self, lookup_groups: Callable[[str], tuple[str, ...]] = groups_of, now: Callable[[], int] = clock.now

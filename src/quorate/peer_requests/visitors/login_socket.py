@@ -18,10 +18,10 @@ from pathlib import Path
 import msgspec
 
 from quorate.base.frames import frame, read
-from quorate.host.listening import read_socket_id
 from quorate.host.places import Places
 from quorate.host.sockets.admission import ConnectionQuota, is_root
 from quorate.host.sockets.credentials import CLIENT_GROUP, group_id, is_in_group, peer_of
+from quorate.host.sockets.listening import read_socket_id
 from quorate.host.web.names import console_names, console_url
 from quorate.model.access.rules import Role
 from quorate.model.access.table import CONNECTIONS, LOGIN

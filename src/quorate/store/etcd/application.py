@@ -14,7 +14,8 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from quorate.host import accounts, clock
+from quorate.host import clock
+from quorate.host.linux import accounts
 from quorate.host.sockets.connections import socket_owner
 from quorate.host.web.entrance import mark_authenticated
 from quorate.host.web.server import abort_connection

@@ -11,10 +11,11 @@ import socket
 from collections.abc import Mapping
 
 from quorate._version import FULL_VERSION
-from quorate.host import places, unprivileged
-from quorate.host.listening import ETCD_LISTENER
+from quorate.host import places
 from quorate.host.log import Log
 from quorate.host.log_for_others import LogForOthers
+from quorate.host.process import unprivileged
+from quorate.host.sockets.listening import ETCD_LISTENER
 from quorate.host.web.server import make_server
 from quorate.model.confinement import Need
 from quorate.model.sentences import say

@@ -9,7 +9,7 @@ from typing import get_args
 import pytest
 
 from quorate.core import events as ev
-from quorate.host import ipc
+from quorate.host.sockets import ipc
 from quorate.model.messages import protocol
 from quorate.model.messages.permissions import REQUEST_RIGHTS, RequestRights, Share, format_grants
 from quorate.tools.reference.access import update_page

@@ -13,8 +13,8 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.addresses.interface import AddressPlan, ClusterNodes, ConfiguredAddress
 from quorate.host.addresses.local import LocalAddresses
+from quorate.host.event_loop.optional_parts import OptionalPartGuard
 from quorate.host.manager.address_driver import AddressDriver
-from quorate.host.optional_parts import OptionalPartGuard
 from quorate.host.places import Places
 from quorate.model.addresses.parameters import parse_address_parameters
 from quorate.model.addresses.reports import AddressTrouble, Obstacle, address_trouble

@@ -13,8 +13,8 @@ import pytest
 
 from quorate.host import places
 from quorate.host.manager.storage import StateStorage
+from quorate.host.process.stop_signals import REPLACEMENT_SIGNAL
 from quorate.host.sockets import listen
-from quorate.host.stop_signals import REPLACEMENT_SIGNAL
 from quorate.model.entries import Position
 from quorate.model.settings import Settings
 from tests import build

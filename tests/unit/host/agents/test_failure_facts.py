@@ -15,15 +15,15 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.host import disk_threads
 from quorate.host.agents import AgentRunner
 from quorate.host.agents.failures import collector, inspections, process_exits
 from quorate.host.agents.failures.findings import FileSystem, Listener, LoggedErrors, load_findings, select_facts
 from quorate.host.agents.failures.routine_output import PROBE, RoutineOutput
 from quorate.host.agents.failures.targets import InspectionTargets, select_targets
+from quorate.host.event_loop import disk_threads
+from quorate.host.event_loop.optional_parts import OptionalPartGuard
 from quorate.host.inspector import service_log
 from quorate.host.inspector.listeners import find_listeners
-from quorate.host.optional_parts import OptionalPartGuard
 from quorate.host.services.processes import Process
 from quorate.model.cib import Cib
 from quorate.model.cib.file_systems import find_needed_directories

@@ -14,9 +14,9 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.host import secret_exchange
 from quorate.host.agents import AgentRunner, secret_values
 from quorate.host.secrets import SecretStore
+from quorate.host.state import secret_exchange
 from quorate.model.ids import SECOND
 from quorate.model.secrets import Secret
 from tests.messages import has_message

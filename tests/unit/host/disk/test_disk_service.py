@@ -31,8 +31,8 @@ from quorate.host.disk import setup as disk_setup
 from quorate.host.disk.access import DiskError, DiskFile, DiskThread, open_disk
 from quorate.host.disk.service import DiskService, disk_keys, socket_of, stamp_of
 from quorate.host.log import Log
-from quorate.host.shared_record import RecordWriter
-from quorate.host.stamp import ARMED, StampReader, StampWriter, watchdog_stamp_of
+from quorate.host.shared_memory.shared_record import RecordWriter
+from quorate.host.shared_memory.stamp import ARMED, StampReader, StampWriter, watchdog_stamp_of
 from quorate.model import settings
 from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Operation, Question, Verdict
 from quorate.model.files import authkey

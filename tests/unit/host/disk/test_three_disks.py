@@ -13,7 +13,7 @@ from quorate.host import clock, places
 from quorate.host.disk import service, setup
 from quorate.host.disk.access import open_disk
 from quorate.host.log import Log
-from quorate.host.stamp import StampReader, StampWriter
+from quorate.host.shared_memory.stamp import StampReader, StampWriter
 from quorate.host.watchdog.disk_list import DiskListWriter
 from quorate.model.files import authkey
 from tests.waiting import PATIENCE_SECONDS, until

@@ -15,8 +15,8 @@ from quorate.core.groups.machine import GroupLayer
 from quorate.host import clock
 from quorate.host.engine.local_socket import CONNECTIONS_MAX, LocalSocket
 from quorate.host.log import Log
+from quorate.host.shared_memory.stamp import StampReader
 from quorate.host.sockets import credentials, listen
-from quorate.host.stamp import StampReader
 from quorate.model.engine import applications, group
 from quorate.model.engine import control as engine_control
 from quorate.model.ids import SECOND, NodeId

@@ -10,8 +10,8 @@ import pytest
 from quorate.core.corosync.interface import CorosyncFound, CorosyncLost, RingId, TotemChanged
 from quorate.host.engine.corosync import CorosyncEngine
 from quorate.host.log import Log
+from quorate.host.shared_memory.stamp import StampReader
 from quorate.host.sockets import listen
-from quorate.host.stamp import StampReader
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
 from tests import build

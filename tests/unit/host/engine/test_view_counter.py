@@ -75,7 +75,7 @@ def test_a_confirmed_limit_outlives_a_power_cut(disk: Disk) -> None:
 def test_a_disk_that_hangs_confirms_nothing_and_gets_the_newest_limit_afterwards(
     disk: Disk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("quorate.host.disk_threads.WAIT_SECONDS", 0.01)
+    monkeypatch.setattr("quorate.host.event_loop.disk_threads.WAIT_SECONDS", 0.01)
     file = open_file(disk)
     disk.answers.clear()
     for limit in (1500, 2500, 3500):

@@ -14,8 +14,8 @@ from quorate.core import effects, events
 from quorate.host import clock, places
 from quorate.host.log import Log
 from quorate.host.manager import daemon
+from quorate.host.shared_memory.stamp import StampReader
 from quorate.host.sockets import listen
-from quorate.host.stamp import StampReader
 from quorate.model.engine import group
 from quorate.model.entries import Position
 from quorate.model.ids import MILLISECOND, ViewId

@@ -3,9 +3,10 @@
 import asyncio
 
 from quorate.core import effects, events
-from quorate.host import kept_settings, places
+from quorate.host import places
 from quorate.host.manager import settings_follower
-from quorate.host.wanted_engine import FILE_NAME
+from quorate.host.state import kept_settings
+from quorate.host.state.wanted_engine import FILE_NAME
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.changes import set_options
 from tests.waiting import PATIENCE_SECONDS

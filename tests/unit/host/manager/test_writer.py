@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from quorate.core import effects, events
-from quorate.host import realtime
 from quorate.host.manager.storage import StorageError
 from quorate.host.manager.writer import StorageWriter
+from quorate.host.process import realtime
 from quorate.model.cib import Cib
 from quorate.model.entries import Position
 from tests.waiting import PATIENCE_SECONDS

@@ -9,8 +9,8 @@ from pathlib import Path
 
 from quorate.base import frames
 from quorate.core import events
-from quorate.host import ipc
 from quorate.host.log import Log
+from quorate.host.sockets import ipc
 from quorate.model.messages import protocol
 from tests.waiting import PATIENCE_SECONDS
 

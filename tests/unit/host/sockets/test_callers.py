@@ -9,7 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from quorate.host import accounts, clock, ipc
+from quorate.host import clock
+from quorate.host.linux import accounts
+from quorate.host.sockets import ipc
 from quorate.model.ids import SECOND as SECONDS
 from quorate.model.messages import protocol
 from tests.unit.host.sockets.ipc_helpers import House, asked, inside

@@ -11,8 +11,8 @@ import pytest
 
 from quorate.base import frames
 from quorate.core import events
-from quorate.host import clock, ipc
-from quorate.host.sockets import credentials
+from quorate.host import clock
+from quorate.host.sockets import credentials, ipc
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from tests import hostile

@@ -13,8 +13,7 @@ from pathlib import Path
 import pytest
 
 from quorate.base import frames
-from quorate.host import manager_client
-from quorate.host.sockets import listen
+from quorate.host.sockets import listen, manager_client
 from quorate.host.sockets.exchange import NotRunning
 from quorate.model.messages import protocol
 from tests.waiting import PATIENCE_SECONDS
@@ -84,5 +83,5 @@ def test_an_oversized_reply_is_not_passed_on(tmp_path: Path) -> None:
 
 
 def test_a_command_that_asks_once_loads_no_event_loop() -> None:
-    code = "import sys, quorate.host.manager_client; sys.exit('asyncio' in sys.modules)"
+    code = "import sys, quorate.host.sockets.manager_client; sys.exit('asyncio' in sys.modules)"
     assert subprocess.run([sys.executable, "-Pc", code], timeout=PATIENCE_SECONDS).returncode == 0

@@ -11,8 +11,8 @@ from quorate.core.promises.feeding import URGENT_CHECK_INTERVAL_NS
 from quorate.host.disk.service import stamp_of
 from quorate.host.log import Log
 from quorate.host.places import Places
-from quorate.host.shared_record import RecordReader, RecordWriter
-from quorate.host.stamp import ARMED, StampReader, StampWriter, watchdog_stamp_of
+from quorate.host.shared_memory.shared_record import RecordReader, RecordWriter
+from quorate.host.shared_memory.stamp import ARMED, StampReader, StampWriter, watchdog_stamp_of
 from quorate.host.watchdog import arming, device
 from quorate.host.watchdog.device import KernelWatchdog, WatchdogError
 from quorate.host.watchdog.disk_list import DiskListWriter

@@ -7,7 +7,7 @@ from unittest import mock
 import pytest
 
 from quorate.host.places import Places
-from quorate.host.spare import START_SIGNAL
+from quorate.host.process.spare import START_SIGNAL
 from quorate.host.watchdog import device, feeder
 from quorate.model.settings import Settings
 from tests.unit.tools.served_cluster import format_settings

@@ -15,9 +15,9 @@ import pytest
 
 from quorate.host import clock
 from quorate.host.manager.own_attributes import DISK_FENCING_CHECK_INTERVAL_NS, DiskFencingResetCheck, WatchdogCheck
-from quorate.host.shared_record import RecordWriter
-from quorate.host.spare import START_SIGNAL, WAIT, is_ready
-from quorate.host.stamp import ARMED, StampReader, StampWriter
+from quorate.host.process.spare import START_SIGNAL, WAIT, is_ready
+from quorate.host.shared_memory.shared_record import RecordWriter
+from quorate.host.shared_memory.stamp import ARMED, StampReader, StampWriter
 from quorate.host.watchdog.device import HANDOVER_SIGNAL, KernelWatchdog, WatchdogError, open_watchdog
 from quorate.model.ids import SECOND
 from quorate.model.promises import NOTHING, FeederTerms

@@ -19,7 +19,8 @@ PLAYED = """
 import os, sys, threading, time
 from pathlib import Path
 import msgspec
-from quorate.host import clock, confinement as host
+from quorate.host import clock
+from quorate.host.process import confinement as host
 from quorate.model import confinement as model
 from quorate.tools.confinement import problems
 

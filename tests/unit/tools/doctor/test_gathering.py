@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from quorate.diagnosis.doctor import MachineProblem, NetworkInterface
-from quorate.host import last_exit
 from quorate.host.manager.storage import StateStorage
+from quorate.host.state import last_exit
 from quorate.model import entries
 from quorate.model.entries import Position
 from quorate.model.sentences import say

@@ -20,12 +20,12 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor.results import ACTIVE_CODES, OCF_DEGRADED, OCF_ERROR, OCF_NOT_RUNNING
 from quorate.host import clock
+from quorate.host.event_loop.optional_parts import OptionalPartGuard, guarded
+from quorate.host.event_loop.timers import Loop, Timer
 from quorate.host.inspector.program import IN_USE
-from quorate.host.optional_parts import OptionalPartGuard, guarded
 from quorate.host.services.definition import ServiceDefinition
 from quorate.host.services.lifecycle import ServiceTracker
 from quorate.host.services.processes import boot_ticks_before_now
-from quorate.host.timers import Loop, Timer
 from quorate.model.agents.waits import WaitSample
 from quorate.model.cib.file_systems import FILE_SYSTEM_AGENT
 from quorate.model.ids import SECOND

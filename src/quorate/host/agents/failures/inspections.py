@@ -12,7 +12,7 @@ import msgspec
 import quorate
 from quorate.base.shortages import RETRY_SECONDS, TryAgain
 from quorate.host.agents.process import Exit, RunningProcess, SpawnError
-from quorate.host.timers import Loop
+from quorate.host.event_loop.timers import Loop
 from quorate.model import python
 
 from .targets import InspectionTargets

@@ -17,7 +17,8 @@ import socket
 import struct
 from collections.abc import Mapping, Sequence
 
-from quorate.host import clock, listening
+from quorate.host import clock
+from quorate.host.sockets import listening
 from quorate.model.ids import SECOND
 
 from . import Link, LinkError

@@ -33,8 +33,9 @@ from quorate.model.confinement import APPARMOR, SELINUX, Need, Unconfined
 from quorate.model.ids import SECOND
 from quorate.model.untrusted import decode_json
 
-from . import clock, realtime
-from .log import STANDARD_ERROR, Log
+from .. import clock
+from ..log import STANDARD_ERROR, Log
+from . import realtime
 
 TRIAL_SECONDS = 30.0
 _THREAD_EXIT_TIMEOUT_NS = (

@@ -15,8 +15,8 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from quorate.base import directories
-from quorate.host import confinement, memory, realtime
 from quorate.host.log import Log
+from quorate.host.process import confinement, memory, realtime
 from quorate.model.alerts.answers import USER as ANSWERS
 from quorate.model.confinement import Need
 from quorate.model.state.console import USER as CONSOLE

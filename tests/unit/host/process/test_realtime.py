@@ -9,7 +9,7 @@ import pytest
 
 PROGRAM = """
 import os, subprocess
-from quorate.host import realtime
+from quorate.host.process import realtime
 refused = realtime.raise_priority()
 print(len(refused), os.getpriority(os.PRIO_PROCESS, 0), subprocess.run(["nice"], capture_output=True, text=True, check=True).stdout.strip())
 """

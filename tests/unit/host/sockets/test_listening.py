@@ -4,7 +4,7 @@ import io
 import socket
 from pathlib import Path
 
-from quorate.host import listening
+from quorate.host.sockets import listening
 from tests.ports import free_port
 
 

@@ -12,8 +12,8 @@ from typing import Any, Literal
 
 import pytest
 
-from quorate.host import ioctl
 from quorate.host.engine.adapters import corosync
+from quorate.host.linux import ioctl
 from quorate.host.probes import neighbour
 from tests import REPO_ROOT
 

@@ -6,7 +6,7 @@ from unittest import mock
 import pytest
 
 from quorate.host.engine.heartbeat import EngineProcess
-from quorate.host.journal import Journal
+from quorate.host.linux.journal import Journal
 from quorate.model.words.reports import format_log_entry
 
 

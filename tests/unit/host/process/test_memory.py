@@ -9,7 +9,7 @@ import sys
 
 import pytest
 
-from quorate.host import memory
+from quorate.host.process import memory
 from tests.waiting import PATIENCE_SECONDS
 
 from .memory_helpers import resident
@@ -31,9 +31,9 @@ def test_free_pages_go_back_though_later_ones_are_in_use() -> None:
 
 PROGRAM = """
 import time
-from tests.unit.host.memory_helpers import resident
+from tests.unit.host.process.memory_helpers import resident
 from tests.waiting import until
-from quorate.host import memory
+from quorate.host.process import memory
 
 looks, trim_heap = [], memory.trim_heap
 memory.trim_heap = lambda: (trim_heap(), looks.append(1))
@@ -69,7 +69,7 @@ def test_the_periodic_check_leaves_no_garbage_in_a_process_whose_collector_is_of
 
 def test_paths_with_ever_new_names_do_not_replace_the_table_of_interned_strings() -> None:
     program = """import pathlib, tracemalloc
-from quorate.host import memory
+from quorate.host.process import memory
 memory.keep_small()
 tracemalloc.start()
 for pid in range(30_000):

@@ -21,7 +21,7 @@ def shared():
 '''
 IMPORT = """
 import sys, quorate
-from quorate.host import lean_imports
+from quorate.host.process import lean_imports
 quorate.__path__.append(sys.argv[1])
 finders = list(sys.meta_path)
 with lean_imports.without_docstrings():
@@ -41,4 +41,6 @@ def test_only_the_docstrings_of_modules_and_functions_are_dropped(tmp_path: Path
 
 
 def test_the_engine_gets_its_arguments() -> None:
-    assert "--tolerant" in output_of("-m", "quorate.host.lean_imports", "quorate.host.engine.heartbeat", "--help")
+    assert "--tolerant" in output_of(
+        "-m", "quorate.host.process.lean_imports", "quorate.host.engine.heartbeat", "--help"
+    )

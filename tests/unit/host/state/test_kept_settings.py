@@ -6,8 +6,9 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from quorate.host import kept_settings, state_format
-from quorate.host.kept_settings import (
+from quorate.host.places import PlaceError, load_settings
+from quorate.host.state import kept_settings, state_format
+from quorate.host.state.kept_settings import (
     AGREED_SETTINGS_FILE,
     SUPERSEDED_FILE,
     apply_agreed_settings,
@@ -16,7 +17,6 @@ from quorate.host.kept_settings import (
     node_settings,
     store_agreed_settings,
 )
-from quorate.host.places import PlaceError, load_settings
 from quorate.model.settings import SettingsError
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.changes import rename_node

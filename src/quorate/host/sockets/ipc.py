@@ -36,9 +36,10 @@ import msgspec
 from quorate.base import frames
 from quorate.base.shortages import pause_after_failed_accept
 from quorate.core import events
-from quorate.host import accounts, clock
+from quorate.host import clock
+from quorate.host.event_loop.retries import start_thread_when_possible
+from quorate.host.linux import accounts
 from quorate.host.log import Log
-from quorate.host.retries import start_thread_when_possible
 from quorate.host.sockets import listen_for_group
 from quorate.host.sockets.credentials import (
     CLIENT_GROUP,

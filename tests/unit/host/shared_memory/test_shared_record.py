@@ -2,7 +2,7 @@
 
 import pytest
 
-from quorate.host.shared_record import SLOT_BYTES, RecordReader, RecordWriter
+from quorate.host.shared_memory.shared_record import SLOT_BYTES, RecordReader, RecordWriter
 from quorate.model.promises import FeederReport, Renewals
 
 

@@ -15,7 +15,7 @@ import traceback
 from collections.abc import Callable
 from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar
 
-from quorate.host.timers import Loop, Timer
+from quorate.host.event_loop.timers import Loop, Timer
 from quorate.model.state.optional_parts import OPTIONAL_PARTS, OptionalPart, format_error
 
 _P = ParamSpec("_P")

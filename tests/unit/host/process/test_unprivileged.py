@@ -11,7 +11,7 @@ from tests.waiting import PATIENCE_SECONDS
 
 PROGRAM = """
 import os, sys
-from quorate.host import unprivileged
+from quorate.host.process import unprivileged
 lock = open(sys.argv[1], "r+")
 unprivileged.close_inherited_files()
 print(sorted({os.readlink(f"/proc/self/fd/{lock.fileno()}"), os.readlink("/proc/self/fd/1").partition(":")[0]}))

@@ -15,14 +15,15 @@ from typing import NoReturn
 import pytest
 
 from quorate.base.shortages import TryAgain
-from quorate.host import disk_threads, netlink
 from quorate.host.addresses import rtnetlink
 from quorate.host.alerts import answering
-from quorate.host.disk_threads import read_in_thread
 from quorate.host.engine.carrier import fault_of
+from quorate.host.event_loop import disk_threads
+from quorate.host.event_loop.disk_threads import read_in_thread
+from quorate.host.event_loop.retries import PatientExecutor, wait_until_possible
+from quorate.host.linux import netlink
 from quorate.host.log import Log
-from quorate.host.retries import PatientExecutor, wait_until_possible
-from quorate.host.stamp import StampReader, StampWriter
+from quorate.host.shared_memory.stamp import StampReader, StampWriter
 from quorate.peer_requests.visitors import judge
 from tests.waiting import PATIENCE_SECONDS, until
 
@@ -117,7 +118,7 @@ def test_a_liveness_timestamp_is_read_without_a_descriptor(tmp_path: Path, monke
     writer, reader = StampWriter(tmp_path / "stamp", 1), StampReader(tmp_path / "stamp")
     reader.read()
     writer.write_timestamp(2)
-    monkeypatch.setattr("quorate.host.stamp.open", refuse, raising=False)
+    monkeypatch.setattr("quorate.host.shared_memory.stamp.open", refuse, raising=False)
     assert reader.read() == (os.getpid(), 2) and StampReader(tmp_path / "stamp").read() is None
 
 

@@ -25,7 +25,8 @@ CIB = b"<cib><configuration><crm_config/><nodes/><resources/><constraints/></con
 PROGRAM = """
 import errno, os, sys
 from pathlib import Path
-from quorate.host import places, recycling
+from quorate.host import places
+from quorate.host.process import recycling
 from quorate.supervisor import children
 
 name, config, recycling.IDLE_SECONDS = sys.argv[1], Path(sys.argv[2]), float(sys.argv[3])

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.host.timers import Timers
+from quorate.host.event_loop.timers import Timers
 
 
 def fired(timers: Timers, now: int) -> list[str]:

@@ -11,7 +11,7 @@ import pytest
 
 PROGRAM = """
 import json, sys
-from quorate.host import realtime
+from quorate.host.process import realtime
 from quorate.host.engine import seal
 refused = realtime._lock_memory(seal.warm_up_crypto if "rehearse" in sys.argv else None)
 seal.warm_up_crypto()

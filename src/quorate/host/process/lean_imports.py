@@ -1,6 +1,6 @@
 """Makes the modules that a daemon imports take less memory.
 
-`python -m quorate.host.lean_imports MODULE ARGUMENTS` runs a module like `python -m`, with these savings.
+`python -m quorate.host.process.lean_imports MODULE ARGUMENTS` runs a module like `python -m`, with these savings.
 """
 
 from __future__ import annotations

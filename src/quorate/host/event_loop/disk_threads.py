@@ -18,7 +18,7 @@ from typing import Any, Generic, TypeVar
 
 from quorate.base.shortages import TryAgain, is_shortage
 
-from . import clock
+from .. import clock
 
 WAIT_SECONDS = 0.02
 WRITES_MAX = 1000  # A queue drops further writes.

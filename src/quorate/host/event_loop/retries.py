@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, ParamSpec, TypeVar
 
 from quorate.base.shortages import RETRY_SECONDS, TryAgain, try_start_thread
 
-from . import clock
+from .. import clock
 
 if TYPE_CHECKING:  # The supervisor of an earlier release may import this module beside its own `timers`.
     from .timers import Loop

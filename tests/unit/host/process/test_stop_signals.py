@@ -11,13 +11,13 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from quorate.host.stop_signals import forward_to_manager
+from quorate.host.process.stop_signals import forward_to_manager
 from quorate.model.entries import StopSignal
 from tests.waiting import PATIENCE_SECONDS
 
 RECEIVER = """
 import msgspec, select, signal, sys
-from quorate.host.stop_signals import STOP_SIGNALS, StopSignals
+from quorate.host.process.stop_signals import STOP_SIGNALS, StopSignals
 signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
 signals = StopSignals(supervisor_pid=int(sys.argv[1]))
 print(len(signals.read()), flush=True)

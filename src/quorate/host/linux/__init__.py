@@ -1,0 +1,1 @@
+"""Thin bindings to interfaces of the operating system that Python lacks."""
