@@ -228,7 +228,7 @@ soak-watchdog: .venv/.ready
 
 .PHONY: arm64
 ARM64 = tests/contract/stored_formats tests/property/test_disk_format.py tests/property/test_network_packets.py $(patsubst %,tests/unit/%.py, \
-	base/test_frames base/test_handshake model/test_blake2 model/test_decoding model/files/test_authkey store/test_files store/test_disk_contents \
+	base/test_frames base/test_handshake model/encoding/test_blake2 model/encoding/test_decoding model/files/test_authkey store/test_files store/test_disk_contents \
 	host/linux/test_ioctl host/test_old_files host/shared_memory/test_shared_record host/engine/test_cobs host/engine/test_seal core/messaging/test_wire \
 	host/manager/test_storage host/manager/test_history host/manager/test_old_state core/recording/test_reading core/recording/test_old_recordings)
 arm64: .venv/.ready

@@ -15,10 +15,10 @@ from quorate.console.reading.snapshot import build_snapshot
 from quorate.console.reading.status import build_console_status as console_status
 from quorate.diagnosis.doctor import MachineFacts, RunningClusterFacts, examine_cluster
 from quorate.model.cib import Cib
+from quorate.model.dates.zones import UTC, LocalTime
 from quorate.model.messages.peer_requests import MachineProblem
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.state.fencings import FencingAttempts
-from quorate.model.zones import UTC, LocalTime
 from quorate.tools.doctor import text as doctor_text
 from quorate.tools.doctor.gathering import GatheredFacts
 from quorate.tools.explain.overview import format_overview

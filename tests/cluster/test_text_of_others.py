@@ -15,8 +15,8 @@ from xml.sax.saxutils import quoteattr
 import pytest
 
 from quorate.lab.stacks.quorate import BIN
-from quorate.model.escaping import UNSAFE_CHARACTERS
 from quorate.model.messages import protocol
+from quorate.model.text.escaping import UNSAFE_CHARACTERS
 
 from .people import MEMBERS, PeopleCluster
 

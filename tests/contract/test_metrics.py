@@ -18,8 +18,8 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from quorate.console.metrics.page import format_durations, format_metrics
-from quorate.model.drbd import DrbdState, parse_resources
 from quorate.model.messages.protocol import PendingDecision, StatusReply
+from quorate.model.storage.drbd import DrbdState, parse_resources
 from tests.build import monitored
 from tests.unit.console import clusters
 from tests.unit.console.clusters import CHANGED_AT, DRBD, HEALTHY, NODE_LOST, STOPPED, facts

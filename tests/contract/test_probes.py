@@ -13,7 +13,7 @@ from quorate.host.arbiters import open_driver
 from quorate.host.manager import link_watch
 from quorate.host.manager.link_watch import LinkDiagnoser
 from quorate.host.probes import ProbeError, echo, interface, neighbour
-from quorate.model import network as packets
+from quorate.model.addresses import network as packets
 from quorate.model.arbiters import ArbiterAnswer, Verdict
 from quorate.model.engine import group
 from quorate.model.ids import NodeId

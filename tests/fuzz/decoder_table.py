@@ -12,7 +12,7 @@ from typing import Any
 import msgspec
 
 from quorate.core.arbitration.disk_format import Fault, Header
-from quorate.model import network
+from quorate.model.addresses import network
 from quorate.model.entries import Position
 from quorate.model.files import authkey, remote_key
 from quorate.model.settings import Settings
@@ -120,8 +120,8 @@ CALLS: dict[str, Callable[[Any, Any], object]] = {
     "model.addresses.parameters:parse_stock_parameters": lambda module, case: module.parse_stock_parameters(
         _pairs(case)
     ),
-    "model.untrusted:decode_attribute": lambda module, case: module.decode_attribute(as_text(case), dict),
-    "model.untrusted:decode_bounded": lambda module, case: module.decode_bounded(
+    "model.encoding.untrusted:decode_attribute": lambda module, case: module.decode_attribute(as_text(case), dict),
+    "model.encoding.untrusted:decode_bounded": lambda module, case: module.decode_bounded(
         msgspec.msgpack.Decoder(), as_bytes(case)
     ),
     "base.kernel:decode_names": lambda module, case: msgspec.msgpack.encode(
@@ -131,13 +131,13 @@ CALLS: dict[str, Callable[[Any, Any], object]] = {
     "console.web.guard:parse_form": lambda module, case: module.parse_form(module.FORM_TYPE, as_bytes(case)),
     "model.state.recording:decode_recording": lambda module, case: list(module.decode_recording(as_bytes(case))[1]),
     "model.state.history:_decode_record": _history_record,
-    "model.watchdog_driver:parse_limits": lambda module, case: module.parse_limits(
+    "model.self_fencing.watchdog_driver:parse_limits": lambda module, case: module.parse_limits(
         dict.fromkeys(("identity", "min_timeout", "max_timeout", "nowayout"), as_text(case)[:SYSFS_BYTES_MAX])
     ),
-    "model.mounts:disk_mounts": lambda module, case: module.disk_mounts(as_text(case)),
+    "model.storage.mounts:disk_mounts": lambda module, case: module.disk_mounts(as_text(case)),
     "model.options.option:Option.parse": _options,
     "model.posix.syntax:PatternParser.parse": lambda module, case: module.PatternParser(as_text(case)).parse(),
-    "model.signed:verify_and_decode": _signed,
+    "model.encoding.signed:verify_and_decode": _signed,
     "model.state.files:decode_generation": lambda module, case: module.decode_generation(1, as_bytes(case)),
     "tools.confinement.problems:parse_denials": lambda module, case: module.parse_denials(as_text(case).splitlines()),
     "tools.shell.language.lexer:split_line": lambda module, case: module.split_line(as_text(case)),
@@ -165,9 +165,9 @@ REFUSALS: dict[str, str] = {
     "model.messages.peer_requests:decode_answers": "DecodeError",
     "model.posix.syntax:PatternParser.parse": "PatternError",
     "model.settings:Settings.parse_bytes": "SettingsError",
-    "model.time:_parse_day": "ValueError",
-    "model.time:_parse_time": "ValueError",
-    "model.time:parse_moment_with_zone": "ValueError",
+    "model.dates.time:_parse_day": "ValueError",
+    "model.dates.time:_parse_time": "ValueError",
+    "model.dates.time:parse_moment_with_zone": "ValueError",
     "cli.init:_parse_node": "ValueError",
     "cli.init:_parse_serial": "ValueError",
     "tools.shell.language.lexer:logical_lines": "LanguageError",
@@ -218,7 +218,7 @@ EXEMPT: dict[str, str] = {
     ),
     "model.settings.arbiters:ArbiterReaderMixin._read_table": "`Settings.parse` calls it.",
     "model.settings.parser:SettingsReader._read_table": "`Settings.parse` calls it.",
-    "model.decoding:Decoder.decode": "It is a protocol, without code.",
+    "model.encoding.decoding:Decoder.decode": "It is a protocol, without code.",
     "model.files.authkey:_parse_line": "`parse_key_file` of its module calls it.",
     "model.files.remote_key:_parse_line": "`parse_remote_key_file` of its module calls it.",
     "model.files.toml:read": "The parsers of the detector, the witness and the lock service call it.",
@@ -265,13 +265,13 @@ EXEMPT: dict[str, str] = {
         PatternParser._parse_bracket_item PatternParser._parse_bracket_char PatternParser._read_until""",
         "`PatternParser.parse` calls it.",
     ),
-    "model.mounts:_parse_lines": "`disk_mounts` calls it.",
+    "model.storage.mounts:_parse_lines": "`disk_mounts` calls it.",
     "model.settings:decode_file": "`Settings.parse_bytes` calls it.",
     "model.settings.parser:SettingsReader._parse_node_address": "`Settings.parse` calls it.",
     **_each("model.state.usage", "_parse_services _parse_triple", "`parse_usage` calls it."),
     "model.settings.changes:_parse_value": _ARGUMENTS,
     "model.state.console:_decode_secret": "It passes a secret that the cluster has stored to `decode_json`.",
-    "model.time:parse_rule_time": "It passes the text to `parse_moment_with_zone`.",
+    "model.dates.time:parse_rule_time": "It passes the text to `parse_moment_with_zone`.",
     "model.values:parse_digits": "`parse_integer` calls it, with digits only.",
     **_each("tools.apply.document", "_DocumentReader._parse _DocumentReader._parse_json", "`parse_document` calls it."),
     "tools.shell.configuration:StagedCib.parse_context": "It returns the context for the parser and parses nothing.",
@@ -380,7 +380,7 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "package_managers:_parse_dnf_transaction": ("Upgrading:\n shop  noarch  2-1  local  6.1 k\n",),
     "migration.core.sbd:parse_sbd_header": (b"SBD_SBD_\x02\xff\0\0\0\0\x02\0\0\0\0\x05",),
     "migration.core.sbd:parse_sbd_settings": ('SBD_DEVICE="/dev/a;/dev/b"\nSBD_OPTS="-1 9"\n',),
-    "model.drbd:parse_settings": (b'<config><resource name="data"/></config>',),
+    "model.storage.drbd:parse_settings": (b'<config><resource name="data"/></config>',),
     "host.alerts.answering:parse_fields": ("a=1&b=%C3%A4",),
     "detector.probes:parse_addresses": ("    inet 127.0.0.1/8 scope host lo\n::1\n",),
     "host.manager.icmp_refusals:parse_ipv4_refusal": (
@@ -391,7 +391,7 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
         pack_settings(AgreedSettings.from_settings(Settings.parse(SETTINGS, "fuzz"))),
     ),
     "model.state.history:parse_lineages_comment": ("<cib/><!-- quorate-lineages 1:0123456789abcdef:2 -->\n",),
-    "model.watchdog_driver:parse_limits": ("1", "60"),
+    "model.self_fencing.watchdog_driver:parse_limits": ("1", "60"),
     "peer_requests.console:_parse_key_pair": ("a\n-----BEGIN PRIVATE KEY-----\nb\n",),
     "tools.cib_text:parse_cib_root": (CIB,),
     "core.executor.results:read_parameter_metadata": (_METADATA,),
@@ -404,7 +404,7 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "model.cib.document:parse_fragment": (CIB,),
     "model.cib.patch_paths:_parse_steps": ("/cib/configuration/nodes/node[@id='1']",),
     "model.cib.paths:_parse_segments": ("//nodes/node[@id='1']/@uname",),
-    "model.untrusted:decode_attribute": ('{"a":["b",1]}',),
+    "model.encoding.untrusted:decode_attribute": ('{"a":["b",1]}',),
     "model.addresses.parameters:parse_address_parameters": (
         "ip=192.0.2.10 nic=eth0:a cidr_netmask=24 arp_count=3",
         "ip=2001:db8::1",
@@ -419,8 +419,10 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
         "vrrp_instance a {\n virtual_router_id 1\n virtual_ipaddress {\n 10.0.0.1/24\n }\n}\n",
     ),
     "model.files.remote_key:parse_remote_key_file": (remote_key.render(remote_key.RemoteKey(node="edge", keys=_KEYS)),),
-    "model.mounts:disk_mounts": ("36 35 8:1 / /mnt\\040a rw,noatime master:1 - ext4 /dev/sda1 rw,errors=remount-ro\n",),
-    "model.network:parse_arp": (network.arp_request(b"\x02abcde", "127.0.0.1", "127.0.0.2"),),
+    "model.storage.mounts:disk_mounts": (
+        "36 35 8:1 / /mnt\\040a rw,noatime master:1 - ext4 /dev/sda1 rw,errors=remount-ro\n",
+    ),
+    "model.addresses.network:parse_arp": (network.arp_request(b"\x02abcde", "127.0.0.1", "127.0.0.2"),),
     "model.options.option:Option.parse": ("10", "10s", "true", "b", "50%", "-INFINITY", "PT10S"),
     "model.posix.syntax:PatternParser.parse": ("^(a|b[[:digit:]x-z]){1,3}c*$",),
     "model.rules.date_spec:parse_range": ("1-5",),
@@ -439,12 +441,12 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
         backup.encode_backup({b"/a": b"b", b"/c": b"\xff"}, node="n1", taken_at="now", revision=1),
     ),
     "model.store.won:parse_attribute": ("10,2,,a",),
-    "model.time:_parse_day": ("2024-02-29", "2024-W09-4", "2024-060"),
-    "model.time:_parse_time": ("12:30:59 +01:00",),
-    "model.time:parse_duration": ("P1Y2M3DT4H5M6S", "P2W"),
-    "model.time:parse_interval_ms": ("10s", "1.5 min", "PT10S"),
-    "model.time:parse_moment": _MOMENTS,
-    "model.time:parse_moment_with_zone": _MOMENTS,
+    "model.dates.time:_parse_day": ("2024-02-29", "2024-W09-4", "2024-060"),
+    "model.dates.time:_parse_time": ("12:30:59 +01:00",),
+    "model.dates.time:parse_duration": ("P1Y2M3DT4H5M6S", "P2W"),
+    "model.dates.time:parse_interval_ms": ("10s", "1.5 min", "PT10S"),
+    "model.dates.time:parse_moment": _MOMENTS,
+    "model.dates.time:parse_moment_with_zone": _MOMENTS,
     "model.update:parse_order_result": (
         '{"boot_id":"b","key":"u/1","outcome":"done","survey":{"manager":"apt","count":1}}',
     ),

@@ -27,9 +27,10 @@ from quorate.core.recording import moments
 from quorate.core.replication import state
 from quorate.detector.core import config as detector
 from quorate.host.engine.adapters import serial
-from quorate.model import network, signed
+from quorate.model.addresses import network
 from quorate.model.alerts import answers
 from quorate.model.cib.document import Cib
+from quorate.model.encoding import signed
 from quorate.model.engine import applications, wire
 from quorate.model.entries import Position
 from quorate.model.messages import enrolment
@@ -344,8 +345,8 @@ MAKERS: dict[str, Maker] = {
     "detector.core.config:parse": _document(_DETECTOR, detector.DetectorFile),
     "model.state.recording:decode_recording": _recording,
     "model.messages.enrolment:parse_code": _enrolment_code,
-    "model.network:parse_advertisement": _advertisement,
-    "model.network:parse_echo_reply": _echo_reply,
+    "model.addresses.network:parse_advertisement": _advertisement,
+    "model.addresses.network:parse_echo_reply": _echo_reply,
     "model.settings:Settings.parse": _settings,
     "model.settings:Settings.parse_bytes": _settings,
     "model.state.files:parse_journal": _journal,

@@ -29,10 +29,10 @@ from quorate.host.log import format_log_entry
 from quorate.host.remote.calls import Calls
 from quorate.model import entries, update
 from quorate.model.cib import Cib
+from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol, remote
 from quorate.model.settings import Settings
-from quorate.model.untrusted import decode_msgpack
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.node import SimulatedNode
 from quorate.simulation.updaters import SimulatedUpdater, UpdateTaskModel, cluster_updates

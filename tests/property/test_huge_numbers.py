@@ -11,6 +11,7 @@ from quorate.core.scheduler import schedule
 from quorate.core.scheduler.working_set.actions import split_key, split_resource_key
 from quorate.model.agents import parse_metadata
 from quorate.model.cib import Cib
+from quorate.model.dates.time import parse_duration, parse_interval_ms
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.files import toml
 from quorate.model.ids import SECOND
@@ -18,7 +19,6 @@ from quorate.model.messages import protocol
 from quorate.model.options.cluster import CLUSTER_OPTIONS
 from quorate.model.options.option import OptionError
 from quorate.model.options.resource import FENCING_OPTIONS, OPERATION_OPTIONS, RESOURCE_OPTIONS
-from quorate.model.time import parse_duration, parse_interval_ms
 from quorate.model.values import INTEGER_MAX, parse_integer, parse_score
 from quorate.model.words import LocalizedError
 from quorate.simulation.world import World

@@ -7,7 +7,7 @@ from ipaddress import IPv4Address, IPv6Address
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.model import network
+from quorate.model.addresses import network
 
 versions = st.sampled_from((4, 6))
 numbers = st.integers(0, 65_535)

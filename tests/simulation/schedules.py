@@ -9,7 +9,7 @@ from quorate.campaigns.random_faults.plan import RECIPES, SELF_FENCING_RECIPES, 
 from quorate.campaigns.random_faults.self_fencing import SERVICE
 from quorate.core import effects as fx
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.promises import AUTO
+from quorate.model.self_fencing.promises import AUTO
 from quorate.simulation.faults.surroundings import Partition
 from quorate.simulation.observers import Observer
 

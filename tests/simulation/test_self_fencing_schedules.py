@@ -10,7 +10,7 @@ import pytest
 
 from quorate.campaigns.random_faults.plan import arbiter_location_options
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.promises import CLEAN_STOP
+from quorate.model.self_fencing.promises import CLEAN_STOP
 from quorate.model.settings.agreed import agreed_settings
 from quorate.simulation.faults.nodes import KillManager, MachinePause, PowerCut, SlowStops, StopProcess, WatchdogMissing
 from quorate.simulation.faults.surroundings import FenceDeviceTrouble

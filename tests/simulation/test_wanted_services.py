@@ -10,9 +10,9 @@ from msgspec.structs import replace
 
 from quorate.analysis.shell import SimulatedConnection, run_crm
 from quorate.core import events as ev
+from quorate.model.dates.zones import LocalTime, fixed_zone
 from quorate.model.incidents import Incident
 from quorate.model.messages import protocol
-from quorate.model.zones import LocalTime, fixed_zone
 from quorate.tools.invocation import Invocation
 from quorate.tools.overview import assess_health
 

@@ -10,8 +10,8 @@ import re
 from collections.abc import Mapping
 from pathlib import Path
 
-from quorate.model.drbd import DrbdConnection, DrbdDevice, DrbdResource, PeerDevice
-from quorate.model.patterns import lazy_pattern
+from quorate.model.storage.drbd import DrbdConnection, DrbdDevice, DrbdResource, PeerDevice
+from quorate.model.text.patterns import lazy_pattern
 
 _DEVICE_PATTERN = lazy_pattern(r"^ *(\d+): (cs:\S+ ro:\S+ ds:.*(?:\n +(?!\d+: ).*)*)", re.MULTILINE)
 _FIELD_PATTERN = lazy_pattern(r"\b([a-z]+):(\S+)")

@@ -30,8 +30,8 @@ from quorate.base.checks.programs import NotChecked, require_trusted
 from quorate.base.checks.trusted_paths import command_paths
 from quorate.base.timestamps import timestamp
 from quorate.model import python
-from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import say
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.update import Package, PackageSurvey
 from quorate.model.words import in_words
 

@@ -12,7 +12,7 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
-from quorate.model.watchdog_driver import is_noboot_configured, noboot_in_log
+from quorate.model.self_fencing.watchdog_driver import is_noboot_configured, noboot_in_log
 
 _MODPROBE_DIRECTORIES = ("usr/lib/modprobe.d", "lib/modprobe.d", "run/modprobe.d", "etc/modprobe.d")
 _FILE_BYTES_MAX = 64 * 1024

@@ -6,7 +6,7 @@ import contextlib
 import os
 from pathlib import Path
 
-from quorate.model.watchdog_driver import FILE_BYTES_MAX, SYSFS_FILES, DriverLimits, parse_limits
+from quorate.model.self_fencing.watchdog_driver import FILE_BYTES_MAX, SYSFS_FILES, DriverLimits, parse_limits
 
 _LEGACY_DEVICE = (10, 130)  # /dev/watchdog, which has no attributes of its own
 

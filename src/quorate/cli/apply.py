@@ -20,11 +20,11 @@ import tomlkit
 from quorate.diagnosis.prediction import Event, LiveState, Prediction
 from quorate.model.cib import Cib
 from quorate.model.cib.agent_state import remove_agent_state
-from quorate.model.escaping import escape_one_line
-from quorate.model.masks import mask_commands
+from quorate.model.masking.masks import mask_commands
 from quorate.model.settings import SettingsError
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.text import format_shared_part
+from quorate.model.text.escaping import escape_one_line
 from quorate.tools.apply import document, operator_state
 from quorate.tools.apply.document import Document
 from quorate.tools.apply.outage import Outage

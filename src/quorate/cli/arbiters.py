@@ -34,9 +34,9 @@ from quorate.host.sockets.exchange import NotPermitted, NotRunning
 from quorate.host.sockets.manager_client import ask
 from quorate.model import settings
 from quorate.model.arbiters import Arbiter, Nature
-from quorate.model.escaping import escape_one_line
 from quorate.model.messages import protocol
 from quorate.model.reports import ExitCode
+from quorate.model.text.escaping import escape_one_line
 from quorate.model.words import in_words
 
 from . import disk as disk_command

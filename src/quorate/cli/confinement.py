@@ -11,7 +11,7 @@ from pathlib import Path
 import click
 
 from quorate.base import directories
-from quorate.model.confinement import OFF_FILE
+from quorate.model.access.confinement import OFF_FILE
 from quorate.model.words import in_words
 from quorate.tools.confinement import policy, problems
 from quorate.tools.failure import Exit, print_error_and_return

@@ -20,12 +20,12 @@ import msgspec
 
 from quorate.host import places
 from quorate.host.sockets.exchange import NotPermitted, NotRunning, exchange
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.messages import peer_requests
 from quorate.model.messages.visits import LOGIN_LINK_SECONDS, CreateLoginLinkRequest, LoginLink
 from quorate.model.secrets import Secret
 from quorate.model.settings import SettingsError
 from quorate.model.state.console import SessionRevocation, TokenScope, build_registry
-from quorate.model.untrusted import decode_json
 from quorate.tools.client import run_dir
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.peer_requests import store_secret, stored_secrets

@@ -13,7 +13,7 @@ import click
 from quorate.base.locations import config_path
 from quorate.diagnosis.doctor import FINDING_CODES, examine_cluster, explanation_of
 from quorate.model.cib import Cib, CibError
-from quorate.model.masks import mask_commands
+from quorate.model.masking.masks import mask_commands
 from quorate.model.settings import SettingsError
 from quorate.model.words import in_words
 from quorate.tools.doctor import text

@@ -45,11 +45,11 @@ from quorate.core.scheduler import unpack
 from quorate.diagnosis.prediction import LiveState
 from quorate.model.cib import Cib, CibError
 from quorate.model.cib.resolved import resolved
-from quorate.model.escaping import escape_one_line
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.state import fencings as fencing_record
 from quorate.model.state.drills import Drill, DrillRecord
+from quorate.model.text.escaping import escape_one_line
 from quorate.tools import drills
 from quorate.tools.backends import Backend, open_backend
 from quorate.tools.commands.constraints import clear_move_constraints

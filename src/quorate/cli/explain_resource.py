@@ -12,10 +12,10 @@ from lxml import etree
 
 from quorate.base.locations import config_path
 from quorate.model.entries import matches_resource
-from quorate.model.escaping import escape_one_line
 from quorate.model.ids import SECOND
 from quorate.model.sentences import say
 from quorate.model.state import left_running
+from quorate.model.text.escaping import escape_one_line
 from quorate.model.words import in_words
 from quorate.tools.explain.command import (
     evaluation_time,

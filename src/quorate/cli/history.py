@@ -21,7 +21,6 @@ import click
 from quorate.base.locations import config_path
 from quorate.model.cib import Cib, CibError
 from quorate.model.cib.document import CONFIGURATION_SECTIONS
-from quorate.model.patterns import lazy_pattern
 from quorate.model.settings import SettingsError
 from quorate.model.state.drills import Drill
 from quorate.model.state.history import (
@@ -32,6 +31,7 @@ from quorate.model.state.history import (
     ForkContents,
     decode_fork,
 )
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.update import Updates
 from quorate.tools.backends import open_backend
 from quorate.tools.drills import read_drill_record as read_drills

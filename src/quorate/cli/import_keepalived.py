@@ -32,7 +32,7 @@ from quorate.model.cib import Cib, apply
 from quorate.model.cib.nvpairs import cluster_options_location, set_pair
 from quorate.model.files import authkey
 from quorate.model.files.daemon_uses import UseKind
-from quorate.model.promises import AUTO, FAILOVER_TIME
+from quorate.model.self_fencing.promises import AUTO, FAILOVER_TIME
 from quorate.model.sentences import Sentence
 from quorate.model.settings import FILE_BYTES_MAX, Settings, SettingsError
 from quorate.model.settings.options import MANAGER_GRACE_MS_DEFAULT

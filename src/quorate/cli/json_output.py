@@ -27,7 +27,7 @@ def format_json(document: Mapping[str, object]) -> str:
 
 
 def _with_masks(value: object) -> object:
-    from quorate.model.masks import mask_commands
+    from quorate.model.masking.masks import mask_commands
 
     if isinstance(value, Mapping):
         return {key: _with_masks(item) for key, item in value.items()}

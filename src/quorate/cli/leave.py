@@ -20,10 +20,10 @@ from quorate.diagnosis.doctor import impact_of_leaving
 from quorate.diagnosis.prediction.text import format_services
 from quorate.model.cib import Cib
 from quorate.model.cib.node_names import node_references
+from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.messages import peer_requests
 from quorate.model.messages.peer_requests import RemoveNodeRequest
 from quorate.model.settings import changes as change
-from quorate.model.untrusted import decode_msgpack
 from quorate.model.words import in_words
 from quorate.tools.changes.cluster import SettingsClient
 from quorate.tools.changes.fitness import client_environment

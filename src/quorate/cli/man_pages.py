@@ -15,7 +15,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.model.patterns import lazy_pattern
+from quorate.model.text.patterns import lazy_pattern
 from quorate.tools.invocation import COMPAT_COMMANDS
 from quorate.tools.options import CommandOption, OptionTable
 from quorate.tools.pacemaker_commands import command_module

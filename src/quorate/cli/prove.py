@@ -35,8 +35,8 @@ from quorate.analysis.proof.text import (
 from quorate.analysis.proof.times import ActionDurations, read_recorded_durations
 from quorate.analysis.proof.verdicts import FaultOutcome, FaultVerdict, store_effects
 from quorate.model.cib.remotes import remote_nodes
-from quorate.model.escaping import escape_one_line
 from quorate.model.settings import SettingsError
+from quorate.model.text.escaping import escape_one_line
 from quorate.model.words import in_words
 
 EXIT_SAFE, EXIT_WARNING, EXIT_UNSAFE, EXIT_INCOMPLETE = 0, 1, 2, 3  # exit codes, the same as those of `quorate doctor`

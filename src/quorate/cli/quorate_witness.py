@@ -21,11 +21,11 @@ from quorate.arbiter_servers.witness import config
 from quorate.arbiter_servers.witness.config import WitnessConfig
 from quorate.host.arbiters import tls
 from quorate.host.process import confinement
-from quorate.model.escaping import escape_one_line
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.files.toml import FILE_BYTES_MAX
 from quorate.model.reports import ExitCode
 from quorate.model.settings import Mistake, SettingsError
-from quorate.model.untrusted import decode_json
+from quorate.model.text.escaping import escape_one_line
 
 from .wrapper import load_or_exit, run_and_exit
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from quorate.model.patterns import lazy_pattern
+from quorate.model.text.patterns import lazy_pattern
 
 _MARKDOWN_LINK = lazy_pattern(r"\[([^\[\]]+)\]\([^()]+\)")
 

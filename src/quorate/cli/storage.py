@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from quorate.model.storage_sets import NfsShare
+from quorate.model.storage.storage_sets import NfsShare
 from quorate.tools.backends import open_backend
 from quorate.tools.commands import resources
 from quorate.tools.failure import CommandFailed, Exit

@@ -17,7 +17,7 @@ from typing import ParamSpec
 
 import click
 
-from quorate.model.storage_sets import iscsi_name, storage_of
+from quorate.model.storage.storage_sets import iscsi_name, storage_of
 from quorate.tools.backends import Backend, open_backend
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history.difference import format_difference

@@ -10,10 +10,10 @@ from typing import get_args
 import click
 
 from quorate.host.web.access import random_token, token_hash
+from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.messages import peer_requests
 from quorate.model.secrets import Secret
 from quorate.model.state.console import DAY, TOKEN_NAME_PATTERN, TOKENS_RESOURCE, ApiToken, TokenScope, tokens_of
-from quorate.model.untrusted import decode_msgpack
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.peer_requests import ask_peers
 

@@ -26,10 +26,10 @@ from quorate.core.update.status_text import format_status, last_stop_cause
 from quorate.host import clock
 from quorate.model.cib import Cib
 from quorate.model.cib.remotes import remote_nodes
-from quorate.model.escaping import escape_one_line
 from quorate.model.ids import SECOND
 from quorate.model.node_names import canonical_name
 from quorate.model.settings import SettingsError
+from quorate.model.text.escaping import escape_one_line
 from quorate.model.update import PAUSED_STEPS, NodeUpdateTurn, RebootPolicy, UpdateOptions, UpdateRun, UpdateStep
 from quorate.model.words import in_words
 from quorate.tools.failure import CommandFailed, Exit

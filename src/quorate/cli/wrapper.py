@@ -14,7 +14,7 @@ from typing import Any, NoReturn, TextIO, TypeVar
 import click
 
 from quorate.base.manual import with_installed_pages
-from quorate.model.escaping import (
+from quorate.model.text.escaping import (
     allows_colour,
     escape_for_terminal,
     escape_lines,

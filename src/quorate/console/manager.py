@@ -16,7 +16,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.host import clock
-from quorate.model.masks import SecretMasker
+from quorate.model.masking.masks import SecretMasker
 from quorate.model.messages.doctor_report import DoctorReport
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.messages.visits import HistoryChange, LogExcerpt

@@ -37,9 +37,9 @@ from quorate.host.web.listed import allowed_routes
 from quorate.host.web.methods import allow_header
 from quorate.host.web.names import console_names, console_url
 from quorate.model.access import table as access
+from quorate.model.access.confinement import Need
 from quorate.model.access.rules import Role
 from quorate.model.cib import acl
-from quorate.model.confinement import Need
 from quorate.model.ids import SECOND
 from quorate.model.sentences import say
 from quorate.model.settings import SerialLink, Settings

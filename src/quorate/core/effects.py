@@ -20,7 +20,7 @@ from quorate.model.agents.error_output import log_lines
 from quorate.model.arbiters import Question
 from quorate.model.engine import group
 from quorate.model.messages import protocol, remote
-from quorate.model.promises import FeederTerms
+from quorate.model.self_fencing.promises import FeederTerms
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.state.history import Lineages, format_lineages_comment
 

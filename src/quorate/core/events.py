@@ -17,13 +17,13 @@ import msgspec
 from quorate.model import alerts, entries
 from quorate.model.agents.waits import WaitSample
 from quorate.model.arbiters import ArbiterAnswer
+from quorate.model.dates.zones import UTC, Zone
 from quorate.model.engine import group
 from quorate.model.graph import Graph, PlacementProblem
 from quorate.model.messages import protocol, remote
-from quorate.model.promises import FeederReport
+from quorate.model.self_fencing.promises import FeederReport
 from quorate.model.sentences import LocalizedText, Sentence
 from quorate.model.settings.agreed import AgreedSettings
-from quorate.model.zones import UTC, Zone
 
 
 class StoredState(msgspec.Struct, frozen=True, kw_only=True):

@@ -38,7 +38,7 @@ from quorate.host.arbiters import tls
 from quorate.host.probes import ProbeError, echo, interface, neighbour
 from quorate.model.files import keepalived as keepalived_conf
 from quorate.model.files.keepalived import KeepalivedConf
-from quorate.model.patterns import lazy_pattern
+from quorate.model.text.patterns import lazy_pattern
 
 # Service probes: a TCP connection, or an HTTP request with an expected response.
 

@@ -18,7 +18,7 @@ from quorate.detector.core import (
     address_holders,
     worst_state,
 )
-from quorate.model.escaping import escape_one_line
+from quorate.model.text.escaping import escape_one_line
 from quorate.model.words import in_words
 
 STATE_LABELS = {

@@ -13,7 +13,7 @@ import os
 import time
 
 from quorate.base import kernel
-from quorate.model.zones import LOCALTIME_FILE, Zone, find_zone
+from quorate.model.dates.zones import LOCALTIME_FILE, Zone, find_zone
 
 _BOOT_ID_PATH = "/proc/sys/kernel/random/boot_id"
 _INITIAL_PID_NAMESPACE = 0xEFFFFFFC  # include/linux/proc_ns.h: PROC_PID_INIT_INO

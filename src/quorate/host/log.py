@@ -23,7 +23,7 @@ from quorate.base.shortages import is_shortage
 from quorate.base.timestamps import timestamp
 from quorate.host.event_loop.disk_threads import WriteQueue
 from quorate.host.linux.journal import Journal
-from quorate.model.masks import mask_commands
+from quorate.model.masking.masks import mask_commands
 from quorate.model.sentences import LocalizedText
 from quorate.model.words.reports import format_log_entry
 

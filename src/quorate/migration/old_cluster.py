@@ -15,9 +15,9 @@ import msgspec
 
 from quorate.migration.core import MigrationError
 from quorate.model.cib import Cib, CibError
-from quorate.model.escaping import replace_invisible
 from quorate.model.settings import corosync as corosync_conf
 from quorate.model.settings.corosync import Section
+from quorate.model.text.escaping import replace_invisible
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.group_facts import real_command_path
 from quorate.tools.installation.programs import run_command

@@ -11,8 +11,8 @@ from pathlib import Path
 
 from quorate.migration.core import BehaviourDifference
 from quorate.migration.core.other_settings import corosync_differences, variable_differences
-from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import say
+from quorate.model.text.patterns import lazy_pattern
 from quorate.tools.failure import CommandFailed
 
 from . import old_cluster, unit_ties

@@ -14,8 +14,8 @@ import msgspec
 
 from quorate.migration.core.sbd import SbdSettings, parse_sbd_settings
 from quorate.model.arbiters import Arbiter
+from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.settings import Settings
-from quorate.model.untrusted import decode_msgpack
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.installation.layout import path_in_root
 from quorate.tools.node_files import write_atomically

@@ -13,8 +13,8 @@ from pathlib import Path
 import msgspec
 
 from quorate.migration.core import BehaviourDifference
-from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import say
+from quorate.model.text.patterns import lazy_pattern
 from quorate.tools.installation.layout import (
     LOCAL_UNIT_DIR,
     PACEMAKER_UNIT_ALIAS,

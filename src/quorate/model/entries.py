@@ -20,9 +20,9 @@ from typing import Union
 
 import msgspec
 
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 from quorate.model.ids import ViewId
-from quorate.model.promises import Promise
+from quorate.model.self_fencing.promises import Promise
 from quorate.model.sentences import Sentence
 from quorate.model.shared_settings import SHARED_KEYS
 from quorate.model.words import readable

@@ -14,9 +14,9 @@ from functools import cache
 import msgspec
 from lxml import etree
 
-from quorate.model.patterns import lazy_pattern
+from quorate.model.dates.time import format_interval
 from quorate.model.sentences import LocalizedText
-from quorate.model.time import format_interval
+from quorate.model.text.patterns import lazy_pattern
 
 
 class ActionKind(enum.Enum):

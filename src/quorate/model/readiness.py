@@ -11,7 +11,7 @@ from typing import Final
 
 import msgspec
 
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 from quorate.model.sentences import LocalizedText, say
 
 FACTS_MAX: Final = 20_000  # per service and node

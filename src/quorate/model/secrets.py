@@ -16,11 +16,11 @@ from collections.abc import Iterable
 
 import msgspec
 
-from quorate.model.hashes import md5_hex
+from quorate.model.encoding.hashes import md5_hex
 from quorate.model.ids import SECOND
-from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
 from quorate.model.shared_settings import SHARED_KEYS
+from quorate.model.text.patterns import lazy_pattern
 
 MARK = "lrm://"  # stands in the CIB in place of a secret value
 ALTERED = "secrets.altered"  # message code: the value on a node differs from the one that was set

@@ -17,8 +17,8 @@ from typing import Final, Literal
 
 import msgspec
 
+from quorate.model.encoding.untrusted import decode_attribute
 from quorate.model.sentences import LocalizedText
-from quorate.model.untrusted import decode_attribute
 
 RESULT_ATTRIBUTE: Final = "quorate-update"  # the node attribute that holds the `OrderResult`
 CHANGE_ID_PREFIX: Final = "update:"  # the id prefix of the changes that an update makes

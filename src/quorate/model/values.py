@@ -1,4 +1,4 @@
-"""Parses booleans, integers and scores in the configuration, and adds scores. Times are in `model.time`.
+"""Parses booleans, integers and scores in the configuration, and adds scores. Times are in `model.dates.time`.
 
 All code that reads options, meta attributes, constraints or agent metadata uses this module, so that a value means the
 same everywhere.

@@ -21,10 +21,10 @@ from quorate.host.sockets.admission import ConnectionQuota, role_of
 from quorate.host.sockets.credentials import CLIENT_GROUP, ClientGroupWatcher, group_id, peer_of
 from quorate.model.access.rules import Role
 from quorate.model.access.table import CONNECTIONS, PINGS
+from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.messages import peer_requests
 from quorate.model.messages.peer_requests import NodeAnswer, PeerAnswers, PeerRequest, PingRequest, refusal_answer
 from quorate.model.sentences import say
-from quorate.model.untrusted import decode_msgpack
 
 INTERVAL_SECONDS = 0.1
 REQUEST_BYTES_MAX = 1024

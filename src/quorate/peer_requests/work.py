@@ -15,7 +15,7 @@ from quorate.host.places import PlaceError, places
 from quorate.host.secrets import SecretError, SecretStore
 from quorate.host.state.kept_settings import matches_agreed_settings, update_config_file
 from quorate.host.state.removal_mark import set_removal_mark
-from quorate.model.masks import MaskError
+from quorate.model.masking.masks import MaskError
 from quorate.model.messages import peer_requests
 from quorate.model.messages.peer_requests import (
     CheckSettingsRequest,

@@ -19,7 +19,7 @@ from quorate.core import events as ev
 from quorate.core.manager import feeder_terms
 from quorate.core.promises.feeding import FeederAction, PromiseEnforcer, watchdog_timeout_ms
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.promises import FeederReport, FeederState, FeederTerms, Renewals
+from quorate.model.self_fencing.promises import FeederReport, FeederState, FeederTerms, Renewals
 
 from .world import World
 

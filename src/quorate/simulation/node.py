@@ -40,7 +40,7 @@ from quorate.model.engine import group
 from quorate.model.entries import Position
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
 from quorate.model.messages import protocol
-from quorate.model.promises import Renewals
+from quorate.model.self_fencing.promises import Renewals
 from quorate.model.settings.agreed import AgreedSettings
 
 from .addresses.driver import SimulatedAddressDriver

@@ -16,9 +16,9 @@ from pathlib import Path
 import msgspec
 
 from quorate.host import run_reserve
+from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.ids import SECOND
 from quorate.model.store.entries import ReplicaSet
-from quorate.model.untrusted import decode_msgpack
 
 FAULT_FILE = "store.fault"
 STALLS_FILE = "store.stalls"

@@ -43,13 +43,13 @@ from quorate.host.log import Log
 from quorate.host.process import unprivileged
 from quorate.host.sockets import listen, listen_for_group
 from quorate.model import settings
+from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.ids import SECOND
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.state.optional_parts import format_error
 from quorate.model.store import backup, peer_messages, requests
 from quorate.model.store.backup import persistent_values
 from quorate.model.store.entries import ContinuityMarker, ReplicaSet, StoreSnapshot
-from quorate.model.untrusted import decode_msgpack
 from quorate.store.core import claims
 from quorate.store.core import effects as fx
 from quorate.store.core import events as ev

@@ -19,7 +19,7 @@ import msgspec
 
 from quorate.host import clock, run_reserve
 from quorate.host.services.processes import Process, read_stat
-from quorate.model.untrusted import decode_json
+from quorate.model.encoding.untrusted import decode_json
 
 from .children import UNPRIVILEGED_LOGS, ChildProcess, restarts_on_settings_change, send_signal
 from .handover import ChildRecord, child_record

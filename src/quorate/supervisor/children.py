@@ -42,7 +42,7 @@ from quorate.host.process import recycling
 from quorate.host.sockets.listening import ANSWERS, CONSOLE_LISTENER, ETCD_LISTENER, METRICS_LISTENER
 from quorate.host.state import kept_settings
 from quorate.model import settings
-from quorate.model.promises import has_feeder
+from quorate.model.self_fencing.promises import has_feeder
 from quorate.model.settings.parts import ConsoleTable
 
 from . import engine_switch, preloading

@@ -24,8 +24,8 @@ from quorate.host.log import Log
 from quorate.host.state import kept_settings
 from quorate.host.state.wanted_engine import FILE_NAME, EngineRequest, request_engine
 from quorate.model import python, settings
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.untrusted import decode_json
 
 AGREEMENT_TIMEOUT_NS = 60 * SECOND
 _POLL_NS = 100 * MILLISECOND  # The poll interval while a switch is in progress.

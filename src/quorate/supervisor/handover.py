@@ -18,8 +18,8 @@ from pathlib import Path
 import msgspec
 
 from quorate.host.process.stop_signals import STOP_SIGNALS
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.python import interpreter_options
-from quorate.model.untrusted import decode_json
 
 from .children import ChildProcess
 from .listeners import InheritedSocket

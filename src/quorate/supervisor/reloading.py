@@ -17,7 +17,7 @@ from quorate._version import FULL_VERSION
 from quorate.base import atomic_file
 from quorate.host import run_reserve
 from quorate.host.places import file_version
-from quorate.model.untrusted import decode_json
+from quorate.model.encoding.untrusted import decode_json
 
 HANDOVER_FORMAT = 1  # A release that does not know this version of the handover file cannot take over.
 _REQUEST_FILE, _STATUS_FILE = "reload", "supervisor"

@@ -18,10 +18,10 @@ from typing import Any, Literal
 import msgspec
 
 from quorate.diagnosis.doctor import MachineProblem, NetworkInterface
-from quorate.model import dlm
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.sentences import LocalizedText, say, with_remedy
 from quorate.model.settings import SerialLink, Settings
-from quorate.model.untrusted import decode_json
+from quorate.model.storage import dlm
 
 # Evaluation of rule chains for one packet. The nftables and iptables parsers decide for each rule whether it matches.
 # If that cannot be decided, both branches are followed, so a port counts as closed only if every branch ends in a drop.

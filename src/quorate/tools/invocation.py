@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING, BinaryIO, Protocol
 import msgspec
 
 from quorate.base.manual import with_installed_pages
-from quorate.model.escaping import allows_colour, escape_for_terminal, escape_lines, escape_one_line
-from quorate.model.zones import LocalTime, Zone, find_zone
+from quorate.model.dates.zones import LocalTime, Zone, find_zone
+from quorate.model.text.escaping import allows_colour, escape_for_terminal, escape_lines, escape_one_line
 
 if TYPE_CHECKING:
     from .client import ManagerTransport

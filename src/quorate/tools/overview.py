@@ -13,8 +13,8 @@ import json
 from typing import TYPE_CHECKING, NamedTuple
 
 from quorate.diagnosis.promise_summary import summarize_promises
-from quorate.model.escaping import escape_one_line
 from quorate.model.messages import protocol
+from quorate.model.text.escaping import escape_one_line
 
 from .client import Connection, run_dir
 from .invocation import invocation_from_process

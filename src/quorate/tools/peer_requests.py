@@ -19,10 +19,10 @@ from collections.abc import Callable, Mapping, Sequence
 import msgspec
 
 from quorate.base import frames
+from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.messages import peer_requests
 from quorate.model.secrets import SUPERSEDED, Secret, next_version
 from quorate.model.sentences import say
-from quorate.model.untrusted import decode_msgpack
 
 from .client import run_dir
 from .failure import CommandFailed, Exit

@@ -18,7 +18,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, redirect_stderr, redirect_stdout
 from typing import IO, Any, cast
 
-from quorate.model.escaping import escape_one_line
+from quorate.model.text.escaping import escape_one_line
 
 DELAY_SECONDS = 2.0
 _QUIET_SECONDS = 0.5  # The line returns this long after other output, so that it does not flicker.

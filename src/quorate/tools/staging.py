@@ -14,8 +14,8 @@ from typing import ParamSpec
 
 import click
 
-from quorate.model.escaping import escape_one_line
 from quorate.model.settings import SettingsError
+from quorate.model.text.escaping import escape_one_line
 
 from .failure import CommandFailed, Exit
 

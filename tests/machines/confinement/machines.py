@@ -11,7 +11,7 @@ import signal
 import subprocess
 from pathlib import Path
 
-from quorate.model.confinement import APPARMOR, SELINUX
+from quorate.model.access.confinement import APPARMOR, SELINUX
 from quorate.model.files import authkey
 
 MODULES = {"n1": SELINUX, "n2": APPARMOR}

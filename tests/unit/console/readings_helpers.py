@@ -7,8 +7,8 @@ from typing import Any
 from quorate.console.reading.snapshot import build_snapshot
 from quorate.console.reading.status import build_console_status
 from quorate.console.values import Status
+from quorate.model.dates.zones import UTC, LocalTime
 from quorate.model.messages import protocol
-from quorate.model.zones import UTC, LocalTime
 from tests import build
 
 AT = 1_700_000_000

@@ -21,8 +21,8 @@ from quorate.console.reading.status import digest
 from quorate.core.replication.state import FenceState
 from quorate.model import entries
 from quorate.model.cib import Cib
+from quorate.model.dates.zones import UTC, LocalTime
 from quorate.model.messages import protocol
-from quorate.model.zones import UTC, LocalTime
 from tests.messages import has_message
 from tests.unit.core.manager.arbitration_inputs_helpers import PERSON
 

@@ -21,11 +21,11 @@ from quorate.core.events import AgentExited
 from quorate.core.executor.results import exit_outcome
 from quorate.model import entries
 from quorate.model.cib.status_marks import localized_reason_attribute
+from quorate.model.dates.zones import UTC, LocalTime
 from quorate.model.incidents import FactKind
 from quorate.model.messages.protocol import ArbiterState, FenceRecord, NodeLoss, StatusReply
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import in_words, table, template_fields
-from quorate.model.zones import UTC, LocalTime
 from tests import incident_samples
 from tests.console.standin import StandIn
 

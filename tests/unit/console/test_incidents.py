@@ -9,8 +9,8 @@ from quorate.console.metrics.page import MetricInputs, format_metrics
 from quorate.console.reading.incidents import incident_records, is_incident_of_question, timeline
 from quorate.console.reading.snapshot import build_snapshot
 from quorate.console.values import Downtime, TimeLine
+from quorate.model.dates.zones import UTC, LocalTime
 from quorate.model.incidents import Fact, FactKind
-from quorate.model.zones import UTC, LocalTime
 from tests.console.standin import StandIn
 from tests.incident_samples import BAD_CHANGE, FAILED_FENCING, FAILOVER, LOSS, REQUEST, action, of_n2, record_of
 

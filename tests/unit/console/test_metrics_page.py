@@ -23,9 +23,9 @@ from quorate.console.metrics.routes import routes
 from quorate.console.metrics.samples import MetricFamily, MetricSamples
 from quorate.host import clock
 from quorate.model.cib import parse_fragment
-from quorate.model.drbd import DrbdState, parse_resources
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import say
+from quorate.model.storage.drbd import DrbdState, parse_resources
 from quorate.model.store.won import WonKeysReport
 from quorate.tools.monitor.status import build_status
 from tests import REPO_ROOT

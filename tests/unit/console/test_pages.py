@@ -24,7 +24,7 @@ from quorate.console.web.elements import element
 from quorate.console.web.elements import html as written
 from quorate.console.web.page import language_of, refusal_response
 from quorate.model.messages import protocol
-from quorate.model.promises import Promise
+from quorate.model.self_fencing.promises import Promise
 from quorate.model.sentences import say
 from quorate.model.words import in_words
 from tests.console import samples

@@ -14,10 +14,10 @@ from quorate.console.actions.plan import preview_event
 from quorate.console.reading.resources import explain_placement
 from quorate.console.reading.snapshot import build_snapshot, parse_cib
 from quorate.diagnosis.prediction import CibChanges, LiveState
+from quorate.model.dates.zones import UTC, LocalTime
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
-from quorate.model.zones import UTC, LocalTime
 from tests import REPO_ROOT
 from tests.incident_samples import FAILOVER, record_of
 from tests.messages import has_message

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from quorate.core.leftovers import ServiceProcess, service_pids
+from quorate.model.encoding.untrusted import ATTRIBUTE_CHARACTERS_MAX
 from quorate.model.state import left_running
-from quorate.model.untrusted import ATTRIBUTE_CHARACTERS_MAX
 from quorate.model.words import in_words
 
 

@@ -17,7 +17,7 @@ from quorate.host import clock
 from quorate.host.services import groups, watching
 from quorate.host.services.watching import KernelWatch
 from quorate.model.ids import SECOND
-from quorate.model.mounts import disk_mounts
+from quorate.model.storage.mounts import disk_mounts
 
 NAMES = [b"caf\xe9", b"a\rb", b"a\x0cb", "a\u2028b".encode()]
 

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 import quorate
+from quorate.model.dates.time import parse_interval_ms
 from quorate.model.options import resource_option_value
-from quorate.model.time import parse_interval_ms
 from quorate.model.values import boolean, parse_integer, parse_score
 
 SOURCE = Path(quorate.__file__).parent

@@ -47,7 +47,7 @@ def test_only_the_module_with_a_fallback_uses_another_hash() -> None:
         for path in REPO_ROOT.glob(pattern)
         if path.is_file() and "__pycache__" not in path.parts and (names := find_forbidden_hashes(path.read_text()))
     }
-    assert findings == {"src/quorate/model/blake2.py": ["hashlib.blake2b"]}
+    assert findings == {"src/quorate/model/encoding/blake2.py": ["hashlib.blake2b"]}
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""Input is decoded only through the guarded functions (`model/decoding`, `cib.parse_fragment`, `kernel`).
+"""Input is decoded only through the guarded functions (`model/encoding/decoding`, `cib.parse_fragment`, `kernel`).
 
 These tests find code that bypasses them.
 """
@@ -25,7 +25,7 @@ SURROGATES = re.compile(r"fsdecode\(|surrogate(escape|pass)")
 
 EXCEPTIONS: dict[str, dict[str, str]] = {
     "decoder": {
-        "model/decoding.py": "the way",
+        "model/encoding/decoding.py": "the way",
         "host/agents/resident_program.py": "runs with the standard library alone, and reads only its manager's orders",
         "host/inspector/program.py": "runs with the standard library alone, and reads only its manager's request",
         "base/checks/sandbox_init.py": "runs with the standard library alone, and reads only its caller's task",
@@ -39,7 +39,7 @@ EXCEPTIONS: dict[str, dict[str, str]] = {
                 "model/agents/__init__.py",
                 "tools/backends/offline.py",
                 "tools/cib_text.py",
-                "model/masks.py",
+                "model/masking/masks.py",
                 "tools/report/recordings.py",
                 "tools/shell/language/parse.py",
             ),
@@ -75,7 +75,7 @@ EXCEPTIONS: dict[str, dict[str, str]] = {
         "_build.py": "must find the installed package by its exact path",
         "host/services/keeper_program.py": "must start the agent by its exact path, and imports only built-in modules",
         "host/web/access.py": "hashes the bytes of a token",
-        "model/escaping.py": "writes a command's arguments back as they came",
+        "model/text/escaping.py": "writes a command's arguments back as they came",
         "store/commands/guardian.py": "puts a path back into an environment",
         **dict.fromkeys(
             (
@@ -142,7 +142,7 @@ def calls(source: str) -> Iterator[tuple[str, list[str], set[str | None]]]:
 
 _READERS = ("open", "read_text", "run", "Popen", "check_output")
 CHECKS: dict[str, tuple[Callable[[str], bool], str]] = {
-    "decoder": (calls_raw_decoder, "use quorate.model.untrusted or quorate.model.decoding"),
+    "decoder": (calls_raw_decoder, "use quorate.model.encoding.untrusted or quorate.model.encoding.decoding"),
     "xml": (parses_raw_xml, "use quorate.model.cib.parse_fragment"),
     "kernel": (reads_kernel_strictly, "use quorate.base.kernel, or pass errors="),
     "surrogates": (makes_surrogates, "use quorate.base.kernel.decode_name"),

@@ -1,4 +1,4 @@
-"""All output masks secrets with `quorate.model.masks`. A second masker fails here."""
+"""All output masks secrets with `quorate.model.masking.masks`. A second masker fails here."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ SIGN = re.compile(
     r"|(?:lazy_pattern|re\.compile|re\.sub)\(\s*r?f?[\"'].*passw"
 )
 FILES_BY_REASON = {
-    "the masker": "model/masks.py model/masked_options.py model/masked_urls.py model/secrets.py",
+    "the masker": "model/masking/masks.py model/masking/masked_options.py model/masking/masked_urls.py model/secrets.py",
     "recognizes the mask in Pacemaker's reports": "core/scheduler/facts/operations.py",
     "masks one URL, and is imported by the supervisors of earlier releases": "host/arbiters/http.py",
 }

@@ -9,7 +9,7 @@ from click.testing import CliRunner
 
 from quorate.cli.status import status as status_command
 from quorate.model.cib import Cib
-from quorate.model.zones import UTC, LocalTime
+from quorate.model.dates.zones import UTC, LocalTime
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import capturing_invocation
 from quorate.tools.monitor.headlines import headlines

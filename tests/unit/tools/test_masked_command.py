@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.model.masks import COMMAND_LINE_CHARACTERS_MAX, mask_command_line
+from quorate.model.masking.masks import COMMAND_LINE_CHARACTERS_MAX, mask_command_line
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from pathlib import Path
 from quorate.core.access.visible import filter_status
 from quorate.model.cib import Cib
 from quorate.model.messages.protocol import CibChange, NodePromise, StatusQuery, StatusReply
-from quorate.model.promises import Promise
+from quorate.model.self_fencing.promises import Promise
 from quorate.tools import overview
 from tests.messages import has_message
 from tests.unit.core.manager.rig import ManagerRig

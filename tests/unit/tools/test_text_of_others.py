@@ -19,8 +19,14 @@ from lxml import etree
 
 from quorate.cli.arbiters import format_status
 from quorate.cli.wrapper import run_and_exit
-from quorate.model.escaping import UNSAFE_CHARACTERS, escape_for_terminal, escape_lines, escape_one_line, escape_xml
 from quorate.model.messages import protocol
+from quorate.model.text.escaping import (
+    UNSAFE_CHARACTERS,
+    escape_for_terminal,
+    escape_lines,
+    escape_one_line,
+    escape_xml,
+)
 from quorate.model.words.reports import format_report
 from quorate.tools import pacemaker_commands
 from quorate.tools.history import text as history_text

@@ -13,8 +13,8 @@ from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.working_set import Role
 from quorate.diagnosis.doctor import summarize_health
 from quorate.model.cib import Cib
-from quorate.model.incident_reasons import list_started_resources
 from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, primitive_name
+from quorate.model.incidents.incident_reasons import list_started_resources
 from quorate.model.messages.protocol import StatusReply, WaitReason
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words, message_or_fallback, problem_and_remedy

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from quorate.model.ids import MILLISECOND, SECOND, SELF_FENCING_DEVICE
-from quorate.model.incident_reasons import drop_known_clauses, list_clause_keys
 from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, Interruption, is_failure, primitive_name
+from quorate.model.incidents.incident_reasons import drop_known_clauses, list_clause_keys
 from quorate.model.sentences import Sentence
 from quorate.model.state.fencings import STILL_RUNNING_REASON, WATCHDOG_DEVICE
 from quorate.tools.explain.steps import (

@@ -27,14 +27,14 @@ from quorate.model.arbiters import Arbiter
 from quorate.model.cib import Cib, effective_option_name, options_at
 from quorate.model.cib.document import Element
 from quorate.model.cib.resolved import META, resolved
-from quorate.model.drbd import is_fence_ban
+from quorate.model.dates.time import parse_interval_ms
 from quorate.model.fencing.advice import unfenceable_nodes
 from quorate.model.fencing.agents import agent_limitation
 from quorate.model.fencing.configuration import fencing_levels, node_attributes, read_devices
 from quorate.model.fencing.devices import DELAY_OPTIONS, FenceDevice
-from quorate.model.patterns import lazy_pattern
 from quorate.model.settings import SerialLink, Settings, UdpLink
-from quorate.model.time import parse_interval_ms
+from quorate.model.storage.drbd import is_fence_ban
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import INFINITY, parse_digits, parse_score
 from quorate.simulation.addresses.lan import network_of
 from quorate.tools.explain.causes import ExplainedCause

@@ -23,9 +23,9 @@ from quorate.model.cib.resolved import (
     parse_timeout_ms,
     resolved,
 )
+from quorate.model.dates.time import parse_interval_ms
 from quorate.model.fencing.devices import FenceDevice
-from quorate.model.patterns import lazy_pattern
-from quorate.model.time import parse_interval_ms
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import parse_digits
 
 _CLONE_TAGS = ("clone", "master")

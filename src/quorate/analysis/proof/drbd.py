@@ -15,9 +15,9 @@ from quorate.core import effects as fx
 from quorate.core.scheduler.facts.drbd import DrbdObstacle
 from quorate.diagnosis.doctor.primitives import agent_spec_of, all_primitives, parameters_of, top_level_id_of
 from quorate.model.cib import Cib
-from quorate.model.drbd import AGENT, BAN_ID_PREFIX, promotion_scores_of
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
+from quorate.model.storage.drbd import AGENT, BAN_ID_PREFIX, promotion_scores_of
 from quorate.model.values import is_true
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.ground_truth import RunningService

@@ -20,7 +20,7 @@ from lxml import etree
 
 from quorate.diagnosis.prediction import CibChanges, LiveState, leader_keys, predict, resources_following
 from quorate.model.cib import Cib
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
 from quorate.simulation.node import WALL_EPOCH

@@ -20,8 +20,8 @@ from quorate.core.scheduler.outcome import primitives
 from quorate.model.arbiters import Nature
 from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
+from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.untrusted import decode_msgpack
 from quorate.model.values import INFINITY
 from quorate.model.words.reports import format_report
 from quorate.simulation.observers import Observer

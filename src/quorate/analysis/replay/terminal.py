@@ -13,9 +13,9 @@ from collections.abc import Iterable
 
 import click
 
-from quorate.model.escaping import escape_one_line
+from quorate.model.dates.time import clamp_to_calendar
 from quorate.model.ids import SECOND
-from quorate.model.time import clamp_to_calendar
+from quorate.model.text.escaping import escape_one_line
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.times import parse_time
 

@@ -20,9 +20,9 @@ from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.working_set import Role
 from quorate.model import entries
 from quorate.model.cib import Cib
+from quorate.model.dates.zones import LocalTime, Zone
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.incidents import Fact, FactKind, Incident
-from quorate.model.zones import LocalTime, Zone
 from quorate.simulation.services import primitive_id
 
 OCF_NOT_RUNNING = 7

@@ -38,7 +38,7 @@ from quorate.host.web.methods import allow_header
 from quorate.model.access.rules import Role
 from quorate.model.access.table import LOCK_SERVICE, PLAIN_LOCK_SERVICE
 from quorate.model.arbiters import Operation
-from quorate.model.untrusted import decode_json
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.values import parse_digits
 
 from . import openapi

@@ -19,7 +19,7 @@ from msgspec.structs import replace
 
 from quorate.arbiter_servers.core import locks, plain_locks
 from quorate.model.files import toml as toml_file
-from quorate.model.patterns import lazy_pattern
+from quorate.model.text.patterns import lazy_pattern
 
 CONFIG_FILE_DEFAULT = "/etc/quorate/arbiter.toml"
 STATE_DIR_DEFAULT = "/var/lib/quorate-arbiter"

@@ -36,8 +36,8 @@ import msgspec
 
 from quorate.arbiter_servers.core.locks import Lock
 from quorate.host.arbiters import tls
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.files.saved_text import NotText, secret_in
-from quorate.model.untrusted import decode_json
 
 from .config import EtcdConfig
 from .store import FORMAT, RunMarker, StoreContents, StoreError, WriteBatch

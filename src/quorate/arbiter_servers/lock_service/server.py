@@ -24,8 +24,8 @@ from quorate.host.log import is_read_by_journal
 from quorate.host.process import confinement
 from quorate.host.web.server import SHUTDOWN_SECONDS, WebServer, make_server
 from quorate.host.web.server import bind as bind
-from quorate.model.confinement import Need
-from quorate.model.escaping import escape_one_line
+from quorate.model.access.confinement import Need
+from quorate.model.text.escaping import escape_one_line
 
 from . import api
 from .config import ArbiterConfig, ListenConfig

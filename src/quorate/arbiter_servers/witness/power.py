@@ -23,9 +23,9 @@ from quorate.host.agents.settings import AgentSettings
 from quorate.host.process import realtime
 from quorate.model.agents import AgentError
 from quorate.model.agents.programs import NoSuchAgent
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.fencing.devices import parse_agent_capabilities
 from quorate.model.files.saved_text import NotText, secret_in
-from quorate.model.untrusted import decode_json
 
 from .config import FenceDeviceConfig, ServedNode, WitnessConfig
 

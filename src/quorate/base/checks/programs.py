@@ -21,8 +21,8 @@ import msgspec
 
 from quorate.base.checks.trusted_paths import foreign_writer, with_interpreter
 from quorate.base.kernel import decode_name
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.sentences import Sentence, say
-from quorate.model.untrusted import decode_json
 from quorate.model.words import in_words
 
 from . import sandbox_init

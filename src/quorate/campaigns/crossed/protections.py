@@ -7,7 +7,7 @@ import msgspec
 from quorate.campaigns.random_faults.plan import WATCHDOG_MS, arbiter_location_options
 from quorate.core.manager import ManagerConfiguration
 from quorate.model.arbiters import Arbiter
-from quorate.model.promises import AUTO, CLEAN_STOP, COMPATIBLE
+from quorate.model.self_fencing.promises import AUTO, CLEAN_STOP, COMPATIBLE
 from quorate.model.settings import ConfiguredNode, Quorum, UdpLink
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.simulation.cluster import LINKS

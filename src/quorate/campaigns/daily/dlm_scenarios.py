@@ -7,9 +7,9 @@ form of a scenario.
 
 from __future__ import annotations
 
-from quorate.model import dlm
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
+from quorate.model.storage import dlm
 from quorate.simulation.faults.nodes import KillEngine
 from quorate.simulation.faults.surroundings import Partition
 

@@ -49,7 +49,6 @@ from quorate.core.scheduler.placement import doubts
 from quorate.core.scheduler.working_set import WorkingSet
 from quorate.core.update import facts as sight
 from quorate.core.update import steps, updater
-from quorate.model import dlm
 from quorate.model.cib import private, status
 from quorate.model.cib.detour import build_detour_constraint
 from quorate.model.cib.remotes import remote_names
@@ -58,6 +57,7 @@ from quorate.model.fencing import devices
 from quorate.model.graph import ActionKind
 from quorate.model.messages import protocol
 from quorate.model.rules import evaluate_rule
+from quorate.model.storage import dlm
 from quorate.model.update import UpdateRun, UpdateStep
 from quorate.tools.commands import parameters
 from quorate.tools.pacemaker_commands import crm_ticket, resource_changes

@@ -10,7 +10,7 @@ from quorate.campaigns.crossed.run import CrossedRun
 from quorate.campaigns.daily.run import Shell
 from quorate.core import effects as fx
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.promises import COMPATIBLE
+from quorate.model.self_fencing.promises import COMPATIBLE
 from quorate.simulation.faults import Fault
 from quorate.simulation.faults.nodes import DiskFull, DiskStall, SlowDisk
 from quorate.simulation.world import Violation

@@ -32,7 +32,7 @@ from quorate.core.manager.promise_records import PromiseRecords
 from quorate.core.promises import feeding
 from quorate.core.promises.choice import desired_promise
 from quorate.core.promises.feeding import FeederAction, PromiseEnforcer
-from quorate.model.promises import USUAL_WATCHDOG_MS, FeederTerms, Promise, Renewals
+from quorate.model.self_fencing.promises import USUAL_WATCHDOG_MS, FeederTerms, Promise, Renewals
 
 from . import mutants
 

@@ -25,7 +25,7 @@ import msgspec
 
 from quorate.core.fencing.device_times import ASSUMED_POWER_OFF_MS
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.promises import AUTO, CLEAN_STOP, COMPATIBLE
+from quorate.model.self_fencing.promises import AUTO, CLEAN_STOP, COMPATIBLE
 from quorate.model.settings.agreed import agreed_settings
 from quorate.simulation.faults import Fault
 from quorate.simulation.faults.nodes import (

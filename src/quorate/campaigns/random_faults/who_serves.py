@@ -14,7 +14,7 @@ import itertools
 from collections.abc import Callable, Sequence
 
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.promises import AUTO
+from quorate.model.self_fencing.promises import AUTO
 from quorate.simulation.faults.nodes import PowerCut, StopProcess
 from quorate.simulation.faults.surroundings import ArbiterCut, ArbiterDown, FenceDeviceTrouble, Partition
 

@@ -23,10 +23,10 @@ from quorate.core.replication.stored import apply_stored_change
 from quorate.model.cib import Cib, CibError, parse_fragment
 from quorate.model.cib.agent_state import find_state_changes
 from quorate.model.cib.masks import find_new_masks
-from quorate.model.masks import HIDDEN, SecretMasker
+from quorate.model.encoding.untrusted import decode_json
+from quorate.model.masking.masks import HIDDEN, SecretMasker
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import Sentence, say
-from quorate.model.untrusted import decode_json
 from quorate.model.words import in_words
 from quorate.tools.failure import CommandFailed
 from quorate.tools.shell.obscured import refuse_masked_urls, restore_secrets

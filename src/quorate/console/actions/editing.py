@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from lxml import etree
 
 from quorate.model.cib import Cib
-from quorate.model.masks import HIDDEN, masked_copy
+from quorate.model.masking.masks import HIDDEN, masked_copy
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
 from quorate.tools.shell import insertion, structure

@@ -41,17 +41,17 @@ from quorate.diagnosis.prediction.timetable import recorded_durations as duratio
 from quorate.model import entries
 from quorate.model.cib import Cib, acl, options_at, status
 from quorate.model.cib.clearing import clear_history
+from quorate.model.dates.zones import LocalTime
 from quorate.model.fencing.advice import unfenceable_nodes
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.messages import protocol
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.node_names import canonical_name
-from quorate.model.patterns import lazy_pattern
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.words import in_words
-from quorate.model.zones import LocalTime
 from quorate.tools.failure import CommandFailed
 from quorate.tools.simulate.summary import SummaryLine, fencing_messages, resource_changes
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from quorate.model.cib import Cib, CibError
 from quorate.model.cib.masks import owner_id
-from quorate.model.masks import masked_copy
+from quorate.model.masking.masks import masked_copy
 from quorate.model.reports import ExitCode
 from quorate.model.secrets import MARK
 from quorate.model.sentences import say

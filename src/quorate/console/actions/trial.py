@@ -20,9 +20,9 @@ from quorate.model import entries
 from quorate.model.cib import Cib, CibError, create_patchset, query, status
 from quorate.model.cib.clearing import clear_history
 from quorate.model.cib.private import get_any_attribute
+from quorate.model.dates.zones import LocalTime
 from quorate.model.messages import protocol
 from quorate.model.reports import ExitCode
-from quorate.model.zones import LocalTime
 from quorate.tools.client import REPLY_TIMEOUT_SECONDS, AnswerT, new_request_id
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history.difference import format_difference

@@ -19,8 +19,8 @@ from typing import Any, TypeVar
 import msgspec
 
 from quorate.console.live.actions import WAIT_SECONDS_MAX
-from quorate.model.decoding import decoded
-from quorate.model.time import parse_interval_ms
+from quorate.model.dates.time import parse_interval_ms
+from quorate.model.encoding.decoding import decoded
 
 from ..cluster import RequestRefused
 from ..values import (

@@ -6,7 +6,7 @@ import codecs
 
 import msgspec
 
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 from quorate.model.messages.visits import HistoryChange, LogExcerpt
 
 from ..cluster import RequestRefused

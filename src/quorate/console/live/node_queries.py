@@ -9,13 +9,13 @@ from typing import cast
 import msgspec
 
 from quorate.model.agents import AgentError, AgentMetadata, parse_metadata
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.messages import protocol
 from quorate.model.messages.doctor_report import DoctorReport
 from quorate.model.messages.visits import HistoryChange, LogExcerpt, NodeQuery
 from quorate.model.readiness import AgentVerdict, ParameterProposal
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import LocalizedText
-from quorate.model.untrusted import decode_json
 
 from ..cluster import Principal, RequestRefused
 from ..values import Incident

@@ -23,11 +23,11 @@ import msgspec
 from quorate.console.reading.snapshot import ClusterSnapshot, build_snapshot
 from quorate.host import clock
 from quorate.model.cib import acl
+from quorate.model.dates.zones import LocalTime
 from quorate.model.messages import protocol
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import say
 from quorate.model.words import error_message
-from quorate.model.zones import LocalTime
 
 from ..cluster import Principal, RequestRefused, Scope
 from .connection import CLIENT, CONSOLE_USER, ManagerConnection, ManagerUnavailable, refusal_for_answer

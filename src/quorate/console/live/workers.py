@@ -24,8 +24,8 @@ from quorate.base import frames
 from quorate.console.proving.task import ProofResult, Task, failed_result
 from quorate.host.process import realtime
 from quorate.model import python
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.sentences import say
-from quorate.model.untrusted import decode_json
 from quorate.model.words import error_message
 from quorate.tools.failure import CommandFailed
 from quorate.tools.workers import WORKERS_MAX, WorkerPool

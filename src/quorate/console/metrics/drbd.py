@@ -4,7 +4,7 @@ from /proc/drbd.
 
 from __future__ import annotations
 
-from quorate.model.drbd import DrbdConnection, DrbdState
+from quorate.model.storage.drbd import DrbdConnection, DrbdState
 
 from .samples import MetricFamily, MetricSamples
 

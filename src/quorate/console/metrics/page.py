@@ -9,9 +9,9 @@ from __future__ import annotations
 import msgspec
 
 from quorate.model.cib import CibError, parse_fragment
-from quorate.model.drbd import DrbdState
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.settings import Settings
+from quorate.model.storage.drbd import DrbdState
 from quorate.tools.monitor.options import DEFAULT_XML_SECTIONS, DisplayOptions
 from quorate.tools.monitor.status import ClusterStatus, build_status
 

@@ -21,10 +21,10 @@ from starlette.routing import BaseRoute, Route
 
 from quorate.base.drbd import drbd8_resources
 from quorate.host import clock, places
-from quorate.model.drbd import DrbdState, parse_resources
+from quorate.model.dates.zones import LocalTime
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings, SettingsError
-from quorate.model.zones import LocalTime
+from quorate.model.storage.drbd import DrbdState, parse_resources
 
 from ..cluster import Cluster, RequestRefused
 from .page import MetricInputs, format_durations, format_metrics

@@ -13,7 +13,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
 
-from quorate.model.time import clamp_to_calendar
+from quorate.model.dates.time import clamp_to_calendar
 
 from ..values import Bar, Downtime, Mark, TimeLine
 from ..web.elements import Element, element

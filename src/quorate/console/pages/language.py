@@ -11,8 +11,8 @@ import time
 import msgspec
 
 from quorate.model import words as tables
+from quorate.model.dates.time import clamp_to_calendar
 from quorate.model.sentences import Field, LocalizedText, Sentence, say
-from quorate.model.time import clamp_to_calendar
 
 from ..values import Text
 from ..web.elements import Child, Element, element, with_commands

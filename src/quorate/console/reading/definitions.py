@@ -14,7 +14,7 @@ from quorate.core.replication.stored import is_internal_set
 from quorate.model.cib import Cib
 from quorate.model.cib.resolved import resolve_resource
 from quorate.model.fencing.configuration import LEVEL_INDEX_MAX
-from quorate.model.masks import masked_copy
+from quorate.model.masking.masks import masked_copy
 from quorate.model.options import CLUSTER_OPTIONS_BY_NAME
 from quorate.model.values import score_or_zero
 from quorate.tools.shell.agents import agent_spec_of

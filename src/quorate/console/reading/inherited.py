@@ -11,8 +11,8 @@ from lxml import etree
 
 from quorate.model.cib import Cib
 from quorate.model.cib.resolved import META, PARAMETERS, ResolvedResource, Resolver
-from quorate.model.masks import masked_copy
-from quorate.model.time import parse_interval_ms
+from quorate.model.dates.time import parse_interval_ms
+from quorate.model.masking.masks import masked_copy
 from quorate.tools.shell.language.kinds import Element
 from quorate.tools.shell.structure import detach
 

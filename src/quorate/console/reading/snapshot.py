@@ -10,8 +10,8 @@ import msgspec
 
 from quorate.core.scheduler.working_set import WorkingSet
 from quorate.model.cib import Cib
+from quorate.model.dates.zones import LocalTime
 from quorate.model.messages.protocol import StatusReply
-from quorate.model.zones import LocalTime
 from quorate.tools.monitor.status import ClusterStatus, build_status
 
 

@@ -29,9 +29,9 @@ from quorate.diagnosis.doctor import (
     summarize_health,
 )
 from quorate.diagnosis.promise_summary import summarize_promises
-from quorate.model.blake2 import blake2b
 from quorate.model.cib import Cib
-from quorate.model.masks import HIDDEN, SecretMasker
+from quorate.model.encoding.blake2 import blake2b
+from quorate.model.masking.masks import HIDDEN, SecretMasker
 from quorate.model.messages import protocol
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import LocalizedText, Sentence

@@ -6,8 +6,8 @@ A message (`Sentence`) is a code with fields, which a table for each language tu
 
 from __future__ import annotations
 
-from quorate.model.masks import mask_message as mask_message
-from quorate.model.masks import mask_secrets as mask_secrets
+from quorate.model.masking.masks import mask_message as mask_message
+from quorate.model.masking.masks import mask_secrets as mask_secrets
 from quorate.model.sentences import Field, Sentence, map_texts, say
 from quorate.model.words import in_words
 

@@ -10,7 +10,7 @@ from typing import TypeAlias, Union
 
 from lxml import etree
 
-from quorate.model.escaping import UNSAFE_CHARACTERS
+from quorate.model.text.escaping import UNSAFE_CHARACTERS
 
 Element: TypeAlias = "etree._Element"
 Child: TypeAlias = Union[Element, str, None, Iterable["Child"]]

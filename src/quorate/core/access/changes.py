@@ -28,9 +28,9 @@ from quorate.model.cib.document import CONFIGURATION_SECTIONS, Element, ancestor
 from quorate.model.cib.edit import TOO_MANY_ATTRIBUTES_CODE, too_many_attributes_diagnostic
 from quorate.model.cib.operations import Operation, apply
 from quorate.model.messages import protocol
-from quorate.model.patterns import lazy_pattern
 from quorate.model.reports import Diagnostic, ExitCode
 from quorate.model.sentences import LocalizedText, Sentence, say
+from quorate.model.text.patterns import lazy_pattern
 
 RC_PERMISSION, RC_USAGE, RC_DATA = ExitCode.INSUFFICIENT_PRIV.value, ExitCode.USAGE.value, ExitCode.DATAERR.value
 RC_CONFIGURATION, RC_NO_SUCH = ExitCode.CONFIG.value, ExitCode.NOSUCH.value

@@ -37,8 +37,8 @@ from quorate.model.addresses.reports import (
 )
 from quorate.model.cib.status import RC_REFUSED
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.patience import pace_ms
 from quorate.model.sentences import Sentence, say
+from quorate.model.settings.patience import pace_ms
 from quorate.model.state.addresses import AddressMemory
 from quorate.model.words import in_words
 

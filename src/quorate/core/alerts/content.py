@@ -28,7 +28,7 @@ from quorate.model.cib.handovers import is_reloading
 from quorate.model.cib.status import expected_rc_of
 from quorate.model.engine.group import PEER_ENGINE_EXIT_CAUSES
 from quorate.model.ids import SECOND
-from quorate.model.patterns import lazy_pattern
+from quorate.model.text.patterns import lazy_pattern
 
 OP_STATUS_CANCELLED, OP_STATUS_COMPLETE = 1, 0  # Pacemaker's execution statuses (`op-status`)
 RC_REFUSED = 99  # the exit code of an operation that was refused and never ran

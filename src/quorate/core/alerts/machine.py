@@ -40,11 +40,11 @@ from quorate.model.cib import Cib, status
 from quorate.model.cib.healing import healing_mark
 from quorate.model.cib.overlap import cached_overlap_declarations
 from quorate.model.cib.private import is_private_on
+from quorate.model.dates.zones import UTC, LocalTime
 from quorate.model.engine import group
 from quorate.model.messages import protocol
 from quorate.model.state import optional_parts
 from quorate.model.values import parse_digits
-from quorate.model.zones import UTC, LocalTime
 
 from .content import (
     OP_STATUS_CANCELLED,

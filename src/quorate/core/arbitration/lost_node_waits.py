@@ -59,7 +59,7 @@ from collections.abc import Collection, Iterable
 from quorate.core.quorum.conditions import Presence
 from quorate.model.arbiters import Arbiter
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.patience import pace_ms
+from quorate.model.settings.patience import pace_ms
 
 NEVER = 1 << 62  # The end time of a wait that never times out.
 

@@ -56,8 +56,8 @@ from quorate.core.quorum.rights import ArbiterAnswers, Electorate
 from quorate.model import entries
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Nature, Operation, Question, Verdict
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.patience import extra_patience_ms
-from quorate.model.promises import UNPLUGGED_MS
+from quorate.model.self_fencing.promises import UNPLUGGED_MS
+from quorate.model.settings.patience import extra_patience_ms
 
 from . import lost_node_waits as waits
 from .arbiter_state import POSITIVE_VERDICTS, ArbiterState, LoggedVerdict, PendingArbiterRequest, carry_over_states

@@ -15,7 +15,7 @@ from quorate.model.agents.results import RC_TEXT, result_message
 from quorate.model.cib import Cib, status
 from quorate.model.cib.meta import find_meta
 from quorate.model.cib.recovery import count_failures
-from quorate.model.patterns import lazy_pattern
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import format_score, parse_score
 from quorate.model.words import in_words
 

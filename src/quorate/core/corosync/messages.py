@@ -11,7 +11,7 @@ from typing import Union
 
 import msgspec
 
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 from quorate.model.ids import ViewId
 
 # Packets are encoded as msgpack. Each names the view or ring that it belongs to, because Corosync may send in a new

@@ -10,9 +10,9 @@ from __future__ import annotations
 import msgspec
 
 from quorate.model.cib import Cib
+from quorate.model.dates.time import parse_interval_ms
 from quorate.model.fencing.devices import FenceDevice
 from quorate.model.fencing.stored_times import longest_stored_ms, observed_name, stored_fence_times
-from quorate.model.time import parse_interval_ms
 
 from .watchdog_fencing import WATCHDOG_AGENT
 

@@ -39,7 +39,6 @@ from quorate.core.replication.state import FenceState, ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import options_at
 from quorate.model.cib.remotes import remote_names
-from quorate.model.dlm import FENCE_PROGRAM as DLM_CLIENT
 from quorate.model.engine import group
 from quorate.model.fencing.configuration import configured_agents, read_devices
 from quorate.model.fencing.devices import AgentCapabilities
@@ -49,6 +48,7 @@ from quorate.model.messages import protocol
 from quorate.model.options import ClusterOptions
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.state.fencings import NEW_BOOT_DEVICE
+from quorate.model.storage.dlm import FENCE_PROGRAM as DLM_CLIENT
 from quorate.model.words import in_words
 
 from . import anchors, race

@@ -28,9 +28,9 @@ from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.private import get_any_attribute
-from quorate.model.dlm import FENCE_PROGRAM as DLM_CLIENT
 from quorate.model.fencing.configuration import node_attributes, read_devices
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.storage.dlm import FENCE_PROGRAM as DLM_CLIENT
 
 from .device_times import agent_delay_ms, power_off_time
 from .last_owners import NodeLoad, SharedLoadTracker, load_of_node

@@ -8,7 +8,7 @@ from quorate.model.cib import Cib
 from quorate.model.fencing.devices import FenceDevice
 from quorate.model.ids import MILLISECOND
 from quorate.model.options import ClusterOptions
-from quorate.model.patience import extra_patience_ms
+from quorate.model.settings.patience import extra_patience_ms
 
 from . import anchors
 from .device_times import PowerOffTime, agent_delay_ms, is_passive

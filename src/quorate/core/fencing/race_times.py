@@ -17,8 +17,8 @@ from quorate.model.cib import Cib
 from quorate.model.fencing.configuration import disabled_devices, fencing_levels, node_attributes, read_devices
 from quorate.model.fencing.devices import UNKNOWN_AGENT, FenceDevice
 from quorate.model.options import ClusterOptions
-from quorate.model.patience import extra_patience_ms, pace_ms
 from quorate.model.settings.agreed import AgreedSettingsError, agreed_settings
+from quorate.model.settings.patience import extra_patience_ms, pace_ms
 
 from .anchors import can_use_anchors
 from .device_times import (

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import msgspec
 
+from quorate.model.dates.zones import UTC, LocalTime, Zone
 from quorate.model.ids import SECOND
-from quorate.model.zones import UTC, LocalTime, Zone
 
 
 class WallTime(msgspec.Struct):

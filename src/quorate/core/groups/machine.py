@@ -48,7 +48,7 @@ from quorate.core.groups.interface import (
 )
 from quorate.model.engine import applications, group
 from quorate.model.ids import NodeId, ViewId
-from quorate.model.patterns import lazy_pattern
+from quorate.model.text.patterns import lazy_pattern
 
 WAITING_MESSAGES_MAX = 64
 WAITING_BYTES_MAX = 1024 * 1024

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from quorate.model.agents.error_output import without_middle
 from quorate.model.ids import SECOND
 from quorate.model.incidents import Fact, FactKind, Incident, is_failure
-from quorate.model.masks import mask_secrets
+from quorate.model.masking.masks import mask_secrets
 from quorate.model.sentences import Sentence, map_texts
 
 from .availability import ServiceKey, TrackedInterruption

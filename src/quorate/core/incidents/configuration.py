@@ -13,7 +13,7 @@ from quorate.model.cib.healing import HEALING_ATTRIBUTE_PREFIX, healing_mark
 from quorate.model.cib.options import options_at
 from quorate.model.cib.overlap import cached_overlap_declarations
 from quorate.model.cib.resolved import ResolvedResource, resolved
-from quorate.model.patterns import lazy_pattern
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import INFINITY, is_true, parse_score
 
 _BUNDLE_CONTAINER = lazy_pattern(r"(.+)-(?:docker|podman)-\d+")

@@ -26,13 +26,13 @@ from quorate.model.cib import CibError
 from quorate.model.cib.document import parse_fragment
 from quorate.model.cib.healing import HEALING_ATTRIBUTE_PREFIX, placement_mark
 from quorate.model.cib.status import COMPLETE, TIMEOUT, effective_rc, is_failed_result
+from quorate.model.encoding.untrusted import decode_attribute
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.incidents import ConfigurationSummary, Fact, FactKind, Placement, primitive_name
-from quorate.model.masks import mask_secrets
+from quorate.model.masking.masks import mask_secrets
 from quorate.model.options import CLUSTER_OPTIONS_BY_NAME
 from quorate.model.secrets import MASKED, names_a_secret
 from quorate.model.sentences import LocalizedText, say
-from quorate.model.untrusted import decode_attribute
 from quorate.model.words import in_words, message_or_fallback
 
 

@@ -31,11 +31,12 @@ from quorate.core.quorum.last_man import next_voters, voters_change_entry
 from quorate.core.quorum.rights import ArbiterAnswers, present_votes
 from quorate.core.quorum.stop_timeouts import sequential_stop_ms
 from quorate.core.replication.guard import INTERNAL_CLIENT_NAME
-from quorate.model import dlm, entries
+from quorate.model import entries
 from quorate.model.cib import effective_option_name
 from quorate.model.cib.handovers import RELOAD_ATTRIBUTE
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
+from quorate.model.storage import dlm
 
 from .cluster import ClusterKnowledge
 from .engine_restarts import EngineRestarts

@@ -19,9 +19,9 @@ from quorate.core.quorum.rights import NO_RIGHTS, Electorate
 from quorate.core.replication.machine import ReplicationMachine
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import parsed_options_at
+from quorate.model.dates.zones import UTC, LocalTime
 from quorate.model.options import ClusterOptions
-from quorate.model.promises import FeederReport
-from quorate.model.zones import UTC, LocalTime
+from quorate.model.self_fencing.promises import FeederReport
 
 from .configuration import ManagerConfiguration
 from .optional_parts import OptionalParts

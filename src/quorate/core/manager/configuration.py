@@ -12,10 +12,10 @@ from quorate.core.promises.times import PromiseTiming
 from quorate.core.quorum.agreement import arbiters_to_ask, incoming_arbiters, leaving_arbiters
 from quorate.core.quorum.rights import Electorate
 from quorate.model.arbiters import Arbiter
-from quorate.model.patience import PACE_MS_MAX, pace_limit_ms
-from quorate.model.promises import has_feeder
+from quorate.model.self_fencing.promises import has_feeder
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import AgreedSettings
+from quorate.model.settings.patience import PACE_MS_MAX, pace_limit_ms
 
 
 class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):

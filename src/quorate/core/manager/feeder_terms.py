@@ -40,7 +40,7 @@ from quorate.model import entries
 from quorate.model.cib.status import RC_REFUSED
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
-from quorate.model.promises import FeederState, FeederTerms, Renewals, VoteRule
+from quorate.model.self_fencing.promises import FeederState, FeederTerms, Renewals, VoteRule
 
 from .cluster import ClusterKnowledge
 from .own_promise import OwnPromise

@@ -25,11 +25,11 @@ from quorate.core.quorum.conditions import stop_evidence
 from quorate.core.replication.refuted import stops_node_immediately
 from quorate.model import entries
 from quorate.model.bounded import put_bounded
+from quorate.model.dates.zones import LocalTime
 from quorate.model.engine import group
 from quorate.model.ids import SECOND
 from quorate.model.incidents import Fact, FactKind, Incident, select_incident
 from quorate.model.state.incidents import FormerBoot, StoredRecord, decode_record, encode_record
-from quorate.model.zones import LocalTime
 
 from .cluster import ClusterKnowledge
 from .incident_facts import LiveFactReader, find_result_origin, list_result_facts

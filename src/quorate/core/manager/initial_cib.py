@@ -6,7 +6,7 @@ from lxml import etree
 
 from quorate.core.replication.guard import two_node_refusal_element
 from quorate.model.cib import Cib
-from quorate.model.promises import AUTO
+from quorate.model.self_fencing.promises import AUTO
 
 from .configuration import ManagerConfiguration
 from .safety import relies_on_fencing

@@ -1,4 +1,4 @@
-"""Refuses the requests that would stop Corosync, or change its addresses, while the DLM depends on it (`model/dlm`)."""
+"""Refuses the requests that would stop Corosync, or change its addresses, while the DLM depends on it (`model/storage/dlm`)."""
 
 from __future__ import annotations
 
@@ -6,12 +6,12 @@ from collections.abc import Collection
 
 from quorate.core.quorum.conditions import is_present
 from quorate.core.scheduler.outcome import filter_unmanaged
-from quorate.model import dlm
 from quorate.model.cib import Cib, unsupported
 from quorate.model.cib.holdings import possibly_active_resources
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings import SerialLink
 from quorate.model.settings.agreed import AgreedSettings
+from quorate.model.storage import dlm
 
 from .cluster import ClusterKnowledge
 

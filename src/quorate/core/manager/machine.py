@@ -46,12 +46,12 @@ from quorate.model import entries
 from quorate.model.cib import bundles
 from quorate.model.cib.recovery import RecoveryKind, predict_recovery
 from quorate.model.cib.remotes import is_connection
+from quorate.model.dates.zones import LocalTime
 from quorate.model.engine import group
 from quorate.model.fencing.advice import ways_to_fence
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.messages import remote
 from quorate.model.settings.agreed import AgreedSettings
-from quorate.model.zones import LocalTime
 
 from .arbitration_inputs import ArbitrationInputs
 from .clients import ClientRequestHandler

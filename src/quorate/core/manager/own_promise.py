@@ -38,7 +38,7 @@ from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.entries import PROMISES
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.promises import COMPATIBLE, NOTHING, Promise, describe_promise, strongest
+from quorate.model.self_fencing.promises import COMPATIBLE, NOTHING, Promise, describe_promise, strongest
 from quorate.model.words import in_words
 
 from .cluster import ClusterKnowledge

@@ -43,7 +43,7 @@ from quorate.model import entries
 from quorate.model.cib.holdings import possibly_active_resources
 from quorate.model.engine import group
 from quorate.model.entries import MAJORITY_STEP, PROMISES
-from quorate.model.promises import COMPATIBLE, Promise, PromiseRecord
+from quorate.model.self_fencing.promises import COMPATIBLE, Promise, PromiseRecord
 
 from . import unstored_expiries
 from .cluster import ClusterKnowledge

@@ -38,10 +38,10 @@ from quorate.core.replication.unsaved import UnsavedState
 from quorate.model import entries
 from quorate.model.cib import CibError
 from quorate.model.cib.handovers import active_on, highest_call_id, is_reloading
+from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages.protocol import NodeLoss
-from quorate.model.untrusted import decode_msgpack
 
 from .arbitration_inputs import ArbitrationInputs
 from .cluster import ClusterKnowledge, InvariantError, OutputCollector

@@ -44,7 +44,7 @@ from quorate.model.cib.private import get_any_attribute
 from quorate.model.cib.remotes import is_connected, remote_names
 from quorate.model.ids import SECOND
 from quorate.model.messages.protocol import WaitReason
-from quorate.model.promises import describe_promise
+from quorate.model.self_fencing.promises import describe_promise
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.store import won
 from quorate.model.words import in_words

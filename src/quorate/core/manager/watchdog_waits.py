@@ -26,7 +26,7 @@ from quorate.core.quorum.rights import QuorumFacts, check_quorum
 from quorate.core.scheduler.constraints.defence import ACCEPTED
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
-from quorate.model.promises import Promise, wait_ms
+from quorate.model.self_fencing.promises import Promise, wait_ms
 
 from .cluster import ClusterKnowledge
 from .promise_records import PromiseRecords

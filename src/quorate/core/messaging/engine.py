@@ -62,8 +62,8 @@ from quorate.core.messaging.renewals import HeartbeatRenewals
 from quorate.core.messaging.rounds import KEEP_HEARD_MEMBERS_NS, ViewChangeProtocol
 from quorate.model.engine import group, wire
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
-from quorate.model.patience import PACE_MS_MAX
 from quorate.model.settings.agreed import AgreedSettings, AgreedSettingsError
+from quorate.model.settings.patience import PACE_MS_MAX
 
 ENGINE_NAME = "heartbeat"
 GOODBYE_COPIES = 3

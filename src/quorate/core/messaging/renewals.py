@@ -18,7 +18,7 @@ from __future__ import annotations
 
 from quorate.model.engine import wire
 from quorate.model.ids import ViewId
-from quorate.model.promises import Renewals
+from quorate.model.self_fencing.promises import Renewals
 
 from .ordered_delivery import OrderedDelivery
 

@@ -20,7 +20,7 @@ from quorate.model.cib.remotes import remote_names
 from quorate.model.fencing.advice import ways_to_fence
 from quorate.model.fencing.configuration import node_attributes, read_devices
 from quorate.model.options import ClusterOptions
-from quorate.model.promises import AUTO, Promise, has_feeder, off_ms_within
+from quorate.model.self_fencing.promises import AUTO, Promise, has_feeder, off_ms_within
 from quorate.model.values import is_true
 
 from .times import RENEWAL_FRESH_MS_MIN, WATCHDOG_MS_MIN, PromiseTiming, SelfFenceTimes, derive_times

@@ -24,7 +24,15 @@ from collections.abc import Mapping
 import msgspec
 
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.promises import NOTHING, FeederReport, FeederState, FeederTerms, Promise, Renewals, VoteRule
+from quorate.model.self_fencing.promises import (
+    NOTHING,
+    FeederReport,
+    FeederState,
+    FeederTerms,
+    Promise,
+    Renewals,
+    VoteRule,
+)
 from quorate.model.sentences import Sentence, say
 
 CHECK_INTERVAL_NS = 500 * MILLISECOND  # between two checks of the feeder

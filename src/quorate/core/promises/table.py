@@ -11,8 +11,8 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.model.decoding import decoded
-from quorate.model.promises import NOTHING, Promise, PromiseRecord
+from quorate.model.encoding.decoding import decoded
+from quorate.model.self_fencing.promises import NOTHING, Promise, PromiseRecord
 
 TABLE_FORMAT_VERSION = 1  # docs/operate/upgrade.md, "What is stored"
 

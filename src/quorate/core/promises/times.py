@@ -10,8 +10,7 @@ import msgspec
 
 from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.ids import MILLISECOND
-from quorate.model.patience import PACE_MS_MAX
-from quorate.model.promises import (
+from quorate.model.self_fencing.promises import (
     DRIFT_PPM,
     GRANT_MS,
     MARGIN_MS,
@@ -20,8 +19,9 @@ from quorate.model.promises import (
     off_ms_within,
     wait_ms,
 )
+from quorate.model.self_fencing.watchdog_driver import whole_seconds
 from quorate.model.settings.parts import WatchdogSettings
-from quorate.model.watchdog_driver import whole_seconds
+from quorate.model.settings.patience import PACE_MS_MAX
 
 from .feeding import CHECK_INTERVAL_NS
 

@@ -16,9 +16,9 @@ from typing import Literal
 
 import msgspec
 
+from quorate.model.dates.time import clamp_to_calendar
 from quorate.model.readiness import ReadinessFact
 from quorate.model.sentences import LocalizedText, Sentence, say
-from quorate.model.time import clamp_to_calendar
 from quorate.model.values import parse_digits
 
 Problems = Iterator[tuple[Literal["error", "warning"], Sentence]]

@@ -32,10 +32,10 @@ from quorate.core.manager.restart_facts import RestartFacts
 from quorate.core.replication.outbox import MessageCodec
 from quorate.model import entries
 from quorate.model.cib import Cib
+from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.engine import group
 from quorate.model.sentences import say
 from quorate.model.state.incidents import StoredRecord, decode_record, encode_record
-from quorate.model.untrusted import decode_msgpack
 from quorate.model.words import LocalizedError
 
 from . import checkpoint

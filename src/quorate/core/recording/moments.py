@@ -15,7 +15,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.model.cib import Cib
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 from quorate.model.sentences import say
 from quorate.model.words import LocalizedError
 

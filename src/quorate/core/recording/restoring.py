@@ -14,7 +14,7 @@ from quorate.core import events as ev
 from quorate.core.manager import Manager
 from quorate.model.cib import Cib, CibError
 from quorate.model.cib.document import parse_fragment
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 from quorate.model.entries import Position
 from quorate.model.node_names import ByNodeName
 from quorate.model.sentences import say

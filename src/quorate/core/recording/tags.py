@@ -121,18 +121,17 @@ from quorate.model import (
     graph,
     ids,
     node_names,
-    promises,
     reports,
     secrets,
     sentences,
     shared_settings,
-    zones,
 )
 from quorate.model import incidents as model_incidents
 from quorate.model import settings as model_settings
 from quorate.model import update as model_update
 from quorate.model.agents import waits as agents_waits
 from quorate.model.cib import healing as cib_healing
+from quorate.model.dates import zones
 from quorate.model.engine import group
 from quorate.model.fencing import devices as fencing_devices
 from quorate.model.fencing import stored_times
@@ -140,6 +139,7 @@ from quorate.model.messages import protocol, remote
 from quorate.model.messages import settings as messages_settings
 from quorate.model.messages import update as messages_update
 from quorate.model.options import option, reading
+from quorate.model.self_fencing import promises
 from quorate.model.settings import agreed, options
 from quorate.model.settings import parts as settings_parts
 from quorate.model.state import history, usage

@@ -22,9 +22,9 @@ from quorate.core.executor import Executor
 from quorate.core.parts import EventContext
 from quorate.model import entries
 from quorate.model.cib.recovery import read_recovery
+from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.ids import SECOND
 from quorate.model.messages import remote
-from quorate.model.untrusted import decode_msgpack
 
 # The executor's timeout for stops that no transition graph requested. A remote node never makes such stops.
 STOP_TIMEOUT_MS = 60_000

@@ -19,7 +19,7 @@ from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
 from quorate.model.agents.error_output import without_middle
 from quorate.model.cib import Cib
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 from quorate.model.entries import Position
 from quorate.model.sentences import LocalizedText
 from quorate.model.state.history import Lineages, without_provisional_changes

@@ -16,10 +16,10 @@ from quorate.model.cib import Cib, options_at
 from quorate.model.cib.holdings import possibly_active_resources
 from quorate.model.cib.private import get_any_attribute
 from quorate.model.cib.remotes import is_connected, remote_nodes
+from quorate.model.dates.zones import zone_of
 from quorate.model.fencing.configuration import started_resources
 from quorate.model.store import won
 from quorate.model.update import DAY_MINUTES, RESULT_ATTRIBUTE, OrderResult, parse_order_result
-from quorate.model.zones import zone_of
 
 _FAIL_COUNT_PREFIX = "fail-count-"
 

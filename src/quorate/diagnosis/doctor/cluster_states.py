@@ -27,7 +27,7 @@ from quorate.core.scheduler.working_set.terms import MultipleActive
 from quorate.model.cib import Cib
 from quorate.model.cib.fencing_needs import fencing_needs
 from quorate.model.cib.status_marks import exit_reason
-from quorate.model.incident_reasons import list_clause_keys
+from quorate.model.incidents.incident_reasons import list_clause_keys
 from quorate.model.messages.protocol import FenceRecord, NodeInfo, StatusReply
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.values import INFINITY

@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.model import dlm
 from quorate.model.cib import Cib, unsupported
 from quorate.model.cib.document import Element
 from quorate.model.cib.resolved import resolved
-from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
+from quorate.model.storage import dlm
+from quorate.model.text.patterns import lazy_pattern
 
 from .facts import DoctorFacts, SplitBrainProtection
 from .findings import CONFIGURATION_LOCATION, Finding, Severity, location_in_configuration

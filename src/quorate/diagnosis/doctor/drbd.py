@@ -13,8 +13,8 @@ from collections.abc import Iterator, Mapping
 import msgspec
 
 from quorate.model.cib import Cib
-from quorate.model.drbd import AGENT, NO_FENCING_POLICY, DrbdReport, is_fence_ban
 from quorate.model.sentences import LocalizedText, say
+from quorate.model.storage.drbd import AGENT, NO_FENCING_POLICY, DrbdReport, is_fence_ban
 
 from .facts import DoctorFacts
 from .findings import Finding, Severity, location_in_configuration

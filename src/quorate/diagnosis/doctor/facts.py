@@ -16,18 +16,18 @@ from quorate.core.promises.times import PromiseTiming
 from quorate.diagnosis.prediction import LiveState
 from quorate.model.arbiters import Nature
 from quorate.model.cib import Cib, options_at
-from quorate.model.drbd import DrbdReport
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.fencing.devices import FenceDevice
 from quorate.model.messages import protocol
 from quorate.model.messages.peer_requests import MachineProblem as MachineProblem
 from quorate.model.options import DEFAULT_CLUSTER_OPTIONS, ClusterOptions
-from quorate.model.patience import pace_limit_ms
-from quorate.model.promises import COMPATIBLE, has_feeder
+from quorate.model.self_fencing.promises import COMPATIBLE, has_feeder
 from quorate.model.settings import Settings
+from quorate.model.settings.patience import pace_limit_ms
 from quorate.model.state.drills import DrillRecord
 from quorate.model.state.durations import DurationsByAction
 from quorate.model.state.fencings import FencingAttempts
+from quorate.model.storage.drbd import DrbdReport
 
 
 class NetworkInterface(msgspec.Struct, frozen=True, kw_only=True):

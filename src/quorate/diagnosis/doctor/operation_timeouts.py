@@ -18,9 +18,9 @@ import msgspec
 from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
 from quorate.model.cib.resolved import ResolvedOperation, resolved
+from quorate.model.dates.time import parse_interval_ms
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.durations import ActionStats, DurationsByAction, action_key
-from quorate.model.time import parse_interval_ms
 
 from .facts import DoctorFacts
 from .findings import CONFIGURATION_LOCATION, Finding, Severity

@@ -15,8 +15,8 @@ from msgspec.structs import replace
 
 from quorate.diagnosis.prediction import leader_keys, resources_following
 from quorate.model.cib.copies import multiple_active_findings as copies_of
+from quorate.model.dates.time import clamp_to_calendar
 from quorate.model.sentences import LocalizedText, Sentence, say
-from quorate.model.time import clamp_to_calendar
 
 from .cluster_states import NO_NODE_REASONS, nodes_being_fenced
 from .facts import DoctorFacts

@@ -21,9 +21,9 @@ from quorate.diagnosis.promise_summary import summarize_promises
 from quorate.model.cib import Cib, effective_option_name
 from quorate.model.cib.options import literal_option_values
 from quorate.model.messages.protocol import NodePromise
-from quorate.model.promises import CLEAN_STOP, FAILOVER_TIME, wait_ms
+from quorate.model.self_fencing.promises import CLEAN_STOP, FAILOVER_TIME, wait_ms
+from quorate.model.self_fencing.watchdog_driver import SOFTDOG, whole_seconds
 from quorate.model.sentences import say
-from quorate.model.watchdog_driver import SOFTDOG, whole_seconds
 
 from .dependencies import is_database
 from .facts import DoctorFacts, SplitBrainProtection, planned_promises, timing_of

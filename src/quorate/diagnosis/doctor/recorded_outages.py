@@ -8,8 +8,8 @@ import msgspec
 
 from quorate.core.scheduler.working_set import Operation
 from quorate.model.ids import SECOND
-from quorate.model.incident_reasons import list_clause_keys, list_started_resources
 from quorate.model.incidents import Fact, FactKind, Incident, primitive_name
+from quorate.model.incidents.incident_reasons import list_clause_keys, list_started_resources
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import in_words, message_or_fallback
 

@@ -18,9 +18,10 @@ from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
 from quorate.model.cib.meta import find_meta
 from quorate.model.cib.resolved import resolve_resource, resolved
+from quorate.model.dates.time import parse_interval_ms
 from quorate.model.sentences import say
-from quorate.model.storage_health import degraded_reason
-from quorate.model.storage_sets import (
+from quorate.model.storage.storage_health import degraded_reason
+from quorate.model.storage.storage_sets import (
     ETHMONITOR_AGENT,
     FILESYSTEM_AGENT,
     NFS_EXPORT_AGENT,
@@ -30,7 +31,6 @@ from quorate.model.storage_sets import (
     StorageLayout,
     storage_of,
 )
-from quorate.model.time import parse_interval_ms
 from quorate.model.values import is_true, parse_digits, score_or_zero
 
 from .facts import DoctorFacts, MachineProblem

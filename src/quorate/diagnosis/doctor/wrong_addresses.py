@@ -12,10 +12,10 @@ from collections.abc import Iterator
 from quorate.model.cib import Cib
 from quorate.model.cib.resolved import ResolvedResource, Resolver
 from quorate.model.fencing.devices import device_address
-from quorate.model.patterns import lazy_pattern
 from quorate.model.secrets import MARK
 from quorate.model.sentences import Sentence, say
 from quorate.model.settings import SerialLink, Settings
+from quorate.model.text.patterns import lazy_pattern
 
 from .findings import Finding, Severity, location_in_configuration
 

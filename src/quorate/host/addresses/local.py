@@ -16,10 +16,10 @@ from msgspec.structs import replace
 
 from quorate.core.addresses.interface import Network, Observation
 from quorate.host import clock
+from quorate.model.addresses.network import format_mac
 from quorate.model.addresses.parameters import NAME_BYTES_MAX, AddressParameterError, AddressParameters
 from quorate.model.bounded import put_bounded
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.network import format_mac
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.model.settings.parts import NetworkLink

@@ -25,8 +25,7 @@ from quorate.core.addresses.interface import (
     SendPacket,
 )
 from quorate.host.event_loop.timers import Loop
-from quorate.model import network
-from quorate.model.addresses import packets
+from quorate.model.addresses import network, packets
 
 from .local import LocalAddresses
 from .rtnetlink import ARPHRD_ETHER

@@ -18,9 +18,9 @@ from quorate.core.effects import RunAgent
 from quorate.host.event_loop.disk_threads import read_in_thread
 from quorate.model.agents import format_fence_agent_input
 from quorate.model.agents.programs import find_program, find_script, is_script_path
-from quorate.model.escaping import escape_markup
-from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import say
+from quorate.model.text.escaping import escape_markup
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.words import LocalizedError
 
 from .environment import basic_ocf_variables, executor_environment, fence_environment, ocf_environment

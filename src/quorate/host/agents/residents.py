@@ -20,7 +20,7 @@ from quorate.base.shortages import TryAgain
 from quorate.host.event_loop.disk_threads import read_in_thread
 from quorate.host.event_loop.timers import Loop
 from quorate.model import python
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 
 from . import resident_program
 from .process import STDIN_BYTES_MAX, Exit, RunningProcess, SpawnError, spawn

@@ -42,7 +42,7 @@ from quorate.host.services.lifecycle import SPAWNING_ACTIONS, ServiceTracker
 from quorate.host.state.secret_exchange import SecretExchange
 from quorate.model.agents import AgentError, parse_metadata
 from quorate.model.agents.programs import NoSuchAgent, is_script_path, is_valid_name
-from quorate.model.masks import mask_known_values, mask_secrets
+from quorate.model.masking.masks import mask_known_values, mask_secrets
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import LocalizedError
 

@@ -21,7 +21,7 @@ from quorate.base.shortages import TryAgain
 from quorate.host.event_loop.timers import Loop, Timer
 from quorate.model import python
 from quorate.model.agents.waits import WaitSample
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 
 from .process import SpawnError, spawn
 

@@ -28,11 +28,11 @@ from quorate.host import keys
 from quorate.host.event_loop.disk_threads import PolledValue
 from quorate.model import alerts
 from quorate.model.alerts import AlertEvent, answers
+from quorate.model.encoding.signed import sign, signature
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.files import authkey
 from quorate.model.sentences import say
-from quorate.model.signed import sign, signature
 from quorate.model.state.console import DAY, DUTY, Book, Duty
-from quorate.model.untrusted import decode_json
 
 DUTY_PATH = "/duty"  # the console's page for the on-call operator
 # The kinds of alert that get an incident link. "fencing-owed": a node still has to be fenced. "takeover": a failover.

@@ -22,9 +22,9 @@ from quorate.host.event_loop.retries import PatientExecutor
 from quorate.host.sockets.exchange import NotRunning
 from quorate.host.sockets.manager_client import ask
 from quorate.model.alerts import answers
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say
-from quorate.model.untrusted import decode_json
 from quorate.model.words import in_words
 
 # The standalone receiver is unprivileged and may not connect to the manager. It uses this socket in the run directory

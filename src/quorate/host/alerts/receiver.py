@@ -36,9 +36,9 @@ from quorate.host.sockets.listening import ANSWERS
 from quorate.host.web.entrance import limit_listener
 from quorate.model import settings
 from quorate.model.access import table as access
+from quorate.model.access.confinement import Need
 from quorate.model.access.rules import Role
 from quorate.model.alerts import answers
-from quorate.model.confinement import Need
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
 from quorate.model.words import in_words

@@ -20,7 +20,7 @@ from quorate.host.arbiters import Surroundings
 from quorate.host.disk import coming
 from quorate.host.disk.service import FRAME_BYTES_MAX, socket_of
 from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Question, Verdict
-from quorate.model.untrusted import decode_msgpack
+from quorate.model.encoding.untrusted import decode_msgpack
 
 _RETRY_SECONDS = 0.1
 _SETTINGS_CHANGE_SECONDS = 0.5  # a settings change completes within this time, unless a node is lost

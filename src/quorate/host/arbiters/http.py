@@ -16,7 +16,7 @@ from urllib.parse import SplitResult, urlsplit
 import h11
 import msgspec
 
-from quorate.model.masked_urls import mask_urls
+from quorate.model.masking.masked_urls import mask_urls
 
 RESPONSE_BYTES_MAX = 65_536
 IDLE_CONNECTIONS_MAX = 2

@@ -24,7 +24,7 @@ from quorate.base.shortages import (
 )
 from quorate.host.event_loop.disk_threads import read_in_thread
 from quorate.model.arbiters import KIND_OPTIONS, Arbiter, ArbiterAnswer, Operation, Question, Verdict
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 from quorate.model.files.saved_text import NotText, secret_in
 from quorate.model.values import INTEGER_MAX
 

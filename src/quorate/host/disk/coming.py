@@ -18,7 +18,7 @@ import msgspec
 
 from quorate.host import run_reserve
 from quorate.model.arbiters import Arbiter
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 
 _DECODER = msgspec.msgpack.Decoder(tuple[Arbiter, ...])
 

@@ -60,10 +60,10 @@ from quorate.host.state.kept_settings import node_settings
 from quorate.model import settings
 from quorate.model.access.table import CONNECTIONS, QUORUM_DISK
 from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Question, Verdict
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 from quorate.model.files import authkey
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.promises import FeederState
+from quorate.model.self_fencing.promises import FeederState
 from quorate.model.words import LANGUAGES, table
 
 from . import coming

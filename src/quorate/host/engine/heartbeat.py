@@ -46,7 +46,7 @@ from quorate.host.process import confinement
 from quorate.host.shared_memory.shared_record import RecordWriter
 from quorate.host.shared_memory.stamp import StampReader
 from quorate.model import settings
-from quorate.model.confinement import Need
+from quorate.model.access.confinement import Need
 from quorate.model.engine import control as engine_control
 from quorate.model.engine import group, wire
 from quorate.model.files import authkey

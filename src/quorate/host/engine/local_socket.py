@@ -41,7 +41,7 @@ from quorate.host.sockets import credentials, listen_for_group
 from quorate.host.sockets.half_sent import Deadlines, heaviest_user
 from quorate.model.access.rules import Role
 from quorate.model.access.table import CONNECTIONS, ENGINE
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 from quorate.model.engine import applications, group
 from quorate.model.engine import control as engine_control
 from quorate.model.ids import MILLISECOND, SECOND, NodeId

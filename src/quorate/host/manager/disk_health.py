@@ -25,8 +25,8 @@ from quorate.host import clock
 from quorate.host.event_loop.retries import start_thread_when_possible
 from quorate.host.event_loop.timers import Loop
 from quorate.model.ids import SECOND
-from quorate.model.mounts import Mount, disk_mounts, mount_of
 from quorate.model.state import failed_disks
+from quorate.model.storage.mounts import Mount, disk_mounts, mount_of
 
 from .disk_space import DiskSpaceReporter
 from .own_attributes import AttributePublisher

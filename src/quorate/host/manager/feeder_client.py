@@ -24,7 +24,7 @@ from quorate.core.manager.feeder_terms import is_promise_covered_start, start_re
 from quorate.host import clock
 from quorate.host.places import Places
 from quorate.host.shared_memory.shared_record import RecordReader, RecordWriter
-from quorate.model.promises import FeederReport, FeederState, FeederTerms, Renewals
+from quorate.model.self_fencing.promises import FeederReport, FeederState, FeederTerms, Renewals
 
 
 class FeederClient:

@@ -36,7 +36,6 @@ from quorate.host.event_loop.timers import Loop
 from quorate.host.services.left_running import LeftRunningProcesses
 from quorate.host.services.usage import ServiceLocation, Usage, machine_memory, measure_usage
 from quorate.host.shared_memory.stamp import ARMED, StampReader, watchdog_stamp_of
-from quorate.model import dlm
 from quorate.model.fencing.agents import (
     GUARD_SCRIPT_PREFIXES,
     UNGUARDED_DISK_AGENTS_ATTRIBUTE,
@@ -47,6 +46,7 @@ from quorate.model.messages import protocol
 from quorate.model.state import left_running
 from quorate.model.state.history import LOSS_NOTE_SUFFIX, LOST_FORKS_ATTRIBUTE, REPORTED_FORKS_MAX, parse_note
 from quorate.model.state.usage import ATTRIBUTE, NodeUsage, ServiceUsage, format_usage
+from quorate.model.storage import dlm
 
 _NO_CLIENT = -1  # no client waits for the reply
 _UNPUBLISHED = ""

@@ -30,8 +30,8 @@ from quorate.host.sockets import connect
 from quorate.host.sockets.credentials import peer_of
 from quorate.model.cib import options_at
 from quorate.model.cib.private import without_private_attributes
+from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.messages import protocol
-from quorate.model.untrusted import decode_msgpack
 
 RUN_TIMEOUT_SECONDS = 120.0
 _RETRY_SECONDS = 0.05

@@ -19,7 +19,7 @@ import msgspec
 from quorate.host import clock
 from quorate.host.probes import ProbeError, icmp6_filter
 from quorate.host.probes.interface import route_to
-from quorate.model import network
+from quorate.model.addresses import network
 
 PING_ATTEMPTS = 3
 _PACKET_BYTES_MAX = 2048

@@ -16,7 +16,7 @@ import msgspec
 
 from quorate.host.linux.netlink import pack_attribute, split_attributes
 from quorate.host.probes import ProbeError
-from quorate.model import network
+from quorate.model.addresses import network
 
 _RTM_NEWROUTE, _RTM_GETROUTE, _NLM_F_REQUEST = 24, 26, 1  # linux/rtnetlink.h, linux/netlink.h
 _NLMSG_ERROR = 2

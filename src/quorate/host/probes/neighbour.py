@@ -17,7 +17,7 @@ from contextlib import contextmanager
 from ipaddress import ip_address
 
 from quorate.host.probes import ProbeError, icmp6_filter, interface
-from quorate.model import network
+from quorate.model.addresses import network
 
 PROBE_ATTEMPTS = 3
 _HOLDERS_MAX = 16

@@ -28,10 +28,10 @@ from pathlib import Path
 import msgspec
 
 from quorate.base import atomic_file, kernel
-from quorate.model import confinement
-from quorate.model.confinement import APPARMOR, SELINUX, Need, Unconfined
+from quorate.model.access import confinement
+from quorate.model.access.confinement import APPARMOR, SELINUX, Need, Unconfined
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.ids import SECOND
-from quorate.model.untrusted import decode_json
 
 from .. import clock
 from ..log import STANDARD_ERROR, Log

@@ -17,8 +17,8 @@ from pathlib import Path
 from quorate.base import directories
 from quorate.host.log import Log
 from quorate.host.process import confinement, memory, realtime
+from quorate.model.access.confinement import Need
 from quorate.model.alerts.answers import USER as ANSWERS
-from quorate.model.confinement import Need
 from quorate.model.state.console import USER as CONSOLE
 from quorate.model.store.requests import ETCD_USER as ETCD
 

@@ -24,10 +24,10 @@ import msgspec
 
 from quorate.base import kernel
 from quorate.core.readiness.special import is_temporary_directory
+from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.readiness import FACTS_MAX, Candidate, Look, PrimitiveReport, Readiness, ReadinessFact
 from quorate.model.secrets import names_a_secret
 from quorate.model.sentences import Sentence, say
-from quorate.model.untrusted import decode_msgpack
 from quorate.model.values import boolean
 
 from . import machine, network, packages, permissions, sandboxed_tests

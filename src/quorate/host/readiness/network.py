@@ -16,8 +16,8 @@ from pathlib import Path
 import msgspec
 
 from quorate.base.checks.programs import output
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.readiness import ReadinessFact
-from quorate.model.untrusted import decode_json
 
 _SOCKET_OWNER = re.compile(r'\("([^"]+)",pid=(\d+)')
 # An interpreter does not identify a service, because unrelated scripts that it runs may listen on ports too.

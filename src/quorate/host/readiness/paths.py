@@ -20,7 +20,7 @@ from functools import cache
 
 import msgspec
 
-from quorate.model.blake2 import blake2b
+from quorate.model.encoding.blake2 import blake2b
 from quorate.model.readiness import PATHS_MAX, ReadinessFact
 from quorate.model.secrets import names_a_secret
 

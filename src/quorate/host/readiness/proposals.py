@@ -11,7 +11,7 @@ import re
 import time
 
 from quorate.base.checks.programs import NotChecked
-from quorate.model.masks import mask_known_values, mask_secrets
+from quorate.model.masking.masks import mask_known_values, mask_secrets
 from quorate.model.readiness import VALIDATION_SECONDS, AgentVerdict, Candidate, Look, ParameterTrial
 from quorate.model.sentences import map_texts, say
 

@@ -42,12 +42,12 @@ from quorate.host.sockets.admission import is_allowed
 from quorate.host.sockets.half_sent import REQUEST_TIMEOUT_NS
 from quorate.model import settings
 from quorate.model.access.table import SCHEDULER
+from quorate.model.dates.zones import LocalTime
+from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.graph import Graph, PlacementProblem
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.state.optional_parts import format_error
-from quorate.model.untrusted import decode_msgpack
-from quorate.model.zones import LocalTime
 
 SAVED_INPUTS_MAX = 4_000  # upper limit, regardless of the option
 SERIES_MAX_DEFAULT = 400

@@ -17,7 +17,7 @@ import msgspec
 
 from quorate.host import run_reserve
 from quorate.host.event_loop.timers import Loop
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 from quorate.model.state.left_running import format_attribute
 
 from .clearing import format_processes

@@ -18,7 +18,7 @@ import msgspec
 
 from quorate.base import atomic_file
 from quorate.host import run_reserve
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 
 from .processes import Process
 

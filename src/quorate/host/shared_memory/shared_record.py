@@ -19,7 +19,7 @@ import msgspec
 
 from quorate.base.shortages import is_shortage
 from quorate.host import run_reserve
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 
 # The largest value that is shared this way holds the watchdog's settings. It needs less than 3,000 bytes even in a
 # cluster of 32 nodes with 8 external tie-breakers.

@@ -45,12 +45,12 @@ from quorate.host.process import builds
 from quorate.host.sockets.exchange import NotRunning
 from quorate.host.sockets.manager_client import ask
 from quorate.model import python, settings
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.files import remote_key
 from quorate.model.files.authkey import AuthKeyError
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
-from quorate.model.untrusted import decode_json
 from quorate.model.update import PAUSED_STEPS, RESULT_ATTRIBUTE, Package, PackageSurvey, UpdateStep
 from quorate.model.words import in_words
 

@@ -11,8 +11,8 @@ from typing import Any
 
 import msgspec
 
-from quorate.model.decoding import decoded
-from quorate.model.storage_sets import iscsi_name
+from quorate.model.encoding.decoding import decoded
+from quorate.model.storage.storage_sets import iscsi_name
 
 LINE_BYTES_MAX = 262_144
 NODES_MAX = 16

@@ -17,8 +17,8 @@ from quorate.host import clock
 from quorate.host.log import Log
 from quorate.host.shared_memory.stamp import ARMED, StampWriter
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.promises import FeederTerms, Promise
-from quorate.model.watchdog_driver import expiries_to_reset
+from quorate.model.self_fencing.promises import FeederTerms, Promise
+from quorate.model.self_fencing.watchdog_driver import expiries_to_reset
 
 from .device import Watchdog, WatchdogError, hand_over_watchdog, open_watchdog
 

@@ -34,9 +34,9 @@ from quorate.host import sockets
 from quorate.host.linux import ioctl
 from quorate.host.process.spare import START_SIGNAL, show_as_ready
 from quorate.host.sockets.admission import is_allowed
-from quorate.model import watchdog_driver
 from quorate.model.access.table import WATCHDOG
-from quorate.model.untrusted import decode_json
+from quorate.model.encoding.untrusted import decode_json
+from quorate.model.self_fencing import watchdog_driver
 from quorate.model.words import in_words
 
 _IDENTITY = struct.Struct("=II32s")

@@ -44,7 +44,7 @@ from quorate.host.shared_memory.stamp import StampReader, StampWriter, watchdog_
 from quorate.host.state.kept_settings import node_settings
 from quorate.model import settings
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.promises import FeederState, FeederTerms, Renewals
+from quorate.model.self_fencing.promises import FeederState, FeederTerms, Renewals
 from quorate.model.words import LANGUAGES, table
 
 from .arming import ManagedWatchdog

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.model.masks import mask_commands
+from quorate.model.masking.masks import mask_commands
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import LocalizedError, in_words
 

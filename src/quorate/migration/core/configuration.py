@@ -30,9 +30,9 @@ from quorate.model.fencing.configuration import read_devices
 from quorate.model.node_names import ByNodeName
 from quorate.model.options import CLUSTER_OPTIONS_BY_NAME
 from quorate.model.options.cluster import SILENTLY_IGNORED_OPTIONS, no_effect_reason
-from quorate.model.patterns import lazy_pattern
-from quorate.model.promises import AUTO, FAILOVER_TIME
+from quorate.model.self_fencing.promises import AUTO, FAILOVER_TIME
 from quorate.model.sentences import say
+from quorate.model.text.patterns import lazy_pattern
 
 from . import BehaviourDifference
 from .members import ImportedNode

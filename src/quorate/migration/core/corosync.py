@@ -12,11 +12,11 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 
 import msgspec
 
-from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.corosync import Section, effective_timeouts
 from quorate.model.settings.options import MANAGER_GRACE_MS_DEFAULT
+from quorate.model.text.patterns import lazy_pattern
 
 from . import BehaviourDifference, MigrationError, import_error
 from .members import ImportedNode, NodeLookup, read_nodes

@@ -12,9 +12,9 @@ from collections.abc import Iterable, Iterator, Mapping
 
 import msgspec
 
-from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import say
 from quorate.model.settings.corosync import Section
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import FALSE_WORDS, TRUE_WORDS
 
 from . import BehaviourDifference

@@ -23,10 +23,10 @@ from quorate.model.cib.nvpairs import resource_location, set_pair
 from quorate.model.cib.options import options_at
 from quorate.model.cib.remotes import remote_nodes
 from quorate.model.cib.resolved import resolved
-from quorate.model.patterns import lazy_pattern
+from quorate.model.dates.time import parse_interval_ms
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
-from quorate.model.time import parse_interval_ms
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import is_true
 
 from . import BehaviourDifference

@@ -18,7 +18,7 @@ from quorate.migration.old_cluster import COMMAND_TIMEOUT_SECONDS
 from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.cib import Cib
 from quorate.model.cib.resolved import resolved
-from quorate.model.untrusted import decode_json
+from quorate.model.encoding.untrusted import decode_json
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.installation.programs import run_command
 

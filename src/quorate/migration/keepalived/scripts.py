@@ -14,7 +14,7 @@ from quorate.migration.core.keepalived.roles import NodeConfiguration
 from quorate.model.cib import Cib, apply
 from quorate.model.cib.nvpairs import resource_location, set_pair
 from quorate.model.files.daemon_uses import UseKind
-from quorate.model.masks import mask_secrets
+from quorate.model.masking.masks import mask_secrets
 from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings
 from quorate.model.words import in_words

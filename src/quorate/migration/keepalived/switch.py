@@ -21,8 +21,8 @@ from quorate.migration.steps import WAIT_SECONDS
 from quorate.migration.switch import check_machine_is_ready
 from quorate.model.cib import Cib
 from quorate.model.cib.status import get_attribute
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.settings import Settings
-from quorate.model.untrusted import decode_json
 from quorate.model.words.english import format_list
 from quorate.tools.doctor.stored import read_stored_cib
 from quorate.tools.failure import CommandFailed, Exit

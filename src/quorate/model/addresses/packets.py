@@ -13,7 +13,7 @@ from typing import Literal
 
 import msgspec
 
-from quorate.model import network
+from quorate.model.addresses import network
 
 ETHERTYPE_IPV6 = 0x86DD
 PROTOCOL_ICMPV6 = 58

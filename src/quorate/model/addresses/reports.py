@@ -15,7 +15,7 @@ from typing import Annotated, Literal
 
 import msgspec
 
-from quorate.model.untrusted import decode_attribute
+from quorate.model.encoding.untrusted import decode_attribute
 
 ADDRESS_AGENT = "ocf:quorate:address"
 STOCK_ADDRESS_AGENTS = frozenset({"ocf:heartbeat:IPaddr2", "ocf:heartbeat:IPaddr"})

@@ -15,10 +15,10 @@ from collections.abc import Mapping
 import msgspec
 from lxml import etree
 
+from quorate.model.dates.time import parse_interval_ms
 from quorate.model.reports import Diagnostic, ExitCode, Location
 from quorate.model.secrets import names_a_secret
 from quorate.model.sentences import Sentence, say
-from quorate.model.time import parse_interval_ms
 from quorate.model.values import is_true, parse_digits
 
 METADATA_BYTES_MAX = 4 * 1024 * 1024

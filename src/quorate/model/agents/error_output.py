@@ -11,8 +11,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import LocalizedText, say
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.words import in_words
 
 REASON_CHARACTERS_MAX = 200  # The length of an exit reason. It must fit an error with a file name and line.

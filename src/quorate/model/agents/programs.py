@@ -17,8 +17,8 @@ from collections.abc import Callable
 
 import msgspec
 
-from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import say
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.words import LocalizedError
 
 OCF_ROOT = "/usr/lib/ocf"

@@ -24,9 +24,9 @@ import msgspec
 from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
 from quorate.model.cib.resolved import Resolver, resolved
-from quorate.model.decoding import decoded
-from quorate.model.patterns import lazy_pattern
-from quorate.model.time import parse_interval_ms
+from quorate.model.dates.time import parse_interval_ms
+from quorate.model.encoding.decoding import decoded
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import is_true
 
 # The Pacemaker version whose interface for alert agents is implemented (CRM_alert_version).

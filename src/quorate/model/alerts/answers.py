@@ -26,9 +26,9 @@ from collections.abc import Sequence
 
 import msgspec
 
-from quorate.model.decoding import decoded
-from quorate.model.patterns import lazy_pattern
+from quorate.model.encoding.decoding import decoded
 from quorate.model.sentences import LocalizedText, say
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.words import in_words
 
 DECISIONS = ("now", "no")

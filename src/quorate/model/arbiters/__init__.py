@@ -20,7 +20,7 @@ from typing import Any
 
 import msgspec
 
-from quorate.model.masks import mask_commands
+from quorate.model.masking.masks import mask_commands
 from quorate.model.sentences import Sentence, say
 
 ARBITERS_MAX = 8

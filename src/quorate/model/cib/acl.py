@@ -19,10 +19,10 @@ from typing import cast
 import msgspec
 from lxml import etree
 
-from quorate.model.masks import mask_secrets
-from quorate.model.patterns import lazy_pattern
+from quorate.model.masking.masks import mask_secrets
 from quorate.model.secrets import MASKED, VALUE_BYTES_MAX, permission_xpath
 from quorate.model.sentences import LocalizedText, Sentence, say
+from quorate.model.text.patterns import lazy_pattern
 
 from . import paths
 from .document import Cib, CibError, Element, attributes_of, parse_fragment

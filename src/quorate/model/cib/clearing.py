@@ -10,7 +10,7 @@ Source: crm_resource(8), "--cleanup" and "--refresh"; the status sections of Pac
 from __future__ import annotations
 
 from quorate.model.entries import HistoryCleared
-from quorate.model.patterns import lazy_pattern
+from quorate.model.text.patterns import lazy_pattern
 
 from .document import Cib, Element, detach
 from .holdings import forget_history, is_probe_that_found_active

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from quorate.model.hashes import md5_hex
+from quorate.model.encoding.hashes import md5_hex
 
 META_PREFIX = "CRM_meta_"
 META_TIMEOUT = "CRM_meta_timeout"

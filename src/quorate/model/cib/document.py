@@ -17,13 +17,13 @@ from typing import TypeVar, cast
 import msgspec
 from lxml import etree
 
-from quorate.model.hashes import md5_hex, sha256_hex
+from quorate.model.dates.zones import Zone
+from quorate.model.encoding.hashes import md5_hex, sha256_hex
 from quorate.model.options import ParsedOptions
-from quorate.model.patterns import lazy_pattern
 from quorate.model.reports import Diagnostic, ExitCode, Location
 from quorate.model.sentences import LocalizedText, Sentence, say
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.words import LocalizedError
-from quorate.model.zones import Zone
 
 Element = etree._Element
 # Maps an ID to an ordered set of elements. Thousands of elements may refer to one ID, so removal must be fast.

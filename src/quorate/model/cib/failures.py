@@ -10,8 +10,8 @@ Causes that were written by earlier releases are plain text.
 from __future__ import annotations
 
 from quorate.model.agents.error_output import shorten
-from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import LocalizedText, Sentence, say
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.words import in_words
 
 from .document import Cib, Element

@@ -16,8 +16,8 @@ from collections.abc import Callable, Mapping
 
 import msgspec
 
-from ..patterns import lazy_pattern
 from ..sentences import LocalizedText, Sentence, say
+from ..text.patterns import lazy_pattern
 from .document import Element
 
 UNBOUNDED = 1 << 30

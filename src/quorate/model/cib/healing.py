@@ -9,7 +9,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from quorate.model.patterns import lazy_pattern
+from quorate.model.text.patterns import lazy_pattern
 
 HEALING_ATTRIBUTE_PREFIX = "#healing-"
 # A meta attribute of an action whose success may let an address start or move, so that the scheduler must run again.

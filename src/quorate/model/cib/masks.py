@@ -12,10 +12,10 @@ from typing import cast
 
 import msgspec
 
-from quorate.model.masked_urls import has_masked_url
-from quorate.model.patterns import lazy_pattern
+from quorate.model.masking.masked_urls import has_masked_url
 from quorate.model.secrets import MASKED, names_a_secret
 from quorate.model.sentences import Sentence, say
+from quorate.model.text.patterns import lazy_pattern
 
 from .document import Element, attributes_of
 

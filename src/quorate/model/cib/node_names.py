@@ -14,8 +14,8 @@ from collections.abc import Iterator
 import msgspec
 from lxml import etree
 
-from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import LocalizedText, say
+from quorate.model.text.patterns import lazy_pattern
 
 from .document import Cib, Element
 

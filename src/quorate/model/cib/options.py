@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from quorate.model.dates.zones import UTC, LocalTime, Zone, zone_of
 from quorate.model.options import CLUSTER_OPTIONS_BY_NAME, ClusterOptions, ParsedOptions, read_options
-from quorate.model.zones import UTC, LocalTime, Zone, zone_of
 
 from .document import Cib
 

@@ -16,7 +16,7 @@ import msgspec
 from lxml import etree
 
 from quorate.model.cib.paths import XPATH_LENGTH_MAX
-from quorate.model.patterns import lazy_pattern
+from quorate.model.text.patterns import lazy_pattern
 
 from .document import Element, is_comment
 

@@ -14,7 +14,7 @@ from typing import cast
 import msgspec
 from lxml import etree
 
-from quorate.model.patterns import lazy_pattern
+from quorate.model.text.patterns import lazy_pattern
 
 from .document import Element, is_comment
 from .edit import element_path, xpath_literal

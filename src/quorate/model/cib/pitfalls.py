@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.model.patterns import lazy_pattern
+from quorate.model.dates.time import ambiguous_month_warning
 from quorate.model.sentences import Sentence
-from quorate.model.time import ambiguous_month_warning
+from quorate.model.text.patterns import lazy_pattern
 
 from .document import Element
 from .resolved import resolve_resource

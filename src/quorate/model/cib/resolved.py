@@ -16,9 +16,9 @@ from collections.abc import Iterable, Iterator, Mapping
 
 import msgspec
 
+from quorate.model.dates.time import parse_interval_ms
 from quorate.model.options import read_options
 from quorate.model.rules import NvpairSets, RuleInput
-from quorate.model.time import parse_interval_ms
 from quorate.model.values import is_true, parse_score
 
 from .document import Cib, Element, attributes_of

@@ -13,9 +13,9 @@ from itertools import islice
 from lxml import etree
 
 from quorate.model.options import CLUSTER_OPTIONS_BY_NAME
-from quorate.model.patterns import lazy_pattern
 from quorate.model.reports import Diagnostic, ExitCode, Location
 from quorate.model.sentences import Sentence, say
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import parse_digits
 
 from .document import SCHEMA_DEFAULT, Cib, Element, attributes_of, id_and_references, line_of

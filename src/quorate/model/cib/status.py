@@ -21,10 +21,10 @@ from typing import TYPE_CHECKING, cast
 
 from lxml import etree
 
+from quorate.model.dates.time import parse_interval_ms
 from quorate.model.options import operation_option_value
-from quorate.model.patterns import lazy_pattern
 from quorate.model.posix import PatternError, compile_pattern
-from quorate.model.time import parse_interval_ms
+from quorate.model.text.patterns import lazy_pattern
 
 from . import bundles, status_marks
 from .digests import META_TIMEOUT, operation_digest

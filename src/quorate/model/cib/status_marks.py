@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 from quorate.model.sentences import LocalizedText, Sentence
 from quorate.model.words import message_or_fallback
 

@@ -16,7 +16,7 @@ from contextlib import contextmanager
 import msgspec
 from lxml import etree
 
-from quorate.model.untrusted import decode_json
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.update import Updates
 
 from .document import Cib, Element

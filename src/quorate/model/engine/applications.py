@@ -16,7 +16,7 @@ from typing import Final, Union
 
 import msgspec
 
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 
 MESSAGE_BYTES_MAX: Final = 64 * 1024
 NAME_CHARACTERS_MAX: Final = 64

@@ -11,7 +11,7 @@ from typing import Union
 
 import msgspec
 
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 
 
 class KeyStatusRequest(msgspec.Struct, frozen=True, kw_only=True, tag="keys-asked"):

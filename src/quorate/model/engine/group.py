@@ -28,7 +28,7 @@ from typing import Union
 
 import msgspec
 
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 from quorate.model.ids import SECOND, NodeId, ViewId
 from quorate.model.settings.agreed import AgreedSettings
 

@@ -26,7 +26,7 @@ from typing import Final, Union
 
 import msgspec
 
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 
 MAGIC: Final = 0x51  # "Q"
 VERSION_OLDEST: Final = 1

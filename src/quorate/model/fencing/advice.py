@@ -17,10 +17,10 @@ import msgspec
 
 from quorate.model.cib import Cib, options_at, parsed_options_at
 from quorate.model.cib.remotes import remote_nodes_in
+from quorate.model.dates.time import parse_interval_ms
 from quorate.model.node_names import ByNodeName
 from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.sentences import LocalizedText, Sentence, say
-from quorate.model.time import parse_interval_ms
 from quorate.model.values import parse_digits
 
 from .agents import AgentLimitation, agent_limitation, can_stop_node, device_limitation, format_device_problem

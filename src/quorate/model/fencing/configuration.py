@@ -13,10 +13,10 @@ import msgspec
 from quorate.model.cib import Cib, node_names, parsed_options_at, status
 from quorate.model.cib.document import element_xpath
 from quorate.model.cib.resolved import META, ResolvedResource, Resolver, resolved
-from quorate.model.patterns import lazy_pattern
+from quorate.model.dates.zones import zone_of
 from quorate.model.posix import PatternError, compile_pattern
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import parse_integer
-from quorate.model.zones import zone_of
 
 from .devices import UNKNOWN_AGENT, FenceDevice, parameters_for_agent
 from .locations import find_banned_nodes

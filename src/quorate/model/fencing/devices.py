@@ -17,9 +17,9 @@ import msgspec
 
 from quorate.model.agents import parse_metadata
 from quorate.model.agents.error_output import candidate_lines, likeliest_cause
+from quorate.model.dates.time import parse_interval_ms
 from quorate.model.node_names import ByNodeName, is_same_name
 from quorate.model.sentences import Sentence, say
-from quorate.model.time import parse_interval_ms
 from quorate.model.values import parse_digits, parse_integer
 
 RETRIES_DEFAULT = 2  # The total number of attempts of an action, as in Pacemaker.

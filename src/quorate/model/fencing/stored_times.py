@@ -15,9 +15,9 @@ import msgspec
 from lxml import etree
 
 from quorate.model.cib import Cib
+from quorate.model.dates.time import INTERVAL_MS_MAX
 from quorate.model.options.lookup import FENCE_TIME_PREFIX
 from quorate.model.secrets import names_a_secret
-from quorate.model.time import INTERVAL_MS_MAX
 from quorate.model.values import parse_digits
 
 from .devices import FenceDevice

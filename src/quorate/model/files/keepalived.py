@@ -22,9 +22,9 @@ from itertools import islice
 
 import msgspec
 
-from quorate.model.escaping import invisible_character_names
-from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
+from quorate.model.text.escaping import invisible_character_names
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import INTEGER_MAX, parse_digits
 
 FILE_BYTES_MAX = 1 << 20

@@ -13,8 +13,8 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
-from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say, with_remedy
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.words import in_words
 
 KeyPath = tuple[str | int, ...]  # The path of a key, such as ("nodes", 0, "address").

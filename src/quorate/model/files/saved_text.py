@@ -11,9 +11,9 @@ from __future__ import annotations
 import codecs
 import re
 
-from quorate.model.escaping import replace_invisible
-from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import say
+from quorate.model.text.escaping import replace_invisible
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.words import LocalizedError
 
 _BYTE_ORDER_MARKS = (  # The longer marks come first, because that of UTF-32 begins like that of UTF-16.

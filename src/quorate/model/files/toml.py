@@ -21,8 +21,8 @@ import msgspec
 from msgspec import inspect
 
 from quorate.model.files.problems import Mistake, SettingsError
-from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
+from quorate.model.text.patterns import lazy_pattern
 
 from . import saved_text
 from .problems import KeyPath, format_key_path, key_line_numbers, line_of

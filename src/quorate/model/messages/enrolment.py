@@ -18,7 +18,7 @@ from typing import Final, Union
 
 import msgspec
 
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 from quorate.model.files.problems import key_line_numbers
 from quorate.model.sentences import say
 from quorate.model.settings import FILE_BYTES_MAX, SerialLink, Settings

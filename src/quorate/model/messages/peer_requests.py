@@ -15,8 +15,7 @@ from typing import Annotated, Final, Union
 
 import msgspec
 
-from quorate.model.decoding import decoded
-from quorate.model.drbd import DrbdReport
+from quorate.model.encoding.decoding import decoded
 from quorate.model.readiness import CouldStart
 from quorate.model.secrets import Secret
 from quorate.model.sentences import LocalizedText, Sentence, say, unpack_remedy, with_remedy
@@ -25,6 +24,7 @@ from quorate.model.state.drills import StoreDrillRecordRequest
 from quorate.model.state.durations import ActionStats
 from quorate.model.state.fencings import FencingAttempts
 from quorate.model.state.history import FetchForkRequest
+from quorate.model.storage.drbd import DrbdReport
 from quorate.model.words import in_words
 
 PEER_RPC_GROUP: Final = "quorate.courier"

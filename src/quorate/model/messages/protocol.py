@@ -12,13 +12,13 @@ from typing import Any, Union
 
 import msgspec
 
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
+from quorate.model.encoding.untrusted import decode_bounded
 from quorate.model.incidents import Incident
-from quorate.model.promises import Promise
+from quorate.model.self_fencing.promises import Promise
 from quorate.model.sentences import LocalizedText, Sentence
 from quorate.model.state.usage import NodeUsage
 from quorate.model.store.won import WonKeysReport
-from quorate.model.untrusted import decode_bounded
 from quorate.model.update import Updates
 from quorate.model.words import message_or_fallback
 

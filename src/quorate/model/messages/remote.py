@@ -13,10 +13,10 @@ from typing import Union
 
 import msgspec
 
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
+from quorate.model.encoding.untrusted import decode_bounded
 from quorate.model.entries import ActionCancel, ActionRequest, ActionResult, HistoryCleared
 from quorate.model.secrets import Secret
-from quorate.model.untrusted import decode_bounded
 
 from . import protocol
 

@@ -19,7 +19,7 @@ from typing import Final, Literal, Union
 
 import msgspec
 
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 from quorate.model.readiness import ParameterProposal
 from quorate.model.state.console import TokenScope
 

@@ -15,10 +15,10 @@ from typing import cast
 import msgspec
 from lxml import etree
 
-from quorate.model.patterns import lazy_pattern
 from quorate.model.reports import NO_LOCATION, Diagnostic, Location, Severity
 from quorate.model.rules import IdIndex, NvpairSets
 from quorate.model.sentences import LocalizedText, Sentence, say
+from quorate.model.text.patterns import lazy_pattern
 
 from .cluster import CLUSTER_OPTIONS, SILENTLY_IGNORED_OPTIONS, no_effect_reason
 from .option import Option, OptionError, OptionValue, ValueKind

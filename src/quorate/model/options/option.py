@@ -7,8 +7,8 @@ from collections.abc import Callable
 
 import msgspec
 
+from quorate.model.dates.time import parse_interval_ms
 from quorate.model.sentences import say
-from quorate.model.time import parse_interval_ms
 from quorate.model.values import INFINITY, boolean, clamp_score, parse_integer
 from quorate.model.words import LocalizedError
 

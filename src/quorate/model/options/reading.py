@@ -18,9 +18,9 @@ from __future__ import annotations
 import msgspec
 from lxml import etree
 
+from quorate.model.dates.zones import UTC, Zone
 from quorate.model.rules import IdIndex, NvpairSets, RuleInput
 from quorate.model.sentences import LocalizedText
-from quorate.model.zones import UTC, Zone
 
 from .cluster import CLUSTER_OPTIONS
 from .option import Option, OptionError, OptionValue, ValueKind

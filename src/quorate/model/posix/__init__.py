@@ -4,7 +4,7 @@ and on command lines.
 The text that a pattern is matched against is called the name, because it is usually a resource or attribute name.
 `compile_pattern(text).search(name)` always takes time proportional to the length of the name times the length of the
 pattern. Python's `re` backtracks, so a single pattern can keep it busy forever; it is used only for patterns that are
-constants in the code (`model/patterns`).
+constants in the code (`model/text/patterns`).
 
 `syntax` parses a pattern, `program` compiles it to a nondeterministic automaton (NFA), and this module runs the
 automaton.

@@ -15,12 +15,12 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from quorate.model.patterns import lazy_pattern
+from quorate.model.dates.time import Duration, add_duration, parse_interval_ms, parse_moment, parse_moment_with_zone
+from quorate.model.dates.zones import UTC, LocalTime, Zone, zone_of
 from quorate.model.sentences import LocalizedText, say
-from quorate.model.time import Duration, add_duration, parse_interval_ms, parse_moment, parse_moment_with_zone
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import INTEGER_MAX, parse_digits, parse_score
 from quorate.model.words import LocalizedError, error_message
-from quorate.model.zones import UTC, LocalTime, Zone, zone_of
 
 from .date_spec import evaluate_spec
 

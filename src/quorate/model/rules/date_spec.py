@@ -11,12 +11,12 @@ from collections.abc import Iterable
 
 import msgspec
 
-from quorate.model.patterns import lazy_pattern
+from quorate.model.dates.time import DAY, calendar_moment
+from quorate.model.dates.zones import Zone
 from quorate.model.sentences import say
-from quorate.model.time import DAY, calendar_moment
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import parse_digits
 from quorate.model.words import LocalizedError
-from quorate.model.zones import Zone
 
 # The search for the next change looks this far ahead. If it finds none, the rule is evaluated again at that time.
 LOOKAHEAD_DAYS = 40

@@ -14,10 +14,10 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from quorate.model.arbiters import Arbiter
-from quorate.model.patterns import lazy_pattern
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.sentences import Sentence, say
 from quorate.model.shared_settings import SHARED_KEYS, SharedSettings, longer_or_off
-from quorate.model.untrusted import decode_json
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import parse_digits
 
 from . import ConfiguredNode, Link, Quorum, SerialLink, Settings

@@ -23,9 +23,9 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 
 import msgspec
 
-from quorate.model.escaping import invisible_character_names
 from quorate.model.sentences import LocalizedText, Sentence, say, with_remedy
 from quorate.model.settings import SerialLink, Settings, UdpLink
+from quorate.model.text.escaping import invisible_character_names
 from quorate.model.words import LocalizedError, in_words
 
 CONF_FILE_DEFAULT = "/etc/corosync/corosync.conf"

@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterator, Mapping
 
 import msgspec
 
-from quorate.model.masks import mask_commands
+from quorate.model.masking.masks import mask_commands
 from quorate.model.sentences import LocalizedText, Sentence, say
 
 from . import Link, SerialLink

@@ -10,8 +10,8 @@ from typing import Any, ClassVar
 
 import msgspec
 
-from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import LocalizedText, say
+from quorate.model.text.patterns import lazy_pattern
 
 NODES_MAX = 32
 LINKS_MAX = 8

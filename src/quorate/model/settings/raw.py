@@ -13,9 +13,9 @@ from typing import Any
 import msgspec
 
 from quorate.model.arbiters import Arbiter, Nature
-from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings import corosync as corosync_conf
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import parse_digits
 from quorate.model.words import LocalizedError, error_message
 

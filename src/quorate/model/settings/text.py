@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from quorate.model.files.toml import quote_toml_string, values_of
-from quorate.model.patterns import lazy_pattern
+from quorate.model.text.patterns import lazy_pattern
 
 from . import Settings, SettingsError
 from .agreed import AgreedSettings

@@ -14,7 +14,7 @@ from typing import Literal
 import msgspec
 
 from quorate.model.addresses.parameters import AddressParameters
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 
 FILE_NAME = "addresses"
 FORMAT = 1

@@ -16,9 +16,9 @@ from typing import Final, Literal, TypeVar
 
 import msgspec
 
-from quorate.model.patterns import lazy_pattern
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.secrets import Secret
-from quorate.model.untrusted import decode_json
+from quorate.model.text.patterns import lazy_pattern
 
 USER: Final = "quorate-console"  # the console runs as this user, if it exists
 KEYS_RESOURCE: Final = "quorate:console"
@@ -30,7 +30,7 @@ REGISTRY_FILE, CERTIFICATE_FILE, AUTHORITY_FILE = "book", "tls.pem", "authority.
 TOKEN_NAME_PATTERN: Final = lazy_pattern(r"[A-Za-z0-9][A-Za-z0-9_-]{0,62}")
 DAY: Final = 86_400
 # Alerts contain a signed link for the on-call operator (`Duty`). This label goes into its signature, so that the
-# signature is valid for nothing else (see `model.signed`).
+# signature is valid for nothing else (see `model.encoding.signed`).
 DUTY: Final = "duty"
 
 TokenScope = Literal["read", "operate", "configure"]

@@ -12,7 +12,7 @@ from typing import Literal
 
 import msgspec
 
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 from quorate.model.sentences import Sentence
 
 FILE_NAME = "drills"

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 
 FILE_NAME = "agent-times"
 ENTRIES_MAX = 20_000

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from quorate.model.escaping import escape_one_line
+from quorate.model.text.escaping import escape_one_line
 
 COLOUR_ATTRIBUTE = "#health-disk"
 # The mount points of the failed disks. Without it, the colour comes from a health agent or from an earlier release.

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 
 FILE_NAME = "fencing-tried"
 NODES_MAX = 256

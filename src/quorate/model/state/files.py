@@ -18,9 +18,9 @@ import struct
 
 import msgspec
 
-from quorate.model.blake2 import blake2b
+from quorate.model.encoding.blake2 import blake2b
 from quorate.model.entries import Position
-from quorate.model.patterns import lazy_pattern
+from quorate.model.text.patterns import lazy_pattern
 
 RECORD_BYTES_MAX = 256 * 1024 * 1024
 NO_POSITION = Position(0, 0)

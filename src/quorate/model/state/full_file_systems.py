@@ -9,8 +9,8 @@ from collections.abc import Iterable
 
 import msgspec
 
+from quorate.model.encoding.untrusted import decode_attribute
 from quorate.model.sentences import Sentence, say
-from quorate.model.untrusted import decode_attribute
 
 ATTRIBUTE = "#full-file-systems"
 MESSAGE_CODES = ("failures.low-space", "failures.low-inodes")

@@ -18,12 +18,12 @@ from typing import Union
 
 import msgspec
 
-from quorate.model.blake2 import blake2b
-from quorate.model.decoding import decoded
+from quorate.model.encoding.blake2 import blake2b
+from quorate.model.encoding.decoding import decoded
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.entries import Position
-from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
-from quorate.model.untrusted import decode_json
+from quorate.model.text.patterns import lazy_pattern
 
 # `Lineages` summarizes which changes a configuration contains, by recording how far it got in each lineage. A position
 # alone does not show whether the newer of two configurations contains the older one. For example, two nodes may each

@@ -9,8 +9,8 @@ import zlib
 
 import msgspec
 
+from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.incidents import Fact, Incident, Placement
-from quorate.model.untrusted import decode_msgpack
 
 FILE_NAME = "incidents"
 FORMAT = 1

@@ -10,9 +10,9 @@ from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec
 
-from quorate.model.escaping import escape_one_line
+from quorate.model.encoding.untrusted import decode_attribute
 from quorate.model.sentences import Sentence, say
-from quorate.model.untrusted import decode_attribute
+from quorate.model.text.escaping import escape_one_line
 
 ATTRIBUTE = "#left-running"
 MESSAGE_CODE = "services.left-running"

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator, Mapping
 
 import msgspec
 
+from quorate.model.encoding.untrusted import decode_attribute
 from quorate.model.sentences import Sentence, say
-from quorate.model.untrusted import decode_attribute
 
 ATTRIBUTE = "#link-faults"
 SMALL_MTU = "small-mtu"  # the path to the peer has a smaller MTU than expected

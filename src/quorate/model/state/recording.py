@@ -14,9 +14,9 @@ from collections.abc import Iterator
 
 import msgspec
 
-from quorate.model.decoding import decoded
-from quorate.model.patterns import lazy_pattern
+from quorate.model.encoding.decoding import decoded
 from quorate.model.sentences import say
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.words import LocalizedError
 
 DIRECTORY = "recording"  # in the state directory

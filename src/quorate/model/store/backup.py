@@ -12,8 +12,8 @@ from collections.abc import Mapping
 
 import msgspec
 
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.sentences import LocalizedText, say
-from quorate.model.untrusted import decode_json
 
 from .entries import BYTES_MAX, KEYS_MAX, KeyValue
 from .requests import INTERNAL_PREFIX

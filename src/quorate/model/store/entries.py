@@ -15,7 +15,7 @@ from typing import Literal, Union
 
 import msgspec
 
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 
 ENTRY_FORMAT_VERSION = 1  # the newest entry format that this release supports
 # A request must fit into one message of the cluster's messaging layer.

@@ -14,7 +14,7 @@ from typing import Union
 
 import msgspec
 
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 
 from .entries import ReplicaSet
 

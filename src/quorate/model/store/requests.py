@@ -15,9 +15,9 @@ from typing import Annotated, Union
 
 import msgspec
 
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
+from quorate.model.encoding.untrusted import decode_bounded
 from quorate.model.sentences import Sentence, say
-from quorate.model.untrusted import decode_bounded
 
 from .entries import Delete, KeyEvent, KeyValue, Put, RestorePart, Transaction
 from .won import DISABLED

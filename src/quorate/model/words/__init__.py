@@ -22,8 +22,8 @@ from collections.abc import Mapping
 from functools import cache
 from typing import Any
 
-from quorate.model.escaping import escape_one_line
 from quorate.model.sentences import LocalizedText, Sentence
+from quorate.model.text.escaping import escape_one_line
 
 LANGUAGES = ("english", "chinese")
 # Released codes that nothing produces any more. Their texts stay for the messages of earlier releases, and quorate.toml

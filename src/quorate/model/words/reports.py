@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from quorate.model.escaping import escape_one_line
 from quorate.model.ids import SELF_FENCING_DEVICE
 from quorate.model.sentences import LocalizedText, say
+from quorate.model.text.escaping import escape_one_line
 from quorate.model.words import in_words, template_fields
 from quorate.model.words.english.reports import LOG_VARIANTS, SENTENCES
 

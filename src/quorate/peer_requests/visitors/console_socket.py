@@ -31,7 +31,7 @@ from quorate.model import entries
 from quorate.model.access.rules import Role
 from quorate.model.access.table import CONNECTIONS, CONSOLE_BACKEND
 from quorate.model.cib import Cib, CibError, acl, parse_fragment
-from quorate.model.masks import SecretMasker
+from quorate.model.masking.masks import SecretMasker
 from quorate.model.messages import protocol, visits
 from quorate.model.messages.visits import AuthenticatedUser
 from quorate.model.reports import ExitCode

@@ -25,8 +25,8 @@ from quorate.host.linux.accounts import DirectoryUnavailable, NoSuchUser, groups
 from quorate.host.places import Places
 from quorate.host.sockets.listening import read_socket_id
 from quorate.host.web.access import token_hash
-from quorate.model import signed
-from quorate.model.decoding import decoded
+from quorate.model.encoding import signed
+from quorate.model.encoding.decoding import decoded
 from quorate.model.ids import SECOND
 from quorate.model.messages.visits import (
     SESSION_PROOF_PREFIX,

@@ -25,10 +25,10 @@ from quorate.host.sockets.listening import read_socket_id
 from quorate.host.web.names import console_names, console_url
 from quorate.model.access.rules import Role
 from quorate.model.access.table import CONNECTIONS, LOGIN
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.messages.visits import CreateLoginLinkRequest, LoginLink
 from quorate.model.settings import Settings
 from quorate.model.state.console import AUTHORITY_FILE, CERTIFICATE_FILE
-from quorate.model.untrusted import decode_json
 
 from .judge import Authenticator, run_lookup
 

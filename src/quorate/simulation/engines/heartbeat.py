@@ -19,7 +19,7 @@ from quorate.core.messaging.engine import HeartbeatEngine
 from quorate.core.messaging.replay import ReplayWindow
 from quorate.model.engine import group, wire
 from quorate.model.ids import NodeId
-from quorate.model.promises import Renewals
+from quorate.model.self_fencing.promises import Renewals
 from quorate.simulation.ground_truth import SimulatedMachine, SimulatedProcess
 from quorate.simulation.network import Network
 from quorate.simulation.node import NodeEnvironment, SimulatedNode

@@ -32,7 +32,7 @@ import msgspec
 
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, NodeId, ViewId
-from quorate.model.promises import Renewals
+from quorate.model.self_fencing.promises import Renewals
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.simulation.network import Network
 from quorate.simulation.world import World

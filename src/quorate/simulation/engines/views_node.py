@@ -13,7 +13,7 @@ from quorate.core.manager import ManagerConfiguration
 from quorate.core.messaging import interface as engine_ev
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
-from quorate.model.promises import Renewals
+from quorate.model.self_fencing.promises import Renewals
 from quorate.simulation.ground_truth import SimulatedMachine, SimulatedProcess
 from quorate.simulation.network import Network
 from quorate.simulation.node import NodeEnvironment, SimulatedNode

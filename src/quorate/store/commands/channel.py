@@ -28,7 +28,7 @@ import socket
 import msgspec
 
 from quorate.base import frames
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 from quorate.model.store.requests import ClaimJob
 
 _FRAME_BYTES_MAX = 16 * 1024 * 1024  # more than the kernel allows for a command line with its environment

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import msgspec
 
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.store.entries import Compare, Delete, KeyValue, Put, Transaction
 from quorate.model.store.requests import INTERNAL_PREFIX, ClaimStatus
-from quorate.model.untrusted import decode_json
 
 CLAIM_KEY_PREFIX = INTERNAL_PREFIX + b"claims/"
 CLAIM_KEY_RANGE_END = INTERNAL_PREFIX + b"claims0"  # The first key after all claim keys.

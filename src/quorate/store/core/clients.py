@@ -22,7 +22,7 @@ from typing import Protocol
 
 import msgspec
 
-from quorate.model.blake2 import blake2b
+from quorate.model.encoding.blake2 import blake2b
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.store.entries import (
     LEASES_MAX,

@@ -21,7 +21,7 @@ from quorate.host.web.entrance import mark_authenticated
 from quorate.host.web.server import abort_connection
 from quorate.model.access.rules import Role
 from quorate.model.access.table import GATEWAY
-from quorate.model.blake2 import blake2b
+from quorate.model.encoding.blake2 import blake2b
 from quorate.model.ids import SECOND
 from quorate.model.store import requests
 from quorate.model.store.requests import PUBLIC_PREFIX, is_within_prefix

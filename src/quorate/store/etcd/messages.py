@@ -16,11 +16,11 @@ from typing import Any
 
 import msgspec
 
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.sentences import Field, LocalizedText, say
 from quorate.model.store import requests
 from quorate.model.store.entries import Compare, Delete, KeyEvent, KeyValue, Put, Transaction, TransactionStep
 from quorate.model.store.requests import unavailable_message
-from quorate.model.untrusted import decode_json
 from quorate.model.words import in_words
 
 # An error response to an etcd client consists of an HTTP status, a gRPC code and one sentence. Patroni matches etcd's

@@ -17,7 +17,7 @@ from quorate.host.log_for_others import LogForOthers
 from quorate.host.process import unprivileged
 from quorate.host.sockets.listening import ETCD_LISTENER
 from quorate.host.web.server import make_server
-from quorate.model.confinement import Need
+from quorate.model.access.confinement import Need
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.model.store.requests import ETCD_SOCKET_NAME, ETCD_USER

@@ -24,7 +24,7 @@ from quorate.diagnosis.prediction import (
     predict_with_transitions,
 )
 from quorate.model.cib import Cib
-from quorate.model.masks import SecretMasker
+from quorate.model.masking.masks import SecretMasker
 from quorate.model.words import in_words
 
 from ..simulate.summary import fencing_messages, resource_changes

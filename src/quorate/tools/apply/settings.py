@@ -23,7 +23,7 @@ from quorate.base.locations import config_path
 from quorate.model.cib import Cib
 from quorate.model.cib.masks import has_mask
 from quorate.model.files.toml import values_of
-from quorate.model.masks import SecretMasker, mask_commands
+from quorate.model.masking.masks import SecretMasker, mask_commands
 from quorate.model.messages import enrolment
 from quorate.model.secrets import MASKED
 from quorate.model.settings import Settings, decode_file

@@ -119,7 +119,9 @@ class LiveBackend:
         allow_create: bool = False,
         forced: bool = False,
     ) -> None:
-        from quorate.model.masks import mask_command_line  # imported late, because read-only commands do not need it
+        from quorate.model.masking.masks import (
+            mask_command_line,  # imported late, because read-only commands do not need it
+        )
 
         if xpath is not None and not paths.is_quick_search(xpath):
             from .searching import resolve_to_ids

@@ -15,12 +15,12 @@ import click
 import msgspec
 
 from quorate.base.locations import config_path
+from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.messages import peer_requests, protocol
 from quorate.model.messages import settings as settings_protocol
 from quorate.model.messages.peer_requests import CheckSettingsRequest, CheckSettingsResult, RewriteSettingsFileRequest
 from quorate.model.settings import Link, SerialLink, Settings
 from quorate.model.settings.agreed import AgreedSettings
-from quorate.model.untrusted import decode_msgpack
 
 from ..client import Connection, new_request_id
 from ..failure import CommandFailed, Exit

@@ -24,7 +24,7 @@ from quorate.model.agents.programs import (
     is_valid_name,
     search_path,
 )
-from quorate.model.escaping import escape_markup
+from quorate.model.text.escaping import escape_markup
 
 from ..failure import CommandFailed, Exit
 

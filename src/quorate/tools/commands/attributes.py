@@ -17,8 +17,8 @@ import msgspec
 from lxml import etree
 
 from quorate.model.cib import parse_fragment
-from quorate.model.escaping import escape_one_line
 from quorate.model.posix import PatternError, compile_pattern
+from quorate.model.text.escaping import escape_one_line
 
 from ..backends import Backend
 from ..failure import CommandFailed, Exit

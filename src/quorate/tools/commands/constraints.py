@@ -15,9 +15,9 @@ from lxml import etree
 from quorate.core.scheduler import WorkingSet
 from quorate.core.scheduler.working_set import Resource, ResourceVariant, Role
 from quorate.model.cib import parse_fragment
+from quorate.model.dates.time import add_duration, calendar_moment, parse_duration
 from quorate.model.node_names import is_same_name
 from quorate.model.rules import RuleInput, evaluate_rule
-from quorate.model.time import add_duration, calendar_moment, parse_duration
 from quorate.model.values import format_score, is_true, parse_score
 from quorate.tools.monitor.formatting import format_iso_time
 

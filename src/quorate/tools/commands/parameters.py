@@ -23,7 +23,7 @@ from quorate.core.scheduler.working_set.parts import primitives_below
 from quorate.model.cib import Operation, parse_fragment
 from quorate.model.cib.nvpairs import pairs_in
 from quorate.model.cib.resolved import resolve_resource
-from quorate.model.escaping import escape_one_line
+from quorate.model.text.escaping import escape_one_line
 
 from ..backends import Backend
 from ..failure import CommandFailed, Exit

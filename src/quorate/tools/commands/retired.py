@@ -16,7 +16,7 @@ from lxml import etree
 
 from quorate.model.cib.resolved import resolve_resource
 from quorate.model.options import CLUSTER_OPTIONS_BY_NAME
-from quorate.model.patterns import lazy_pattern
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import boolean, is_true, parse_digits
 
 _REMOVED_OPTIONS = {  # options that no schema from 3.0 on allows, and their replacements

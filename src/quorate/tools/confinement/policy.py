@@ -12,8 +12,8 @@ import subprocess
 from pathlib import Path
 
 from quorate.base import atomic_file
-from quorate.model import confinement
-from quorate.model.confinement import APPARMOR, SELINUX
+from quorate.model.access import confinement
+from quorate.model.access.confinement import APPARMOR, SELINUX
 
 from ..installation import installation_prefix
 from . import problems

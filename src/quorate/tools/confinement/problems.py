@@ -19,10 +19,10 @@ import msgspec
 
 from quorate.base import kernel
 from quorate.diagnosis.doctor import MachineProblem
-from quorate.model import confinement
-from quorate.model.confinement import APPARMOR, Need, Unconfined
+from quorate.model.access import confinement
+from quorate.model.access.confinement import APPARMOR, Need, Unconfined
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.sentences import LocalizedText, say, with_remedy
-from quorate.model.untrusted import decode_json
 
 ROOT = Path("/")
 _REASON_BYTES_MAX = 16 * 1024

@@ -6,7 +6,7 @@ The console gets finished texts, so that it need not keep all of the doctor's me
 from __future__ import annotations
 
 from quorate.diagnosis.doctor import DoctorDiagnosis, Finding, Severity, format_unmeasured
-from quorate.model.masks import mask_message, mask_secrets
+from quorate.model.masking.masks import mask_message, mask_secrets
 from quorate.model.messages.doctor_report import DoctorReport, ReportedFinding, SeverityName, Translations
 from quorate.model.sentences import LocalizedText, Sentence
 from quorate.model.words import LANGUAGES, can_localize, in_words

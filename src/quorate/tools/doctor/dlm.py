@@ -11,10 +11,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from quorate.base import kernel
-from quorate.model import dlm
 from quorate.model.messages.peer_requests import MachineProblem
 from quorate.model.sentences import Sentence, say, with_remedy
 from quorate.model.settings import Settings
+from quorate.model.storage import dlm
 
 from ..group_facts import real_command_path
 from ..installation.layout import path_in_root

@@ -14,8 +14,8 @@ from quorate.base.checks.programs import DEFAULT_PATH, NotChecked, run
 from quorate.base.drbd import drbd8_resources
 from quorate.diagnosis.doctor import ClusterDrbdResource, drbd_resources
 from quorate.model.cib import Cib
-from quorate.model.drbd import DrbdReport, DrbdResource, DrbdSettings, parse_resources, parse_settings
-from quorate.model.patterns import lazy_pattern
+from quorate.model.storage.drbd import DrbdReport, DrbdResource, DrbdSettings, parse_resources, parse_settings
+from quorate.model.text.patterns import lazy_pattern
 
 from .stored import read_stored_cib
 

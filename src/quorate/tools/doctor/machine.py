@@ -17,14 +17,14 @@ from typing import Any, TypedDict
 from quorate.base import kernel, watchdog_sysfs
 from quorate.base.checks.programs import NotChecked, run
 from quorate.diagnosis.doctor import NetworkInterface
+from quorate.model.dates.zones import LOCALTIME_FILE, ZONEINFO_DIRECTORY, find_zone
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.messages.peer_requests import MachineProblem
-from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import LocalizedText, say, with_remedy
 from quorate.model.settings import Settings
 from quorate.model.store.requests import job_message
-from quorate.model.untrusted import decode_json
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import is_true
-from quorate.model.zones import LOCALTIME_FILE, ZONEINFO_DIRECTORY, find_zone
 
 from ..failure import CommandFailed
 from ..store import patroni

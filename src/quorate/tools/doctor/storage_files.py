@@ -12,10 +12,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from quorate.diagnosis.doctor import MachineProblem
-from quorate.model.patterns import lazy_pattern
 from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.sentences import LocalizedText, say, with_remedy
-from quorate.model.storage_sets import RAID_AGENT
+from quorate.model.storage.storage_sets import RAID_AGENT
+from quorate.model.text.patterns import lazy_pattern
 
 FILE_BYTES_MAX = 1 << 20
 _LVM_FILES = ("etc/lvm/lvmlocal.conf", "etc/lvm/lvm.conf")  # settings in the first file take precedence

@@ -16,7 +16,7 @@ from quorate.diagnosis.doctor import (
     format_point,
     format_unmeasured,
 )
-from quorate.model.masks import mask_commands
+from quorate.model.masking.masks import mask_commands
 from quorate.model.words import in_words
 from quorate.model.words.english import format_short_list
 

@@ -13,12 +13,12 @@ from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.working_set import WorkingSet
 from quorate.core.scheduler.working_set.terms import Requires
 from quorate.diagnosis.doctor import holds_harmless_services, unreachable_notes
-from quorate.model.escaping import escape_one_line
+from quorate.model.dates.time import clamp_to_calendar
+from quorate.model.dates.zones import LocalTime
 from quorate.model.messages import protocol
-from quorate.model.time import clamp_to_calendar
+from quorate.model.text.escaping import escape_one_line
 from quorate.model.values import parse_digits
 from quorate.model.words import in_words
-from quorate.model.zones import LocalTime
 
 from ..backends import is_offline, open_backend
 from ..cib_text import parse_cib_root

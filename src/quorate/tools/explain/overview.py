@@ -28,9 +28,9 @@ from quorate.diagnosis.doctor import (
     unreachable_resources,
 )
 from quorate.model.cib import Cib
-from quorate.model.escaping import escape_one_line
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.state import left_running
+from quorate.model.text.escaping import escape_one_line
 from quorate.model.words import in_words
 
 from . import causes, drbd, text

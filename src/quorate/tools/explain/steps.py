@@ -10,8 +10,8 @@ from itertools import takewhile
 
 from quorate.model.entries import ServiceEvent
 from quorate.model.ids import SECOND
-from quorate.model.incident_reasons import list_started_resources
 from quorate.model.incidents import Fact, FactKind
+from quorate.model.incidents.incident_reasons import list_started_resources
 from quorate.model.state.fencings import STILL_RUNNING_REASON, WATCHDOG_DEVICE
 from quorate.model.words import in_words, message_or_fallback
 

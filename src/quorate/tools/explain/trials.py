@@ -19,10 +19,10 @@ from quorate.core.scheduler.outcome import primitives, will_run
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.core.scheduler.placement.colocations import is_node_available
 from quorate.core.scheduler.working_set import Resource, Role, WorkingSet
-from quorate.model.drbd import is_fence_ban
-from quorate.model.patterns import lazy_pattern
+from quorate.model.dates.zones import LocalTime, zone_of
+from quorate.model.storage.drbd import is_fence_ban
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import INFINITY
-from quorate.model.zones import LocalTime, zone_of
 
 from . import changes, drbd, explanation, stopped
 from .causes import explain_placement, find_resource_or_clone

@@ -13,7 +13,7 @@ from lxml import etree
 
 from quorate.core.replication.stored import is_internal_set
 from quorate.model.cib import Cib
-from quorate.model.masks import HIDDEN, SecretMasker, masked_copy
+from quorate.model.masking.masks import HIDDEN, SecretMasker, masked_copy
 from quorate.model.settings.agreed import AgreedSettingsError, agreed_settings, describe_differences
 from quorate.model.words import in_words
 

@@ -22,7 +22,7 @@ from quorate.core.replication.stored import apply_stored_change
 from quorate.model import entries
 from quorate.model.cib import Cib, CibError
 from quorate.model.entries import Position
-from quorate.model.masks import mask_commands
+from quorate.model.masking.masks import mask_commands
 from quorate.model.state import history
 from quorate.model.state.history import (
     DIRECTORY,

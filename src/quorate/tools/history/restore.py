@@ -21,8 +21,8 @@ from quorate.model.cib import Cib, create_patchset
 from quorate.model.cib.agent_state import keep_agent_state
 from quorate.model.cib.document import CONFIGURATION_SECTIONS
 from quorate.model.cib.masks import find_new_masks
+from quorate.model.dates.zones import LocalTime
 from quorate.model.words import in_words
-from quorate.model.zones import LocalTime
 
 from ..failure import CommandFailed, Exit
 from ..shell.configuration import EditConflict, rebase_changes

@@ -9,8 +9,8 @@ from __future__ import annotations
 import time
 from collections.abc import Mapping, Sequence
 
+from quorate.model.dates.time import clamp_to_calendar
 from quorate.model.state.drills import Drill, DrillStep
-from quorate.model.time import clamp_to_calendar
 from quorate.model.update import UpdateRun
 from quorate.model.words import in_words, message_or_fallback
 

@@ -10,10 +10,10 @@ from collections.abc import Iterable, Sequence
 
 from quorate.model.agents.results import RC_TEXT as RC_TEXT
 from quorate.model.agents.results import result_message as result_message
-from quorate.model.escaping import escape_one_line
+from quorate.model.dates.time import clamp_to_calendar
 from quorate.model.messages import protocol
 from quorate.model.state.fencings import MANUAL_DEVICE
-from quorate.model.time import clamp_to_calendar
+from quorate.model.text.escaping import escape_one_line
 
 STATUS_TEXT = {
     -2: "unknown",

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.model.escaping import escape_markup
+from quorate.model.text.escaping import escape_markup
 
 from .status import ClusterStatus
 from .text import render as render_text

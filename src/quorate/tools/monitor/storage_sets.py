@@ -19,8 +19,8 @@ import msgspec
 
 from quorate.core.scheduler import WorkingSet
 from quorate.core.scheduler.working_set import Node, Resource, Role
-from quorate.model.storage_health import degraded_reason
-from quorate.model.storage_sets import NfsShare, StorageSet, storage_of
+from quorate.model.storage.storage_health import degraded_reason
+from quorate.model.storage.storage_sets import NfsShare, StorageSet, storage_of
 
 
 class StorageSetLocation(enum.Enum):

@@ -10,8 +10,8 @@ from quorate.base.manual import with_installed_pages
 from quorate.core.scheduler.working_set import Node, WorkingSet
 from quorate.diagnosis.promise_summary import summarize_promises
 from quorate.model.cib.failures import failed_resource
-from quorate.model.escaping import escape_one_line
 from quorate.model.messages import protocol
+from quorate.model.text.escaping import escape_one_line
 from quorate.model.values import parse_digits
 from quorate.model.words import in_words
 

@@ -17,7 +17,7 @@ import importlib
 import os
 from types import ModuleType
 
-from quorate.model.escaping import format_invisible_warning
+from quorate.model.text.escaping import format_invisible_warning
 
 from ..failure import CommandFailed, Exit
 from ..invocation import AGENT_COMMANDS, COMPAT_COMMANDS, PACEMAKER_DAEMONS, PACEMAKERD, Invocation

@@ -12,7 +12,7 @@ import signal
 import sys
 from contextlib import AbstractContextManager, nullcontext
 
-from quorate.model.escaping import set_output_encoding
+from quorate.model.text.escaping import set_output_encoding
 
 from ..invocation import invocation_from_process
 from ..slow_commands import activity_of_call

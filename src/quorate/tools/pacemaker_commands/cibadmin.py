@@ -15,7 +15,7 @@ from quorate.model.cib.document import attributes_of
 from quorate.model.cib.operations import xpath_elements
 from quorate.model.cib.patchset import strip_root_versions
 from quorate.model.cib.paths import is_quick_search
-from quorate.model.escaping import invisible_character_names
+from quorate.model.text.escaping import invisible_character_names
 
 from ..backends import Backend, groups_of, open_backend
 from ..commands import cib

@@ -9,10 +9,10 @@ secret, and it is deleted from the nodes only after the CIB holds the plain valu
 
 from __future__ import annotations
 
+from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.files.saved_text import NotText, secret_in
 from quorate.model.messages import peer_requests
 from quorate.model.secrets import ALTERED, MARK, Secret, validate_secret
-from quorate.model.untrusted import decode_msgpack
 from quorate.model.words import in_words
 
 from ..backends import Backend, open_backend

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contextlib import closing
 
-from quorate.model.time import parse_interval_ms
+from quorate.model.dates.time import parse_interval_ms
 from quorate.model.values import parse_integer
 
 from ..backends import Backend, open_backend

@@ -13,7 +13,7 @@ from lxml import etree
 
 from quorate.base import atomic_file
 from quorate.model.cib import CibError, parse_fragment
-from quorate.model.time import parse_interval_ms
+from quorate.model.dates.time import parse_interval_ms
 from quorate.model.values import parse_digits
 
 from ..backends import is_offline, open_backend

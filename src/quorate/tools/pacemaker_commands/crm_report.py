@@ -17,10 +17,10 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 
 from quorate.base.locations import config_file
+from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.files import is_contained_path
-from quorate.model.masks import MaskError
+from quorate.model.masking.masks import MaskError
 from quorate.model.messages import peer_requests
-from quorate.model.untrusted import decode_msgpack
 from quorate.tools.report import collection
 from quorate.tools.report.collection import MASKED_NAMES_FILE, masked_counts_by_name, merge_logs
 from quorate.tools.times import parse_time

@@ -10,8 +10,8 @@ from collections.abc import Callable
 
 from quorate.core.scheduler import WorkingSet
 from quorate.core.scheduler.working_set import Resource, ResourceVariant
-from quorate.model.masks import mask_commands
-from quorate.model.time import parse_interval_ms
+from quorate.model.dates.time import parse_interval_ms
+from quorate.model.masking.masks import mask_commands
 
 from ..backends import open_backend
 from ..commands import constraints, parameters, resources

@@ -7,10 +7,10 @@ from contextlib import closing
 from lxml import etree
 
 from quorate.model.cib import Cib, CibError, parse_fragment
+from quorate.model.dates.time import parse_rule_time
+from quorate.model.dates.zones import LocalTime
 from quorate.model.rules import RuleInput, date_limits, evaluate_rule
 from quorate.model.rules.date_spec import compare_to_spec
-from quorate.model.time import parse_rule_time
-from quorate.model.zones import LocalTime
 
 from ..backends import open_backend
 from ..failure import CommandFailed, Exit

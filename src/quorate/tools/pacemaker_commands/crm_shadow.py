@@ -15,7 +15,7 @@ from typing import NoReturn
 from lxml import etree
 
 from quorate.model.cib import Cib, CibError, create_patchset, parse_fragment
-from quorate.model.escaping import escape_one_line, escape_xml
+from quorate.model.text.escaping import escape_one_line, escape_xml
 
 from ..backends import Backend, open_backend, shadow_path
 from ..commands import cib as cib_commands

@@ -16,12 +16,12 @@ from quorate.core.scheduler.execution import TransitionSimulator
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.core.scheduler.working_set import WorkingSet
 from quorate.model.cib import Cib, validate
+from quorate.model.dates.time import clamp_to_calendar, format_utc_moment, parse_rule_time
+from quorate.model.dates.zones import LocalTime
 from quorate.model.graph import iter_xml_chunks
 from quorate.model.reports import Severity
-from quorate.model.time import clamp_to_calendar, format_utc_moment, parse_rule_time
 from quorate.model.values import parse_digits
 from quorate.model.words import in_words
-from quorate.model.zones import LocalTime
 
 from ..cib_text import parse_cib_root
 from ..failure import CommandFailed, Exit

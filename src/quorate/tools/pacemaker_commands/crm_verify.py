@@ -11,10 +11,10 @@ from quorate.core.scheduler import schedule
 from quorate.diagnosis.doctor import format_dangerous_settings
 from quorate.model.cib import Cib, CibError, validate
 from quorate.model.cib.acl import unsupported_xpaths
-from quorate.model.escaping import escape_one_line, invisible_character_names
 from quorate.model.fencing.advice import fencing_findings
 from quorate.model.options.lookup import overruled_option_warnings, truncation_warnings
 from quorate.model.reports import Severity
+from quorate.model.text.escaping import escape_one_line, invisible_character_names
 from quorate.model.words import in_words
 
 from ..backends import open_backend

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from lxml import etree
 
-from quorate.model.time import (
+from quorate.model.dates.time import (
     Duration,
     add_duration,
     calendar_moment,
@@ -17,7 +17,7 @@ from quorate.model.time import (
     parse_duration,
     parse_moment_with_zone,
 )
-from quorate.model.zones import UTC, Zone
+from quorate.model.dates.zones import UTC, Zone
 
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation

@@ -11,8 +11,8 @@ from quorate.core.scheduler.facts.resource_options import parameters
 from quorate.core.scheduler.working_set import ResourceVariant
 from quorate.model.cib import operation_digest, restart_digest, secure_digest
 from quorate.model.cib.digests import META_PREFIX, META_TIMEOUT
+from quorate.model.dates.time import parse_interval_ms
 from quorate.model.secrets import names_a_secret
-from quorate.model.time import parse_interval_ms
 from quorate.tools.monitor.formatting import rc_text
 
 from ..commands import agent_actions, agents, resources

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.model.time import parse_interval_ms
+from quorate.model.dates.time import parse_interval_ms
 
 from ..failure import CommandFailed, Exit
 from ..options import ParsedArgs

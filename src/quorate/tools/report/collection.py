@@ -25,14 +25,14 @@ import msgspec
 
 from quorate._version import FULL_VERSION
 from quorate.model import python
+from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.files.saved_text import text_of
 from quorate.model.files.toml import values_of
 from quorate.model.ids import SECOND
-from quorate.model.masks import SecretMasker
+from quorate.model.masking.masks import SecretMasker
 from quorate.model.messages import peer_requests
-from quorate.model.patterns import lazy_pattern
 from quorate.model.state.history import DIRECTORY as HISTORY
-from quorate.model.untrusted import decode_msgpack
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import parse_digits
 from quorate.tools.history.stored_incidents import load_incidents
 

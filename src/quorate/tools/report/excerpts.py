@@ -14,7 +14,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.model.masks import SecretMasker
+from quorate.model.masking.masks import SecretMasker
 from quorate.model.messages.doctor_report import DoctorReport
 from quorate.model.messages.visits import HistoryChange, LogExcerpt
 from quorate.model.settings import SettingsError

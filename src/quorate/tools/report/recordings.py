@@ -22,9 +22,9 @@ from lxml import etree
 from quorate.core.recording.masked import MaskingError, mask_recording
 from quorate.core.recording.moments import RecordedEvent, RecordedEventError, decode_events
 from quorate.core.recording.reading import CheckpointError
+from quorate.model.encoding.untrusted import decode_json, decode_msgpack
 from quorate.model.ids import SECOND
-from quorate.model.masks import HIDDEN, SecretMasker
-from quorate.model.patterns import lazy_pattern
+from quorate.model.masking.masks import HIDDEN, SecretMasker
 from quorate.model.secrets import MARK
 from quorate.model.sentences import say
 from quorate.model.settings.agreed import SETTINGS_SET_ID
@@ -36,7 +36,7 @@ from quorate.model.state.recording import (
     RecordingHeader,
     decode_recording,
 )
-from quorate.model.untrusted import decode_json, decode_msgpack
+from quorate.model.text.patterns import lazy_pattern
 
 RECORDINGS_BYTES_MAX = 4 * 1024 * 1024  # total size of the recordings in a report, compressed
 EVENTS_MAX = 30_000  # the most events that are masked for one report; each takes about a millisecond

@@ -31,16 +31,17 @@ from msgspec.structs import replace
 
 from quorate.base import locations, softdog, watchdog_sysfs
 from quorate.base.checks.programs import NotChecked, run
-from quorate.model import python, watchdog_driver
+from quorate.model import python
 from quorate.model.alerts.answers import USER as ANSWERS
 from quorate.model.arbiters import Nature
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.files import authkey
 from quorate.model.messages.peer_requests import MachineProblem
+from quorate.model.self_fencing import watchdog_driver
 from quorate.model.sentences import LocalizedText, say, unpack_remedy, with_remedy
 from quorate.model.settings import BroadcastLink, Link, MulticastLink, SerialLink, Settings
 from quorate.model.state.console import USER as CONSOLE
 from quorate.model.store.requests import ETCD_USER as ETCD
-from quorate.model.untrusted import decode_json
 from quorate.tools.node_files import is_local_address, is_manager_running, read_keys
 
 from ..installation import accounts

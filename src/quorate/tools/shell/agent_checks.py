@@ -13,8 +13,8 @@ import msgspec
 
 from quorate.model.agents import AgentMetadata
 from quorate.model.cib.resolved import META, ResolvedResource, Resolver
+from quorate.model.dates.time import format_interval, parse_interval_ms
 from quorate.model.options import FENCING_OPTIONS_BY_NAME
-from quorate.model.time import format_interval, parse_interval_ms
 from quorate.model.values import is_true
 
 from .agents import AgentRegistry, agent_spec_of

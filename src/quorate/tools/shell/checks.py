@@ -20,7 +20,6 @@ from quorate.model.cib.old_defaults import NEW_LOCATION_BY_OLD_DEFAULT
 from quorate.model.cib.pitfalls import ambiguous_dates, is_clustermon_with_agent
 from quorate.model.cib.remotes import remote_and_guest_names
 from quorate.model.cib.resolved import Resolver, resolve_resource
-from quorate.model.dlm import DAEMON_AGENT as DLM_AGENT
 from quorate.model.fencing.advice import fencing_findings
 from quorate.model.options import (
     CLUSTER_OPTIONS_BY_NAME,
@@ -35,6 +34,7 @@ from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.reports import Diagnostic, Severity
 from quorate.model.rules import rule_problems
 from quorate.model.sentences import say
+from quorate.model.storage.dlm import DAEMON_AGENT as DLM_AGENT
 from quorate.model.values import INFINITY
 from quorate.model.words import in_words
 

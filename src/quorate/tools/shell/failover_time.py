@@ -18,7 +18,7 @@ from collections.abc import Collection
 from quorate.model.cib import Cib, apply
 from quorate.model.cib.nvpairs import cluster_options_location, set_pair
 from quorate.model.cib.options import literal_option_values
-from quorate.model.promises import AUTO, CLEAN_STOP, FAILOVER_TIME
+from quorate.model.self_fencing.promises import AUTO, CLEAN_STOP, FAILOVER_TIME
 
 from .session import Session
 from .structure import detach

@@ -11,8 +11,8 @@ from collections.abc import Iterator
 
 from quorate.model.cib import Cib
 from quorate.model.cib.masks import find_masked_attributes, find_new_masks, owner_id
-from quorate.model.masked_urls import has_masked_url
-from quorate.model.masks import mask_secrets
+from quorate.model.masking.masked_urls import has_masked_url
+from quorate.model.masking.masks import mask_secrets
 from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit

@@ -14,7 +14,7 @@ from lxml import etree
 from quorate.core.scheduler import unpack
 from quorate.core.scheduler.execution import InjectedFailure, TransitionSimulator
 from quorate.model.graph import Action, ActionKind
-from quorate.model.patterns import lazy_pattern
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import parse_digits
 from quorate.tools.failure import CommandFailed, Exit
 

@@ -12,8 +12,8 @@ from lxml import etree
 
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.core.scheduler.working_set import UtilizationRecord, WorkingSet
-from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.words import in_words
 
 from . import summary as simulate_summary

@@ -16,11 +16,11 @@ from collections.abc import Callable, Sequence
 import click
 
 from quorate.model.cib.resolved import resolve_resource
+from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.files.saved_text import NotText, secret_in
 from quorate.model.messages import peer_requests
-from quorate.model.patterns import lazy_pattern
 from quorate.model.secrets import MARK, SUPERSEDED, Secret
-from quorate.model.untrusted import decode_msgpack
+from quorate.model.text.patterns import lazy_pattern
 from quorate.tools.monitor.storage_sets import StorageSetState
 
 from ..failure import CommandFailed, Exit

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec
 
-from quorate.model.patterns import lazy_pattern
+from quorate.model.text.patterns import lazy_pattern
 
 from ..failure import CommandFailed, Exit
 

@@ -16,7 +16,7 @@ import click
 from lxml import etree
 
 from quorate.model.cib.resolved import Resolver
-from quorate.model.storage_sets import StorageLayout, iscsi_name, storage_of
+from quorate.model.storage.storage_sets import StorageLayout, iscsi_name, storage_of
 from quorate.model.values import parse_digits
 
 from ..commands import agent_actions

@@ -20,7 +20,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from lxml import etree
 
 from quorate.model.cib.nvpairs import find_pairs, resource_location, sanitize_id
-from quorate.model.storage_sets import StorageLayout, iscsi_name
+from quorate.model.storage.storage_sets import StorageLayout, iscsi_name
 
 from ..shell.configuration import StagedCib
 from .arguments import CreateSetRequest, ExportProtocol, VolumeRequest

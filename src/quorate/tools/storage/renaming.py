@@ -17,7 +17,7 @@ from collections.abc import Sequence
 import click
 
 from quorate.core.scheduler import WorkingSet
-from quorate.model.storage_sets import MOVE_CONSTRAINT_PREFIX, StorageSet, storage_of
+from quorate.model.storage.storage_sets import MOVE_CONSTRAINT_PREFIX, StorageSet, storage_of
 from quorate.tools.monitor.storage_sets import StorageSetLocation, StorageSetState, storage_set_states
 
 from ..commands import resources

@@ -13,8 +13,8 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 
 from quorate.model.cib.document import Element
 from quorate.model.cib.resolved import resolve_resource
-from quorate.model.patterns import lazy_pattern
-from quorate.model.storage_sets import NfsShare
+from quorate.model.storage.storage_sets import NfsShare
+from quorate.model.text.patterns import lazy_pattern
 from quorate.tools.monitor.storage_sets import StorageSetState
 
 from ..failure import Exit

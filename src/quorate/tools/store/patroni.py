@@ -13,11 +13,11 @@ import click
 import msgspec
 
 from quorate.base.locations import config_path
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.sentences import say
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.parts import ETCD_PORT
 from quorate.model.store.requests import ETCD_VERSION, ReadRequest, ReadResult
-from quorate.model.untrusted import decode_json
 from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit

@@ -23,7 +23,7 @@ import quorate.cli.quorate_arbiter
 import quorate.cli.quorate_witness
 from quorate.cli.quorate_arbiter import write_certificate
 from quorate.host.process import confinement, realtime
-from quorate.model.confinement import CONFINED_ROLES, TRIAL_NAME
+from quorate.model.access.confinement import CONFINED_ROLES, TRIAL_NAME
 from quorate.model.words import in_words
 from quorate.tools.confinement import problems
 

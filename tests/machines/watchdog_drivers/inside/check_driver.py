@@ -8,7 +8,7 @@ from pathlib import Path
 
 from quorate.base import watchdog_sysfs
 from quorate.host.watchdog.device import WatchdogError, open_watchdog
-from quorate.model.watchdog_driver import IPMI, DriverLimits, expiries_to_reset
+from quorate.model.self_fencing.watchdog_driver import IPMI, DriverLimits, expiries_to_reset
 
 DEVICE = Path("/dev/watchdog")
 IPMI_PARAMETERS = Path("/sys/module/ipmi_watchdog/parameters")

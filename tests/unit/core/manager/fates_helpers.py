@@ -13,7 +13,7 @@ from quorate.model.engine import group
 from quorate.model.entries import Position
 from quorate.model.ids import ViewId
 from quorate.model.messages import protocol
-from quorate.model.promises import Renewals
+from quorate.model.self_fencing.promises import Renewals
 
 
 class Several:

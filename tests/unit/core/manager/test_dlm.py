@@ -10,13 +10,14 @@ from quorate.core.manager import lockspaces
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.refuted import STILL_RUNNING_REASON
 from quorate.core.replication.state import FenceState
-from quorate.model import dlm, entries
+from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.private import set_private_attribute
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import AgreedSettings
+from quorate.model.storage import dlm
 from quorate.model.words import in_words
 from tests.build import history, lrm, meta, node_state, parameters, primitive, settings_toml
 from tests.messages import has_message

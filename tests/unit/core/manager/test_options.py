@@ -22,12 +22,12 @@ from quorate.core.replication.state import ReplicatedState
 from quorate.core.scheduler import unpack
 from quorate.model.arbiters import Arbiter
 from quorate.model.cib import Cib, options_at
+from quorate.model.dates.time import format_utc_moment
+from quorate.model.dates.zones import LocalTime, fixed_zone
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.options import CLUSTER_OPTIONS, DEFAULT_CLUSTER_OPTIONS, ClusterOptions, Option, ValueKind
 from quorate.model.options.reading import field_name
-from quorate.model.time import format_utc_moment
-from quorate.model.zones import LocalTime, fixed_zone
 
 from .arbitration_inputs_helpers import WithArbiters
 

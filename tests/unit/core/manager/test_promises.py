@@ -3,7 +3,7 @@
 from quorate.core import effects as fx
 from quorate.core.promises.table import decode_table
 from quorate.model.ids import MILLISECOND
-from quorate.model.promises import wait_ms
+from quorate.model.self_fencing.promises import wait_ms
 from tests.messages import has_message
 
 from .arbitration_inputs_helpers import LOCK, WithArbiters

@@ -6,7 +6,7 @@ import pytest
 from quorate.core.promises.choice import assumed_promise, desired_promise
 from quorate.core.promises.table import PromiseTable, decode_table
 from quorate.model.options.reading import read_options
-from quorate.model.promises import Promise, PromiseRecord, wait_ms
+from quorate.model.self_fencing.promises import Promise, PromiseRecord, wait_ms
 from tests import build
 
 from .timings import TIMING

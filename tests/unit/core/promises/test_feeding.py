@@ -13,7 +13,7 @@ from quorate.core.promises.feeding import (
     watchdog_timeout_ms,
 )
 from quorate.model.ids import MILLISECOND, SECOND, ViewId
-from quorate.model.promises import NOTHING, FeederTerms, Promise, Renewals, VoteRule
+from quorate.model.self_fencing.promises import NOTHING, FeederTerms, Promise, Renewals, VoteRule
 
 SEVEN = Promise(off_ms=7_000, has_watchdog=True, grace_ms=3_000)
 MINUTE = Promise(off_ms=60_000, has_watchdog=True, grace_ms=3_000)

@@ -8,8 +8,8 @@ import pytest
 from quorate.core.promises.feeding import watchdog_timeout_ms
 from quorate.core.promises.times import derive_times
 from quorate.model.arbiters import Arbiter
-from quorate.model.promises import FeederTerms, Promise
-from quorate.model.watchdog_driver import whole_seconds
+from quorate.model.self_fencing.promises import FeederTerms, Promise
+from quorate.model.self_fencing.watchdog_driver import whole_seconds
 
 from .timings import TIMING
 

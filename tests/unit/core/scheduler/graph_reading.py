@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from lxml import etree
 
+from quorate.model.dates.time import parse_interval_ms
 from quorate.model.graph import Action, ActionKind, Graph, Synapse
-from quorate.model.time import parse_interval_ms
 
 
 def from_element(root: etree._Element) -> Graph:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
+from quorate.model.dates.time import Duration, add_duration, parse_duration, parse_interval_ms, parse_moment
 from quorate.model.rules import RuleInput, evaluate_rule
-from quorate.model.time import Duration, add_duration, parse_duration, parse_interval_ms, parse_moment
 
 
 @pytest.mark.parametrize(

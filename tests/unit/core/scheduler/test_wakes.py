@@ -47,7 +47,7 @@ def date(text: str) -> etree._Element:
 
 
 def clock(seconds: int) -> str:
-    from quorate.model.time import format_utc_moment
+    from quorate.model.dates.time import format_utc_moment
 
     return format_utc_moment(NOW + seconds)
 

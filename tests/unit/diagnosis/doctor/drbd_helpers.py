@@ -1,7 +1,7 @@
 """Output that `make demo-drbd` has recorded from DRBD 8.4.11, and the settings in it."""
 
 from quorate.model.cib import Cib
-from quorate.model.drbd import DrbdSettings
+from quorate.model.storage.drbd import DrbdSettings
 from tests import REPO_ROOT
 
 RECORDED = REPO_ROOT / "tests/golden/drbd"

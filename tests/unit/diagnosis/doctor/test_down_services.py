@@ -10,12 +10,12 @@ from msgspec.structs import replace
 from quorate.console.reading.snapshot import build_snapshot
 from quorate.console.reading.status import verdict_texts
 from quorate.diagnosis.doctor import RunningClusterFacts, examine_cluster, format_point, summarize_health
+from quorate.model.dates.zones import UTC, LocalTime
 from quorate.model.ids import SECOND
 from quorate.model.incidents import Fact, FactKind
 from quorate.model.messages.protocol import WaitReason
 from quorate.model.sentences import say
 from quorate.model.words import in_words
-from quorate.model.zones import UTC, LocalTime
 from quorate.tools.doctor import text
 from quorate.tools.doctor.gathering import GatheredFacts
 from quorate.tools.monitor.status import build_status

@@ -20,7 +20,7 @@ from quorate.diagnosis.doctor import (
 )
 from quorate.migration.steps import check_safe_to_manage
 from quorate.model.cib import Cib
-from quorate.model.drbd import DrbdReport, DrbdSettings, parse_resources, parse_settings
+from quorate.model.storage.drbd import DrbdReport, DrbdSettings, parse_resources, parse_settings
 from quorate.model.words import LANGUAGES, can_localize, in_words
 from quorate.tools.failure import CommandFailed, Exit
 

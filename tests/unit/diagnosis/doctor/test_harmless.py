@@ -10,8 +10,8 @@ import pytest
 from quorate.console.reading.snapshot import build_snapshot
 from quorate.console.reading.status import build_console_status
 from quorate.diagnosis.doctor import DoctorFacts, RunningClusterFacts, Severity, examine_cluster, summarize_health
+from quorate.model.dates.zones import UTC, LocalTime
 from quorate.model.words import LANGUAGES, in_words
-from quorate.model.zones import UTC, LocalTime
 from quorate.tools import pacemaker_commands
 from quorate.tools.doctor.gathering import GatheredFacts
 from quorate.tools.doctor.text import exit_code, format_report, format_verdict

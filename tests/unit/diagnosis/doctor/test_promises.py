@@ -20,7 +20,7 @@ from quorate.diagnosis.doctor import (
 from quorate.diagnosis.doctor.facts import planned_promises, timing_of
 from quorate.diagnosis.doctor.settings_remedies import LOCK_ARBITER_EXAMPLE_LINES
 from quorate.model.messages.protocol import NodePromise
-from quorate.model.promises import Promise, wait_ms
+from quorate.model.self_fencing.promises import Promise, wait_ms
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.model.words import LANGUAGES, in_words

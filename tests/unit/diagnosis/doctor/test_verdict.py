@@ -16,11 +16,11 @@ from quorate.diagnosis.doctor import VerdictPoint, format_point, format_point_wi
 from quorate.diagnosis.doctor.findings import make_point
 from quorate.diagnosis.doctor.next_loss import find_unfenceable_service_nodes
 from quorate.model.cib import Cib, status
+from quorate.model.dates.zones import UTC, LocalTime
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
 from quorate.model.state.fencings import MANUAL_DEVICE
 from quorate.model.words import in_words
-from quorate.model.zones import UTC, LocalTime
 from tests.messages import has_message
 from tests.unit.core.manager.arbitration_inputs_helpers import GATE
 

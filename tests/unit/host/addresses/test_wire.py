@@ -12,7 +12,7 @@ import pytest
 from quorate.core.addresses.interface import AskNeighbour, NeighbourFilter, NeighbourHeard, Network, SendPacket
 from quorate.host.addresses.local import LocalAddresses
 from quorate.host.addresses.wire import PacketListener, PacketSender
-from quorate.model import network
+from quorate.model.addresses import network
 from quorate.model.addresses.packets import announcement_frame, request_frame
 from tests.waiting import until
 

@@ -36,7 +36,7 @@ from quorate.host.shared_memory.stamp import ARMED, StampReader, StampWriter, wa
 from quorate.model import settings
 from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Operation, Question, Verdict
 from quorate.model.files import authkey
-from quorate.model.promises import FeederReport, FeederState
+from quorate.model.self_fencing.promises import FeederReport, FeederState
 from tests import REPO_ROOT
 from tests.messages import has_message
 from tests.waiting import PATIENCE_SECONDS, punctual, until

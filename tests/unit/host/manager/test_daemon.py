@@ -20,7 +20,7 @@ from quorate.model.engine import group
 from quorate.model.entries import Position
 from quorate.model.ids import MILLISECOND, ViewId
 from quorate.model.messages import protocol
-from quorate.model.promises import FeederTerms, Promise
+from quorate.model.self_fencing.promises import FeederTerms, Promise
 from quorate.model.settings import Settings
 from tests import build
 from tests.waiting import PATIENCE_SECONDS

@@ -12,7 +12,7 @@ from quorate.core import events
 from quorate.host.manager.disk_health import FROZEN_AFTER_NS, DiskChecker, DiskHealthMonitor, DiskProblem, health_colour
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
-from quorate.model.mounts import disk_mounts, mount_of
+from quorate.model.storage.mounts import disk_mounts, mount_of
 
 TABLE = """\
 22 1 254:0 / / rw,relatime - ext4 /dev/vda1 rw,discard

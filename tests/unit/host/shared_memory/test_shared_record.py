@@ -3,7 +3,7 @@
 import pytest
 
 from quorate.host.shared_memory.shared_record import SLOT_BYTES, RecordReader, RecordWriter
-from quorate.model.promises import FeederReport, Renewals
+from quorate.model.self_fencing.promises import FeederReport, Renewals
 
 
 def test_a_reader_follows_one_writer_after_the_other(tmp_path):

@@ -6,7 +6,7 @@ import pytest
 
 from quorate.base import watchdog_sysfs
 from quorate.host.watchdog import device
-from quorate.model.watchdog_driver import DriverLimits, parse_limits
+from quorate.model.self_fencing.watchdog_driver import DriverLimits, parse_limits
 
 
 def arm(path, monkeypatch, options, identity):

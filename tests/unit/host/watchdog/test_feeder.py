@@ -18,8 +18,8 @@ from quorate.host.watchdog.device import KernelWatchdog, WatchdogError
 from quorate.host.watchdog.disk_list import DiskListWriter
 from quorate.host.watchdog.feeder import Feeder, WatchedProcess
 from quorate.model.ids import SECOND
-from quorate.model.promises import FeederState, FeederTerms, Promise, Renewals, VoteRule
-from quorate.model.watchdog_driver import DriverLimits
+from quorate.model.self_fencing.promises import FeederState, FeederTerms, Promise, Renewals, VoteRule
+from quorate.model.self_fencing.watchdog_driver import DriverLimits
 
 SEVEN = Promise(off_ms=7_000, has_watchdog=True, grace_ms=3_000)
 RULE = VoteRule(votes=((1, 1), (2, 1), (3, 1)), needed=2)

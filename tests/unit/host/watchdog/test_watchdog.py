@@ -20,10 +20,10 @@ from quorate.host.shared_memory.shared_record import RecordWriter
 from quorate.host.shared_memory.stamp import ARMED, StampReader, StampWriter
 from quorate.host.watchdog.device import HANDOVER_SIGNAL, KernelWatchdog, WatchdogError, open_watchdog
 from quorate.model.ids import SECOND
-from quorate.model.promises import NOTHING, FeederTerms
+from quorate.model.self_fencing.promises import NOTHING, FeederTerms
+from quorate.model.self_fencing.watchdog_driver import DriverLimits, nowayout_problem, timeout_problem
 from quorate.model.sentences import Sentence, unpack_remedy
 from quorate.model.settings import Settings
-from quorate.model.watchdog_driver import DriverLimits, nowayout_problem, timeout_problem
 from quorate.tools.setup import check
 from tests import build
 from tests.messages import pattern_of

@@ -9,8 +9,8 @@ import re
 import pytest
 
 import quorate
-from quorate.model import patterns
-from quorate.model.patterns import lazy_pattern
+from quorate.model.text import patterns
+from quorate.model.text.patterns import lazy_pattern
 
 
 def test_every_constant_pattern_compiles() -> None:

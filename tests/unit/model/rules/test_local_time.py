@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
+from quorate.model.dates.time import parse_moment, parse_moment_with_zone
+from quorate.model.dates.zones import DAY, UTC, Zone, find_zone, fixed_zone
 from quorate.model.rules import RuleInput, evaluate_rule
-from quorate.model.time import parse_moment, parse_moment_with_zone
-from quorate.model.zones import DAY, UTC, Zone, find_zone, fixed_zone
 
 
 def zone(name: str) -> Zone:

@@ -17,8 +17,8 @@ from quorate.arbiter_servers.lock_service import etcd_store
 from quorate.arbiter_servers.witness.config import FenceDeviceConfig
 from quorate.arbiter_servers.witness.power import resolve_parameters
 from quorate.host.arbiters.lock import read_token
-from quorate.model.escaping import invisible_character_names, replace_invisible
 from quorate.model.files.saved_text import secret_in, text_of
+from quorate.model.text.escaping import invisible_character_names, replace_invisible
 from tests import REPO_ROOT
 
 

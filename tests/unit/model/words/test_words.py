@@ -109,10 +109,10 @@ PARTS = {
         "core/manager/updating.py",
         "core/replication/guard.py",
     ),
-    "values": ("model/options", "model/time.py"),
+    "values": ("model/options", "model/dates/time.py"),
     "vrrp": ("detector/core", "model/files/keepalived.py"),
     "warnings": ("core/scheduler",),
-    "watchdog": ("model/watchdog_driver.py",),
+    "watchdog": ("model/self_fencing/watchdog_driver.py",),
     "why": ("tools/explain",),
     "witness": ("arbiter_servers/core/witness.py",),
 }

@@ -12,7 +12,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from quorate.model.confinement import Need, Unconfined
+from quorate.model.access.confinement import Need, Unconfined
 
 # This runs in a separate process, because it forks and must be single-threaded.
 PLAYED = """
@@ -21,7 +21,7 @@ from pathlib import Path
 import msgspec
 from quorate.host import clock
 from quorate.host.process import confinement as host
-from quorate.model import confinement as model
+from quorate.model.access import confinement as model
 from quorate.tools.confinement import problems
 
 folder, case = Path(sys.argv[1]), sys.argv[2]

@@ -9,7 +9,7 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.cli import confinement
-from quorate.model.confinement import APPARMOR, CONFINED_ROLES, SELINUX, name_of
+from quorate.model.access.confinement import APPARMOR, CONFINED_ROLES, SELINUX, name_of
 from quorate.tools.confinement import policy, problems
 from quorate.tools.confinement.problems import ConfinedProcess
 from tests import REPO_ROOT

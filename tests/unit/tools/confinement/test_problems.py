@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from quorate.diagnosis.doctor import MachineFacts, Severity, examine_cluster
-from quorate.model import confinement
-from quorate.model.confinement import APPARMOR, SELINUX, Need, Unconfined
+from quorate.model.access import confinement
+from quorate.model.access.confinement import APPARMOR, SELINUX, Need, Unconfined
 from quorate.model.words import LANGUAGES, in_words
 from quorate.tools.confinement.problems import (
     ConfinedProcess,

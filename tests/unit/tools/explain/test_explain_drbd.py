@@ -10,7 +10,7 @@ import pytest
 
 from quorate.diagnosis.doctor import MachineFacts, PeerFacts, RunningClusterFacts
 from quorate.model.cib import Cib
-from quorate.model.drbd import DrbdConnection, DrbdDevice, DrbdReport, DrbdResource
+from quorate.model.storage.drbd import DrbdConnection, DrbdDevice, DrbdReport, DrbdResource
 from quorate.tools.doctor import drbd_findings
 from quorate.tools.doctor.gathering import GatheredFacts
 from quorate.tools.explain.command import format_explanation

@@ -14,7 +14,7 @@ from lxml import etree
 
 from quorate.model.cib.digests import parameters_digest, secure_digest
 from quorate.model.cib.grammar import GRAMMAR_BY_TAG
-from quorate.model.masks import MaskError, SecretMasker
+from quorate.model.masking.masks import MaskError, SecretMasker
 from quorate.model.messages import peer_requests
 from quorate.model.options import CLUSTER_OPTIONS_BY_NAME, FENCING_OPTIONS_BY_NAME, RESOURCE_OPTIONS_BY_NAME
 from quorate.model.secrets import names_a_secret

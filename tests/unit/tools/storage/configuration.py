@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from ipaddress import IPv4Interface, IPv6Interface
 
 from quorate.model.cib import Cib
-from quorate.model.storage_sets import storage_of
+from quorate.model.storage.storage_sets import storage_of
 from quorate.tools.shell.insertion import insert
 from quorate.tools.shell.language.parse import parse, parsed_object_kind
 from quorate.tools.shell.language.sets import ParseContext

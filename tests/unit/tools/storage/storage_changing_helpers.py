@@ -9,7 +9,7 @@ import pytest
 
 from quorate.cli import storage_changes
 from quorate.model.cib import Cib
-from quorate.model.storage_sets import storage_of
+from quorate.model.storage.storage_sets import storage_of
 from quorate.tools.backends import live
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.storage import steps

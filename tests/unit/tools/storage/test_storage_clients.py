@@ -12,7 +12,7 @@ import pytest
 
 from quorate.model.messages import peer_requests
 from quorate.model.secrets import Secret
-from quorate.model.storage_sets import storage_of
+from quorate.model.storage.storage_sets import storage_of
 from quorate.tools.failure import Exit
 from quorate.tools.storage import access
 from tests.unit.tools.storage.controllers import A, Controllers, call

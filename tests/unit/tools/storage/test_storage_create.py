@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from quorate.model.storage_sets import storage_of
+from quorate.model.storage.storage_sets import storage_of
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.storage.arguments import CreateSetRequest, ExportProtocol, VolumeRequest
 from quorate.tools.storage.create import JOURNAL_BYTES_MIN, check_new_storage_set

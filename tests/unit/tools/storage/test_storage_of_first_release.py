@@ -10,7 +10,7 @@ import pytest
 
 from quorate.diagnosis.doctor import storage
 from quorate.model.cib import Cib
-from quorate.model.storage_sets import storage_of
+from quorate.model.storage.storage_sets import storage_of
 from quorate.tools.failure import Exit
 from quorate.tools.invocation import invocation_from_process
 from quorate.tools.monitor.storage_sets import StorageSetLocation

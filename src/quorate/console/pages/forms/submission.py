@@ -10,8 +10,8 @@ from collections.abc import Iterable, Iterator, Mapping
 
 import msgspec
 
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.secrets import names_a_secret
-from quorate.model.untrusted import decode_json
 
 from ...cluster import RequestRefused
 from ...configuration_values import Definition, Edit, EditableKind, FencingLevel, Operation

@@ -13,12 +13,12 @@ import msgspec
 from quorate.core.replication.refuted import is_refuted, refuted_devices
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import Cib
+from quorate.model.dates.time import INTERVAL_MS_MAX, parse_interval_ms
 from quorate.model.fencing.configuration import disabled_devices, read_devices
 from quorate.model.fencing.devices import FenceDevice
 from quorate.model.fencing.stored_times import fingerprint_of, stored_fence_times
 from quorate.model.ids import MILLISECOND
 from quorate.model.options import ClusterOptions
-from quorate.model.time import INTERVAL_MS_MAX, parse_interval_ms
 from quorate.model.values import parse_digits
 
 from ..last_owners import SharedLoadTracker

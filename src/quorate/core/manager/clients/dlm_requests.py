@@ -23,10 +23,10 @@ from quorate.core.fencing import Fencer
 from quorate.core.fencing.race_times import DETECTION_SKEW_TOKENS, schedule_race
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.refuted import is_refuted
-from quorate.model import dlm
 from quorate.model.ids import MILLISECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
+from quorate.model.storage import dlm
 
 from ..cluster import ClusterKnowledge
 from .answers import RC_NO_SUCH, RC_TIMEOUT, RC_USAGE, reply_to_request

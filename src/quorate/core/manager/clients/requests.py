@@ -38,6 +38,7 @@ from quorate.core.remotes import rights
 from quorate.core.replication.outbox import NO_ROOM_CAUSES
 from quorate.model import entries
 from quorate.model.alerts import QUORATE_KINDS
+from quorate.model.dates.time import INTERVAL_MS_MAX
 from quorate.model.entries import MEMBERS_PRIVACY
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
@@ -45,7 +46,6 @@ from quorate.model.messages.settings import SettingsChange, SettingsReply
 from quorate.model.node_names import canonical_name
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.optional_parts import format_parts
-from quorate.model.time import INTERVAL_MS_MAX
 from quorate.model.words import in_words
 
 from ..cluster import ClusterKnowledge

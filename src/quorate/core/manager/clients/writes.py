@@ -31,9 +31,9 @@ from quorate.model.cib.document import Element
 from quorate.model.cib.remotes import GUEST, remote_names, remote_nodes_in
 from quorate.model.entries import BUNDLES, REMOTE_NODES
 from quorate.model.messages import protocol
-from quorate.model.patterns import lazy_pattern
 from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.sentences import LocalizedText, Sentence, say
+from quorate.model.text.patterns import lazy_pattern
 
 from .. import lockspaces
 from ..cluster import ClusterKnowledge

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 from quorate.model.cib.overlap import overlap_declarations
 from quorate.model.cib.resolved import guest_node_name
 from quorate.model.cib.uncommitted_overlaps import read_suspended_ids
+from quorate.model.dates.time import parse_interval_ms
 from quorate.model.options import check_resource_option
 from quorate.model.sentences import say
-from quorate.model.time import parse_interval_ms
 from quorate.model.values import is_true
 
 from ..working_set import NodeKind, QuorumPolicy, Resource, ResourceVariant, WorkingSet

@@ -12,8 +12,8 @@ from typing import Literal
 
 import msgspec
 
-from quorate.model.drbd import AGENT, is_fence_ban, promotion_scores_of
 from quorate.model.sentences import Sentence, say
+from quorate.model.storage.drbd import AGENT, is_fence_ban, promotion_scores_of
 from quorate.model.values import INFINITY, is_true, parse_score
 
 from ..working_set import Node, Resource, Role, WorkingSet

@@ -7,7 +7,7 @@ from __future__ import annotations
 import enum
 from typing import NamedTuple
 
-from quorate.model.patterns import lazy_pattern
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import add_scores, parse_integer, parse_score
 
 from ..working_set import ConfiguredOperation, Node, Operation, Resource, WorkingSet

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 
 from quorate.model.cib.digests import parameters_digest
 from quorate.model.cib.resolved import ResolvedOperation
+from quorate.model.dates.time import parse_interval_ms, parse_moment
 from quorate.model.secrets import MASKED
 from quorate.model.sentences import say
-from quorate.model.time import parse_interval_ms, parse_moment
 
 from ..working_set import (
     DEFAULT_TIMEOUT_MS,

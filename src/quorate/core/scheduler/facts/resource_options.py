@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from quorate.model.dates.time import parse_interval_ms
 from quorate.model.options import resource_option_value
 from quorate.model.sentences import say
-from quorate.model.time import parse_interval_ms
 from quorate.model.values import INFINITY, is_true, parse_score
 
 from ..working_set import MultipleActive, Node, QuorumPolicy, Requires, Resource, ResourceVariant, Role, WorkingSet

@@ -29,9 +29,9 @@ from quorate.host.services.processes import boot_ticks_before_now
 from quorate.model.agents.waits import WaitSample
 from quorate.model.cib.file_systems import FILE_SYSTEM_AGENT
 from quorate.model.ids import SECOND
-from quorate.model.masks import mask_known_values, mask_secrets
-from quorate.model.mounts import disk_mounts
+from quorate.model.masking.masks import mask_known_values, mask_secrets
 from quorate.model.sentences import Sentence, say
+from quorate.model.storage.mounts import disk_mounts
 
 from . import findings, process_exits
 from .inspections import Inspections

@@ -9,7 +9,7 @@ import msgspec
 
 from quorate.host.inspector.program import IN_USE
 from quorate.model.agents.error_output import printable_lines, replace_unprintable, shorten
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 from quorate.model.sentences import Sentence, say
 
 from .targets import InspectionTargets

@@ -12,8 +12,8 @@ from collections.abc import Collection, Mapping
 
 from quorate.host.services.processes import Process
 from quorate.model.agents.error_output import replace_unprintable
-from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import LocalizedText, Sentence, say
+from quorate.model.text.patterns import lazy_pattern
 
 _READ_ALL = 3  # SYSLOG_ACTION_READ_ALL returns the end of the kernel's log, and consumes nothing.
 _KERNEL_LOG_BYTES = 64 * 1024

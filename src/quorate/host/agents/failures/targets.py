@@ -9,7 +9,7 @@ import msgspec
 from quorate.core.effects import RunAgent
 from quorate.core.fencing.failover_report import ADDRESS_AGENTS
 from quorate.model.cib.file_systems import FILE_SYSTEM_AGENT, writable_directory
-from quorate.model.patterns import lazy_pattern
+from quorate.model.text.patterns import lazy_pattern
 
 PATHS_MAX = 16
 _ERROR_CHARACTERS_MAX = 2000

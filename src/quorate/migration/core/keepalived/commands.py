@@ -6,8 +6,8 @@ import re
 import shlex
 
 from quorate.model.files.keepalived import Statement
-from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import say
+from quorate.model.text.patterns import lazy_pattern
 
 from .differences import Grade
 from .statements import Remarks, error_at

@@ -17,8 +17,8 @@ import msgspec
 from quorate.migration.core import MigrationError, import_error
 from quorate.model.cib.document import Element
 from quorate.model.files.keepalived import Statement
-from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import say
+from quorate.model.text.patterns import lazy_pattern
 
 from .differences import Difference, Grade
 from .roles import NodeConfiguration

@@ -6,8 +6,8 @@ from collections.abc import Iterable
 
 from quorate.migration.core import MigrationError, import_error
 from quorate.model.files.keepalived import SourceLine, Statement
-from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import parse_digits
 
 from .differences import Difference, Grade

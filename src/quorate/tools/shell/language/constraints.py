@@ -15,7 +15,7 @@ from collections.abc import Sequence
 import msgspec
 from lxml import etree
 
-from quorate.model.patterns import lazy_pattern
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import boolean
 
 from .kinds import Element

@@ -11,7 +11,7 @@ from collections.abc import Container, Iterator
 import msgspec
 from lxml import etree
 
-from quorate.model.patterns import lazy_pattern
+from quorate.model.text.patterns import lazy_pattern
 
 Element = etree._Element
 TOPOLOGY_ID = "fencing_topology"

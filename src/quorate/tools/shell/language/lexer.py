@@ -17,8 +17,8 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 
 import msgspec
 
-from quorate.model.escaping import invisible_character_names, replace_invisible
-from quorate.model.patterns import lazy_pattern
+from quorate.model.text.escaping import invisible_character_names, replace_invisible
+from quorate.model.text.patterns import lazy_pattern
 
 LINE_CHARS_MAX = 1 << 20
 LINE_WORDS_MAX = 50_000  # Each word may become an XML element, so this bounds the time that a line takes.

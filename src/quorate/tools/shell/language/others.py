@@ -11,8 +11,8 @@ from collections.abc import Sequence
 
 from lxml import etree
 
-from quorate.model.patterns import lazy_pattern
 from quorate.model.secrets import permission_xpath
+from quorate.model.text.patterns import lazy_pattern
 
 from .kinds import Element
 from .lexer import TokenCursor

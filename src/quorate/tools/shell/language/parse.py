@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 
 from lxml import etree
 
-from quorate.model.patterns import lazy_pattern
+from quorate.model.text.patterns import lazy_pattern
 
 from . import constraints, others, resources
 from .kinds import KIND_BY_KEYWORD, REFERENCE_TAGS, Element, ObjectKind

@@ -14,8 +14,8 @@ from collections.abc import Callable, Sequence
 
 from lxml import etree
 
-from quorate.model.escaping import escape_one_line, escape_xml
 from quorate.model.secrets import MASKED
+from quorate.model.text.escaping import escape_one_line, escape_xml
 from quorate.model.values import parse_digits
 
 from . import render_sets

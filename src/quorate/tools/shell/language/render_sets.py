@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Sequence
 
 import msgspec
 
-from quorate.model.masks import HIDDEN, mask_secrets
+from quorate.model.masking.masks import HIDDEN, mask_secrets
 from quorate.model.values import is_true
 
 from .kinds import Element, has_generated_id

@@ -14,7 +14,7 @@ from collections.abc import Callable, Sequence
 import msgspec
 from lxml import etree
 
-from quorate.model.patterns import lazy_pattern
+from quorate.model.text.patterns import lazy_pattern
 
 from .kinds import Element
 from .lexer import LanguageError, TokenCursor

@@ -8,7 +8,7 @@ from __future__ import annotations
 from lxml import etree
 
 from quorate.model.cib.resolved import resolve_resource
-from quorate.model.time import format_interval
+from quorate.model.dates.time import format_interval
 
 from ...failure import CommandFailed, Exit
 from .. import completions, failover_time

@@ -18,7 +18,7 @@ from lxml import etree
 
 from quorate.model.cib import Cib, CibError, parse_fragment
 from quorate.model.cib.agent_state import find_state_changes, keep_agent_state
-from quorate.model.patterns import lazy_pattern
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.words import in_words
 from quorate.tools.shell.insertion import find_existing, insert, merge, objects_with_id, replace
 

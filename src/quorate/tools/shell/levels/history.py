@@ -18,12 +18,12 @@ import msgspec
 from quorate.base.locations import config_file
 from quorate.model.cib import Cib
 from quorate.model.cib.copies import multiple_active_findings
+from quorate.model.dates.time import clamp_to_calendar
 from quorate.model.ids import SECOND
 from quorate.model.incidents import FactKind, Incident
 from quorate.model.messages import protocol
-from quorate.model.patterns import lazy_pattern
 from quorate.model.state.fencings import MANUAL_DEVICE
-from quorate.model.time import clamp_to_calendar
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import parse_digits
 
 from ...client import raw_settings

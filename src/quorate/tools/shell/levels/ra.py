@@ -12,8 +12,8 @@ from collections.abc import Iterable
 from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.agents import AgentAction, AgentMetadata, AgentParameter
 from quorate.model.cib.overlap import HARMLESS, OVERLAP_META
+from quorate.model.dates.time import format_interval
 from quorate.model.options import RESOURCE_OPTIONS_BY_NAME
-from quorate.model.time import format_interval
 
 from ...commands import agent_actions, agents
 from ...failure import CommandFailed

@@ -18,8 +18,8 @@ from quorate.model.cib.resolved import resolve_resource
 from quorate.model.fencing.configuration import is_fence_device
 from quorate.model.node_names import is_same_name
 from quorate.model.options import RESOURCE_OPTIONS_BY_NAME
-from quorate.model.patterns import lazy_pattern
 from quorate.model.secrets import MASKED
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import boolean, is_true
 from quorate.model.words import in_words
 

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from quorate.model.patterns import lazy_pattern
+from quorate.model.text.patterns import lazy_pattern
 
 from ..completions import fixed_choices
 from ..language.lexer import LanguageError, quote_value

@@ -18,9 +18,9 @@ from collections.abc import Iterator, Mapping
 import msgspec
 from lxml import etree
 
-from .cib.document import element_xpath
-from .cib.resolved import ResolvedResource, Resolver
-from .values import score_or_zero
+from ..cib.document import element_xpath
+from ..cib.resolved import ResolvedResource, Resolver
+from ..values import score_or_zero
 
 Element = etree._Element
 # agent types

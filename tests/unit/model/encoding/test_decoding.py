@@ -13,9 +13,9 @@ import pytest
 
 from quorate.base import kernel
 from quorate.host.services import survey
-from quorate.model.decoding import DEPTH_MAX
+from quorate.model.encoding.decoding import DEPTH_MAX
+from quorate.model.encoding.untrusted import ATTRIBUTE_CHARACTERS_MAX, decode_attribute, decode_bounded, decode_json
 from quorate.model.state import link_faults
-from quorate.model.untrusted import ATTRIBUTE_CHARACTERS_MAX, decode_attribute, decode_bounded, decode_json
 
 
 def nested(depth: int) -> str:

@@ -7,7 +7,7 @@ import random
 
 import pytest
 
-from quorate.model.blake2 import blake2b
+from quorate.model.encoding.blake2 import blake2b
 from quorate.model.entries import Position
 from quorate.model.state import files, history
 

@@ -13,8 +13,8 @@ import msgspec
 from quorate.model.cib import CibError, parse_fragment
 from quorate.model.cib.agent_state import DRBD_BAN_ID_PREFIX
 from quorate.model.cib.document import Element
-from quorate.model.patterns import lazy_pattern
-from quorate.model.untrusted import decode_json
+from quorate.model.encoding.untrusted import decode_json
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import parse_digits
 
 AGENT = ("ocf", "linbit", "drbd")

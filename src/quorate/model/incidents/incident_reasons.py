@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from .incidents import Fact
-from .patterns import lazy_pattern
+from ..text.patterns import lazy_pattern
+from . import Fact
 
 _PROCESS_ID = lazy_pattern(r"(?i)\bpid[ =]\d+|\b\d+#\d+:|\[\d+\]")  # The others are prefixes of log lines.
 _START_REQUEST = lazy_pattern(r"(\S+): target-role=(?i:started) \(was target-role=(?i:stopped)\)")

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from .patterns import lazy_pattern
+from ..text.patterns import lazy_pattern
 
 if TYPE_CHECKING:
     from zoneinfo import ZoneInfo

@@ -2,7 +2,7 @@
 
 import html
 
-from quorate.model.escaping import escape_markup
+from quorate.model.text.escaping import escape_markup
 
 
 def test_markup_is_escaped_as_by_the_standard_library():

@@ -10,7 +10,7 @@ import pytest
 from quorate.model.cib import Cib
 from quorate.model.cib.acl import readable_view
 from quorate.model.cib.masks import has_mask
-from quorate.model.masks import mask_commands, mask_secrets
+from quorate.model.masking.masks import mask_commands, mask_secrets
 from quorate.tools.invocation import capturing_invocation
 from quorate.tools.pacemaker_commands import execute
 from tests.build import cib

@@ -13,7 +13,7 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import TextIO
 
-from quorate.model.patterns import lazy_pattern
+from quorate.model.text.patterns import lazy_pattern
 
 _CONTROL = "\x00-\x08\x0b-\x1f\x7f-\x9f"  # The control characters except tab and line feed.
 _DIRECTIONAL = "\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069"  # Source: Unicode Standard Annex 9, "Directional Formatting Characters"

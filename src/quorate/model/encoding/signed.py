@@ -13,7 +13,7 @@ from typing import TypeVar
 
 import msgspec
 
-from quorate.model.untrusted import decode_json
+from quorate.model.encoding.untrusted import decode_json
 
 CHARACTERS_MAX = 2048
 StructT = TypeVar("StructT", bound=msgspec.Struct)

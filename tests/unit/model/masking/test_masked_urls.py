@@ -9,7 +9,7 @@ import pytest
 from quorate.core.incidents import entries as incident_entries
 from quorate.host.log import Log
 from quorate.model import entries
-from quorate.model.masks import SecretMasker, mask_command_line
+from quorate.model.masking.masks import SecretMasker, mask_command_line
 from quorate.model.settings import Settings, effect
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.words import in_words

@@ -13,10 +13,10 @@ import datetime
 import functools
 from typing import NamedTuple
 
-from .patterns import lazy_pattern
-from .sentences import Sentence, say
-from .values import parse_integer
-from .words import LocalizedError
+from ..sentences import Sentence, say
+from ..text.patterns import lazy_pattern
+from ..values import parse_integer
+from ..words import LocalizedError
 from .zones import UTC, LocalTime, Zone, fixed_zone, zone_of
 
 EPOCH_DAY = datetime.date(1970, 1, 1).toordinal()

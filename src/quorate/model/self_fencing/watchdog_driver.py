@@ -12,8 +12,8 @@ from collections.abc import Iterable, Mapping
 
 import msgspec
 
-from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import LocalizedText, say, with_remedy
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import parse_digits
 
 SYSFS_FILES = ("identity", "min_timeout", "max_timeout", "nowayout", "options", "action")

@@ -13,7 +13,7 @@ from typing import Any, TypeVar, overload
 
 import msgspec
 
-from quorate.model.decoding import Decoder, decoded
+from quorate.model.encoding.decoding import Decoder, decoded
 
 MESSAGE_DEPTH_MAX = 64  # the nesting depth of containers in a msgpack message
 ATTRIBUTE_CHARACTERS_MAX = 256 * 1024  # the length of a node attribute that holds JSON

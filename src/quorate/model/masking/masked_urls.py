@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from quorate.model.patterns import lazy_pattern
 from quorate.model.secrets import MASKED, names_a_secret
+from quorate.model.text.patterns import lazy_pattern
 
 # A password may contain "@" and, contrary to RFC 3986, also "/", "?" and "#". Digits before a path are a port.
 _URL_PASSWORD = lazy_pattern(r"""(://[^\s/:?#\["]*+:)(?!\d+")([^\s/?#]+(?=@)|(?!\d+[/?#,])(?:(?!://)[^\s"@])++(?=@))""")

@@ -1,4 +1,4 @@
-"""Finds the passwords that well-known programs take in short options, for `quorate.model.masks`.
+"""Finds the passwords that well-known programs take in short options, for `quorate.model.masking.masks`.
 
 A short option means something else in each program: `mysqladmin -pX` has a password, and `mkdir -p X` has none.
 """
@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.model.patterns import lazy_pattern
+from quorate.model.text.patterns import lazy_pattern
 
 _GAP = r"""(?:["']?[ \t]++|=)?+"""
 _USER = r"""(?P<inner>["']?)[^\s:%/"']{0,128}+"""

@@ -14,11 +14,11 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from quorate.model.masked_options import find_option_passwords
-from quorate.model.masked_urls import mask_urls
-from quorate.model.patterns import lazy_pattern
+from quorate.model.masking.masked_options import find_option_passwords
+from quorate.model.masking.masked_urls import mask_urls
 from quorate.model.secrets import MARK, MASKED, VALUE_BYTES_MAX, names_a_secret
 from quorate.model.sentences import LocalizedText, Sentence, map_texts
+from quorate.model.text.patterns import lazy_pattern
 
 if TYPE_CHECKING:  # Every process masks its log, and the small ones must not load lxml for that.
     from lxml import etree

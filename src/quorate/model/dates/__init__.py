@@ -1,0 +1,1 @@
+"""Dates, durations and time zones as plain data. Nothing here reads a clock."""

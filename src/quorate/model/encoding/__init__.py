@@ -1,0 +1,1 @@
+"""Decodes untrusted bytes within bounds, and hashes and signs data."""

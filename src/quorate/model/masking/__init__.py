@@ -1,0 +1,1 @@
+"""Hides secrets in all output. Other packages start at `masks`."""
