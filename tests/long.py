@@ -80,7 +80,7 @@ LONG = {
     "unit/store/commands/test_claim_command.py": ALL,
     "unit/tools/test_named_commands.py": ALL,
     "unit/tools/test_printed_commands.py": "every_printed_command_is_one",
-    "unit/tools/test_server.py": ALL,
+    "unit/tools/server/test_server.py": ALL,
     "unit/tools/test_umask.py": "first_files|copies_of_the_configuration|tool_server",
 }
 

@@ -17,8 +17,8 @@ from pathlib import Path
 
 from packages import content, metadata
 from packages.content import PREFIX, TOP
+from quorate.tools.command_line.options import PACEMAKER_VERSION
 from quorate.tools.installation.layout import NEEDRESTART_DIR, OWN_COMMANDS
-from quorate.tools.options import PACEMAKER_VERSION
 
 HERE = Path(__file__).resolve().parent
 PACKAGES = ("quorate", "quorate-arbiter", "quorate-pacemaker")

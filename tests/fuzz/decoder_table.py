@@ -152,7 +152,7 @@ CALLS: dict[str, Callable[[Any, Any], object]] = {
 REFUSALS: dict[str, str] = {
     "analysis.proof.runs:decode_run": "DecodeError",
     "console.web.guard:parse_form": "RequestRefused",
-    "tools.cib_text:parse_cib_root": "CommandFailed",
+    "tools.command_line.cib_text:parse_cib_root": "CommandFailed",
     "host.probes.interface:_parse_route": "ProbeError",
     "model.agents:parse_metadata": "AgentError",
     "model.cib.document:Cib.parse": "CibError",
@@ -225,7 +225,7 @@ EXEMPT: dict[str, str] = {
     "peer_requests.visitors.judge:Authenticator._decode_session": "It passes the cookie to `read_session`.",
     "tools.backends.offline:OfflineBackend._parse": "It hands the bytes to `Cib.parse`.",
     "tools.doctor.machine:parse_interfaces": "It gets the parsed output of `ip -json`, in a command of the administrator.",
-    "tools.options:OptionTable.parse": _ARGUMENTS,
+    "tools.command_line.options:OptionTable.parse": _ARGUMENTS,
     "cli.claim:_ClaimCommand.parse_args": _ARGUMENTS,
     "analysis.replay.terminal:parse_time_ns": _ARGUMENTS,
     "analysis.whatif.changes:parse_change": _ARGUMENTS,
@@ -286,7 +286,7 @@ EXEMPT: dict[str, str] = {
     "tools.report.recordings:_decode_events": "It passes the bytes to `decode_recording`, and the frames to their decoder.",
     "tools.confinement.problems:_decode_field": "`parse_denials` calls it.",
     "migration.old_cluster:_parse_cib": _CIB,
-    **_each("tools.options", "_Parser._parse_long _Parser._parse_short", _ARGUMENTS),
+    **_each("tools.command_line.options", "_Parser._parse_long _Parser._parse_short", _ARGUMENTS),
     "tools.pacemaker_commands.crm_error:_parse_codes": _ARGUMENTS,
     "tools.pacemaker_commands.crm_ticket:parse_update": _ARGUMENTS,
     **_each("tools.pacemaker_commands.iso8601", "parse_date parse_period _parse_duration_argument", _ARGUMENTS),
@@ -326,7 +326,7 @@ EXEMPT: dict[str, str] = {
         "parse_set_name parse_disks parse_device_path parse_volumes parse_ports parse_address parse_portals",
         _ARGUMENTS,
     ),
-    **_each("tools.times", "_parse_time_of_day _parse_local_time", "`parse_time` calls it."),
+    **_each("tools.command_line.times", "_parse_time_of_day _parse_local_time", "`parse_time` calls it."),
 }
 
 OF_ATTRIBUTES = (
@@ -393,7 +393,7 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "model.state.history:parse_lineages_comment": ("<cib/><!-- quorate-lineages 1:0123456789abcdef:2 -->\n",),
     "model.self_fencing.watchdog_driver:parse_limits": ("1", "60"),
     "peer_requests.console:_parse_key_pair": ("a\n-----BEGIN PRIVATE KEY-----\nb\n",),
-    "tools.cib_text:parse_cib_root": (CIB,),
+    "tools.command_line.cib_text:parse_cib_root": (CIB,),
     "core.executor.results:read_parameter_metadata": (_METADATA,),
     "core.manager.signs_of_life:decode_signs": ("key|n2|net0|127.0.0.2 engine|n3||",),
     "core.quorum.last_man:parse_voters": ("3 n1 n2 / n1 n2 n3",),
@@ -463,5 +463,5 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "tools.shell.language.parse:parse": _SHELL,
     "tools.shell.language.parse:parse_xml": ('<primitive id="p" class="ocf" type="Dummy"/>',),
     "tools.simulate.injection:parse_operation_spec": ("web_monitor_10000@n1=7",),
-    "tools.times:parse_time": ("2024-02-29 12:30:59", "10 minutes ago", "12:30", "last monday at 18:00"),
+    "tools.command_line.times:parse_time": ("2024-02-29 12:30:59", "10 minutes ago", "12:30", "last monday at 18:00"),
 }

@@ -11,7 +11,7 @@ from quorate.core.fencing.machine import Fencer
 from quorate.model import entries
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
-from quorate.tools.overview import format_status
+from quorate.tools.monitor.overview import format_status
 from tests import REPO_ROOT
 from tests.simulation.fence_races import LONG_TOKEN_MS, Device, Pair, simulate_split
 from tests.simulation.pair_race import NODES

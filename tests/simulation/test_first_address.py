@@ -19,7 +19,7 @@ from quorate.model.settings import Settings
 from quorate.simulation.cluster import SimulatedCluster, manager_configurations
 from quorate.simulation.world import World
 from quorate.tools.commands.shared_addresses import STOCK_AGENT, convert_to_shared, set_agent
-from quorate.tools.first_cib import INITIAL_POSITION
+from quorate.tools.node.first_cib import INITIAL_POSITION
 from quorate.tools.shell.configuration import StagedCib
 from tests.simulation.regressions import assert_catches
 from tests.unit.tools.served_cluster import format_settings

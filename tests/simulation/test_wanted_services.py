@@ -14,7 +14,7 @@ from quorate.model.dates.zones import LocalTime, fixed_zone
 from quorate.model.incidents import Incident
 from quorate.model.messages import protocol
 from quorate.tools.invocation import Invocation
-from quorate.tools.overview import assess_health
+from quorate.tools.monitor.overview import assess_health
 
 from .incident_truth import Play
 

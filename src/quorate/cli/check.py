@@ -10,7 +10,7 @@ import click
 from quorate.base.locations import config_path
 from quorate.model.settings import Settings, SettingsError
 from quorate.tools.failure import Exit, print_error_and_return
-from quorate.tools.node_files import read_settings
+from quorate.tools.node.node_files import read_settings
 from quorate.tools.setup.check import examine_machine_and_settings
 
 from .json_output import json_option, print_json

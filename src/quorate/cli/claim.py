@@ -16,9 +16,9 @@ from quorate.model.store import requests
 from quorate.store.commands import holding, running
 from quorate.store.commands.channel import JobFinished
 from quorate.store.commands.guarding import GuardedClaim
+from quorate.tools.command_line.progress import finish_progress
+from quorate.tools.command_line.staging import with_error_reporting
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.progress import finish_progress
-from quorate.tools.staging import with_error_reporting
 from quorate.tools.store.client import StoreConnection, format_job, reply_error
 
 from .json_output import json_option, print_json

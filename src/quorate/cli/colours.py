@@ -8,7 +8,16 @@ from __future__ import annotations
 
 import functools
 
-from quorate.tools.terminal import BOLD, BOLD_RED, GREEN, RED, YELLOW, ColourRule, colourize, make_colour_rule
+from quorate.tools.command_line.terminal import (
+    BOLD,
+    BOLD_RED,
+    GREEN,
+    RED,
+    YELLOW,
+    ColourRule,
+    colourize,
+    make_colour_rule,
+)
 
 # The key is a subcommand, for its standard output, or "errors" for the standard error of all of them.
 _PATTERNS: dict[str, tuple[tuple[str, str], ...]] = {

@@ -27,8 +27,8 @@ from quorate.model.secrets import Secret
 from quorate.model.settings import SettingsError
 from quorate.model.state.console import SessionRevocation, TokenScope, build_registry
 from quorate.tools.client import run_dir
+from quorate.tools.cluster.peer_requests import store_secret, stored_secrets
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.peer_requests import store_secret, stored_secrets
 
 from .wrapper import config_option
 

@@ -16,11 +16,11 @@ from quorate.model.cib import Cib, CibError
 from quorate.model.masking.masks import mask_commands
 from quorate.model.settings import SettingsError
 from quorate.model.words import in_words
+from quorate.tools.command_line.staging import CONFIG_HELP
+from quorate.tools.command_line.terminal import colourize
 from quorate.tools.doctor import text
 from quorate.tools.doctor.gathering import gather_facts
 from quorate.tools.invocation import invocation_from_process
-from quorate.tools.staging import CONFIG_HELP
-from quorate.tools.terminal import colourize
 
 
 @click.command(

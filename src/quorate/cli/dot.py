@@ -15,11 +15,11 @@ import click
 
 from quorate.core.scheduler import schedule
 from quorate.model.graph import Action, ActionKind, Graph
+from quorate.tools.command_line.staging import print_document
 from quorate.tools.explain.command import evaluation_time, read_cib_from_file_or_cluster
 from quorate.tools.failure import CommandFailed
 from quorate.tools.invocation import invocation_from_process
 from quorate.tools.simulate.summary import format_dot
-from quorate.tools.staging import print_document
 
 ACTIONS_MAX = 2000  # a larger graph is unreadable as a picture
 _CHAR_WIDTH, _BOX_HEIGHT, _GAP, _ROW_HEIGHT = 7, 26, 16, 70

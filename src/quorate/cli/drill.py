@@ -50,14 +50,14 @@ from quorate.model.settings import Settings, SettingsError
 from quorate.model.state import fencings as fencing_record
 from quorate.model.state.drills import Drill, DrillRecord
 from quorate.model.text.escaping import escape_one_line
-from quorate.tools import drills
 from quorate.tools.backends import Backend, open_backend
+from quorate.tools.cluster import drills
+from quorate.tools.command_line.progress import set_step
+from quorate.tools.command_line.staging import ask_confirmation
 from quorate.tools.commands.constraints import clear_move_constraints
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import invocation_from_process
-from quorate.tools.node_files import read_settings
-from quorate.tools.progress import set_step
-from quorate.tools.staging import ask_confirmation
+from quorate.tools.node.node_files import read_settings
 
 DEFAULT_LIMIT_SECONDS, POWER_CUT_LIMIT_SECONDS = 300, 900
 EXIT_REFUSED, EXIT_NOT_DONE = 1, 2

@@ -34,16 +34,9 @@ from quorate.model.state.history import (
 from quorate.model.text.patterns import lazy_pattern
 from quorate.model.update import Updates
 from quorate.tools.backends import open_backend
-from quorate.tools.drills import read_drill_record as read_drills
-from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.history import restore as restore_module
-from quorate.tools.history import text
-from quorate.tools.history.difference import format_difference
-from quorate.tools.history.reader import ConfigurationHistory, HistoryEntry, local_forks, read_fork_and_mark_seen
-from quorate.tools.invocation import Invocation, invocation_from_process
-from quorate.tools.node_files import read_settings
-from quorate.tools.peer_requests import ask_peers
-from quorate.tools.staging import (
+from quorate.tools.cluster.drills import read_drill_record as read_drills
+from quorate.tools.cluster.peer_requests import ask_peers
+from quorate.tools.command_line.staging import (
     CONFIG_HELP,
     ask_confirmation,
     print_document,
@@ -51,7 +44,14 @@ from quorate.tools.staging import (
     show_change,
     with_quorate_error_prefix,
 )
-from quorate.tools.times import parse_time
+from quorate.tools.command_line.times import parse_time
+from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.history import restore as restore_module
+from quorate.tools.history import text
+from quorate.tools.history.difference import format_difference
+from quorate.tools.history.reader import ConfigurationHistory, HistoryEntry, local_forks, read_fork_and_mark_seen
+from quorate.tools.invocation import Invocation, invocation_from_process
+from quorate.tools.node.node_files import read_settings
 
 from .json_output import json_option, print_json
 

@@ -47,7 +47,7 @@ from quorate.tools.commands import agents
 from quorate.tools.failure import CommandFailed, Exit, print_error_and_return
 from quorate.tools.installation.layout import has_systemd
 from quorate.tools.invocation import invocation_from_process
-from quorate.tools.node_files import is_local_address
+from quorate.tools.node.node_files import is_local_address
 from quorate.tools.pacemaker_commands.crm_verify import verify_cib
 
 from . import import_keepalived

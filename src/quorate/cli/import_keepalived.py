@@ -40,8 +40,8 @@ from quorate.model.settings.parts import NODES_MAX
 from quorate.model.words.english import format_list
 from quorate.tools.doctor.imported_scripts import Locator, find_script_uses, locate_here
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.import_progress import ORIGIN_FILE, command_of
-from quorate.tools.node_files import is_manager_running
+from quorate.tools.node.import_progress import ORIGIN_FILE, command_of
+from quorate.tools.node.node_files import is_manager_running
 
 from .import_other_machines import check_no_other_machine
 from .init import format_initial_config

@@ -19,7 +19,7 @@ from quorate.model.cib import Cib
 from quorate.model.cib.resolved import resolved
 from quorate.model.settings import Settings
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.import_progress import command_of
+from quorate.tools.node.import_progress import command_of
 
 _PROBE_SECONDS = 0.6
 

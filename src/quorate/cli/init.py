@@ -22,7 +22,7 @@ from quorate.model.settings.short_token import short_token_advice
 from quorate.model.words import in_words
 from quorate.tools.failure import CommandFailed, Exit, print_error_and_return
 from quorate.tools.installation.layout import start_command
-from quorate.tools.node_files import is_manager_running, read_keys, require_manager_access, write_atomically
+from quorate.tools.node.node_files import is_manager_running, read_keys, require_manager_access, write_atomically
 from quorate.tools.setup import corosync
 from quorate.tools.setup.check import examine_address
 
@@ -244,7 +244,7 @@ def _write_key_and_cib(settings: Settings, first_cib: Cib | None, *, needs_key: 
         key = authkey.AuthKey(epoch=1, secret=secrets.token_bytes(authkey.SECRET_BYTES))
         write_atomically(Path(settings.key_file), authkey.format_key_file([key]), mode=0o600)
     if first_cib is not None:
-        from quorate.tools.first_cib import write_first_cib
+        from quorate.tools.node.first_cib import write_first_cib
 
         write_first_cib(settings, first_cib)
 

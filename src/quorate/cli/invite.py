@@ -9,10 +9,10 @@ from quorate.model.files import authkey
 from quorate.model.messages import enrolment
 from quorate.model.settings import SettingsError, decode_file
 from quorate.model.settings.text import with_named_token
+from quorate.tools.command_line.staging import config_option
 from quorate.tools.enrolment.invite import run_invitation
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.node_files import read_settings
-from quorate.tools.staging import config_option
+from quorate.tools.node.node_files import read_settings
 
 
 @click.command()

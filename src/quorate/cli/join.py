@@ -28,13 +28,13 @@ from quorate.model.messages import enrolment
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.options import TOKEN_MS_FORMER_DEFAULT
 from quorate.model.settings.text import with_named_token
-from quorate.tools.clock_skew import CLOCK_SKEW_MS_MAX, format_duration
+from quorate.tools.cluster.clock_skew import CLOCK_SKEW_MS_MAX, format_duration
 from quorate.tools.enrolment.channel import TIMEOUT_SECONDS, ChannelError, EnrolmentChannel, VersionMismatchError
 from quorate.tools.enrolment.keys import engine_files, installed_fingerprints, key_path
 from quorate.tools.failure import CommandFailed, Exit, print_error_and_return
-from quorate.tools.import_progress import ORIGIN_FILE, command_of
 from quorate.tools.installation.layout import has_systemd, start_command
-from quorate.tools.node_files import (
+from quorate.tools.node.import_progress import ORIGIN_FILE, command_of
+from quorate.tools.node.node_files import (
     is_local_address,
     is_manager_running,
     read_settings,
@@ -445,8 +445,8 @@ def _check_start(settings_path: Path) -> None:
 
 
 def _start(settings: Settings) -> int:
+    from quorate.tools.command_line.progress import set_step
     from quorate.tools.enrolment.start import start_node
-    from quorate.tools.progress import set_step
 
     set_step("Waiting for this node to start and to meet the others")
     try:

@@ -17,7 +17,7 @@ from quorate.base.locations import config_path
 from quorate.model.files import authkey
 from quorate.model.settings import SettingsError
 from quorate.tools.failure import Exit, print_error_and_return
-from quorate.tools.node_files import query_manager_status, read_keys, read_settings, write_atomically
+from quorate.tools.node.node_files import query_manager_status, read_keys, read_settings, write_atomically
 
 
 @click.command()

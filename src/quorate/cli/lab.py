@@ -23,7 +23,7 @@ from quorate.lab.stacks import StackError
 from quorate.lab.stacks.configuration import VIRTUAL_IP, initial_configuration_xml, nvpairs
 from quorate.model.cib.resolved import ResolvedResource, Resolver
 from quorate.model.settings.options import TOKEN_MS_DEFAULT
-from quorate.tools.progress import pause_progress, set_step
+from quorate.tools.command_line.progress import pause_progress, set_step
 
 from .json_output import json_option, print_json
 

@@ -28,9 +28,9 @@ from quorate.model.words import in_words
 from quorate.tools.changes.cluster import SettingsClient
 from quorate.tools.changes.fitness import client_environment
 from quorate.tools.changes.proposal import ChangeOptions, ask_confirmation, propose_settings, settings_change_command
+from quorate.tools.cluster.peer_requests import ask_peers
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.node_files import LEAVE_TIMEOUT_S, has_stack_exited, wait_for_nodes_to_leave
-from quorate.tools.peer_requests import ask_peers
+from quorate.tools.node.node_files import LEAVE_TIMEOUT_S, has_stack_exited, wait_for_nodes_to_leave
 
 _LEFT_SUFFIX = ".left"  # appended to the names of quorate.toml and the key file after leaving
 

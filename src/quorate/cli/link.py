@@ -19,8 +19,8 @@ from quorate.tools.changes.proposal import (
     run_reporting_errors,
     settings_change_command,
 )
+from quorate.tools.command_line.staging import config_option
 from quorate.tools.failure import Exit
-from quorate.tools.staging import config_option
 
 from .set import parse_pairs
 

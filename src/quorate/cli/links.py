@@ -6,7 +6,7 @@ import sys
 
 import click
 
-from quorate.tools.overview import format_links
+from quorate.tools.monitor.overview import format_links
 
 from .json_output import json_option, print_json
 from .status import colour_if_enabled, fetch_status

@@ -16,8 +16,8 @@ from pathlib import Path
 import msgspec
 
 from quorate.model.text.patterns import lazy_pattern
+from quorate.tools.command_line.options import CommandOption, OptionTable
 from quorate.tools.invocation import COMPAT_COMMANDS
-from quorate.tools.options import CommandOption, OptionTable
 from quorate.tools.pacemaker_commands import command_module
 from quorate.tools.shell import levels
 

@@ -28,10 +28,10 @@ from quorate.tools.changes.proposal import (
     run_reporting_errors,
     settings_change_command,
 )
+from quorate.tools.command_line.staging import config_option
 from quorate.tools.enrolment.invite import run_invitation
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.overview import format_node_state
-from quorate.tools.staging import config_option
+from quorate.tools.monitor.overview import format_node_state
 
 _INVITATION_MINUTES = 10
 _invite_option = click.option(

@@ -20,7 +20,7 @@ from quorate.host.state.kept_settings import node_settings
 from quorate.model import settings
 from quorate.model.ids import SECOND
 from quorate.model.reports import ExitCode
-from quorate.tools.progress import set_step
+from quorate.tools.command_line.progress import set_step
 
 from .wrapper import config_option
 

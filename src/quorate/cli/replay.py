@@ -33,10 +33,11 @@ from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.state.recording import DIRECTORY
 from quorate.model.words.reports import format_report
-from quorate.tools import overview, pacemaker_commands
+from quorate.tools import pacemaker_commands
 from quorate.tools.client import REPLY_TIMEOUT_SECONDS, AnswerT, raw_settings
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import Invocation
+from quorate.tools.monitor import overview
 
 from .json_output import format_json
 

@@ -22,8 +22,8 @@ from quorate.tools.changes.proposal import (
     run_reporting_errors,
     settings_change_command,
 )
+from quorate.tools.command_line.staging import config_option
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.staging import config_option
 
 from .json_output import json_option, print_json
 

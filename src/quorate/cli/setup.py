@@ -31,7 +31,7 @@ from quorate.tools.installation.layout import (
     required_symlinks,
     unit_files,
 )
-from quorate.tools.node_files import write_atomically
+from quorate.tools.node.node_files import write_atomically
 
 
 class SetupResult(msgspec.Struct):

@@ -8,10 +8,10 @@ import sys
 import click
 
 from quorate.model.messages import protocol
+from quorate.tools.command_line.terminal import BOLD_RED, GREEN, RED, YELLOW, colourize, make_colour_rule
 from quorate.tools.failure import CommandFailed
 from quorate.tools.invocation import invocation_from_process
-from quorate.tools.overview import assess_health, format_json, format_status, query_status
-from quorate.tools.terminal import BOLD_RED, GREEN, RED, YELLOW, colourize, make_colour_rule
+from quorate.tools.monitor.overview import assess_health, format_json, format_status, query_status
 
 COLOURS = (
     make_colour_rule(r"^!! .*", BOLD_RED),

@@ -26,7 +26,7 @@ from quorate.model.node_names import canonical_name, is_same_name
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
 from quorate.model.words import in_words
-from quorate.tools.progress import set_step
+from quorate.tools.command_line.progress import set_step
 
 from .wrapper import config_option
 

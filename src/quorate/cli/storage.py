@@ -15,6 +15,7 @@ import click
 
 from quorate.model.storage.storage_sets import NfsShare
 from quorate.tools.backends import open_backend
+from quorate.tools.command_line.staging import print_lines
 from quorate.tools.commands import resources
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.monitor.storage_sets import (
@@ -24,7 +25,6 @@ from quorate.tools.monitor.storage_sets import (
     VolumePath,
     storage_set_states,
 )
-from quorate.tools.staging import print_lines
 from quorate.tools.storage import arguments
 from quorate.tools.storage.create import create_set as create_set
 from quorate.tools.storage.give_back import give_back as give_back_sets

@@ -19,13 +19,13 @@ import click
 
 from quorate.model.storage.storage_sets import iscsi_name, storage_of
 from quorate.tools.backends import Backend, open_backend
+from quorate.tools.command_line.staging import print_lines, show_change
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history.difference import format_difference
 from quorate.tools.history.restore import preview_actions
 from quorate.tools.invocation import Invocation, invocation_from_process
 from quorate.tools.monitor.storage_sets import StorageSetState
 from quorate.tools.shell.session import Session
-from quorate.tools.staging import print_lines, show_change
 from quorate.tools.storage import access, disks, layout, renaming, volumes
 from quorate.tools.storage.arguments import parse_volumes, refusal_error
 from quorate.tools.storage.create import check_volume_names

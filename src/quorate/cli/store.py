@@ -17,10 +17,10 @@ from quorate.base.locations import config_path
 from quorate.model.settings import Settings
 from quorate.model.store import requests
 from quorate.store.commands import backups
+from quorate.tools.command_line.staging import config_option, with_error_reporting
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.monitor.formatting import format_count
-from quorate.tools.node_files import has_stack_exited, read_settings, require_manager_access
-from quorate.tools.staging import config_option, with_error_reporting
+from quorate.tools.node.node_files import has_stack_exited, read_settings, require_manager_access
 from quorate.tools.store import patroni
 from quorate.tools.store.client import StoreConnection, format_job, format_refusal, reply_error
 

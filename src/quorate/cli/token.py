@@ -14,8 +14,8 @@ from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.messages import peer_requests
 from quorate.model.secrets import Secret
 from quorate.model.state.console import DAY, TOKEN_NAME_PATTERN, TOKENS_RESOURCE, ApiToken, TokenScope, tokens_of
+from quorate.tools.cluster.peer_requests import ask_peers
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.peer_requests import ask_peers
 
 from .console import distribute_secret, require_local_user, with_config_and_error_handling
 from .json_output import json_option, print_json

@@ -32,9 +32,9 @@ from quorate.model.settings import SettingsError
 from quorate.model.text.escaping import escape_one_line
 from quorate.model.update import PAUSED_STEPS, NodeUpdateTurn, RebootPolicy, UpdateOptions, UpdateRun, UpdateStep
 from quorate.model.words import in_words
+from quorate.tools.command_line.progress import set_step
+from quorate.tools.command_line.staging import ask_confirmation
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.progress import set_step
-from quorate.tools.staging import ask_confirmation
 
 if TYPE_CHECKING:
     from quorate.analysis.update.plan import UpdatePlan

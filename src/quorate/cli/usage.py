@@ -21,12 +21,12 @@ from quorate.model.cib import Cib, options_at
 from quorate.model.state.usage import NodeUsage, ServiceUsage
 from quorate.model.words import in_words
 from quorate.tools.backends import Backend, open_backend
+from quorate.tools.command_line.staging import with_quorate_error_prefix
 from quorate.tools.commands.attributes import AttributeSelection, set_attribute_value
 from quorate.tools.commands.parameters import set_parameter
 from quorate.tools.commands.resources import UTILIZATION
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import invocation_from_process
-from quorate.tools.staging import with_quorate_error_prefix
 
 MEMORY_ATTRIBUTE = "memory"  # the attribute name that Pacemaker's documentation uses; values are in MiB
 EXIT_OK, EXIT_WARNING, EXIT_UNKNOWN = 0, 1, 3  # as for `quorate doctor`

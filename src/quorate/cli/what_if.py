@@ -29,10 +29,10 @@ from quorate.model.incidents import Fact, FactKind, Interruption
 from quorate.model.state import durations
 from quorate.model.state.durations import ActionStats, DurationsByAction
 from quorate.simulation.services import primitive_id
+from quorate.tools.command_line.staging import with_quorate_error_prefix
 from quorate.tools.doctor import stored
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import invocation_from_process
-from quorate.tools.staging import with_quorate_error_prefix
 
 from .json_output import json_option, print_json
 from .replay import local_recording_dir

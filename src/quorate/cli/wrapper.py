@@ -87,7 +87,7 @@ def run_and_exit(
 @contextmanager
 def _progress_with_prompts(activity: str) -> Iterator[None]:
     """Show the progress line, except during click's prompts, which write to the terminal past `sys.stdout`."""
-    from quorate.tools.progress import pause_progress, show_progress
+    from quorate.tools.command_line.progress import pause_progress, show_progress
 
     termui: Any = click.termui
     read_visible, read_hidden = termui.visible_prompt_func, termui.hidden_prompt_func

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from quorate.model.settings import Settings
 from quorate.tools.installation.layout import LOCAL_UNIT_DIR, has_packaged_unit, is_masked, path_in_root
-from quorate.tools.node_files import write_atomically
+from quorate.tools.node.node_files import write_atomically
 
 _STATE_FILE = "imported-disabled-units"  # In the state directory. A switch by an earlier release has left none.
 

@@ -18,8 +18,8 @@ from quorate.model.cib import Cib, CibError
 from quorate.model.settings import corosync as corosync_conf
 from quorate.model.settings.corosync import Section
 from quorate.model.text.escaping import replace_invisible
+from quorate.tools.cluster.group_facts import real_command_path
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.group_facts import real_command_path
 from quorate.tools.installation.programs import run_command
 from quorate.tools.invocation import Invocation
 

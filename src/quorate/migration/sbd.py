@@ -18,7 +18,7 @@ from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.settings import Settings
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.installation.layout import path_in_root
-from quorate.tools.node_files import write_atomically
+from quorate.tools.node.node_files import write_atomically
 
 from . import old_cluster
 from .small_files import load_small_text

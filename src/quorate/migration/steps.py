@@ -43,9 +43,9 @@ from quorate.tools.doctor import old_stack
 from quorate.tools.doctor.gathering import gather_facts
 from quorate.tools.doctor.old_stack import IMPORTED_CIB_FILE
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.first_cib import INITIAL_POSITION, write_first_cib
 from quorate.tools.invocation import Invocation
-from quorate.tools.node_files import is_manager_running, read_settings, require_manager_access, write_atomically
+from quorate.tools.node.first_cib import INITIAL_POSITION, write_first_cib
+from quorate.tools.node.node_files import is_manager_running, read_settings, require_manager_access, write_atomically
 from quorate.tools.pacemaker_commands import execute
 
 from . import boot_start, old_cluster

@@ -24,9 +24,9 @@ from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.model.words import in_words
 from quorate.tools.backends import open_backend
+from quorate.tools.cluster.group_facts import REAL_COMMAND_DIRECTORIES, real_command_path
 from quorate.tools.doctor.old_stack import replaces_corosync
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.group_facts import REAL_COMMAND_DIRECTORIES, real_command_path
 from quorate.tools.installation import diversions, installation_prefix
 from quorate.tools.installation.layout import (
     LOCAL_UNIT_DIR,
@@ -37,7 +37,7 @@ from quorate.tools.installation.layout import (
     is_masked,
     path_in_root,
 )
-from quorate.tools.node_files import is_manager_running, write_atomically
+from quorate.tools.node.node_files import is_manager_running, write_atomically
 from quorate.tools.setup.check import PORT_IN_USE_CODE, examine_machine
 
 from . import boot_start, old_cluster, resets, rpm_swap, sbd, unit_ties

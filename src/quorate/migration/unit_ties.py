@@ -22,7 +22,7 @@ from quorate.tools.installation.layout import (
     UNIT_NAME,
     path_in_root,
 )
-from quorate.tools.node_files import write_atomically
+from quorate.tools.node.node_files import write_atomically
 
 from .small_files import load_small_text
 

@@ -4,7 +4,7 @@ The question arrives as a `CouldStart` request. For each primitive, this module 
 environment that its agent would get (a `Candidate`). It bundles the candidates into a `Look`, the description of what
 to inspect. A separate program (`host/readiness/look`) runs the checks and returns a `Readiness` report.
 
-The same request lets the agents validate new parameters before a commit (`tools/change_check`).
+The same request lets the agents validate new parameters before a commit (`tools/commands/change_check`).
 """
 
 from __future__ import annotations

@@ -30,10 +30,10 @@ from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.state.drills import StoreDrillRecordRequest
 from quorate.model.state.history import FetchForkRequest
 from quorate.model.words import error_message
-from quorate.tools import drills
+from quorate.tools.cluster import drills
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history.reader import read_fork_and_mark_seen
-from quorate.tools.node_files import read_settings
+from quorate.tools.node.node_files import read_settings
 from quorate.tools.pacemaker_commands import execute
 
 # These take megabytes, and only an administrator's command needs them. So the first such request imports them.

@@ -67,7 +67,7 @@ _SHARED_MODULES = (
     "quorate.model.words.english.values",
     "quorate.model.words.english.warnings",
     "quorate.tools.backends.live",
-    "quorate.tools.preloaded",
+    "quorate.tools.server.preloaded",
     "quorate.tools.server",
     "zoneinfo",
 )

@@ -18,8 +18,8 @@ from quorate.model.messages import protocol
 from quorate.model.state.console import ApiToken
 from quorate.model.state.drills import Drill, DrillRecord, DrillStep
 from quorate.model.update import NodeUpdateTurn, UpdateRun, Updates, UpdateStep
+from quorate.tools.cluster.drills import update_drill_record
 from quorate.tools.confinement.problems import ConfinedProcess
-from quorate.tools.drills import update_drill_record
 from tests import REPO_ROOT, build
 from tests.runner import RUNNER
 from tests.unit.tools.fake_manager import FakeManager

@@ -21,7 +21,7 @@ QUORATE = [sys.executable, "-m", "quorate.cli.main"]
 SLOW_COMMAND = """
 import os, sys, time, click
 from quorate.cli.wrapper import run_and_exit
-from quorate.tools import progress
+from quorate.tools.command_line import progress
 progress.DELAY_SECONDS = progress._QUIET_SECONDS = progress._REFRESH_SECONDS = 0.02
 
 def wait_for(step):

@@ -11,7 +11,7 @@ from quorate.model.messages.visits import AuthenticatedUser, NodeQuery
 from quorate.model.readiness import AgentVerdict, ParameterProposal
 from quorate.peer_requests.visitors.judge import ConsoleRequestRefused
 from quorate.peer_requests.visitors.node_queries import require_permission
-from quorate.tools import change_check
+from quorate.tools.commands import change_check
 from tests.console.site import install_agents, running
 
 from . import standing

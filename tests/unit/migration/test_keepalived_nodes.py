@@ -13,8 +13,8 @@ from quorate.migration.keepalived import addresses, manage, scripts
 from quorate.model.addresses.reports import PROBE_ATTRIBUTE_PREFIX, ProbeReport, attribute_value
 from quorate.model.cib.status import set_attribute
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.import_progress import SWITCH_FILE, cib_for_invitees
-from quorate.tools.node_files import read_settings
+from quorate.tools.node.import_progress import SWITCH_FILE, cib_for_invitees
+from quorate.tools.node.node_files import read_settings
 from quorate.tools.shell.checks import _KNOWN_META_ATTRIBUTES
 
 from .keepalived_pairs import IP, NODES, Command, instance, plan_of, write_pair

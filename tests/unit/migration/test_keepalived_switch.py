@@ -14,7 +14,7 @@ from quorate.migration.keepalived import addresses, daemon, manage, mastership, 
 from quorate.model.cib.status import delete_attributes, get_attribute, set_attribute
 from quorate.model.settings import Settings
 from quorate.tools.failure import CommandFailed
-from quorate.tools.import_progress import ORIGIN_FILE
+from quorate.tools.node.import_progress import ORIGIN_FILE
 
 from .keepalived_pairs import IP, instance, plan_of, with_status
 

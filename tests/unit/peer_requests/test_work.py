@@ -8,7 +8,7 @@ from quorate.model.messages.peer_requests import CheckSettingsRequest
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.changes import set_options
 from quorate.peer_requests.work import PeerRequestExecutor
-from quorate.tools.node_files import read_settings
+from quorate.tools.node.node_files import read_settings
 
 from .work_helpers import FILE
 

@@ -31,7 +31,7 @@ NOT_SERVED = {
     "host/sockets/__init__.py": (2, "the functions that open Unix sockets"),
     "host/sockets/listening.py": (1, "the function that opens TCP ports"),
     "host/web/entrance.py": (1, "the function that opens the ports of HTTP servers"),
-    "tools/server.py": (1, "calls its own method `listen`"),
+    "tools/server/__init__.py": (1, "calls its own method `listen`"),
     "host/manager/address_driver.py": (1, "overhears ARP and NDP about its virtual IPs, and takes no requests"),
     "host/addresses/wire.py": (1, "hears the replies to its own probes, and takes no requests"),
     "cli/import_other_machines.py": (1, "overhears VRRP for one election, and takes no requests"),

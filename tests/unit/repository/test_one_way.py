@@ -51,7 +51,7 @@ JOBS = {
             "console/actions/changes.py": "keeps the new file open, to append to it without root's rights",
             "host/services/keeper_program.py": "runs apart, with the standard library alone",
             "host/run_reserve.py": "renames a spare file when there is no room for a new one",
-            "tools/server.py": "a socket",
+            "tools/server/__init__.py": "a socket",
             "host/process/lean_imports.py": "replaces the constants of a code object, not a file",
             "host/process/builds.py": "renames a whole directory, after one flush of its file system",
             **dict.fromkeys(
@@ -101,7 +101,7 @@ JOBS = {
             "peer_requests/visitors/console_socket.py": "decides by `frames.read_length` whether to read on",
             "host/remote/link.py": "the greeting before the frames has a fixed length",
             "tools/enrolment/channel.py": "the greeting before the frames has a fixed length",
-            "tools/server.py": "speaks to scripts/quorate-command, which imports nothing of quorate; a letter stands before each length",
+            "tools/server/__init__.py": "speaks to scripts/quorate-command, which imports nothing of quorate; a letter stands before each length",
         },
     ),
     "ask": Job(

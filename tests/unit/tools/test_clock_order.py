@@ -17,7 +17,7 @@ from quorate.model.secrets import Secret
 from quorate.model.state import fencings
 from quorate.model.state.console import ApiToken, SessionRevocation, build_registry
 from quorate.model.state.drills import DrillRecord, ServiceReadinessCheck
-from quorate.tools import peer_requests
+from quorate.tools.cluster import peer_requests
 from quorate.tools.pacemaker_commands import cibsecret
 from tests.unit.tools.pacemaker_commands.cibsecret_helpers import Nodes
 

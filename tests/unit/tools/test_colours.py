@@ -16,15 +16,15 @@ import pytest
 
 from quorate.cli import status as status_command
 from quorate.model.messages import protocol
-from quorate.tools import overview, pacemaker_commands
+from quorate.tools import pacemaker_commands
+from quorate.tools.command_line.terminal import BOLD, BOLD_RED, GREEN, RED, YELLOW, colourize
 from quorate.tools.doctor.text import COLOURS as DOCTOR
 from quorate.tools.invocation import capturing_invocation
-from quorate.tools.monitor import options
+from quorate.tools.monitor import options, overview
 from quorate.tools.monitor.options import DisplayOptions
 from quorate.tools.monitor.screen import truncate_to_screen
 from quorate.tools.pacemaker_commands import crm_mon
 from quorate.tools.pacemaker_commands.crm_mon import _COLOUR_RULES
-from quorate.tools.terminal import BOLD, BOLD_RED, GREEN, RED, YELLOW, colourize
 from tests.waiting import PATIENCE_SECONDS, until
 
 from .fake_manager import FakeManager

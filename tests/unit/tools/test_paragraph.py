@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.tools.terminal import wrap_paragraph
+from quorate.tools.command_line.terminal import wrap_paragraph
 
 TEXT = (
     "To do: Look who has the port (`ss -ulpn 'sport = :5405'` shows it), stop it; or choose another port on all nodes."

@@ -9,7 +9,7 @@ from quorate.core.access.visible import filter_status
 from quorate.model.cib import Cib
 from quorate.model.messages.protocol import CibChange, NodePromise, StatusQuery, StatusReply
 from quorate.model.self_fencing.promises import Promise
-from quorate.tools import overview
+from quorate.tools.monitor import overview
 from tests.messages import has_message
 from tests.unit.core.manager.rig import ManagerRig
 from tests.unit.tools.monitor.monitor_helpers import run

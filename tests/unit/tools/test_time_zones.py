@@ -13,7 +13,7 @@ import pytest
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import Invocation, capturing_invocation
 from quorate.tools.server import ToolServer
-from quorate.tools.workers import WorkerPool
+from quorate.tools.server.workers import WorkerPool
 from tests import REPO_ROOT
 
 CIB = """<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0" have-quorum="1">

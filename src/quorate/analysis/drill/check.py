@@ -21,8 +21,8 @@ from quorate.model.readiness import CouldStart, Readiness, decode_readiness
 from quorate.model.sentences import Sentence
 from quorate.model.state.drills import DrillRecord, ReadinessProblem, ServiceReadinessCheck
 from quorate.model.words import in_words
-from quorate.tools import drills
-from quorate.tools.peer_requests import ask_peers
+from quorate.tools.cluster import drills
+from quorate.tools.cluster.peer_requests import ask_peers
 
 from .services import DrilledService, find_services
 

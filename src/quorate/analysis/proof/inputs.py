@@ -36,7 +36,7 @@ from quorate.tools.doctor.drbd_findings import inspect_drbd
 from quorate.tools.doctor.stored import read_stored_cib
 from quorate.tools.failure import CommandFailed
 from quorate.tools.invocation import invocation_from_process
-from quorate.tools.node_files import is_manager_running, read_settings
+from quorate.tools.node.node_files import is_manager_running, read_settings
 
 from . import shifted_status
 from .configured import read_services

@@ -16,8 +16,8 @@ import click
 from quorate.model.dates.time import clamp_to_calendar
 from quorate.model.ids import SECOND
 from quorate.model.text.escaping import escape_one_line
+from quorate.tools.command_line.times import parse_time
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.times import parse_time
 
 
 def print_lines(lines: Iterable[str]) -> None:

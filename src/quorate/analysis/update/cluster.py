@@ -27,7 +27,7 @@ from quorate.model.update import (
 from quorate.tools.client import Connection, new_request_id, run_dir
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import invocation_from_process
-from quorate.tools.node_files import read_settings
+from quorate.tools.node.node_files import read_settings
 
 ATTEMPTS_MAX = 5  # attempts for a request that conflicts with a concurrent step of the run
 _RETRY_SECONDS = 0.3

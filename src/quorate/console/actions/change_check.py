@@ -1,4 +1,4 @@
-"""Applies the check of `quorate.tools.change_check` to a staged change, in a worker process.
+"""Applies the check of `quorate.tools.commands.change_check` to a staged change, in a worker process.
 
 The console may not run agents. So the first call may return proposals, and the second takes the verdicts on them.
 """
@@ -11,7 +11,7 @@ from quorate.core.replication.stored import apply_stored_change
 from quorate.model.readiness import AgentVerdict, ParameterProposal
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
-from quorate.tools.change_check import find_objections, find_proposals
+from quorate.tools.commands.change_check import find_objections, find_proposals
 
 from ..cluster import CommandRefused
 from ..reading.snapshot import parse_cib

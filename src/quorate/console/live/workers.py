@@ -28,7 +28,7 @@ from quorate.model.encoding.untrusted import decode_json
 from quorate.model.sentences import say
 from quorate.model.words import error_message
 from quorate.tools.failure import CommandFailed
-from quorate.tools.workers import WORKERS_MAX, WorkerPool
+from quorate.tools.server.workers import WORKERS_MAX, WorkerPool
 
 from ..cluster import CommandRefused, RequestRefused
 from ..values import Proof

@@ -27,10 +27,10 @@ from quorate.model.ids import SECOND
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import Sentence
 from quorate.model.words import in_words
+from quorate.tools.monitor.overview import PARTITION_RIGHTS
 from quorate.tools.monitor.resources import is_disabled
 from quorate.tools.monitor.status import ClusterStatus
 from quorate.tools.monitor.storage_sets import CacheMode, StorageSetLocation, StorageSetState, storage_set_states
-from quorate.tools.overview import PARTITION_RIGHTS
 
 from .samples import MetricFamily, MetricSamples
 

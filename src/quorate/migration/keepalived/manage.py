@@ -28,8 +28,8 @@ from quorate.model.values import is_true
 from quorate.tools.backends import open_backend
 from quorate.tools.doctor.imported_scripts import imported_primitives, may_run_on
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.import_progress import command_of
-from quorate.tools.node_files import is_manager_running
+from quorate.tools.node.import_progress import command_of
+from quorate.tools.node.node_files import is_manager_running
 from quorate.tools.pacemaker_commands import execute
 
 SWITCH_ATTRIBUTE = "keepalived"  # A transient attribute in which each node reports how far its switch has come.

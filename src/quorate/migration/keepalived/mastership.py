@@ -18,7 +18,7 @@ from quorate.model.cib import Cib
 from quorate.model.cib.resolved import resolved
 from quorate.tools.doctor.imported_scripts import notifier_entries
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.node_files import write_atomically
+from quorate.tools.node.node_files import write_atomically
 
 from . import addresses, daemon
 from .manage import ImportedGroup

@@ -13,7 +13,7 @@ from quorate.model.cib.nvpairs import resource_location, set_pair
 from quorate.model.settings import Settings
 from quorate.tools.doctor.imported_scripts import imported_primitives
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.import_progress import ORIGIN_FILE, command_of
+from quorate.tools.node.import_progress import ORIGIN_FILE, command_of
 
 from .manage import imported_groups
 

@@ -26,9 +26,9 @@ from quorate.model.settings import Settings
 from quorate.model.words.english import format_list
 from quorate.tools.doctor.stored import read_stored_cib
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.import_progress import SWITCH_FILE, command_of
 from quorate.tools.installation.layout import has_systemd
-from quorate.tools.node_files import is_manager_running, query_manager_status, write_atomically
+from quorate.tools.node.import_progress import SWITCH_FILE, command_of
+from quorate.tools.node.node_files import is_manager_running, query_manager_status, write_atomically
 
 from . import addresses, daemon, director, manage, mastership, origin, routes, scripts
 from .manage import ENDED, SWITCH_ATTRIBUTE

@@ -271,7 +271,7 @@ ANSWERS_BACKEND = Listener(
 TOOLS = Listener(
     title="The tool server",
     address="a socket in the run directory",
-    files=("tools/server.py",),
+    files=("tools/server/__init__.py",),
     limits={CONNECTIONS: Limit(root=64)},
     requests={
         "ClientCall": Rule("run a command in the server; the commands of other users run in their own processes", _ROOT)

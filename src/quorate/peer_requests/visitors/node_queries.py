@@ -131,7 +131,7 @@ class NodeQueries:
 
 
 def _ask_agents(run_dir: Path, query: NodeQuery) -> object:
-    from quorate.tools.change_check import ask_agents
+    from quorate.tools.commands.change_check import ask_agents
 
     return ask_agents({"QUORATE_RUN": str(run_dir)}, query.proposals)
 

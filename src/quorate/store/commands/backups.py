@@ -13,7 +13,7 @@ from quorate.model.store import backup, requests
 from quorate.model.store.entries import REQUEST_BYTES_MAX, RestorePart
 from quorate.model.words import in_words
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.node_files import write_atomically
+from quorate.tools.node.node_files import write_atomically
 from quorate.tools.store.client import StoreConnection, reply_error
 
 PART_BYTES_MAX = REQUEST_BYTES_MAX - 4096  # the size limit for one part of a restore, which must fit in one request

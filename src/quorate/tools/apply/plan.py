@@ -31,11 +31,11 @@ from quorate.model.words import in_words
 from ..backends import Backend
 from ..changes.cluster import SettingsClient
 from ..changes.proposal import check_proposal
+from ..command_line.progress import set_step
 from ..commands import resources as resource_reading
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..node_files import read_settings
-from ..progress import set_step
+from ..node.node_files import read_settings
 from ..shell.structure import detach
 from . import operator_state, resources, settings
 from .document import Document

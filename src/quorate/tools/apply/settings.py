@@ -35,7 +35,7 @@ from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..node_files import is_local_address, is_manager_running, read_settings, write_atomically
+from ..node.node_files import is_local_address, is_manager_running, read_settings, write_atomically
 from ..setup.check import examine_link
 from . import resources
 from .document import Document

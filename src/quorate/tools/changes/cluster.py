@@ -23,9 +23,9 @@ from quorate.model.settings import Link, SerialLink, Settings
 from quorate.model.settings.agreed import AgreedSettings
 
 from ..client import Connection, new_request_id
+from ..cluster.peer_requests import ask_peers
 from ..failure import CommandFailed, Exit
-from ..node_files import LEAVE_TIMEOUT_S, read_settings, wait_for_nodes_to_leave
-from ..peer_requests import ask_peers
+from ..node.node_files import LEAVE_TIMEOUT_S, read_settings, wait_for_nodes_to_leave
 from .fitness import client_environment
 
 PEER_TIMEOUT_SECONDS = 30.0  # includes the time that the nodes need to test new quorum tie-breakers

@@ -32,7 +32,7 @@ from quorate.model.settings.text import update_settings_text
 from quorate.model.words import in_words
 
 from ..enrolment.keys import load_transfer_key
-from ..node_files import read_keys, read_settings
+from ..node.node_files import read_keys, read_settings
 from ..setup import corosync
 from ..setup.check import examine_link, faulty_arbiters
 

@@ -25,10 +25,10 @@ from quorate.model.settings.effect import describe_change, no_quorum_reason
 from quorate.model.settings.raw import SettingsChangeError
 from quorate.model.settings.short_token import short_token_advice, shortest_token_ms
 from quorate.model.words import in_words
-from quorate.tools.clock_skew import CLOCK_SKEW_MS_MAX, CLOCK_SKEW_WARNING_MS, format_duration
+from quorate.tools.cluster.clock_skew import CLOCK_SKEW_MS_MAX, CLOCK_SKEW_WARNING_MS, format_duration
 
+from ..command_line.staging import config_option
 from ..failure import CommandFailed, Exit
-from ..staging import config_option
 from .cluster import SettingsCheckReports, SettingsClient
 
 _P = ParamSpec("_P")

@@ -16,7 +16,7 @@ from quorate.model.sentences import Sentence, say, with_remedy
 from quorate.model.settings import Settings
 from quorate.model.storage import dlm
 
-from ..group_facts import real_command_path
+from ..cluster.group_facts import real_command_path
 from ..installation.layout import path_in_root
 
 _CONF_FILE = Path("/etc/dlm/dlm.conf")

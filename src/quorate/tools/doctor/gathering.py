@@ -37,16 +37,15 @@ from quorate.model.state.drills import DrillRecord
 from quorate.model.state.fencings import FencingAttempts
 from quorate.model.words import in_words
 
-from .. import firewall
 from ..client import Connection
+from ..cluster.drills import read_drill_record as read_drills
+from ..cluster.peer_requests import ask_peers
 from ..confinement import problems as confinement
-from ..drills import read_drill_record as read_drills
 from ..failure import CommandFailed
-from ..node_files import is_manager_running, read_settings
-from ..peer_requests import ask_peers
+from ..node.node_files import is_manager_running, read_settings
 from ..setup.check import examine_machine, relax_for_startup
 from ..setup.networkd import examine_networkd_for_lifetimes
-from . import dlm, drbd, imported_scripts, machine, old_stack, storage_files, stored
+from . import dlm, drbd, firewall, imported_scripts, machine, old_stack, storage_files, stored
 from .machine import local_interfaces, local_zone_facts
 from .stored import read_stored_cib
 

@@ -14,7 +14,7 @@ from quorate.model.messages.peer_requests import MachineProblem
 from quorate.model.sentences import LocalizedText, say, with_remedy
 from quorate.model.settings import Settings
 
-from ..group_facts import real_command_path
+from ..cluster.group_facts import real_command_path
 from ..installation.diversions import can_divert
 from ..installation.layout import SBIN, has_packaged_unit, is_installed_by_rpm, is_masked, path_in_root
 from ..invocation import COMPAT_COMMANDS

@@ -20,7 +20,7 @@ from quorate.model.masking.masks import mask_commands
 from quorate.model.words import in_words
 from quorate.model.words.english import format_short_list
 
-from ..terminal import BOLD, BOLD_RED, GREEN, YELLOW, make_colour_rule, wrap_paragraph
+from ..command_line.terminal import BOLD, BOLD_RED, GREEN, YELLOW, make_colour_rule, wrap_paragraph
 from .gathering import GatheredFacts
 
 REPORT_WIDTH = 100

@@ -22,8 +22,8 @@ from quorate.model.messages import enrolment
 from quorate.model.settings import SerialLink, Settings
 
 from ..failure import CommandFailed, Exit
-from ..import_progress import awaits_switch, cib_for_invitees
-from ..node_files import query_manager_status
+from ..node.import_progress import awaits_switch, cib_for_invitees
+from ..node.node_files import query_manager_status
 from .channel import TIMEOUT_SECONDS, ChannelError, EnrolmentChannel
 from .keys import TransferKey, load_transfer_key
 

@@ -21,7 +21,7 @@ from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings
 from quorate.model.settings import corosync as corosync_conf
 
-from ..node_files import read_keys
+from ..node.node_files import read_keys
 
 
 class TransferKey(msgspec.Struct, frozen=True, kw_only=True):

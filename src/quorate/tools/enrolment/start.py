@@ -25,7 +25,7 @@ from ..commands.shared_addresses import agent_of
 from ..failure import CommandFailed, Exit
 from ..installation.layout import has_systemd, start_command
 from ..installation.programs import run_command
-from ..node_files import is_manager_running
+from ..node.node_files import is_manager_running
 
 START_AT_BOOT_COMMAND = "systemctl enable --now quorate"
 START_TIMEOUT_S = 120

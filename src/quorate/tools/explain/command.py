@@ -21,7 +21,7 @@ from quorate.model.values import parse_digits
 from quorate.model.words import in_words
 
 from ..backends import is_offline, open_backend
-from ..cib_text import parse_cib_root
+from ..command_line.cib_text import parse_cib_root
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from . import causes, drbd, text, trials

@@ -1,7 +1,7 @@
 """Dispatches the Pacemaker-compatible commands by name. `execute` runs one and turns its errors into an exit code.
 
 A command is a module in this package with a function `main(call) -> int`, where `call` is an `Invocation`. Its name is
-listed in `COMPAT_COMMANDS`. Modules are imported on first use; `tools/preloaded` imports the most frequently used ones
+listed in `COMPAT_COMMANDS`. Modules are imported on first use; `tools/server/preloaded` imports the most frequently used ones
 in advance.
 
 The crm shell and the reports also run commands. They are in a lower layer and cannot import this package, so `execute`
@@ -19,9 +19,9 @@ from types import ModuleType
 
 from quorate.model.text.escaping import format_invisible_warning
 
+from ..command_line.slow_commands import activity_of_call
 from ..failure import CommandFailed, Exit
 from ..invocation import AGENT_COMMANDS, COMPAT_COMMANDS, PACEMAKER_DAEMONS, PACEMAKERD, Invocation
-from ..slow_commands import activity_of_call
 
 LONG_RUNNING_OPTIONS = (
     "wait",

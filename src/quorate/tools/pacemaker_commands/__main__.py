@@ -14,8 +14,8 @@ from contextlib import AbstractContextManager, nullcontext
 
 from quorate.model.text.escaping import set_output_encoding
 
+from ..command_line.slow_commands import activity_of_call
 from ..invocation import invocation_from_process
-from ..slow_commands import activity_of_call
 from . import execute
 
 TERMINATION_SIGNALS = (signal.SIGTERM, signal.SIGHUP)
@@ -49,7 +49,7 @@ def main() -> int:
 def _progress_line(name: str, args: list[str]) -> AbstractContextManager[None]:
     if (activity := activity_of_call(name, args)) is None:
         return nullcontext()
-    from ..progress import show_progress  # imported late, because quick commands do not need it
+    from ..command_line.progress import show_progress  # imported late, because quick commands do not need it
 
     return show_progress(activity)
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from contextlib import closing
 
 from ..backends import Backend, open_backend
+from ..command_line.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from ..commands import attributes
 from ..commands.attributes import AttributeSelection
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from .output import CommandOutput, with_output
 from .times import duration_option_ms
 

@@ -18,10 +18,10 @@ from quorate.model.cib.paths import is_quick_search
 from quorate.model.text.escaping import invisible_character_names
 
 from ..backends import Backend, groups_of, open_backend
+from ..command_line.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from ..commands import cib
 from ..failure import CommandFailed, Exit, errno_text
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from .output import CommandOutput, run_with_output
 from .times import check_duration_options, duration_option_ms
 

@@ -16,11 +16,11 @@ from quorate.model.secrets import ALTERED, MARK, Secret, validate_secret
 from quorate.model.words import in_words
 
 from ..backends import Backend, open_backend
+from ..cluster.peer_requests import ask_peers, store_secrets
+from ..command_line.options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from ..commands import parameters, resources
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
-from ..peer_requests import ask_peers, store_secrets
 
 TABLE = OptionTable(
     "cibsecret",

@@ -10,8 +10,8 @@ import getopt
 
 from quorate.model.values import parse_digits
 
-from .. import group_facts
-from ..group_facts import GroupFacts
+from ..cluster import group_facts
+from ..cluster.group_facts import GroupFacts
 from ..invocation import Invocation
 
 USAGE = """corosync-cfgtool [[-i <interface ip>] [-b] -s] [-n] [-a nodeid] [-h]

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import getopt
 
-from .. import group_facts
+from ..cluster import group_facts
 from ..invocation import Invocation
 
 USAGE = """

@@ -9,8 +9,8 @@ from __future__ import annotations
 import getopt
 import time
 
-from .. import group_facts
-from ..group_facts import GroupFacts
+from ..cluster import group_facts
+from ..cluster.group_facts import GroupFacts
 from ..invocation import Invocation
 
 USAGE = """usage: 

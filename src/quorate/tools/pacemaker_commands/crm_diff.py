@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from quorate.model.cib import Cib, CibError, apply_patchset, create_patchset, parse_fragment
 
+from ..command_line.options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from .output import serialize
 
 TABLE = OptionTable(

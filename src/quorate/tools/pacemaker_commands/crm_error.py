@@ -13,9 +13,9 @@ from collections.abc import Callable
 
 from quorate.model.reports import EXIT_DESCRIPTIONS, exit_name
 
+from ..command_line.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from ..failure import CommandFailed, Exit, exit_description
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from .output import CommandOutput, with_output
 
 TABLE = OptionTable(

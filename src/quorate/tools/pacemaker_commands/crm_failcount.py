@@ -8,11 +8,11 @@ from quorate.model.dates.time import parse_interval_ms
 from quorate.model.values import parse_integer
 
 from ..backends import Backend, open_backend
+from ..command_line.options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from ..commands import attributes
 from ..commands.attributes import AttributeSelection
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from . import crm_resource
 
 INFINITY = 1_000_000

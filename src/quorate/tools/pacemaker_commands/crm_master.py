@@ -5,9 +5,9 @@ It is a wrapper around crm_attribute, with a different default lifetime.
 
 from __future__ import annotations
 
+from ..command_line.options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from . import crm_attribute
 
 TABLE = OptionTable(

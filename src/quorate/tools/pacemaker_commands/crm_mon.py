@@ -17,13 +17,13 @@ from quorate.model.dates.time import parse_interval_ms
 from quorate.model.values import parse_digits
 
 from ..backends import is_offline, open_backend
+from ..command_line.options import APPLICATION_OPTIONS, PACEMAKER_VERSION, OptionTable, ParsedArgs, opt, with_options
+from ..command_line.terminal import BOLD, BOLD_RED, GREEN, RED, YELLOW, colourize, make_colour_rule
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..monitor import html, json, options, text, xml
 from ..monitor.options import DEFAULT_TEXT_SECTIONS, DEFAULT_XML_SECTIONS, DisplayOptions, apply_section_option
 from ..monitor.status import ClusterStatus, build_status
-from ..options import APPLICATION_OPTIONS, PACEMAKER_VERSION, OptionTable, ParsedArgs, opt, with_options
-from ..terminal import BOLD, BOLD_RED, GREEN, RED, YELLOW, colourize, make_colour_rule
 from .output import FileSink, finish_result_document, new_result_document, serialize
 from .times import check_duration_options
 

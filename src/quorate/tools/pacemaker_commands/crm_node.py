@@ -9,10 +9,10 @@ from lxml import etree
 from quorate.model.values import parse_digits
 
 from ..backends import Backend, open_backend
+from ..command_line.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from ..commands import nodes
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from .output import CommandOutput, run_with_output
 
 API_VERSION = "2.32"  # the first version of the XML output schema that covers this command

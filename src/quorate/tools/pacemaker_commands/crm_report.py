@@ -21,14 +21,14 @@ from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.files import is_contained_path
 from quorate.model.masking.masks import MaskError
 from quorate.model.messages import peer_requests
+from quorate.tools.command_line.times import parse_time
 from quorate.tools.report import collection
 from quorate.tools.report.collection import MASKED_NAMES_FILE, masked_counts_by_name, merge_logs
-from quorate.tools.times import parse_time
 
+from ..cluster.peer_requests import ask_peers
+from ..command_line.options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
-from ..peer_requests import ask_peers
 from . import execute
 
 # The files of a report: each node's data, all logs merged by time, an analysis of notable lines, and a guide to the

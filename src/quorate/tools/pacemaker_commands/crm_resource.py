@@ -14,13 +14,13 @@ from quorate.model.dates.time import parse_interval_ms
 from quorate.model.masking.masks import mask_commands
 
 from ..backends import open_backend
+from ..command_line.options import ParsedArgs, with_options
 from ..commands import constraints, parameters, resources
 from ..commands.agent_actions import AGENT_ACTION_BY_OPTION
 from ..commands.resources import META
 from ..failure import CommandFailed, Exit, NotFound, exit_description
 from ..invocation import Invocation
 from ..monitor.resources import active_nodes_of, bundle_parts
-from ..options import ParsedArgs, with_options
 from . import resource_agents, resource_changes, resource_lists
 from .output import CommandOutput, run_with_output
 from .resource_changes import clear_all_history, clear_failures

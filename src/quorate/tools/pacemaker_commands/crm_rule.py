@@ -13,9 +13,9 @@ from quorate.model.rules import RuleInput, date_limits, evaluate_rule
 from quorate.model.rules.date_spec import compare_to_spec
 
 from ..backends import open_backend
+from ..command_line.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from .output import CommandOutput, with_output
 
 TABLE = OptionTable(

@@ -18,10 +18,10 @@ from quorate.model.cib import Cib, CibError, create_patchset, parse_fragment
 from quorate.model.text.escaping import escape_one_line, escape_xml
 
 from ..backends import Backend, open_backend, shadow_path
+from ..command_line.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from ..commands import cib as cib_commands
 from ..failure import CommandFailed, Exit, errno_text
 from ..invocation import Invocation, read_bounded, write_private_file
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from .output import CommandOutput, serialize, with_output
 
 _QUERY_GROUP, _COMMAND_GROUP, _ADDITIONAL_GROUP = "Queries", "Commands", "Additional Options"

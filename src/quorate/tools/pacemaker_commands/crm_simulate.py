@@ -23,10 +23,10 @@ from quorate.model.reports import Severity
 from quorate.model.values import parse_digits
 from quorate.model.words import in_words
 
-from ..cib_text import parse_cib_root
+from ..command_line.cib_text import parse_cib_root
+from ..command_line.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from ..simulate import summary as simulate_summary
 from ..simulate import xml as simulate_xml
 from ..simulate.injection import inject_events, parse_operation_spec

@@ -11,10 +11,10 @@ from contextlib import closing
 from quorate.model.values import is_true
 
 from ..backends import open_backend
+from ..command_line.options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from ..commands.nodes import confirm_standby
 from ..failure import CommandFailed, Exit, NoSuchNode
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from . import crm_attribute
 
 TABLE = OptionTable(

@@ -15,10 +15,10 @@ from quorate.model.values import is_true
 from quorate.tools.monitor.formatting import format_ctime
 
 from ..backends import Backend, open_backend
+from ..command_line.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from ..failure import CommandFailed, Exit, NotFound, errno_text
 from ..invocation import Invocation
 from ..monitor.status import all_tickets as monitored_tickets
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from .output import CommandOutput, serialize, with_output
 
 _QUERY_GROUP, _COMMAND_GROUP, _ADVANCED_GROUP, _ADDITIONAL_GROUP = (

@@ -18,11 +18,11 @@ from quorate.model.text.escaping import escape_one_line, invisible_character_nam
 from quorate.model.words import in_words
 
 from ..backends import open_backend
+from ..command_line.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from ..commands.retired import find_obsolete_settings
 from ..commands.shared_addresses import SHARED_AGENT, cloned_addresses, format_problem
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from .output import CommandOutput, with_output
 
 # Scheduler messages that describe the cluster's current state rather than its configuration. They are not reported.

@@ -15,11 +15,11 @@ from quorate.tools.monitor.formatting import format_iso_time
 
 from ..backends import Backend, open_backend
 from ..client import run_dir
+from ..cluster.peer_requests import ping_node
+from ..command_line.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from ..commands import nodes, resources
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
-from ..peer_requests import ping_node
 from .output import CommandOutput, run_with_output
 from .times import check_duration_options, duration_option_ms
 

@@ -17,9 +17,9 @@ from contextlib import closing
 from quorate.model.values import parse_digits
 
 from ..backends import open_backend
+from ..command_line.options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 
 POLL_SECONDS = 0.25
 _FINAL_CODES = (Exit.USAGE, Exit.NOSUCH, Exit.INSUFFICIENT_PRIV)  # Asking again would not change these answers.

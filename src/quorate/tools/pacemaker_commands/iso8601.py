@@ -19,9 +19,9 @@ from quorate.model.dates.time import (
 )
 from quorate.model.dates.zones import UTC, Zone
 
+from ..command_line.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from .output import CommandOutput, with_output
 
 SECONDS_BEFORE_EPOCH = 62_135_596_800  # seconds from the first day of year 1 to 1970, as Pacemaker counts them

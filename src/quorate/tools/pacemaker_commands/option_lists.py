@@ -15,7 +15,7 @@ from lxml import etree
 from quorate.model.options import CLUSTER_OPTIONS, FENCING_OPTIONS, PRIMITIVE_OPTIONS, Option, ValueKind
 from quorate.model.options.cluster import no_effect_options
 
-from ..options import PACEMAKER_VERSION
+from ..command_line.options import PACEMAKER_VERSION
 from .output import CommandOutput
 
 

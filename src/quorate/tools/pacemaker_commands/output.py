@@ -10,9 +10,9 @@ from collections.abc import Callable
 
 from lxml import etree
 
+from ..command_line.options import OptionTable, ParsedArgs, with_options
 from ..failure import CommandFailed, Exit, exit_description
 from ..invocation import Invocation
-from ..options import OptionTable, ParsedArgs, with_options
 
 API_VERSION = "2.25"  # the version of the output schema (api-result.rng) that is printed
 

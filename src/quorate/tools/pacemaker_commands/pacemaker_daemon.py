@@ -21,9 +21,9 @@ from quorate.model.cib.status import FEATURE_SET
 from quorate.model.options import CLUSTER_OPTIONS, FENCING_OPTIONS, Option, ValueKind
 from quorate.model.options.cluster import no_effect_options
 
+from ..command_line.options import PACEMAKER_VERSION
 from ..failure import Exit
 from ..invocation import PACEMAKERD, Invocation
-from ..options import PACEMAKER_VERSION
 from .option_lists import add_descriptions, allowed_values, takes_time_or_keyword, with_newer_names
 
 _ADVANCED_PREFIX = "*** Advanced Use Only *** "

@@ -15,12 +15,12 @@ from quorate.model.dates.time import parse_interval_ms
 from quorate.model.secrets import names_a_secret
 from quorate.tools.monitor.formatting import rc_text
 
+from ..command_line.options import ParsedArgs
 from ..commands import agent_actions, agents, resources
 from ..commands.agent_actions import AgentCall, AgentResult
 from ..failure import CommandFailed, Exit, NotFound, exit_description
 from ..invocation import Invocation
 from ..monitor.resources import active_nodes_of
-from ..options import ParsedArgs
 from .output import CommandOutput
 from .times import duration_option_ms
 

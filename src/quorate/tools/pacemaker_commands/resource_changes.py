@@ -81,7 +81,7 @@ def _check_parameters(context: OperationContext, operations: list[Operation]) ->
         return
     from quorate.diagnosis.doctor import format_dangerous_settings
 
-    from ..change_check import check_change
+    from ..commands.change_check import check_change
 
     current = context.backend.cib()
     target = current.copy()

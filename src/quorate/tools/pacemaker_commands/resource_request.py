@@ -11,10 +11,10 @@ from lxml import etree
 from quorate.core.scheduler import WorkingSet, unpack
 
 from ..backends import Backend
+from ..command_line.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from ..commands import resources
 from ..commands.resources import INSTANCE, META, UTILIZATION, XML_ATTRIBUTES
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from .output import CommandOutput
 
 _QUERY_GROUP, _COMMAND_GROUP, _LOCATION_GROUP, _ADVANCED_GROUP, _ADDITIONAL_GROUP = (

@@ -8,11 +8,11 @@ from quorate.model.messages import protocol
 from quorate.tools.monitor.formatting import format_count, format_iso_time, format_resolved_suffix
 
 from ..backends import Backend, open_backend
+from ..command_line.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from ..commands import agents, fencing
 from ..failure import CommandFailed, Exit, errno_text
 from ..invocation import Invocation
 from ..monitor.xml import add_fence_element
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from .output import CommandOutput, run_with_output
 from .times import check_duration_options, duration_option_ms
 

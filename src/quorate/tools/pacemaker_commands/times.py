@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from quorate.model.dates.time import parse_interval_ms
 
+from ..command_line.options import ParsedArgs
 from ..failure import CommandFailed, Exit
-from ..options import ParsedArgs
 
 
 def duration_option_ms(parsed: ParsedArgs, option: str, default: int = 0) -> int:

@@ -42,7 +42,7 @@ from quorate.model.sentences import LocalizedText, say, unpack_remedy, with_reme
 from quorate.model.settings import BroadcastLink, Link, MulticastLink, SerialLink, Settings
 from quorate.model.state.console import USER as CONSOLE
 from quorate.model.store.requests import ETCD_USER as ETCD
-from quorate.tools.node_files import is_local_address, is_manager_running, read_keys
+from quorate.tools.node.node_files import is_local_address, is_manager_running, read_keys
 
 from ..installation import accounts
 from . import corosync, networkd

@@ -22,7 +22,7 @@ from quorate.model.messages.peer_requests import MachineProblem
 from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings
 from quorate.model.settings import corosync as corosync_conf
-from quorate.tools.node_files import write_atomically
+from quorate.tools.node.node_files import write_atomically
 
 from ..failure import Exit
 

@@ -344,7 +344,7 @@ class StagedCib:
         is_refused = not is_forced and any(finding.is_error for finding in findings)
         if is_refused or _resource_xml(self.original) == _resource_xml(self.cib):
             return findings
-        from ..change_check import check_change
+        from ..commands.change_check import check_change
 
         texts = {finding.text for finding in findings}
         return findings + [

@@ -11,8 +11,8 @@ from collections.abc import Iterable
 
 from quorate.model.values import parse_digits
 
+from ..command_line.terminal import wrap_paragraph
 from ..failure import CommandFailed
-from ..terminal import wrap_paragraph
 from . import levels
 from .language.lexer import LanguageError, normalize_typography, split_line
 from .levels import Command, Level

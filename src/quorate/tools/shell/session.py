@@ -247,7 +247,7 @@ def ask_at_terminal(question: str) -> str:
     """Ask a question at the terminal when the shell runs in its own process. Return the answer, or "" at the end of
     input.
     """
-    from ..progress import pause_progress
+    from ..command_line.progress import pause_progress
 
     with pause_progress():
         sys.stdout.write(question)

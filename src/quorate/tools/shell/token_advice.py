@@ -19,7 +19,7 @@ def check_token(original: Cib, staged: Cib, environ: Mapping[str, str]) -> Itera
     from quorate.model.settings import SettingsError
     from quorate.model.settings.short_token import format_longer_token_command, short_token_advice
 
-    from ..node_files import read_settings
+    from ..node.node_files import read_settings
 
     try:
         settings = read_settings(Path(config_file(environ)))

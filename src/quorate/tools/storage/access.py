@@ -23,14 +23,14 @@ from quorate.model.secrets import MARK, SUPERSEDED, Secret
 from quorate.model.text.patterns import lazy_pattern
 from quorate.tools.monitor.storage_sets import StorageSetState
 
+from ..cluster.peer_requests import ask_peers, store_secret
+from ..command_line.staging import ask_confirmation, print_lines, show_change
 from ..failure import CommandFailed, Exit
 from ..history.difference import format_difference
 from ..history.restore import preview_actions
 from ..invocation import Invocation
-from ..peer_requests import ask_peers, store_secret
 from ..shell.configuration import StagedCib
 from ..shell.session import Session
-from ..staging import ask_confirmation, print_lines, show_change
 from .arguments import refusal_error
 from .layout import stage_parameter
 

@@ -19,6 +19,7 @@ from quorate.model.cib.resolved import Resolver
 from quorate.model.storage.storage_sets import StorageLayout, iscsi_name, storage_of
 from quorate.model.values import parse_digits
 
+from ..command_line.staging import ask_confirmation, print_lines, show_change
 from ..commands import agent_actions
 from ..failure import CommandFailed, Exit
 from ..history.difference import format_difference
@@ -26,7 +27,6 @@ from ..history.restore import preview_actions
 from ..invocation import Invocation
 from ..shell.language.lexer import LanguageError
 from ..shell.session import Session
-from ..staging import ask_confirmation, print_lines, show_change
 from . import layout
 from .arguments import SERIAL_BYTES, CreateSetRequest, ExportProtocol, refusal_error
 from .devices import LocalDevices

@@ -25,11 +25,11 @@ from quorate.model.values import parse_digits
 from quorate.tools.monitor.storage_sets import StorageSetLocation, StorageSetState, storage_set_states
 
 from ..backends import Backend
+from ..command_line.staging import print_lines
 from ..commands import constraints, resources
 from ..failure import CommandFailed, Exit
 from ..monitor.status import fail_count_and_last_failure
 from ..simulate import summary as simulate_summary
-from ..staging import print_lines
 
 # The checks and estimates come first, as pure functions. Each problem is reported as one sentence that includes the
 # remedy.

@@ -15,6 +15,7 @@ from quorate.core.scheduler.working_set import Resource
 from quorate.model.cib.document import Element
 from quorate.model.values import INFINITY, score_or_zero
 
+from ..command_line.staging import ask_confirmation, print_lines, show_change
 from ..commands import parameters, resources
 from ..failure import CommandFailed, Exit
 from ..history.difference import format_difference
@@ -23,7 +24,6 @@ from ..invocation import Invocation
 from ..shell.configuration import StagedCib
 from ..shell.session import Session
 from ..shell.structure import delete
-from ..staging import ask_confirmation, print_lines, show_change
 
 STOP_TIMEOUT_MS = 600_000
 

@@ -20,6 +20,7 @@ from quorate.core.scheduler import WorkingSet
 from quorate.model.storage.storage_sets import MOVE_CONSTRAINT_PREFIX, StorageSet, storage_of
 from quorate.tools.monitor.storage_sets import StorageSetLocation, StorageSetState, storage_set_states
 
+from ..command_line.staging import ask_confirmation, print_lines, show_change
 from ..commands import resources
 from ..commands.parameters import ParameterChange
 from ..failure import CommandFailed, Exit
@@ -30,7 +31,6 @@ from ..shell import structure
 from ..shell.configuration import StagedCib
 from ..shell.language.lexer import LanguageError
 from ..shell.session import Session
-from ..staging import ask_confirmation, print_lines, show_change
 from . import access, layout, volumes
 from .arguments import parse_set_name, refusal_error
 from .devices import LocalDevices

@@ -16,9 +16,9 @@ import msgspec
 from quorate.tools.monitor.storage_sets import StorageSetLocation, StorageSetState, storage_set_states
 
 from ..backends import Backend
+from ..command_line.staging import ask_confirmation, print_lines
 from ..commands import resources
 from ..failure import CommandFailed, Exit
-from ..staging import ask_confirmation, print_lines
 from .arguments import refusal_error
 
 OUTPUT_CHARS_MAX = 500  # how much of a failed command's output is quoted

@@ -21,7 +21,7 @@ from quorate.model.store.requests import ETCD_VERSION, ReadRequest, ReadResult
 from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit
-from ..node_files import read_settings
+from ..node.node_files import read_settings
 from .client import StoreConnection
 
 REPLY_TIMEOUT_SECONDS = 4.0

@@ -51,7 +51,7 @@ NO_CHECKS = {
     "runs the command that its caller has typed, as the caller": (
         "cli/lab.py",
         "tools/pacemaker_commands/crm_shadow.py",
-        "tools/group_facts.py",
+        "tools/cluster/group_facts.py",
         "tools/shell/levels/configure_show.py",
         "store/commands/guarding.py",
         "store/commands/jobs.py",
@@ -62,7 +62,7 @@ NO_CHECKS = {
         "host/volume_export/system.py",
         "tools/confinement/policy.py",
         "tools/confinement/problems.py",
-        "tools/firewall.py",
+        "tools/doctor/firewall.py",
         "tools/installation/accounts.py",
         "tools/installation/diversions.py",
         "cli/setup.py",

@@ -18,9 +18,9 @@ from quorate.model.sentences import say
 from quorate.model.words import in_words
 from quorate.tools.doctor import text
 from quorate.tools.doctor.gathering import GatheredFacts
+from quorate.tools.monitor.overview import assess_health
 from quorate.tools.monitor.status import build_status
 from quorate.tools.monitor.text import format_simple_status
-from quorate.tools.overview import assess_health
 
 from .clusters import facts
 from .states import APP, AT, CRASH, DB, NOW, POWER, WEB, State, cluster, history, ran, recorded, up

@@ -13,7 +13,7 @@ from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import Sentence
 from quorate.model.words import LANGUAGES, can_localize
 from quorate.tools.monitor.headlines import top_lines
-from quorate.tools.overview import format_json, format_status
+from quorate.tools.monitor.overview import format_json, format_status
 
 from .clusters import NOW, status
 from .drbd_helpers import BAN, recorded_cib

@@ -20,7 +20,7 @@ from quorate.host.state.kept_settings import (
 from quorate.model.settings import SettingsError
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.changes import rename_node
-from quorate.tools.node_files import read_settings
+from quorate.tools.node.node_files import read_settings
 
 TEXT = """# our web servers
 cluster = "web"

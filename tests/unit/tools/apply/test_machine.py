@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.tools.node_files import read_settings
+from quorate.tools.node.node_files import read_settings
 from tests.messages import has_message
 from tests.ports import free_port
 

@@ -11,7 +11,7 @@ from quorate.host.manager.own_attributes import LockspaceCheck
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
 from quorate.model.words import in_words
-from quorate.tools import firewall
+from quorate.tools.doctor import firewall
 from quorate.tools.doctor.dlm import dlm_problems
 from tests.build import settings_toml
 

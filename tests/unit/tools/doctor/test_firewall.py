@@ -12,7 +12,7 @@ import pytest
 from quorate.diagnosis.doctor import MachineProblem, NetworkInterface
 from quorate.model.settings import Settings
 from quorate.model.words import in_words
-from quorate.tools import firewall
+from quorate.tools.doctor import firewall
 from tests import build
 
 CARDS = {"10.0.0.1": NetworkInterface(interface="eth0", network="10.0.0.0/24", underlying_nic="eth0")}

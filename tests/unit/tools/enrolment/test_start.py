@@ -29,7 +29,7 @@ from quorate.tools.commands import agents
 from quorate.tools.enrolment import start
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import capturing_invocation
-from quorate.tools.node_files import read_keys, read_settings
+from quorate.tools.node.node_files import read_keys, read_settings
 from tests.messages import has_message
 from tests.unit.tools.shell.shells import ADDRESS_AGENTS, install_agents
 

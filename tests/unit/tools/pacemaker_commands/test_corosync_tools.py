@@ -14,7 +14,8 @@ from pathlib import Path
 import pytest
 
 from quorate.model.messages import protocol
-from quorate.tools import group_facts, pacemaker_commands
+from quorate.tools import pacemaker_commands
+from quorate.tools.cluster import group_facts
 from quorate.tools.invocation import capturing_invocation
 from tests.unit.tools.fake_manager import FakeManager
 from tests.waiting import PATIENCE_SECONDS

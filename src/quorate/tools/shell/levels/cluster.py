@@ -27,11 +27,17 @@ from quorate.model.values import parse_digits
 from quorate.model.words import in_words
 from quorate.tools.installation.layout import UNIT_NAME, has_systemd
 
-from ... import overview
 from ...doctor.gathering import gather_facts
 from ...doctor.text import format_verdict
 from ...failure import CommandFailed, Exit
-from ...node_files import LEAVE_TIMEOUT_S, has_stack_exited, is_manager_running, read_settings, wait_for_nodes_to_leave
+from ...monitor import overview
+from ...node.node_files import (
+    LEAVE_TIMEOUT_S,
+    has_stack_exited,
+    is_manager_running,
+    read_settings,
+    wait_for_nodes_to_leave,
+)
 from ...setup.check import faulty_arbiters
 from .. import completions
 from ..session import Session

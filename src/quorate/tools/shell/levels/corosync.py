@@ -7,7 +7,7 @@ level works with both. `corosync.conf` exists only with Corosync. This level sho
 
 from __future__ import annotations
 
-from ... import group_facts
+from ...cluster import group_facts
 from .. import completions
 from ..language.lexer import LanguageError
 from ..session import Session

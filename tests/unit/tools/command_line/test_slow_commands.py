@@ -6,8 +6,8 @@ import socket
 import sys
 from pathlib import Path
 
+from quorate.tools.command_line.slow_commands import activity_of_call
 from quorate.tools.pacemaker_commands import needs_caller_process
-from quorate.tools.slow_commands import activity_of_call
 from tests.terminal import run_in_terminal
 
 

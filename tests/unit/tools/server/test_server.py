@@ -20,11 +20,11 @@ from quorate.tools import pacemaker_commands
 from quorate.tools import server as module
 from quorate.tools.invocation import AGENT_COMMANDS, COMPAT_COMMANDS, Invocation
 from quorate.tools.server import CALLS_MAX, CallerDisconnected, ClientCall, ToolServer, parse_call
-from quorate.tools.workers import WorkerPool
+from quorate.tools.server.workers import WorkerPool
 from tests import REPO_ROOT
 from tests.waiting import PATIENCE_SECONDS
 
-from .fake_manager import FakeManager
+from ..fake_manager import FakeManager
 
 CLIENT = REPO_ROOT / "scripts" / "quorate-command"
 

@@ -23,8 +23,8 @@ from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say, with_remedy
 from quorate.model.settings import FILE_BYTES_MAX, Mistake, Settings, SettingsError
 
-from .client import SOCKET_NAME, Connection, no_permission_error
-from .failure import CommandFailed
+from ..client import SOCKET_NAME, Connection, no_permission_error
+from ..failure import CommandFailed
 
 
 def read_settings(path: Path) -> Settings:

@@ -20,7 +20,7 @@ from quorate.model.state.drills import (
     parse_record,
 )
 
-from .failure import CommandFailed
+from ..failure import CommandFailed
 from .peer_requests import ask_peers
 
 _PEER_TIMEOUT_SECONDS = 20.0

@@ -24,8 +24,8 @@ from quorate.model.messages import peer_requests
 from quorate.model.secrets import SUPERSEDED, Secret, next_version
 from quorate.model.sentences import say
 
-from .client import run_dir
-from .failure import CommandFailed, Exit
+from ..client import run_dir
+from ..failure import CommandFailed, Exit
 
 RETRY_SECONDS = 20.0  # how long to retry; a membership change may take this long
 _RETRY_PAUSE_SECONDS = 0.5

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from quorate.tools.times import parse_time
+from quorate.tools.command_line.times import parse_time
 
 NOON = 1_795_262_400  # Saturday 2026-11-21 12:00:00 UTC
 

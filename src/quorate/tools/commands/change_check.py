@@ -24,11 +24,11 @@ from quorate.model.readiness import VALIDATION_SECONDS, AgentVerdict, CouldStart
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.settings import Settings, SettingsError
 
-from .backends import is_offline
-from .failure import CommandFailed, Exit
-from .invocation import Invocation
-from .node_files import read_settings
-from .peer_requests import ask_peers
+from ..backends import is_offline
+from ..cluster.peer_requests import ask_peers
+from ..failure import CommandFailed, Exit
+from ..invocation import Invocation
+from ..node.node_files import read_settings
 
 _ANSWER_SECONDS = VALIDATION_SECONDS + 5
 _CLONE_OPTIONS = ("notify", "globally-unique", "clone-max", "clone-node-max", "promoted-max", "promoted-node-max")

@@ -12,8 +12,8 @@ from functools import partial
 
 import msgspec
 
-from .failure import CommandFailed, Exit
-from .invocation import Invocation
+from ..failure import CommandFailed, Exit
+from ..invocation import Invocation
 
 PACEMAKER_VERSION = "2.1.5"  # the version of Pacemaker whose command-line interface is implemented
 

@@ -16,8 +16,8 @@ from quorate.diagnosis.promise_summary import summarize_promises
 from quorate.model.messages import protocol
 from quorate.model.text.escaping import escape_one_line
 
-from .client import Connection, run_dir
-from .invocation import invocation_from_process
+from ..client import Connection, run_dir
+from ..invocation import invocation_from_process
 
 if TYPE_CHECKING:
     from quorate.diagnosis.doctor import ListedService
@@ -59,7 +59,7 @@ def assess_health(reply: protocol.StatusReply) -> Health:
     from quorate.diagnosis.doctor import list_services, summarize_health
     from quorate.model.cib import Cib
 
-    from .monitor.headlines import format_points, format_top_lines
+    from .headlines import format_points, format_top_lines
 
     cib, now = Cib(etree.fromstring(reply.cib)), invocation_from_process("quorate", []).now()
     points = summarize_health(cib, now, reply)

@@ -39,9 +39,9 @@ from quorate.base.shortages import RETRY_SECONDS, is_shortage, try_start_thread
 from quorate.model.access.rules import Role
 from quorate.model.access.table import CONNECTIONS, TOOLS
 
-from .client import run_dir
-from .failure import CommandFailed, Exit
-from .invocation import INPUT_BYTES_MAX, Invocation, TerminalSink
+from ..client import run_dir
+from ..failure import CommandFailed, Exit
+from ..invocation import INPUT_BYTES_MAX, Invocation, TerminalSink
 from .workers import WorkerPool
 
 # The most concurrent calls; further ones wait to be accepted. `TOOLS` holds this socket's access rules and limits.
@@ -433,7 +433,7 @@ def run(
     except CommandFailed as failure:
         print(f"quorate tool server: {failure.message}", file=sys.stderr)
         return failure.code
-    from . import pacemaker_commands as cli
+    from .. import pacemaker_commands as cli
     from . import preloaded  # noqa: F401 - the commands are loaded before the first call
 
     server = ToolServer(

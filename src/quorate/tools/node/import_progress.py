@@ -7,7 +7,7 @@ from pathlib import Path
 
 from quorate.model.settings import FILE_BYTES_MAX, Settings
 
-from .failure import CommandFailed, Exit
+from ..failure import CommandFailed, Exit
 from .node_files import is_manager_running
 
 ORIGIN_FILE = "imported-keepalived.xml"  # The converted configuration.

@@ -17,7 +17,7 @@ import click
 from quorate.model.settings import SettingsError
 from quorate.model.text.escaping import escape_one_line
 
-from .failure import CommandFailed, Exit
+from ..failure import CommandFailed, Exit
 
 
 def print_lines(lines: Sequence[str]) -> None:

@@ -9,7 +9,7 @@ import pytest
 from quorate.model.messages import peer_requests as courier
 from quorate.model.messages.peer_requests import NodeAnswer, PeerAnswers, refusal_answer
 from quorate.model.secrets import Secret
-from quorate.tools import peer_requests
+from quorate.tools.cluster import peer_requests
 from quorate.tools.failure import CommandFailed, Exit
 
 SECRET = Secret(resource="tokens", parameter="t", value="x", changed_at=1)

@@ -12,8 +12,8 @@ from quorate.model.cib import Cib
 from quorate.model.messages.peer_requests import NodeAnswer, PeerAnswers, encode
 from quorate.model.readiness import AgentVerdict, Candidate, Look, ParameterProposal, ParameterTrial, Readiness
 from quorate.model.settings import Settings
-from quorate.tools import change_check
-from quorate.tools.change_check import find_objections, find_proposals
+from quorate.tools.commands import change_check
+from quorate.tools.commands.change_check import find_objections, find_proposals
 from quorate.tools.invocation import invocation_from_process
 from quorate.tools.shell.agents import AgentRegistry
 from tests.build import cib, meta, parameters, primitive, settings_toml

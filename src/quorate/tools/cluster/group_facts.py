@@ -25,9 +25,9 @@ from quorate.model.settings import (
     SettingsError,
 )
 
-from .client import Connection, run_dir
-from .failure import CommandFailed
-from .invocation import DIVERTED_DIR, Invocation
+from ..client import Connection, run_dir
+from ..failure import CommandFailed
+from ..invocation import DIVERTED_DIR, Invocation
 
 # where the real programs of Corosync and Pacemaker are searched
 REAL_COMMAND_DIRECTORIES = (DIVERTED_DIR, "/usr/sbin", "/sbin", "/usr/bin", "/bin")

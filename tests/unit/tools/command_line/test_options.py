@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from quorate.tools.command_line.options import OptionTable, opt
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.options import OptionTable, opt
 
 TABLE = OptionTable(
     "x",

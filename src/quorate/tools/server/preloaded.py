@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from quorate.core.scheduler import pipeline
 
-from .pacemaker_commands import (
+from ..pacemaker_commands import (
     attrd_updater,
     cibadmin,
     crm,

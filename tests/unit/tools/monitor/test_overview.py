@@ -10,9 +10,9 @@ from click.testing import CliRunner
 from quorate.cli.links import links as links_command
 from quorate.cli.status import status as status_command
 from quorate.model.messages import protocol
-from quorate.tools import overview
+from quorate.tools.monitor import overview
 
-from .fake_manager import FakeManager
+from ..fake_manager import FakeManager
 
 LINKS = (
     protocol.LinkState(peer="node2", link="net1", kind="udp", address="192.0.2.2", up=True),

@@ -1,0 +1,1 @@
+"""What commands ask the nodes of a cluster, apart from the CIB."""

@@ -1,0 +1,1 @@
+"""The files and programs of the local node, as commands use them."""
