@@ -140,7 +140,7 @@ def test_the_volume_export_keeper_imports_nothing_late(tmp_path: Path) -> None:
     """It must survive the next upgrade too."""
     script = """
 import sys
-from quorate.host.volume_export import keeper
+from quorate.storage.volume_export import keeper
 loaded = set(sys.modules)
 keeper._heartbeat_addresses()
 print([name for name in sys.modules if name.startswith("quorate") and name not in loaded])

@@ -243,7 +243,7 @@ EXEMPT: dict[str, str] = {
     ),
     "core.manager.settings.files:_parse_settings_or_none": "It passes the text to the parser of the settings.",
     "store.core.table:KeyTable.read_range": "It looks up keys and decodes nothing.",
-    "core.volume_export.interface:parse_notification": "It looks up variables that the manager has set for an agent.",
+    "storage.core.interface:parse_notification": "It looks up variables that the manager has set for an agent.",
     "detector.probes:_read_includes": "It opens files. `model.files.keepalived:parse` gets their text.",
     **_each(
         "host.slowness.sockets",
@@ -320,9 +320,9 @@ EXEMPT: dict[str, str] = {
     ),
     "tools.shell.levels.configure_load:_parse_xml_line": _SHELL_INPUT,
     "tools.shell.levels.resource:_parse_move_args": _ARGUMENTS,
-    "tools.storage.access:_parse_clientspec": _ARGUMENTS,
+    "storage.commands.access:_parse_clientspec": _ARGUMENTS,
     **_each(
-        "tools.storage.arguments",
+        "storage.commands.arguments",
         "parse_set_name parse_disks parse_device_path parse_volumes parse_ports parse_address parse_portals",
         _ARGUMENTS,
     ),

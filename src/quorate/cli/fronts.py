@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import click
 
-from quorate.host.volume_export.keeper import start_holder
+from quorate.storage.volume_export.keeper import start_holder
 
 
 @click.command()

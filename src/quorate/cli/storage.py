@@ -14,6 +14,9 @@ from typing import TYPE_CHECKING
 import click
 
 from quorate.model.storage.storage_sets import NfsShare
+from quorate.storage.commands import arguments
+from quorate.storage.commands.create import create_set as create_set
+from quorate.storage.commands.give_back import give_back as give_back_sets
 from quorate.tools.backends import open_backend
 from quorate.tools.command_line.staging import print_lines
 from quorate.tools.commands import resources
@@ -25,9 +28,6 @@ from quorate.tools.monitor.storage_sets import (
     VolumePath,
     storage_set_states,
 )
-from quorate.tools.storage import arguments
-from quorate.tools.storage.create import create_set as create_set
-from quorate.tools.storage.give_back import give_back as give_back_sets
 
 from . import storage_changes
 from .storage_changes import HELP_SETTINGS, current_invocation, with_error_reporting

@@ -18,6 +18,12 @@ from typing import ParamSpec
 import click
 
 from quorate.model.storage.storage_sets import iscsi_name, storage_of
+from quorate.storage.commands import access, disks, layout, renaming, volumes
+from quorate.storage.commands.arguments import parse_volumes, refusal_error
+from quorate.storage.commands.create import check_volume_names
+from quorate.storage.commands.devices import LocalDevices
+from quorate.storage.commands.removal import remove_resources, with_dependents
+from quorate.storage.commands.steps import find_set_state, require_local_set, run_steps
 from quorate.tools.backends import Backend, open_backend
 from quorate.tools.command_line.staging import print_lines, show_change
 from quorate.tools.failure import CommandFailed
@@ -26,12 +32,6 @@ from quorate.tools.history.restore import preview_actions
 from quorate.tools.invocation import Invocation, invocation_from_process
 from quorate.tools.monitor.storage_sets import StorageSetState
 from quorate.tools.shell.session import Session
-from quorate.tools.storage import access, disks, layout, renaming, volumes
-from quorate.tools.storage.arguments import parse_volumes, refusal_error
-from quorate.tools.storage.create import check_volume_names
-from quorate.tools.storage.devices import LocalDevices
-from quorate.tools.storage.removal import remove_resources, with_dependents
-from quorate.tools.storage.steps import find_set_state, require_local_set, run_steps
 
 from .json_output import json_option, print_json
 

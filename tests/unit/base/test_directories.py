@@ -18,7 +18,7 @@ from tests import REPO_ROOT
 SOURCE = REPO_ROOT / "src/quorate"
 OTHERS = {  # these files create directories that are not the product's own
     "host/agents/systemd.py": "systemd's directory for a unit",
-    "host/volume_export/system.py": "objects of the kernel",
+    "storage/volume_export/system.py": "objects of the kernel",
     "host/process/builds.py": "copies of the installed package, which take the owners and modes of their source",
     "base/checks/sandbox_init.py": "covers of the system's folders, in a mount namespace of their own",
     "lab": "the disks of its nodes, in a directory of its own",

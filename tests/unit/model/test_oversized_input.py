@@ -9,11 +9,11 @@ from ipaddress import ip_address
 import pytest
 
 from quorate.detector import probes
-from quorate.host.volume_export.driver import port_of
 from quorate.model.files import keepalived
 from quorate.model.rules.date_spec import Range, parse_range
 from quorate.model.state.history import LineageProgress, parse_lineages_comment
 from quorate.model.values import INTEGER_MAX
+from quorate.storage.volume_export.driver import port_of
 
 HUGE = "9" * 5_000  # `int` rejects more than 4,300 digits
 DIGEST = "0123456789abcdef"

@@ -1,3 +1,3 @@
-"""Simulate volume exports (`core/volume_export`) under faults: two controllers with shared disks, and a client with a
+"""Simulate volume exports (`storage/core`) under faults: two controllers with shared disks, and a client with a
 path to each.
 """

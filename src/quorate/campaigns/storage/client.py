@@ -15,9 +15,9 @@ import random
 from collections.abc import Callable, Mapping
 from typing import Protocol
 
-from quorate.core.volume_export.interface import KernelState
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.world import Computer, World
+from quorate.storage.core.interface import KernelState
 
 from .shelf import BLOCK_COUNT, DiskShelf
 

@@ -23,12 +23,12 @@ from collections.abc import Callable
 
 import msgspec
 
-from quorate.core.volume_export import interface
-from quorate.core.volume_export.clients import ClientConnectionTracker
-from quorate.core.volume_export.interface import CloneNotification, DeviceMapperTable, ExportState, KernelState
-from quorate.core.volume_export.machine import VolumeExport
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.world import Computer, Violation, World
+from quorate.storage.core import interface
+from quorate.storage.core.clients import ClientConnectionTracker
+from quorate.storage.core.interface import CloneNotification, DeviceMapperTable, ExportState, KernelState
+from quorate.storage.core.machine import VolumeExport
 
 from .client import NETWORK_DELAY_NS, PING_AFTER_NS, Client, Connection, Write
 from .shelf import DiskShelf

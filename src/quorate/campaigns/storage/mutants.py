@@ -19,10 +19,10 @@ from unittest import mock
 import msgspec
 
 from quorate.campaigns.runner import ScenarioMutant, register_mutant
-from quorate.core.volume_export import machine, steps
-from quorate.core.volume_export.interface import CloseSessions, KernelState
-from quorate.core.volume_export.machine import VolumeExport
 from quorate.model.ids import SECOND
+from quorate.storage.core import machine, steps
+from quorate.storage.core.interface import CloseSessions, KernelState
+from quorate.storage.core.machine import VolumeExport
 
 from .controller import Controller
 

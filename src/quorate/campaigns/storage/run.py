@@ -21,10 +21,10 @@ from collections.abc import Callable, Mapping
 
 import msgspec
 
-from quorate.core.volume_export.interface import ExportState
-from quorate.core.volume_export.machine import HOLD_LIMIT_NS
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.world import Violation, World, format_violation
+from quorate.storage.core.interface import ExportState
+from quorate.storage.core.machine import HOLD_LIMIT_NS
 
 from .client import Client
 from .controller import Controller

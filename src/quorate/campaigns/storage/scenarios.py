@@ -18,8 +18,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from quorate.core.volume_export.interface import CloneNotification
 from quorate.model.ids import SECOND
+from quorate.storage.core.interface import CloneNotification
 
 from .controller import Controller
 from .run import ControllerPair

@@ -13,10 +13,10 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Generator, Mapping
 
-from quorate.core.volume_export.interface import CloneNotification
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.reports import ExitCode
 from quorate.simulation.world import World
+from quorate.storage.core.interface import CloneNotification
 
 from .controller import Controller
 from .shelf import DiskShelf

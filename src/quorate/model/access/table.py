@@ -305,7 +305,7 @@ WATCHDOG = Listener(
 VOLUME_EXPORT = Listener(
     title="The keeper of exported volumes",
     address="`socket` in its own directory",
-    files=("host/volume_export/keeper.py",),
+    files=("storage/volume_export/keeper.py",),
     limits={CONNECTIONS: Limit(root=64)},
     requests={"Request": Rule("run an action of the resource agent", _ROOT)},
 )

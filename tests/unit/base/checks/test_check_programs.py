@@ -59,7 +59,7 @@ NO_CHECKS = {
     "administers the machine with the system's programs": (
         "base/package_managers.py",
         "supervisor/unsupervised.py",
-        "host/volume_export/system.py",
+        "storage/volume_export/system.py",
         "tools/confinement/policy.py",
         "tools/confinement/problems.py",
         "tools/doctor/firewall.py",
@@ -68,7 +68,7 @@ NO_CHECKS = {
         "cli/setup.py",
         "tools/installation/programs.py",
         "tools/shell/levels/cluster.py",
-        "tools/storage/steps.py",
+        "storage/commands/steps.py",
     ),
 }
 USER = 4321

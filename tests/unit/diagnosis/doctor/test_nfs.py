@@ -8,8 +8,8 @@ import ipaddress
 
 from quorate.diagnosis.doctor import Severity
 from quorate.model.cib import Cib
-from quorate.tools.storage.arguments import ExportProtocol
-from tests.unit.tools.storage.configuration import with_set
+from quorate.storage.commands.arguments import ExportProtocol
+from tests.unit.storage.commands.configuration import with_set
 
 from .clusters import POWER, WEB, diagnosed, facts, pair_cib, started
 

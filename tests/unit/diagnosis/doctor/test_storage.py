@@ -11,7 +11,7 @@ from quorate.diagnosis.doctor.storage import CODES as OWN
 from quorate.diagnosis.doctor.storage import SYSTEM_FILE_CODES
 from quorate.model.cib import Cib
 from quorate.tools.doctor.storage_files import has_storage_sets, lvm_filter_admits, storage_problems
-from tests.unit.tools.storage.configuration import with_set
+from tests.unit.storage.commands.configuration import with_set
 
 from .clusters import POWER, WEB, diagnosed, facts, pair_cib, started
 
