@@ -74,7 +74,7 @@ class Installation:
 
     def install(self, build: str) -> None:
         """Write the files in place, as the least careful installer would."""
-        for name in ("host", "model"):
+        for name in ("host", "host/process", "model"):
             (self.package / name).mkdir(parents=True, exist_ok=True)
             (self.package / name / "__init__.py").touch()
         for name in PINNING_MODULES:

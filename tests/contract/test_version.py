@@ -59,6 +59,7 @@ def source(tmp_path: Path) -> Path:
         (top / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copyfile(REPO_ROOT / name, top / name)
     (top / "src/quorate/host/__init__.py").touch()
+    (top / "src/quorate/host/process/__init__.py").touch()
     configuration = (top / "pyproject.toml").read_text()
     (top / "pyproject.toml").write_text(re.sub(r"(?ms)^\[[\w.]+\.shared-\w+\]$.*?(?=^\[)", "", configuration))
     return top

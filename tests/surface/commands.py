@@ -48,8 +48,9 @@ def _own_commands() -> Iterator[tuple[str, list[str]]]:
                 options += choices
         if name == "quorate simulate":  # It passes its arguments on to the campaigns' own parsers.
             trees = [parse_file(command.callback.__code__.co_filename)]
-            for _, tree in parse_files_with("add_argument(", "simulation"):
-                trees += find_calls(tree, "add_argument")
+            for directory in ("campaigns", "simulation"):  # Releases up to 0.2.0 have them in the second.
+                for _, tree in parse_files_with("add_argument(", directory):
+                    trees += find_calls(tree, "add_argument")
             options += [text for tree in trees for text in string_literals(tree) if _OPTION.fullmatch(text)]
         yield name, options
 

@@ -31,7 +31,11 @@ def _indirect_keys() -> dict[str, set[str]]:
         "quorate arbiters": returned_keys(
             find_object("core.manager.arbiter_status:arbiters_report", "core.manager.arbiters_told:describe")
         ),
-        "quorate detect": printed_keys(find_object("detector.report:format_json", "detector.report:as_json")),
+        "quorate detect": printed_keys(
+            find_object(
+                "detector.report:format_json", "host.detector.report:format_json", "host.detector.report:as_json"
+            )
+        ),
         "quorate explain": _incident_keys(),
         "quorate status": _service_keys(),
         "quorate store status": {key for key in store_keys if not key.startswith(("because", "is_counted"))},
@@ -40,7 +44,7 @@ def _indirect_keys() -> dict[str, set[str]]:
 
 def _service_keys() -> set[str]:
     try:
-        service_list = find_object("diagnosis.doctor.service_list:")
+        service_list = find_object("diagnosis.doctor.service_list:", "core.doctor.service_list:")
     except ImportError:  # Earlier releases list no services.
         return set()
     return {f"services.{key}" for key in struct_keys(service_list.ListedService)}

@@ -16,7 +16,9 @@ _SERVERS = {"console": "console", "lock_service": "lock-service", "witness": "wi
 def list_routes() -> Iterator[str]:
     gateway = string_literals(parse_file(PACKAGE / "store/etcd/application.py"))
     yield from (f"route etcd-gateway {text}" for text in gateway if re.fullmatch("/v3/[a-z/]+|/version", text))
-    for operation in find_object("arbiter_servers.core.plain_locks:PlainOperation", "arbiter_servers.core.locks:Wish"):
+    for operation in find_object(
+        "arbiter_servers.core.plain_locks:PlainOperation", "core.plain_locks:PlainOperation", "core.locks:Wish"
+    ):
         yield f"route plain-lock-service /{operation.value}"
     for path, tree in parse_files_with("Route("):
         for server in (_SERVERS[part] for part in path.parts if part in _SERVERS):

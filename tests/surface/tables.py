@@ -13,7 +13,12 @@ def list_codes() -> Iterator[str]:
     for module in import_submodules(find_object("model.words.english")):
         component = module.__name__.rpartition(".")[2]
         yield from (f"message {component}.{name}" for name in module.SENTENCES)
-    codes = find_object("diagnosis.doctor:ACCEPTABLE_CODES", "diagnosis.doctor:FINDING_CODES", "diagnosis.doctor:CODES")
+    codes = find_object(
+        "diagnosis.doctor:ACCEPTABLE_CODES",
+        "core.doctor:ACCEPTABLE_CODES",
+        "core.doctor:FINDING_CODES",
+        "core.doctor:CODES",
+    )
     yield from (f"finding {code}" for code in codes)
 
 
@@ -30,12 +35,12 @@ def list_settings() -> Iterator[str]:
             for name in option.names:
                 yield f"setting {scope} {name}"
                 yield from (f"setting {scope} {name}={value}" for value in (*option.values, *dict(option.synonyms)))
-    for program, location in (
+    for program, *locations in (
         ("lock-service", "third_party.lock_service.config:ArbiterConfig"),
         ("witness", "third_party.witness.config:WitnessConfig"),
-        ("detector", "detector.core.config:DetectorFile"),
+        ("detector", "detector.core.config:DetectorFile", "model.files.detector:DetectorFile"),
     ):
-        yield from (f"setting {program} {key}" for key in struct_keys(find_object(location)))
+        yield from (f"setting {program} {key}" for key in struct_keys(find_object(*locations)))
 
 
 def list_metrics() -> Iterator[str]:
@@ -57,6 +62,8 @@ def _metrics_with_labels() -> Iterator[tuple[str, list[str]]]:
     for call in find_calls(service, "Counter", "Gauge", "Histogram"):
         if literals := string_literals(call):
             yield literals[0], literals[2:]
-    for call in find_calls(parse_file(find_object("detector.report").__file__), "add_metric", "metric"):
+    for call in find_calls(
+        parse_file(find_object("detector.report", "host.detector.report").__file__), "add_metric", "metric"
+    ):
         labels = [key.value for node in ast.walk(call) if isinstance(node, ast.Dict) for key in node.keys]
         yield f"quorate_detect_{call.args[0].value}", labels

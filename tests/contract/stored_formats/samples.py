@@ -36,7 +36,12 @@ SLOT |= {"boot": BOOT, "complete": True, "ending": True, "given_up": False, "hol
 PILL = {"boot": BOOT, "number": 4, "how": "off", "by": 2, "wall_ms": 5, "cause": "lost"}
 _LOCK_PACKAGES = ("arbiter_servers.lock_service", "third_party.lock_service", "outside", "arbiter")
 _FACTS_MODULES = ("core.manager.restart_facts", "core.manager.memory", "core.node.machine")
-_CAMPAIGN_PACKAGES = ("campaigns.random_faults", "simulation.random_faults", "simulation")
+_CAMPAIGN_PACKAGES = (
+    "campaigns.random_faults",
+    "simulation.campaigns.random_faults",
+    "simulation.random_faults",
+    "simulation",
+)
 
 
 def _find(modules, *names):

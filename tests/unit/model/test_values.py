@@ -100,6 +100,19 @@ def test_no_other_module_keeps_a_list_of_true_and_false() -> None:
     paths = [
         str(path.relative_to(SOURCE))
         for path in sorted(SOURCE.rglob("*.py"))
-        if path.relative_to(SOURCE).parts[0] in ("core", "model", "tools", "host") and lists.search(path.read_text())
+        if path.relative_to(SOURCE).parts[0]
+        in (
+            "core",
+            "model",
+            "tools",
+            "host",
+            "diagnosis",
+            "detector",
+            "migration",
+            "storage",
+            "store",
+            "arbiter_servers",
+        )
+        and lists.search(path.read_text())
     ]
     assert paths == ["model/values.py"], "it has them"

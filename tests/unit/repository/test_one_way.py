@@ -20,6 +20,7 @@ LEFT_OUT = (
     "core",
     "model",
     "simulation",
+    "campaigns",
     "lab",
 )
 NAMES = re.compile(
@@ -101,7 +102,7 @@ JOBS = {
             "peer_requests/visitors/console_socket.py": "decides by `frames.read_length` whether to read on",
             "host/remote/link.py": "the greeting before the frames has a fixed length",
             "tools/enrolment/channel.py": "the greeting before the frames has a fixed length",
-            "tools/server/__init__.py": "speaks to scripts/quorate-command, which imports nothing of quorate; a letter stands before each length",
+            "tools/server/__init__.py": "serves scripts/quorate-command, which imports nothing of quorate; a letter precedes each length",
         },
     ),
     "ask": Job(

@@ -139,7 +139,7 @@ def printed() -> list[Printed]:
     return [
         Printed(f"{path.relative_to(SOURCE)}:{line}", command)
         for path in sorted(SOURCE.rglob("*.py"))
-        if "simulation" not in path.parts and not str(path).endswith(PAGES)
+        if {"campaigns", "simulation"}.isdisjoint(path.parts) and not str(path).endswith(PAGES)
         for line, text in strings(path)
         for command in commands_in(text)
     ]

@@ -1,5 +1,5 @@
 """Runs the programs that a check needs, such as a service's configuration test in `quorate drill --check`. All checks
-must use `run` for this; tests/unit/checks/test_check_programs.py enforces that.
+must use `run` for this; tests/unit/base/checks/test_check_programs.py enforces that.
 
 Nobody may gain privileges by modifying such a program. So root executes nothing that another user can write, and a
 service's user executes nothing that a third user can write. There is no shell, and time and output are bounded.

@@ -1,6 +1,6 @@
 """The rules of the split-brain detector: a pure function from observations of nodes and virtual IPs to findings.
 
-The probes that make the observations are in `detector`. The *primary* is the node that should hold a virtual IP,
+The probes that make the observations are in `detector/probes`. The *primary* is the node that should hold a virtual IP,
 and a *standby* is a node that should not (this is not Pacemaker's standby mode).
 
 | Code | State | When |

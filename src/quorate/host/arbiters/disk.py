@@ -18,7 +18,7 @@ import msgspec
 from quorate.base import frames
 from quorate.host.arbiters import Surroundings
 from quorate.host.disk import coming
-from quorate.host.disk.service import FRAME_BYTES_MAX, socket_of
+from quorate.host.disk.endpoint import FRAME_BYTES_MAX, socket_of
 from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Question, Verdict
 from quorate.model.encoding.untrusted import decode_msgpack
 

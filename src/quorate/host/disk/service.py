@@ -46,6 +46,7 @@ from quorate.base.shortages import TryAgain, pause_after_failed_accept, require_
 from quorate.core.arbitration import disk, disk_format, disk_timing
 from quorate.core.arbitration.disk_majority import count_spare_disks
 from quorate.host import clock, keys, places, run_reserve, sockets
+from quorate.host.disk.endpoint import FRAME_BYTES_MAX, socket_of
 from quorate.host.event_loop.disk_threads import read_in_thread
 from quorate.host.event_loop.timers import Timers
 from quorate.host.log import Log
@@ -70,7 +71,6 @@ from . import coming
 from .access import DiskError, DiskThread, QuorumDisk, open_disk
 
 EXIT_CONFIGURATION = 78
-FRAME_BYTES_MAX = 64 * 1024
 CLIENTS_MAX = QUORUM_DISK.limits[CONNECTIONS].root
 _OPEN_RETRY_NS = SECOND
 _LOCK_RETRY_NS = 100 * MILLISECOND
@@ -84,10 +84,6 @@ class DiskList(msgspec.Struct, frozen=True, kw_only=True):
     """The disks whose processes the watchdog feeder watches. The supervisor publishes it."""
 
     arbiters: tuple[str, ...]
-
-
-def socket_of(run_dir: Path, arbiter: str) -> Path:
-    return run_dir / f"disk-{arbiter}.sock"
 
 
 def stamp_of(run_dir: Path, arbiter: str) -> Path:

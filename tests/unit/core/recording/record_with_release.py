@@ -3,7 +3,7 @@
     mkdir /tmp/old && git archive COMMIT src tests/simulation/taped.py | tar -x -C /tmp/old
     PYTHONPATH=/tmp/old/src:/tmp/old/tests/simulation python -P record_with_release.py recordings-COMMIT.xz [KIND...]
 
-For a release before cea87e147, take this script from cea87e147.
+For 0.2.0, take this script from 71abf15c7. For a release before that, take it from cea87e147.
 
 The release's simulator partitions two nodes and then cuts the power of one. Each recording begins while a node is lost. The fixture maps
 the name of a case to the file, and to the log position and the members that the release had at its end.

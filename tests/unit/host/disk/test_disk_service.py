@@ -29,7 +29,8 @@ from quorate.host.arbiters import Driver, Surroundings, open_driver
 from quorate.host.disk import coming
 from quorate.host.disk import setup as disk_setup
 from quorate.host.disk.access import DiskError, DiskFile, DiskThread, open_disk
-from quorate.host.disk.service import DiskService, disk_keys, socket_of, stamp_of
+from quorate.host.disk.endpoint import socket_of
+from quorate.host.disk.service import DiskService, disk_keys, stamp_of
 from quorate.host.log import Log
 from quorate.host.shared_memory.shared_record import RecordWriter
 from quorate.host.shared_memory.stamp import ARMED, StampReader, StampWriter, watchdog_stamp_of

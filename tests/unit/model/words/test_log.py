@@ -16,7 +16,7 @@ TELLERS = {"report", "_report", "write", "tell", "_tell", "told"}
 
 def reported() -> Iterator[tuple[str, str]]:
     """Yield (location, code) for every report with a constant code."""
-    for room in ("core", "host"):
+    for room in ("core", "host", "diagnosis", "detector", "storage", "store/core", "arbiter_servers/core"):
         for path in sorted((SOURCE / room).rglob("*.py")):
             for call in ast.walk(ast.parse(path.read_text())):
                 if not isinstance(call, ast.Call) or len(call.args) < 2:

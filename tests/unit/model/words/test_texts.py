@@ -10,7 +10,21 @@ from pathlib import Path
 import quorate
 
 SOURCE = Path(quorate.__path__[0])
-ROOMS = ("core", "model", "host", "peer_requests", "tools/setup", "tools/doctor")
+ROOMS = (
+    "core",
+    "model",
+    "host",
+    "peer_requests",
+    "tools/setup",
+    "tools/doctor",
+    "diagnosis",
+    "detector",
+    "migration/core",
+    "storage/core",
+    "storage/volume_export",
+    "store/core",
+    "arbiter_servers/core",
+)
 SAID = re.compile(r"\b(LocalizedText|Sentence)\b")  # in the type of a field or a parameter
 WORDS = re.compile(r"[A-Za-z']{2,}[ ,:;]+[a-z']{2,}")
 

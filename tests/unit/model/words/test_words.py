@@ -42,7 +42,7 @@ PARTS = {
     "devices": ("model/fencing",),
     "disk": ("core/arbitration",),
     "doctor": ("diagnosis/doctor", "tools/doctor/gathering.py"),
-    "drill": ("checks", "core/readiness", "host/readiness"),
+    "drill": ("base/checks", "core/readiness", "host/readiness"),
     "entry": (
         "console/access",
         "console/web",
