@@ -32,10 +32,7 @@ LAYERS = layer_numbers()
 
 
 def is_forbidden(package: str, name: str) -> bool:
-    """Return whether `package` must not name the module.
-
-    That applies to campaigns, and to other packages of the same or a higher layer.
-    """
+    """Return whether `package` must not name the module: a campaign, or another package that is not below it."""
     name = current_name(name) or name
     target = name.split(".")[1]
     if target == package or target not in LAYERS:
@@ -71,6 +68,15 @@ def test_the_search_finds_hidden_imports() -> None:
     assert (
         list(forbidden_names("host", "'See quorate.cli.main.'\nload('quorate.diagnosis.doctor', 'quorate.toml')")) == []
     )
+
+
+def test_the_picture_of_the_layout_has_the_rows_of_the_contract() -> None:
+    picture = (REPO_ROOT / "docs/dev/architecture.md").read_text().split("```")[1].partition("\n\n")[0]
+    rows = filter(
+        None, ([word for word in re.findall(r"\w+", line) if word in LAYERS] for line in picture.splitlines())
+    )
+    assert {package: number for number, row in enumerate(rows) for package in row} == LAYERS
+    assert set(re.findall(r"(\w+)\+", picture)) == {path.parts[-3] for path in SOURCE.glob("*/core/__init__.py")}
 
 
 def test_each_subcommand_is_in_the_module_of_its_name() -> None:

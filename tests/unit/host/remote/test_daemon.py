@@ -229,9 +229,8 @@ def test_a_wrong_key_is_reported_as_such(tmp_path: Path) -> None:
 
 
 def test_startup_errors_are_explained(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(
-        "quorate.host.process.builds.pin_to_copy", lambda: ""
-    )  # it would pin the process that runs the tests
+    # It would pin the process that runs the tests.
+    monkeypatch.setattr("quorate.host.process.builds.pin_to_copy", lambda: "")
     key = tmp_path / "remotekey"
     command = ["--key", str(key), "--run-dir", str(tmp_path / "run"), "--address", "127.0.0.1"]
 
