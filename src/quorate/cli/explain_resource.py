@@ -12,10 +12,10 @@ from lxml import etree
 
 from quorate.base.locations import config_path
 from quorate.model.entries import matches_resource
-from quorate.model.escaping import escape_one_line
 from quorate.model.ids import SECOND
 from quorate.model.sentences import say
 from quorate.model.state import left_running
+from quorate.model.text.escaping import escape_one_line
 from quorate.model.words import in_words
 from quorate.tools.explain.command import (
     evaluation_time,
@@ -28,7 +28,7 @@ from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import invocation_from_process
 
 if TYPE_CHECKING:
-    from quorate.core.doctor import Finding
+    from quorate.diagnosis.doctor import Finding
 
 
 def _drbd_inspector() -> InspectDrbd:

@@ -17,7 +17,8 @@ import sys
 from collections.abc import Iterable
 from pathlib import Path
 
-from quorate.host import lean_imports, memory, places
+from quorate.host import places
+from quorate.host.process import lean_imports, memory
 from quorate.model import settings
 from quorate.model.arbiters import Nature
 
@@ -27,9 +28,9 @@ _SHARED_MODULES = (
     "encodings.ascii",
     "encodings.idna",
     "lxml.etree",
-    "quorate.core.doctor",  # crm_mon imports this late, and a fresh tool server must not have to load it.
+    "quorate.diagnosis.doctor",  # crm_mon imports this late, and a fresh tool server must not have to load it.
     "quorate.core.manager",
-    "quorate.core.prediction.text",
+    "quorate.diagnosis.prediction.text",
     "quorate.core.scheduler.actions.in_flight",
     "quorate.core.scheduler.facts.configuration",
     "quorate.core.scheduler.facts.nodes",
@@ -66,7 +67,7 @@ _SHARED_MODULES = (
     "quorate.model.words.english.values",
     "quorate.model.words.english.warnings",
     "quorate.tools.backends.live",
-    "quorate.tools.preloaded",
+    "quorate.tools.server.preloaded",
     "quorate.tools.server",
     "zoneinfo",
 )

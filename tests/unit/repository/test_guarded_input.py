@@ -1,4 +1,4 @@
-"""Input is decoded only through the guarded functions (`model/decoding`, `cib.parse_fragment`, `kernel`).
+"""Input is decoded only through the guarded functions (`model/encoding/decoding`, `cib.parse_fragment`, `kernel`).
 
 These tests find code that bypasses them.
 """
@@ -15,7 +15,8 @@ import pytest
 from tests import REPO_ROOT
 
 SOURCE = REPO_ROOT / "src/quorate"
-LEFT_OUT = ("simulation", "lab", "cli/lab.py")  # they read only what their own test machines write
+# These read only what their own test machines write.
+LEFT_OUT = ("campaigns", "simulation", "lab", "cli/lab.py")
 RAW_DECODER = re.compile(
     r"\b(json\.loads?|(json|msgpack)\.decode)\b|from (json|msgspec\.(json|msgpack)) import|Decoder\(.*\)\.decode\b"
 )
@@ -25,10 +26,10 @@ SURROGATES = re.compile(r"fsdecode\(|surrogate(escape|pass)")
 
 EXCEPTIONS: dict[str, dict[str, str]] = {
     "decoder": {
-        "model/decoding.py": "the way",
+        "model/encoding/decoding.py": "the way",
         "host/agents/resident_program.py": "runs with the standard library alone, and reads only its manager's orders",
         "host/inspector/program.py": "runs with the standard library alone, and reads only its manager's request",
-        "checks/sandbox_init.py": "runs with the standard library alone, and reads only its caller's task",
+        "base/checks/sandbox_init.py": "runs with the standard library alone, and reads only its caller's task",
         "tools/apply/document.py": "the caller's own file; it needs line numbers and duplicate keys, and catches all errors itself",
     },
     "xml": {
@@ -38,8 +39,8 @@ EXCEPTIONS: dict[str, dict[str, str]] = {
                 "host/arbiters/witness.py",
                 "model/agents/__init__.py",
                 "tools/backends/offline.py",
-                "tools/cib_text.py",
-                "model/masks.py",
+                "tools/command_line/cib_text.py",
+                "model/masking/masks.py",
                 "tools/report/recordings.py",
                 "tools/shell/language/parse.py",
             ),
@@ -59,7 +60,7 @@ EXCEPTIONS: dict[str, dict[str, str]] = {
                 "tools/pacemaker_commands/crm_verify.py",
                 "tools/history/reader.py",
                 "tools/history/restore.py",
-                "tools/overview.py",
+                "tools/monitor/overview.py",
                 "tools/shell/configuration.py",
             ),
             "reads what quorate itself has serialized or has parsed before",
@@ -67,14 +68,16 @@ EXCEPTIONS: dict[str, dict[str, str]] = {
     },
     "kernel": {},
     "surrogates": {
-        **dict.fromkeys(("checks/sandbox_init.py", "checks/trusted_paths.py"), "must open files by their exact names"),
+        **dict.fromkeys(
+            ("base/checks/sandbox_init.py", "base/checks/trusted_paths.py"), "must open files by their exact names"
+        ),
         "base/kernel.py": "the way",
         "_commit.py": "must find git's files by their exact paths, and imports nothing of quorate",
         "_build.py": "must find the installed package by its exact path",
         "host/services/keeper_program.py": "must start the agent by its exact path, and imports only built-in modules",
         "host/web/access.py": "hashes the bytes of a token",
-        "model/escaping.py": "writes a command's arguments back as they came",
-        "tools/store/guardian.py": "puts a path back into an environment",
+        "model/text/escaping.py": "writes a command's arguments back as they came",
+        "store/commands/guardian.py": "puts a path back into an environment",
         **dict.fromkeys(
             (
                 "tools/pacemaker_commands/cibadmin.py",
@@ -83,7 +86,7 @@ EXCEPTIONS: dict[str, dict[str, str]] = {
                 "tools/pacemaker_commands/crm_rule.py",
                 "tools/pacemaker_commands/crm_verify.py",
                 "tools/pacemaker_commands/output.py",
-                "tools/server.py",
+                "tools/server/__init__.py",
                 "tools/shell/agents.py",
                 "tools/shell/levels/configure_load.py",
                 "tools/shell/session.py",
@@ -140,7 +143,7 @@ def calls(source: str) -> Iterator[tuple[str, list[str], set[str | None]]]:
 
 _READERS = ("open", "read_text", "run", "Popen", "check_output")
 CHECKS: dict[str, tuple[Callable[[str], bool], str]] = {
-    "decoder": (calls_raw_decoder, "use quorate.model.untrusted or quorate.model.decoding"),
+    "decoder": (calls_raw_decoder, "use quorate.model.encoding.untrusted or quorate.model.encoding.decoding"),
     "xml": (parses_raw_xml, "use quorate.model.cib.parse_fragment"),
     "kernel": (reads_kernel_strictly, "use quorate.base.kernel, or pass errors="),
     "surrogates": (makes_surrogates, "use quorate.base.kernel.decode_name"),

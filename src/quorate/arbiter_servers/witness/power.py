@@ -17,15 +17,15 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.host import realtime
 from quorate.host.agents import plans
 from quorate.host.agents.process import Exit, SpawnError, start_when_possible
 from quorate.host.agents.settings import AgentSettings
+from quorate.host.process import realtime
 from quorate.model.agents import AgentError
 from quorate.model.agents.programs import NoSuchAgent
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.fencing.devices import parse_agent_capabilities
 from quorate.model.files.saved_text import NotText, secret_in
-from quorate.model.untrusted import decode_json
 
 from .config import FenceDeviceConfig, ServedNode, WitnessConfig
 

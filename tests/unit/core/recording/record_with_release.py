@@ -3,7 +3,7 @@
     mkdir /tmp/old && git archive COMMIT src tests/simulation/taped.py | tar -x -C /tmp/old
     PYTHONPATH=/tmp/old/src:/tmp/old/tests/simulation python -P record_with_release.py recordings-COMMIT.xz [KIND...]
 
-For a release before cea87e147, take this script from cea87e147.
+For 0.2.0, take this script from 71abf15c7. For a release before that, take it from cea87e147.
 
 The release's simulator partitions two nodes and then cuts the power of one. Each recording begins while a node is lost. The fixture maps
 the name of a case to the file, and to the log position and the members that the release had at its end.
@@ -19,13 +19,13 @@ import msgspec
 from taped import Tapes
 
 from quorate import __version__
+from quorate.campaigns.random_faults.campaign import run_plan
+from quorate.campaigns.random_faults.cluster import PlannedCluster
+from quorate.campaigns.random_faults.plan import RECIPES, DefenceRecipe, SeedPlan
 from quorate.core.recording import moments, restoring
 from quorate.model.arbiters import Arbiter
 from quorate.model.ids import SECOND
 from quorate.model.state import recording
-from quorate.simulation.campaigns.random_faults.campaign import run_plan
-from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
-from quorate.simulation.campaigns.random_faults.plan import RECIPES, DefenceRecipe, SeedPlan
 
 OPTIONS = {
     "none": {},

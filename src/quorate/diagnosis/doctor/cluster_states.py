@@ -1,0 +1,488 @@
+"""The states of the nodes and services of a running cluster, and the causes that the CIB status shows.
+
+`summary.summarize_health` builds its summary of the cluster from these. A *point* (`VerdictPoint`) is one statement of
+that summary, and its `next_step` is what the operator should do. `say` builds a localized message (`Sentence`) from its
+code. `reply` is the status reply of the manager (a node's main cluster process), and `ws` is the scheduler's working
+set.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from functools import cached_property
+from typing import Literal
+
+from msgspec.structs import replace
+
+from quorate.core.scheduler import WorkingSet, schedule
+from quorate.core.scheduler.facts.operations import operation_settings
+from quorate.core.scheduler.facts.unseen import UnseenResource, unseen_resources_of
+from quorate.core.scheduler.outcome import will_run
+from quorate.core.scheduler.placement.colocations import is_node_available
+from quorate.core.scheduler.placement.promotable import promotion_score_on
+from quorate.core.scheduler.placement.readiness import find_awaited_service
+from quorate.core.scheduler.working_set import Node, Operation, Resource, Role
+from quorate.core.scheduler.working_set.reasons import Cause
+from quorate.core.scheduler.working_set.terms import MultipleActive
+from quorate.model.cib import Cib
+from quorate.model.cib.fencing_needs import fencing_needs
+from quorate.model.cib.status_marks import exit_reason
+from quorate.model.incidents.incident_reasons import list_clause_keys
+from quorate.model.messages.protocol import FenceRecord, NodeInfo, StatusReply
+from quorate.model.sentences import LocalizedText, Sentence, say
+from quorate.model.values import INFINITY
+from quorate.model.words import in_words, message_or_fallback
+
+from .address_states import address_states, obstacle_reason
+from .findings import PendingAction, VerdictPoint, make_point
+from .next_loss import UnfenceableServiceNode, constrained_working_set, find_unfenceable_service_nodes
+from .recorded_outages import RecordedOutage, action_start, recorded_outages
+from .resource_state import (
+    OverallState,
+    direct_children_of,
+    failed_resource_ids,
+    is_disabled,
+    lacks_promoted_instance,
+    state_of,
+)
+
+NodeState = Literal["online", "joining", "absent", "fencing", "off"]
+# Maps the membership state ("presence") that the manager reports to a `NodeState`. Any other value gives "absent".
+_STATE_BY_PRESENCE: dict[str, NodeState] = {
+    "online": "online",
+    "graced": "online",  # the node is up, and its manager has time to come back
+    "joining": "joining",
+    "down": "off",
+    "left": "off",
+    "lapsed": "off",  # presumed off without fencing
+}
+
+
+def pending_fencings(reply: StatusReply) -> dict[str, FenceRecord]:
+    """Return the pending fencing operations, by target. Unfencing is left out."""
+    return {fence.target: fence for fence in reply.fences if fence.state == "pending" and fence.action != "on"}
+
+
+def nodes_being_fenced(reply: StatusReply) -> tuple[str, ...]:
+    """Return the targets of pending fencings, except those whose fencing has failed before or has no device."""
+    messages = (wait.localized_text for wait in reply.wait_reasons if wait.code == "fencing")
+    stuck_nodes = [message.fields.get("node") for message in messages if message is not None]
+    return tuple(name for name in pending_fencings(reply) if name not in stuck_nodes)
+
+
+def state_of_node(node: NodeInfo, fence_targets: dict[str, FenceRecord]) -> NodeState:
+    if node.name in fence_targets:
+        return "fencing"
+    if not node.presence and node.in_view:  # an older version of quorate reports no presence; `in_view`: is a member
+        return "online" if node.has_manager and node.synced else "joining"
+    return _STATE_BY_PRESENCE.get(node.presence, "absent")
+
+
+def state_of_remote_node(node: Node, fence_targets: Collection[str]) -> NodeState:
+    """Return the state of a remote or guest node, which is not a cluster member."""
+    return "fencing" if node.name in fence_targets else "online" if node.online else "absent" if node.unclean else "off"
+
+
+class ClusterStates:
+    """The states of the nodes and services of a running cluster.
+
+    `nodes` has the states of members and remote nodes. `services` has the services that should run in this cluster,
+    with their states.
+    """
+
+    def __init__(self, cib: Cib, now: int, reply: StatusReply) -> None:
+        self.cib, self.reply = cib, reply
+        self.ws: WorkingSet = constrained_working_set(cib, now)
+        self.needs, self.addresses = fencing_needs(cib), address_states(self.ws)
+        fence_targets = pending_fencings(reply)
+        self.nodes = {node.name: state_of_node(node, fence_targets) for node in reply.nodes}
+        remote_nodes = [node for node in self.ws.ordered_nodes if node.is_remote_or_guest and not node.is_bundle_node]
+        self.nodes |= {node.name: state_of_remote_node(node, fence_targets) for node in remote_nodes}
+        failures = failed_resource_ids(self.ws)
+        configured_services = [rsc for rsc in self.ws.resources if is_service(rsc) and not rsc.removed]
+        # services that are not started because they lack a ticket
+        self.services_without_ticket = tuple(
+            rsc for rsc in configured_services if not is_disabled(rsc) and not _has_ticket(rsc)
+        )
+        self.disabled_service_ids = tuple(rsc.id for rsc in configured_services if is_disabled(rsc))
+        states = {rsc.id: state_of(rsc, failures) for rsc in configured_services}
+        self.services: list[tuple[Resource, OverallState]] = [
+            (rsc, states[rsc.id])
+            for rsc in configured_services
+            if states[rsc.id] != "disabled" and not is_disabled(rsc) and _has_ticket(rsc)
+        ]
+
+    @cached_property
+    def outages(self) -> dict[str, RecordedOutage]:
+        """What the incident record knows about the services that are interrupted, by service."""
+        return recorded_outages(self.reply.incidents or (), [rsc.id for rsc, _ in self.services])
+
+    @cached_property
+    def pending_actions(self) -> dict[str, PendingAction]:
+        """An action that is in flight for a service, by service. Monitors are left out."""
+        return {
+            rsc.id: PendingAction(
+                resource=part.history_id,
+                operation=operation.task,
+                node=operation.node.name,
+                began_at=operation.last_change or action_start(self.reply.incidents or (), operation),
+                timeout_ms=operation_settings(self.ws, part, operation.node, operation.task, 0).timeout_ms,
+                delay_cause=_delay_cause(self.reply, part) if operation.node.name == self.reply.node else "",
+            )
+            for rsc, _ in self.services
+            for part in primitives_of(rsc)
+            for operation in part.operations
+            if operation.task == part.pending_action != "monitor"
+            and operation.xml.get("op-status") == _OP_STATUS_PENDING
+            and operation.node.online
+        }
+
+    @cached_property
+    def service_states(self) -> dict[str, OverallState]:
+        return {rsc.id: state for rsc, state in self.services}
+
+    @property
+    def may_start(self) -> bool:
+        """Whether this partition has the quorum that its services need. Harmless services need none."""
+        return self.reply.quorate or self.needs.are_all_exempt
+
+    @property
+    def nodes_being_fenced(self) -> tuple[str, ...]:
+        return tuple(name for name in self.nodes_in_states("fencing") if name in nodes_being_fenced(self.reply))
+
+    @property
+    def lost_nodes(self) -> tuple[str, ...]:
+        """The absent nodes that are not known to be off. A member that is fenced after a failed stop is not lost."""
+        members = {node.name for node in self.reply.nodes if node.presence == "online"}
+        return tuple(name for name in self.nodes_in_states("absent", "fencing") if name not in members)
+
+    @cached_property
+    def planned_working_set(self) -> WorkingSet:
+        """The scheduler's plan for the next transition. It is computed only if nothing else explains why a service is
+        not running.
+        """
+        working_set = schedule(self.cib.root, self.ws.now).working_set
+        assert working_set is not None
+        return working_set
+
+    @cached_property
+    def unfenceable_nodes(self) -> tuple[UnfenceableServiceNode, ...]:
+        """The nodes that run services and cannot be fenced."""
+        return tuple(find_unfenceable_service_nodes(self.cib, self.ws, self.reply))
+
+    @property
+    def lost_since(self) -> int | None:
+        """When the first of the currently lost nodes was lost, in wall-clock seconds; None if unknown."""
+        lost_nodes = self.nodes_in_states("absent", "fencing")
+        return min(
+            (node.lost_at for node in self.reply.nodes if node.lost_at and node.name in lost_nodes), default=None
+        )
+
+    @property
+    def standby_or_maintenance_nodes(self) -> tuple[str, ...]:
+        """The online nodes that accept no services, because they are in standby or maintenance."""
+        return tuple(node.name for node in self.ws.ordered_nodes if node.online and (node.standby or node.maintenance))
+
+    def resume_commands(self) -> tuple[str, ...]:
+        """Return the commands that let the nodes in standby or maintenance accept services again."""
+        nodes = [self.ws.node_by_name[name] for name in self.standby_or_maintenance_nodes]
+        standby = " ".join(
+            node.name for node in nodes if node.standby and not (node.is_drained_for_update or node.standby_onfail)
+        )
+        commands = [f"crm node online {standby}"] if standby else []
+        commands += dict.fromkeys(  # Only a cleanup ends the standby of `on-fail=standby`.
+            f"crm resource cleanup {name.removeprefix('fail-count-').partition('#')[0]}"
+            for node in nodes
+            for name in sorted(node.attributes)
+            if node.standby_onfail and name.startswith("fail-count-")
+        )
+        commands += ["quorate update abandon"] if any(node.is_drained_for_update for node in nodes) else []
+        return (*commands, *(f"crm node ready {node.name}" for node in nodes if node.maintenance))
+
+    def nodes_in_states(self, *states: NodeState) -> tuple[str, ...]:
+        return tuple(name for name, state in self.nodes.items() if state in states)
+
+
+def _delay_cause(reply: StatusReply, primitive: Resource) -> LocalizedText:
+    causes = (message.fields.get("why") for name, message in reply.slow_actions if name == primitive.history_id)
+    return message_or_fallback(next(causes, None), "")
+
+
+def is_service(rsc: Resource) -> bool:
+    parts = list(direct_children_of(rsc))
+    if parts:
+        return any(map(is_service, parts))
+    return not rsc.is_fencing_device and not rsc.is_remote_connection
+
+
+def _has_ticket(rsc: Resource) -> bool:
+    return all(
+        dependency.ticket.granted and not dependency.ticket.standby
+        for dependency in rsc.tickets
+        if dependency.role is not Role.PROMOTED
+    )
+
+
+def primitives_of(rsc: Resource) -> Iterator[Resource]:
+    parts = list(direct_children_of(rsc))
+    for part in parts:
+        yield from primitives_of(part)
+    if not parts:
+        yield rsc
+
+
+def running_and_lost_nodes(rsc: Resource) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Return the nodes on which the resource is known to run, and the lost nodes on which it may still run."""
+    is_lost = {node.name: node.unclean and not node.online for part in primitives_of(rsc) for node in part.running_on}
+    return (
+        tuple(name for name in sorted(is_lost) if not is_lost[name]),
+        tuple(name for name in sorted(is_lost) if is_lost[name]),
+    )
+
+
+# The following functions find out from the status why a service is down.
+
+NO_NODE_REASONS = ("cluster.no-node", "cluster.all-standby")  # a service is down because no node accepts services
+_OP_STATUS_PENDING, _OP_STATUS_TIMED_OUT = "-1", "2"
+_EXIT_CODE_MESSAGES = {
+    "2": say("cluster.bad-parameter"),
+    "4": say("cluster.no-privileges"),
+    "5": say("cluster.not-installed"),
+    "6": say("cluster.not-configured"),
+    "7": say("cluster.not-running"),
+}
+
+
+def failures_of(rsc: Resource) -> list[Operation]:
+    """Return the failed operations of a resource on the online nodes."""
+    return [operation for part in primitives_of(rsc) for operation in part.failures if operation.node.online]
+
+
+def placement_obstacle(cluster: ClusterStates, rsc: Resource) -> LocalizedText:
+    """Return why a service is not started, or "" if only the scheduler's reasons can explain it."""
+    if obstacle := obstacle_reason(cluster.addresses, rsc):
+        return obstacle
+    if not any(is_node_available(node) for node in cluster.ws.nodes):
+        all_standby = all(node.online and node.standby for node in cluster.ws.nodes)
+        return say("cluster.all-standby") if all_standby else say("cluster.no-node")
+    if lacks_promoted_instance(rsc) and any(primitive.running_on for primitive in primitives_of(rsc)):
+        return _unpromoted_reason(cluster, rsc)
+    can_run = [
+        any(is_node_available(node, primitive.allowed_node_scores.get(node.index, -1)) for node in cluster.ws.nodes)
+        for primitive in primitives_of(rsc)
+    ]
+    if any(can_run):
+        return format_planned_start(cluster, rsc)
+    reasons = [reason for primitive in primitives_of(rsc) for reason in primitive.reasons]
+    for primitive in primitives_of(rsc):
+        if primitive.lock_node is not None and not primitive.lock_node.online:
+            return say("cluster.shutdown-locked", node=primitive.lock_node.name)
+    bans = [reason for reason in reasons if reason.cause is Cause.LOCATION and reason.score <= -INFINITY]
+    if {node.index for node in cluster.ws.nodes if is_node_available(node)} <= {reason.node for reason in bans}:
+        return say("cluster.kept-away", constraints=tuple(dict.fromkeys(str(reason.subject) for reason in bans)))
+    return say("cluster.forbidden")
+
+
+def select_failure(failures: Collection[Operation]) -> Operation:
+    """Return the failure whose reason is shown."""
+    return max(failures, key=lambda operation: (operation.task == "stop", operation.last_change or 0))
+
+
+def failure_key(failure: Operation) -> tuple[str, ...]:
+    """Return a value that is equal for failures with the same reason."""
+    return list_clause_keys(in_words(failure_reason(failure)))
+
+
+def format_failures(failures: Collection[Operation]) -> Sentence:
+    """Describe the last failure, and name all nodes on which the same operation failed.
+
+    Naming only one node would suggest that the others can still run the service.
+    """
+    last_failure = select_failure(failures)
+    same_task_failures = sorted(
+        (operation for operation in failures if operation.task == last_failure.task),
+        key=lambda operation: operation.node.index,
+    )
+    nodes = tuple(dict.fromkeys(operation.node.name for operation in same_task_failures))
+    reason = failure_reason(last_failure)
+    is_same_reason_everywhere = len(set(map(failure_key, same_task_failures))) == 1
+    return say(
+        "cluster.failed-there",
+        operation=last_failure.task,
+        node=last_failure.node.name,
+        nodes=nodes,
+        reason=reason,
+        last="" if is_same_reason_everywhere else say("cluster.last-there", node=last_failure.node.name),
+    )
+
+
+def failure_reason(failed_operation: Operation) -> LocalizedText:
+    """Return the agent's exit reason, or else the meaning of its exit code."""
+    reason = exit_reason(failed_operation.xml)
+    reason = reason.rstrip(" .") if isinstance(reason, str) else reason  # more text follows it
+    if reason:
+        return reason
+    rc = failed_operation.xml.get("rc-code") or "?"
+    timed_out = failed_operation.xml.get("op-status") == _OP_STATUS_TIMED_OUT
+    return say("cluster.timed-out") if timed_out else _EXIT_CODE_MESSAGES.get(rc) or say("cluster.exit-code", rc=rc)
+
+
+def _unpromoted_reason(cluster: ClusterStates, rsc: Resource) -> LocalizedText:
+    """Return why no instance is promoted, according to the agent's promotion scores, or "" if they allow a promotion."""
+    scores = [
+        promotion_score_on(cluster.ws, child, node)
+        for child in rsc.children
+        for part in primitives_of(child)
+        for node in part.running_on
+    ]
+    if any(score is not None and score >= 0 for score in scores):
+        return ""
+    return (
+        say("cluster.promotion-refused")
+        if any(score is not None for score in scores)
+        else say("cluster.no-promotion-score")
+    )
+
+
+def format_planned_start(cluster: ClusterStates, rsc: Resource) -> LocalizedText:
+    """Return a message if the cluster is about to start this service, or else ""."""
+    if any(wait.blocks_all_starts for wait in cluster.reply.wait_reasons) and not cluster.needs.exempt_ids:
+        return ""
+    if cluster.needs.exempt_ids and any(wait.code == "takeover" for wait in cluster.reply.wait_reasons):
+        return ""  # The failover is postponed. The status does not show that, so the plan would be wrong.
+    if cluster.ws.fencing_enabled and any(node.is_remote and node.unclean for node in cluster.ws.ordered_nodes):
+        return ""  # The plan assumes that the remote node gets fenced.
+    messages = (wait.localized_text for wait in cluster.reply.wait_reasons)
+    if any(message is not None and message.code == "manager.unprobed-remote" for message in messages):
+        return ""
+    parts = [
+        cluster.planned_working_set.resource_by_id.get(part.id) for part in primitives_of(rsc) if not part.running_on
+    ]
+    node = next(
+        (
+            part.assigned_node.name
+            for part in parts
+            if part is not None and part.assigned_node is not None and will_run(part)
+        ),
+        "",
+    )
+    if not node and parts and parts[0] is not None and (service := find_awaited_service(parts[0])) is not None:
+        return say("healing.awaits", resource=service.id)
+    return say("cluster.starts-soon", node=node, dc=cluster.reply.dc or cluster.reply.node) if node else ""
+
+
+def timeout_advice(rsc: Resource) -> LocalizedText:
+    """Return the advice for a service whose starts have all timed out, or else ""."""
+    failures = failures_of(rsc)
+    is_slow = bool(failures) and all(
+        operation.task == "start" and operation.xml.get("op-status") == _OP_STATUS_TIMED_OUT for operation in failures
+    )
+    return say("cluster.more-time") if is_slow else ""
+
+
+def untried_nodes(cluster: ClusterStates, rsc: Resource) -> tuple[str, ...]:
+    """Return the nodes that are off and might run a failed service if they were started.
+
+    These are the allowed nodes on which it has not failed. The result is empty if the service has not failed anywhere.
+    """
+    failed_nodes = {operation.node.name for part in primitives_of(rsc) for operation in part.failures}
+    off_nodes = [
+        cluster.ws.node_by_name[name]
+        for name in cluster.nodes_in_states("off")
+        if name in cluster.ws.node_by_name and name not in failed_nodes
+    ]
+    allowed_nodes = [
+        node.name
+        for node in off_nodes
+        if all(part.allowed_node_scores.get(node.index, -1) >= 0 for part in primitives_of(rsc))
+    ]
+    return tuple(allowed_nodes) if failed_nodes else ()
+
+
+# The following functions report services that run, or may be running, on two nodes at once, which can damage their
+# data.
+
+
+def _duplicates(cluster: ClusterStates) -> Iterator[tuple[Resource, Resource, tuple[str, ...]]]:
+    """Yield (service, primitive, nodes) for each primitive or clone instance that runs on more than one node, except
+    during a live migration.
+    """
+    for rsc, _ in cluster.services:
+        for primitive in primitives_of(rsc):
+            nodes = tuple(node.name for node in primitive.running_on if node.online)
+            if len(nodes) > 1 and primitive.partial_migration_source is None and primitive.pending_task != "Migrating":
+                yield rsc, primitive, nodes
+
+
+def multiple_active_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
+    """Yield a point for each primitive that runs on several nodes and is not harmless."""
+    for rsc, primitive, nodes in _duplicates(cluster):
+        if not primitive.is_harmless:
+            yield replace(
+                make_point("error", "found-twice", name=primitive.id, nodes=nodes),
+                services=(rsc.id,),
+                next_step=_multiple_active_step(rsc, primitive),
+                commands=(f"quorate explain {primitive.id}",),
+            )
+
+
+def overlap_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
+    """Yield a notice for each harmless primitive that runs on several nodes."""
+    for rsc, primitive, nodes in _duplicates(cluster):
+        if primitive.is_harmless:
+            step = say("cluster.keeps-one") if primitive.managed else say("cluster.keeps-all", name=primitive.id)
+            point = make_point("notice", "overlap", name=primitive.id, nodes=nodes)
+            yield replace(point, services=(rsc.id,), next_step=step)
+
+
+def _multiple_active_step(rsc: Resource, primitive: Resource) -> Sentence:
+    """Return the next step for a multiply active resource: whether the cluster stops it, or the operator has to.
+
+    A service that the cluster restarts may continue with damaged data, so the advice is to stop it until the data has
+    been checked.
+    """
+    if primitive.blocked:
+        return say("cluster.left-twice")
+    if not primitive.managed:
+        return say("cluster.unmanaged-twice", name=primitive.id)
+    keeps_one = primitive.multiple_active is MultipleActive.STOP_UNEXPECTED
+    # The cluster stops either the unexpected instances or all of them.
+    return say("cluster.ended-twice", name=rsc.id, ends=say("cluster.ends-others" if keeps_one else "cluster.ends-all"))
+
+
+def possibly_active_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
+    """Yield a point for services that run on one node and may also be running on a second.
+
+    On the second node, the agent has returned nothing but errors since the boot, so no probe has shown the service's
+    state. The cluster has not started the service there, but something else may have, for example at boot.
+    """
+    suspects = [
+        suspect
+        for suspect in unseen_resources_of(cluster.ws)
+        if suspect.is_active_elsewhere
+        and suspect.has_failed_reprobe
+        and suspect.node.online
+        and not suspect.rsc.is_harmless
+    ]
+    if not suspects:
+        return
+    names, nodes = (
+        tuple(dict.fromkeys(suspect.rsc.id for suspect in suspects)),
+        tuple(dict.fromkeys(suspect.node.name for suspect in suspects)),
+    )
+    active_nodes = tuple(
+        dict.fromkeys(node.name for suspect in suspects for node in suspect.rsc.running_on if node.name not in nodes)
+    )
+    active_nodes_note: LocalizedText = say("cluster.but-not-on", nodes=active_nodes) if active_nodes else ""
+    step = say("cluster.look-for-second", names=names, nodes=nodes, here=active_nodes_note, name=names[0])
+    point = make_point("warning", "perhaps-twice", names=names, nodes=nodes, why=_last_agent_reason(suspects[0]))
+    yield replace(point, services=names, next_step=step, commands=(f"quorate explain {names[0]}",))
+
+
+def _last_agent_reason(suspect: UnseenResource) -> LocalizedText:
+    """Return the agent's last exit reason, or "" while an operation is in flight."""
+    return (
+        ""
+        if suspect.has_pending_operation
+        else say("cluster.as-answered", reason=failure_reason(suspect.operations[-1]))
+    )
