@@ -379,13 +379,13 @@ soak: .venv/.ready packages
 ## the soak tests that have no target of their own
 soak-rest: .venv/.ready packages
 	@$(BIN)/pytest -m soak tests/simulation/test_bound_nodes.py \
-		$(patsubst %,tests/contract/test_%.py,claim_jobs corosync_links keepalived_routes lock_service) \
+		$(patsubst %,tests/contract/test_%.py,claim_jobs keepalived_routes lock_service) \
 		$(patsubst %,tests/cluster/test_%.py,console_forms incident_causes keepalived_router lock_service optional_parts parity \
 			quorum_disk rolling_reload shell_live)
 
 ## no live node may be lost while all cores are busy for MINUTES=10
 soak-busy: .venv/.ready packages
-	@QUORATE_SOAK_MINUTES=$(or $(MINUTES),10) $(BIN)/pytest -m soak tests/cluster/test_steadiness.py
+	@QUORATE_SOAK_MINUTES=$(or $(MINUTES),10) $(BIN)/pytest -m soak tests/cluster/test_steadiness.py tests/contract/test_corosync_links.py
 
 ## the incident record against the truth, and under random faults
 simulate-incidents: .venv/.ready

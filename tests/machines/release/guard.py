@@ -15,7 +15,7 @@ import time
 from pathlib import Path
 
 from quorate.lab.kernel import boottime_ns, die_with_parent
-from quorate.tools.store.processes import descendants, send_signal, set_subreaper
+from quorate.store.commands.processes import descendants, send_signal, set_subreaper
 
 EXIT_TIMED_OUT = 124
 POLL_SECONDS = 0.05

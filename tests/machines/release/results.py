@@ -11,7 +11,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.tools.node_files import write_atomically
+from quorate.tools.node.node_files import write_atomically
 
 from .rows import Row
 

@@ -93,7 +93,7 @@ ROWS = (
     Row("live", Load.LIGHT, 2, "soak-access MINUTES=1 SEED={seed}"),
     Row("live", Load.HEAVY, 4, "soak-store ROUNDS=1 WITH='--stores quorate --modes sync --patroni debian'"),
     Row("live", Load.ALONE, 2, "soak-reload RELOADS=6"),
-    Row("live", Load.ALONE, 1, "soak-busy MINUTES=0.5"),
+    Row("live", Load.ALONE, 2, "soak-busy MINUTES=0.5"),
     Row("live", Load.ALONE, 6, "soak-races"),
     Row("peers", Load.ALONE, 4, "parity DRAW=6 SEED={seed}", "-drawn"),
     Row("peers", Load.HEAVY, 6, "imports ONLY=weight"),
