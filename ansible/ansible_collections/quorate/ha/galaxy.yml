@@ -1,6 +1,6 @@
 namespace: quorate
 name: ha
-version: 0.2.0
+version: 0.3.0
 readme: README.md
 description: Set up and change high-availability clusters with quorate
 authors:
