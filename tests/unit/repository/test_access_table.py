@@ -11,9 +11,9 @@ from typing import Any, get_args, get_type_hints
 
 import pytest
 
+from quorate.arbiter_servers.core.plain_locks import PlainOperation
 from quorate.console.api.endpoint import API_ROOT
 from quorate.console.api.routes import ENDPOINTS
-from quorate.core.plain_locks import PlainOperation
 from quorate.host.sockets import admission, credentials
 from quorate.model.access import table
 from quorate.model.access.rules import Listener, Role, Share
@@ -29,9 +29,9 @@ OPENING = re.compile(
 )
 NOT_SERVED = {
     "host/sockets/__init__.py": (2, "the functions that open Unix sockets"),
-    "host/listening.py": (1, "the function that opens TCP ports"),
+    "host/sockets/listening.py": (1, "the function that opens TCP ports"),
     "host/web/entrance.py": (1, "the function that opens the ports of HTTP servers"),
-    "tools/server.py": (1, "calls its own method `listen`"),
+    "tools/server/__init__.py": (1, "calls its own method `listen`"),
     "host/manager/address_driver.py": (1, "overhears ARP and NDP about its virtual IPs, and takes no requests"),
     "host/addresses/wire.py": (1, "hears the replies to its own probes, and takes no requests"),
     "cli/import_other_machines.py": (1, "overhears VRRP for one election, and takes no requests"),

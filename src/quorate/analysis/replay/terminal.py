@@ -13,11 +13,11 @@ from collections.abc import Iterable
 
 import click
 
-from quorate.model.escaping import escape_one_line
+from quorate.model.dates.time import clamp_to_calendar
 from quorate.model.ids import SECOND
-from quorate.model.time import clamp_to_calendar
+from quorate.model.text.escaping import escape_one_line
+from quorate.tools.command_line.times import parse_time
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.times import parse_time
 
 
 def print_lines(lines: Iterable[str]) -> None:

@@ -38,7 +38,7 @@ def _restricted_rule(description: str, access: Share) -> Rule:
 MANAGER = Listener(
     title="The manager",
     address="`manager.sock`, also on a remote node",
-    files=("host/ipc.py",),
+    files=("host/sockets/ipc.py",),
     limits={CONNECTIONS: Limit(root=256, each=256, others=256)},
     requests={
         "CibQuery": _restricted_rule("read the configuration and the status section", Share.READABLE),
@@ -271,7 +271,7 @@ ANSWERS_BACKEND = Listener(
 TOOLS = Listener(
     title="The tool server",
     address="a socket in the run directory",
-    files=("tools/server.py",),
+    files=("tools/server/__init__.py",),
     limits={CONNECTIONS: Limit(root=64)},
     requests={
         "ClientCall": Rule("run a command in the server; the commands of other users run in their own processes", _ROOT)
@@ -305,7 +305,7 @@ WATCHDOG = Listener(
 VOLUME_EXPORT = Listener(
     title="The keeper of exported volumes",
     address="`socket` in its own directory",
-    files=("host/volume_export/keeper.py",),
+    files=("storage/volume_export/keeper.py",),
     limits={CONNECTIONS: Limit(root=64)},
     requests={"Request": Rule("run an action of the resource agent", _ROOT)},
 )

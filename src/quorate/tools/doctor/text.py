@@ -8,12 +8,19 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from quorate.core.doctor import UNKNOWN_STATE_CODES, DoctorDiagnosis, Finding, Severity, format_point, format_unmeasured
-from quorate.model.masks import mask_commands
+from quorate.diagnosis.doctor import (
+    UNKNOWN_STATE_CODES,
+    DoctorDiagnosis,
+    Finding,
+    Severity,
+    format_point,
+    format_unmeasured,
+)
+from quorate.model.masking.masks import mask_commands
 from quorate.model.words import in_words
 from quorate.model.words.english import format_short_list
 
-from ..terminal import BOLD, BOLD_RED, GREEN, YELLOW, make_colour_rule, wrap_paragraph
+from ..command_line.terminal import BOLD, BOLD_RED, GREEN, YELLOW, make_colour_rule, wrap_paragraph
 from .gathering import GatheredFacts
 
 REPORT_WIDTH = 100
