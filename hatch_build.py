@@ -2,6 +2,8 @@
 
 The version is RELEASE+TIME.gCOMMIT, where TIME is the time of the commit in UTC. pip skips a version that is installed
 already, so two builds of one release need different versions. Without git information, the version is the release.
+
+A wheel also gets the forwarding pages of the manual.
 """
 
 from __future__ import annotations
@@ -41,19 +43,34 @@ def _commit_time_prefix() -> str:
     return time.strftime("%Y%m%d%H%M%S.", time.gmtime(int(seconds)))
 
 
-class CommitHook(BuildHookInterface):
-    """Adds the file with the commit to the archive, without writing into the source tree."""
+class GeneratedFilesHook(BuildHookInterface):
+    """Adds the generated files to the archive, without writing into the source tree."""
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         self._directory = tempfile.TemporaryDirectory()
-        # An editable installation reads `.git`, and an unpacked sdist has the file already.
-        if version == "editable" or not _COMMIT or (_PACKAGE_DIR / _COMMIT_FILE).exists():
+        if version == "editable":  # It reads `.git` and the manual of the checkout.
             return
-        file = Path(self._directory.name, _COMMIT_FILE)
-        file.write_text(f"{_COMMIT}\n")
-        file.chmod(0o644)
+        self._add_commit(build_data)
+        if self.target_name == "wheel":
+            self._add_forwarding_pages(build_data)
+
+    def _add_forwarding_pages(self, build_data: dict[str, Any]) -> None:
+        pages = runpy.run_path(str(_TOP / "packages/forwarding_pages.py"))["format_pages"]()
+        for name, text in pages.items():
+            build_data["shared_data"][self._write_file(name, text)] = f"share/doc/quorate/{name}"
+
+    def _add_commit(self, build_data: dict[str, Any]) -> None:
+        if not _COMMIT or (_PACKAGE_DIR / _COMMIT_FILE).exists():  # An unpacked sdist has the file already.
+            return
         package = "src/quorate" if self.target_name == "sdist" else "quorate"
-        build_data["force_include"][str(file)] = f"{package}/{_COMMIT_FILE}"
+        build_data["force_include"][self._write_file(_COMMIT_FILE, f"{_COMMIT}\n")] = f"{package}/{_COMMIT_FILE}"
+
+    def _write_file(self, name: str, text: str) -> str:
+        """Write a temporary file, and return its path."""
+        file = Path(self._directory.name, name)
+        file.write_text(text, "utf-8")
+        file.chmod(0o644)
+        return str(file)
 
     def finalize(self, version: str, build_data: dict[str, Any], artifact_path: str) -> None:
         self._directory.cleanup()

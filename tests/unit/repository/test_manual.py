@@ -16,12 +16,6 @@ USER_PARTS = ("start", "recipes", "setup", "operate", "troubleshoot", "concepts"
 USER_PAGES = sorted(page for part in USER_PARTS for page in (DOCS / part).glob("*.md"))
 FRONT_PAGES = [REPO_ROOT / name for name in ("README.md", "README.zh-CN.md", "CHANGELOG.md", "docs/README.md")]
 CHINESE_PAGES = [page for page in (*FRONT_PAGES, *USER_PAGES) if page.name.endswith(".zh-CN.md")]
-# Messages, help texts and unit files of released builds name these pages.
-RELEASED_PAGES = """
-    SECURITY access alerts apply bundles commands compatibility configuration corosync doctor fencing gfs2 group-api
-    install keepalived keepalived-import lock-service migration operations patroni quorum-disk remote split-brain store
-    update upgrade
-""".split()
 BLOCK = re.compile(r"^( *)```\w*\n(.*?)^\1```$", re.MULTILINE | re.DOTALL)
 CODE = re.compile(r"`[^`\n]+`")
 LINK = re.compile(r'(?:\]\(|src=")(?!\w+:)([^)"#\s]*)(?:#([^)\s]+))?')
@@ -65,13 +59,6 @@ def test_the_links_of_the_front_pages_lead_somewhere(page):
     links = find_links(page)
     assert links
     assert [link for link in links if not link[0].exists() or link[1] and link[1] not in find_anchors(link[0])] == []
-
-
-@pytest.mark.parametrize("name", RELEASED_PAGES)
-def test_a_page_that_a_release_names_forwards_to_the_manual(name):
-    targets = {target for target, _ in find_links(DOCS / f"{name}.md")}
-    assert targets
-    assert targets <= set(USER_PAGES)
 
 
 def test_each_page_is_two_clicks_from_the_readme():

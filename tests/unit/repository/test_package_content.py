@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from packages import content, metadata
+from packages import content, forwarding_pages, metadata
 from packages.debian import build, source
 from packages.rpm import build as rpm_build
 from tests import REPO_ROOT
@@ -42,7 +42,9 @@ def files_below(directory: Path) -> dict[Path, bytes]:
 
 
 def test_the_manual_is_there_once_and_unchanged(root: Path) -> None:
-    assert files_below(root / "usr/share/doc/quorate") == files_below(REPO_ROOT / "docs")
+    generated_pages = {Path(name): text.encode() for name, text in forwarding_pages.format_pages().items()}
+    assert files_below(root / "usr/share/doc/quorate") == files_below(REPO_ROOT / "docs") | generated_pages
+    assert '%doc "/usr/share/doc/quorate/fencing.md"' in rpm_build.files_section(root)
     assert not (root / "usr/lib/quorate/share/doc").exists()
     assert '%doc "/usr/share/doc/quorate/setup/fencing.md"' in rpm_build.files_section(root)
 
