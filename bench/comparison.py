@@ -199,6 +199,7 @@ def compare_idle_nodes(names: Sequence[str], repeat: int) -> Iterator[list[Row]]
         row(f"{name}: CPU of the daemons; defaults", default, "cpu_percent", "%", 0.8),
         row(f"{name}: CPU with the agents; equal timers", tuned, "cpu_percent_with_agents", "%"),
         row(f"{name}: memory", tuned, "memory_mb", "MB", 0.7),
+        row(f"{name}: memory; defaults", default, "memory_mb", "MB"),
     ]
 
 

@@ -80,6 +80,11 @@ def test_the_readmes_figures_are_those_of_the_manual(name):
     assert [figure for figure in map("".join, quoted) if f"| {figure} " not in figures] == []
 
 
+def test_both_readmes_have_the_same_figures():
+    english, chinese = (re.findall(r"\**\d+\.\d+ s\b", page.read_text()) for page in FRONT_PAGES[:2])
+    assert chinese == english
+
+
 def test_the_readme_the_tutorial_and_the_glossary_are_translated():
     assert {page.name.partition(".")[0] for page in CHINESE_PAGES} == {"README", "tutorial", "glossary"}
 
