@@ -145,7 +145,7 @@ def test_an_sdist_passes_the_commit_on(checkout: Path, tmp_path: Path) -> None:
 @needs_git
 def test_the_copy_of_a_checkout_keeps_its_commit(checkout: Path, tmp_path: Path) -> None:
     program = (
-        "import sys, pathlib; from quorate.host import builds; "
+        "import sys, pathlib; from quorate.host.process import builds; "
         "print(builds._acquire_copy(pathlib.Path('quorate').resolve(), pathlib.Path(sys.argv[1])))"
     )
     for _ in range(2):  # The second commit changes no file of the package.
