@@ -9,6 +9,7 @@ from quorate.console.values import (
     Bar,
     Change,
     Choice,
+    Downtime,
     Effects,
     Failure,
     Fault,
@@ -316,6 +317,7 @@ TIME_LINE = TimeLine(
         ended_at=LOSS.began_at + 48,
     ),
     marks=_marks(),
+    downtimes=(Downtime(resource="web", min_s=8.2, max_s=8.2),),
     bars=(
         Bar(resource="web", node="db1", role="Started", ended_at=LOSS.began_at),
         Bar(resource="web", node="db2", role="Started", began_at=LOSS.began_at + 8),
@@ -338,7 +340,7 @@ STEPS = (
 )
 EFFECTS = Effects(
     etag="41-9",
-    text=Text(text="database moves from db2 to db1, with filesystem, pgsql and address. storage is promoted on db1"),
+    text=told("database is unavailable for about 4.2 s", "effects.away", names=("database",), longest_ms=4200),
     actions=tuple(Text(text=step) for step in STEPS),
     difference=(
         '- <rsc_location id="old" rsc="database" node="db2" score="50"/>',
@@ -347,11 +349,11 @@ EFFECTS = Effects(
     stopped_s={"database": 4.2},
     leftovers=(
         Text(
-            text="The constraint cli-prefer-database stays until somebody takes it back",
+            text="The constraint cli-prefer-database stays until it is cleared",
             command="crm resource clear database",
         ),
     ),
-    findings=(Text(text="After that one more fault stops database: only db1 can run it", level="warning"),),
+    findings=(Text(text="database can run only on db1, as configured", level="warning"),),
 )
 CHANGE = Change(id="faster-checks", by="root", created_at=NOW - 300, effects=EFFECTS)
 
