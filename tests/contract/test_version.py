@@ -18,7 +18,7 @@ from quorate._version import FULL_VERSION
 from tests import REPO_ROOT
 
 needs_git = pytest.mark.skipif(shutil.which("git") is None, reason="git is not installed")
-BUILD_FILES = ("pyproject.toml", "hatch_build.py", "README.md", "LICENSE")
+BUILD_FILES = ("pyproject.toml", "hatch_build.py", "packages/forwarding_pages.py", "README.md", "LICENSE")
 MODULES = ("__init__.py", "_build.py", "_commit.py", "_former_names.py", "_version.py", "host/process/builds.py")
 
 
@@ -145,7 +145,7 @@ def test_an_sdist_passes_the_commit_on(checkout: Path, tmp_path: Path) -> None:
 @needs_git
 def test_the_copy_of_a_checkout_keeps_its_commit(checkout: Path, tmp_path: Path) -> None:
     program = (
-        "import sys, pathlib; from quorate.host import builds; "
+        "import sys, pathlib; from quorate.host.process import builds; "
         "print(builds._acquire_copy(pathlib.Path('quorate').resolve(), pathlib.Path(sys.argv[1])))"
     )
     for _ in range(2):  # The second commit changes no file of the package.
