@@ -9,7 +9,8 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.core.arbitration.arbiter_state import ArbiterState
-from quorate.core.arbitration.machine import Arbitration
+from quorate.core.arbitration.partition import Partition
+from quorate.core.arbitration.requests import RequestSender
 from quorate.core.quorum.last_man import voters_text
 from quorate.model.ids import SECOND
 from quorate.simulation.campaigns.random_faults.campaign import find_failing_seed, plan_for, run_plan
@@ -165,15 +166,15 @@ def test_a_grant_is_given_away_only_when_nobody_counts_it_any_more(
 ) -> None:
     """The service moves, and the heartbeats are cut before the other node learns that the grant was withdrawn."""
     schedule = Schedule("lock-held", 2)
-    cluster, withdraw = schedule.cluster, Arbitration._withdraw
+    cluster, withdraw = schedule.cluster, RequestSender._withdraw
 
-    def cut_and_withdraw(arbitration: Arbitration, line: ArbiterState) -> None:
+    def cut_and_withdraw(sender: RequestSender, line: ArbiterState) -> None:
         schedule.cut_heartbeats("n1")
-        withdraw(arbitration, line)
+        withdraw(sender, line)
 
-    monkeypatch.setattr(Arbitration, "_withdraw", cut_and_withdraw)
+    monkeypatch.setattr(RequestSender, "_withdraw", cut_and_withdraw)
     if is_mutated:
-        monkeypatch.setattr(Arbitration, "_is_counted_elsewhere", lambda self, line, now: False)
+        monkeypatch.setattr(Partition, "is_counted_elsewhere", lambda self, line, now: False)
     cluster.set_standby("n1", "n1", "on")
     (model,) = cluster.arbiters.voting_models
     counted_though_free = False

@@ -5,7 +5,7 @@ from unittest import mock
 
 import pytest
 
-from quorate.core.arbitration import machine
+from quorate.core.arbitration import requests
 from quorate.core.arbitration.own_carrier import OwnCarrier
 from quorate.core.events import FromEngine
 from quorate.model.engine import group
@@ -93,7 +93,7 @@ def check_split(options, winner, **links_without_carrier):
 def test_the_node_that_still_has_a_network_gets_the_service(options):
     """One link is a direct cable, so n2 loses a carrier too."""
     scenario = partial(check_split, options, "n2", n1=LINKS, n2=LINKS[1:])
-    assert_catches(mock.patch.object(machine, "UNPLUGGED_MS", 0), scenario, "wrong winner")
+    assert_catches(mock.patch.object(requests, "UNPLUGGED_MS", 0), scenario, "wrong winner")
 
 
 @both_modes

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from quorate.core.addresses import address
-from quorate.core.arbitration import machine as arbitration
+from quorate.core.arbitration import requests as arbiter_requests
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
 from quorate.simulation.campaigns.daily.configuration import format_primitive
@@ -135,7 +135,7 @@ def test_an_address_with_the_shortest_lifetime_would_expire(monkeypatch):
 
 
 def test_a_grant_that_is_renewed_at_the_usual_interval_would_expire(monkeypatch):
-    monkeypatch.setattr(arbitration, "extra_patience_ms", lambda token_ms: 0)
+    monkeypatch.setattr(arbiter_requests, "extra_patience_ms", lambda token_ms: 0)
     assert PatientCluster(**PROTECTIONS["lock-and-one-of-two"]).suffer(PatientCluster.black_out)
 
 

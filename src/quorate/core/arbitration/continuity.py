@@ -57,3 +57,7 @@ class QuorumContinuity:
         It would if too little time has passed for another partition to acquire a lease and for that lease to expire.
         """
         return self._has_node_quorum or (self.exclusive_until is not None and now < self.exclusive_until + lease_ns)
+
+    def may_have_had_rival_quorum(self, lease_ns: int, now: int) -> bool:
+        """Return whether a grant may have given another partition quorum. `lease_ns` is 0 if no arbiter votes."""
+        return lease_ns > 0 and not self.is_unbroken(lease_ns, now)

@@ -43,7 +43,7 @@ track the times, set the timers and log the waits:
 
 * `controller/absence`: manager grace, never seen, quorum regained, rejoin
 * `manager/engine_restarts`: engine restart, engine change
-* `arbitration/machine`: failover delay
+* `arbitration/failover_delays`: failover delay
 * `fencing/race`: stale request, second boot
 * `manager/watchdog_waits`: promise expiry
 

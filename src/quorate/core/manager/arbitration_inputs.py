@@ -19,7 +19,8 @@ from collections.abc import Sequence
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration import lost_node_waits as waits
-from quorate.core.arbitration.machine import Arbitration, ArbitrationFacts, LostNode
+from quorate.core.arbitration.facts import ArbitrationFacts, LostNode
+from quorate.core.arbitration.machine import Arbitration
 from quorate.core.arbitration.own_carrier import OwnCarrier
 from quorate.core.effects import ManagerOutput
 from quorate.core.executor import Executor
@@ -240,7 +241,7 @@ class ArbitrationInputs(ManagerPart):
             tuple(sorted(transitional_nodes))
         )
         lost_at = self.arbitration.lost_at
-        self.arbitration.lost_at = (
+        self.arbitration.delays.lost_at = (
             {} if must_restart_waits else {boot: at for boot, at in lost_at.items() if boot[0] not in view_nodes}
         )
 

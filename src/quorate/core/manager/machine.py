@@ -269,7 +269,7 @@ class Manager:
         """
         self.arbitration_inputs.advance_time(now)
         if self.effective_token.advance_time(
-            now, has_lost_node=bool(self.arbitration_inputs.arbitration.facts.lost_nodes)
+            now, has_lost_node=bool(self.arbitration_inputs.arbitration.partition.facts.lost_nodes)
         ):
             self._apply_effective_token()
         self._on_driver_event(event, now)

@@ -163,7 +163,7 @@ class OwnPromise(ManagerPart):
             any(self._records.promise_of(name).off_ms for name in cluster.situation.online)
             or table.binding_promise.off_ms > 0
         )
-        self._arbitration.renewal_interval_ns = (
+        self._arbitration.set_renewal_interval(
             (SECOND if len(cluster.situation.online) == 1 else SECOND // 2) if has_any_promise else 0
         )
         if table.binding_promise != previous_promise and (previous_promise.off_ms or table.binding_promise.off_ms):

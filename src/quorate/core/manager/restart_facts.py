@@ -267,7 +267,7 @@ class RestartFacts(ManagerPart):
         # Without a `node_state` element, the scheduler would treat the node as never seen and have it fenced.
         write_node_state(state, name)
         if absent_node.lost_at is not None:
-            self._arbitration_inputs.arbitration.lost_at[name, absent_node.boot_id] = absent_node.lost_at
+            self._arbitration_inputs.arbitration.delays.lost_at[name, absent_node.boot_id] = absent_node.lost_at
         if absent_node.is_unpromised:
             self._records.restore_unpromised(name)
 
@@ -331,7 +331,7 @@ class RestartFacts(ManagerPart):
         cluster, replica, arbitration_inputs = self._cluster, self._cluster.log, self._arbitration_inputs
         lost_at, exclusive_until = (
             arbitration_inputs.arbitration.lost_at,
-            arbitration_inputs.arbitration.continuity.exclusive_until,
+            arbitration_inputs.arbitration.exclusive_until,
         )
         unpromised = {name for name, record in cluster.promises.records.items() if not record.promise.off_ms}
         absent_nodes = {

@@ -21,8 +21,25 @@ from quorate.core.alerts import content as alerts_content
 from quorate.core.alerts import machine as alerts_machine
 from quorate.core.alerts import questions as alerts_questions
 from quorate.core.alerts import queue as alerts_queue
-from quorate.core.arbitration import arbiter_state, continuity, own_carrier
+from quorate.core.arbitration import (
+    answers as arbitration_answers,
+)
+from quorate.core.arbitration import (
+    arbiter_set,
+    arbiter_state,
+    continuity,
+    failover_delays,
+    lineages,
+    own_carrier,
+    partition,
+)
+from quorate.core.arbitration import (
+    facts as arbitration_facts,
+)
 from quorate.core.arbitration import machine as arbitration_machine
+from quorate.core.arbitration import (
+    requests as arbitration_requests,
+)
 from quorate.core.controller import absence, backoff, firing, scheduler_runs, transition
 from quorate.core.controller import machine as controller_machine
 from quorate.core.controller import requests as controller_requests
@@ -205,12 +222,18 @@ CLASSES: dict[str, type] = {
     "arbiter-line": arbiter_state.ArbiterState,
     "arbiter-option-form": arbiters.OptionFormat,
     "arbiter-question": arbiters.Question,
+    "arbiter-set": arbiter_set.ArbiterSet,
     "arbiter-state": protocol.ArbiterState,
     "arbiter-word": arbiter_state.LoggedVerdict,
     "arbiters-query": protocol.ArbitersQuery,
     "arbitration": arbitration_machine.Arbitration,
-    "arbitration-facts": arbitration_machine.ArbitrationFacts,
+    "arbitration-answers": arbitration_answers.AnswerHandler,
+    "arbitration-delays": failover_delays.FailoverDelays,
+    "arbitration-facts": arbitration_facts.ArbitrationFacts,
     "arbitration-inputs": arbitration_inputs.ArbitrationInputs,
+    "arbitration-lineages": lineages.RequestLineages,
+    "arbitration-partition": partition.Partition,
+    "arbitration-requests": arbitration_requests.RequestSender,
     "ask-arbiter": fx.AskArbiter,
     "asked": ev.Asked,
     "asked-question": alerts_questions.AskedQuestion,
@@ -382,7 +405,7 @@ CLASSES: dict[str, type] = {
     "logged": open_requests.LoggedRequests,
     "loss": protocol.NodeLoss,
     "losses": losses.NodeLossHistory,
-    "lost-node": arbitration_machine.LostNode,
+    "lost-node": arbitration_facts.LostNode,
     "manager": manager_machine.Manager,
     "manager-configuration": configuration.ManagerConfiguration,
     "manager-grace": absence.ManagerGrace,

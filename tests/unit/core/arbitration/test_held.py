@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections import deque
 
 from quorate.core import effects as fx
-from quorate.core.arbitration.machine import Arbitration, ArbitrationFacts, LostNode
+from quorate.core.arbitration.facts import ArbitrationFacts, LostNode
+from quorate.core.arbitration.machine import Arbitration
 from quorate.core.quorum.rights import Electorate
 from quorate.model.arbiters import Arbiter, Operation
 from quorate.model.entries import ArbiterGrant
@@ -150,7 +151,7 @@ def test_the_grant_is_not_released_while_a_member_has_missed_its_withdrawal() ->
     assert cluster.counted("n1") == 1 and cluster.counted("n2") == 0
     assert cluster.asked.count(("n2", Operation.RELEASE)) == 0
     cluster.view(("n2",), ("n1",))  # noticed at last; n1 may be late
-    cluster.machines["n2"].electorate = Electorate(
+    cluster.machines["n2"]._arbiter_set.electorate = Electorate(
         votes=dict.fromkeys("abcdefg", 1), arbiter_votes=1
     )  # n2 does not need the grant
     cluster.wait(1_900)  # two token timeouts are 2 s
@@ -172,7 +173,7 @@ def test_after_a_split_the_serving_partition_has_the_grant_at_once_and_the_other
 def test_two_nodes_that_both_think_they_serve_do_not_both_get_the_grant() -> None:
     cluster = Cluster("n1", "n2", serving="n2")
     cluster.wait(SETTLED_MS)
-    cluster.machines["n1"]._is_active_member = lambda: True
+    cluster.machines["n1"].partition._is_active_member = lambda: True
     cluster.least.clear()
     cluster.wait(10 * LOCK.lease_ms)
     assert cluster.holder == "n2" and cluster.least == {"n1": 1, "n2": 1}, (

@@ -12,7 +12,7 @@ def counted(life: Life, name: str) -> set[int]:
     """Return the token timeouts, in milliseconds, of all parts of a manager that wait for lost nodes."""
     manager = life.nodes[name].manager
     assert manager is not None
-    judged = manager.arbitration_inputs.arbitration._token_ns // 1_000_000
+    judged = manager.arbitration_inputs.arbitration._arbiter_set.token_ns // 1_000_000
     return {manager.effective_token.token_ms, manager.fencer.token_ms, manager.controller.token_ms, judged}
 
 

@@ -17,8 +17,9 @@ from collections.abc import Iterator
 
 import msgspec
 
+from quorate.core.arbitration.facts import LostNode
 from quorate.core.arbitration.lost_node_waits import NEVER
-from quorate.core.arbitration.machine import Arbitration, LostNode
+from quorate.core.arbitration.machine import Arbitration
 from quorate.core.manager.signs_of_life import SignsOfLife
 from quorate.model.ids import SECOND
 from quorate.model.messages.protocol import PendingDecision

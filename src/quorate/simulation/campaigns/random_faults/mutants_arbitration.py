@@ -14,6 +14,7 @@ from unittest import mock
 
 import msgspec
 
+from quorate.core.arbitration.answers import AnswerHandler
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.manager import situation
 from quorate.core.quorum import rights as quorum
@@ -32,13 +33,13 @@ _VETOING_RECIPES = "reference lock-reference"  # defences in which an arbiter ma
     recipes="lock-eager",
 )
 def lease_from_answer() -> list[Any]:
-    original = Arbitration._log_answer
+    original = AnswerHandler._log_answer
 
     def patched_log_answer(self: Any, arbiter_state: Any, question: Any, answer: ArbiterAnswer, now: int) -> None:
         question.asked_at = now
         original(self, arbiter_state, question, answer, now)
 
-    return [mock.patch.object(Arbitration, "_log_answer", patched_log_answer)]
+    return [mock.patch.object(AnswerHandler, "_log_answer", patched_log_answer)]
 
 
 @mutant("clock drift is not subtracted from a lease", kinds="parted-with-arbiter", recipes="lock-eager")
@@ -51,9 +52,9 @@ def grant_kept_over_view() -> list[Any]:
     original = Arbitration.on_view_changed
 
     def view_changed(self: Any, now: int) -> Any:
-        grants = {name: arbiter_state.effective_verdict for name, arbiter_state in self._states.items()}
+        grants = {name: arbiter_state.effective_verdict for name, arbiter_state in self._arbiter_set.states.items()}
         effects = original(self, now)
-        for name, arbiter_state in self._states.items():
+        for name, arbiter_state in self._arbiter_set.states.items():
             arbiter_state.effective_verdict = grants[name]
         self._recount(now)
         return effects
@@ -67,7 +68,7 @@ def lease_never_ends() -> list[Any]:
 
     def patched_apply(self: Any, entry: Any, now: int, *, is_from_this_node: bool, index: int) -> Any:
         effects = original(self, entry, now, is_from_this_node=is_from_this_node, index=index)
-        arbiter_state = self._states[entry.arbiter]
+        arbiter_state = self._arbiter_set.states[entry.arbiter]
         arbiter_state.effective_verdict = msgspec.structs.replace(arbiter_state.effective_verdict, expires_at=1 << 61)
         return effects
 
@@ -76,7 +77,7 @@ def lease_never_ends() -> list[Any]:
 
 @mutant("a refusal counts as a grant", kinds="partition", recipes=_VOTING_RECIPES)
 def refusal_is_grant() -> list[Any]:
-    original = Arbitration._process_vote_answer
+    original = AnswerHandler._process_vote_answer
 
     def patched_process_vote_answer(
         self: Any, arbiter_state: Any, question: Any, answer: ArbiterAnswer, operation: Any, now: int
@@ -86,7 +87,7 @@ def refusal_is_grant() -> list[Any]:
             answer = ArbiterAnswer(**changes)
         original(self, arbiter_state, question, answer, operation, now)
 
-    return [mock.patch.object(Arbitration, "_process_vote_answer", patched_process_vote_answer)]
+    return [mock.patch.object(AnswerHandler, "_process_vote_answer", patched_process_vote_answer)]
 
 
 @mutant("an objection changes nothing", kinds="partition arbiter-lies", recipes=_VETOING_RECIPES)

@@ -23,6 +23,8 @@ from unittest import mock
 
 import msgspec
 
+from quorate.core.arbitration.continuity import QuorumContinuity
+from quorate.core.arbitration.lineages import RequestLineages
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.fencing.execution import FenceExecution
 from quorate.core.fencing.turns import Turns
@@ -200,7 +202,7 @@ def leaves_unreleased() -> list[Any]:
 def unconfirmed_lineage_wins() -> list[Any]:
     return [
         mock.patch.object(
-            Arbitration, "_lineage_for", lambda self, arbiter_state, operation, now: self._epoch_and_lineage()[1]
+            RequestLineages, "lineage_for", lambda self, arbiter_state, operation, now: self.epoch_and_lineage()[1]
         )
     ]
 
@@ -211,7 +213,7 @@ def unconfirmed_lineage_wins() -> list[Any]:
     recipes="lock-lapse",
 )
 def settled_across_grants() -> list[Any]:
-    return [mock.patch.object(Arbitration, "may_have_had_rival_quorum", lambda self, now: False)]
+    return [mock.patch.object(QuorumContinuity, "may_have_had_rival_quorum", lambda self, lease_ns, now: False)]
 
 
 @mutant(
