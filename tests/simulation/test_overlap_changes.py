@@ -6,7 +6,7 @@ from unittest import mock
 
 import pytest
 
-from quorate.core.manager.clients import open_requests, overlap_changes
+from quorate.core.manager.clients import logged_requests, overlap_changes
 
 from .outages import WATCHDOG, Outage
 from .regressions import assert_catches
@@ -49,7 +49,7 @@ def test_a_cut_that_is_not_yet_noticed_fails_the_command() -> None:
         code, message = outage.crm(HARMFUL)
         assert code and "n3 was lost meanwhile" in message, "reported as done"
 
-    assert_catches(mock.patch.object(open_requests, "find_unconfirmed_nodes", lambda *_: []), scenario, "as done")
+    assert_catches(mock.patch.object(logged_requests, "find_unconfirmed_nodes", lambda *_: []), scenario, "as done")
 
 
 def test_the_change_is_accepted_while_all_nodes_are_online() -> None:

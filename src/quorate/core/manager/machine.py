@@ -71,20 +71,23 @@ from .incidents import IncidentKeeper
 from .last_survivor import LastSurvivor
 from .leave_consent import has_quorum_without
 from .link_facts import EngineLinkReports
-from .log_input import LogInput, NodeLoadRecorder
+from .log_input import LogInput
 from .losses import NodeLossHistory
 from .no_view import NoViewTimeout
 from .node_elements import NodeElementUpkeep
+from .node_loads import NodeLoadRecorder
+from .option_dates import OptionChangeTimer
 from .own_promise import OwnPromise
 from .promise_records import PromiseRecords
-from .restart_facts import RestartFacts, adopt_unsaved_state, restore_configuration
+from .restart_facts import RestartFacts
 from .router import receivers
 from .safety import SplitBrainGuard
 from .settings import SettingsTracker
 from .signs_of_life import SignsOfLife
 from .silences import SilenceTracker
-from .situation import OptionChangeTimer, current_situation
+from .situation import current_situation
 from .split_risk import SplitRiskReporter
+from .startup import adopt_unsaved_state, restore_configuration, restore_parts
 from .updating import RollingUpdateCoordinator
 from .waiting_for import WaitReporter
 from .watchdog_waits import WatchdogWaits
@@ -372,7 +375,20 @@ class Manager:
         cluster.replica.restore(dirty=stored.is_dirty, forked=stored.fork_name, lone_starts=stored.lone_starts)
         if unsaved is not None:
             self._outputs.enqueue(cluster.replica.restore_unsaved(unsaved, now))
-        self.restart_facts.load(event, now)
+        if (facts := self.restart_facts.load(event)) is not None:
+            restore_parts(
+                facts,
+                now,
+                cluster,
+                executor=self.executor,
+                arbitration_inputs=self.arbitration_inputs,
+                losses=self.losses,
+                effective_token=self.effective_token,
+                records=self.promise_records,
+                feeder_link=self.feeder_link,
+                watchdog_waits=self.watchdog_waits,
+                load_tracker=self.fencer.load_tracker,
+            )
         self._reconfigure(now)
         cluster.situation = initial_situation(cluster.node, incarnation=event.incarnation)
         self._route(event, now)

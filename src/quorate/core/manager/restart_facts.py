@@ -4,7 +4,7 @@ Services keep running when the manager crashes or is replaced. Its successor mus
 service may be running here, or that a lost node has already been fenced. So the manager saves such "facts" whenever
 they change, and the next manager of the same boot loads them (`RestartFacts`). Facts from another boot are ignored.
 
-The configuration is stored separately, and survives a reboot. `restore_configuration` loads it.
+`saved_facts` has their format, and `startup` puts them back into the parts.
 
 Terms:
 - engine: the membership and messaging process. A view is one membership that it reports.
@@ -24,131 +24,27 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
 from quorate.core.executor import Executor
-from quorate.core.fencing.last_owners import RaceFacts, SharedLoadTracker
+from quorate.core.fencing.last_owners import SharedLoadTracker
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.promises.coverage import covered_services
-from quorate.core.promises.table import QuorumTerm
 from quorate.core.quorum.conditions import Presence, is_present
-from quorate.core.quorum.file_comparison import VotingSettingsByNode
-from quorate.core.replication.apply import write_node_state
-from quorate.core.replication.saving import fork_effects
-from quorate.core.replication.state import ReplicatedState
-from quorate.core.replication.stored import replay_journal
-from quorate.core.replication.unsaved import UnsavedState
 from quorate.model import entries
-from quorate.model.cib import CibError
 from quorate.model.cib.handovers import active_on, highest_call_id, is_reloading
-from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.messages.protocol import NodeLoss
 from quorate.model.untrusted import decode_msgpack
 
 from .arbitration_inputs import ArbitrationInputs
-from .cluster import ClusterKnowledge, InvariantError, OutputCollector
+from .cluster import ClusterKnowledge, OutputCollector
 from .effective_token import EffectiveTokenTimeout
 from .feeder_terms import FeederLink
 from .losses import NodeLossHistory
 from .promise_records import PromiseRecords
+from .saved_facts import FACTS_FORMAT, SavedAbsentNode, SavedFacts
 from .watchdog_waits import WatchdogWaits
 
-FACTS_FORMAT = 3  # docs/operate/upgrade.md, "What is stored". Every release ignores the fields that it does not know.
 FACTS_TIMER = "node-facts"
 FACTS_DELAY_NS = 100 * MILLISECOND  # changes of the running services within this time are saved in one write
 LEASE_STEP_NS = 2 * SECOND  # a lease's expiry is saved with this precision, so not every renewal is written
-
-
-class _AbsentNode(msgspec.Struct, frozen=True, array_like=True):
-    """The saved record of a node that was lost, or has since become known to be stopped."""
-
-    presence: Presence
-    boot_id: str
-    loss_count: int = msgspec.field(name="losses")  # how often the node has been lost
-    failover_decision: str = msgspec.field(name="word")  # the operator's decision about its failover: "now", "no" or ""
-    lost_at: int | None  # BOOTTIME ns; None once the loss has been dealt with
-    is_unpromised: bool = msgspec.field(
-        name="unmoved"
-    )  # the node made no promise to self-fence (saved for managers of earlier releases)
-
-
-class _Facts(msgspec.Struct, frozen=True, kw_only=True):
-    """What a manager must know when it is killed and restarted within one boot."""
-
-    boot_id: str
-    seen_all: bool  # all nodes have been seen, for `wait_for_all`
-    absent_nodes: dict[str, _AbsentNode] = msgspec.field(name="absent")
-    ring: tuple[int, int]  # the id of the view in which the losses were timed
-    quorate: bool
-    last_dc: str | None = None
-    activities: tuple[entries.ActionRequest, ...] = ()  # what this node may be running
-    voting_settings: VotingSettingsByNode = msgspec.field(
-        default=(), name="counts"
-    )  # the nodes' voting settings, as in `Replica.voting_settings_by_node`
-    is_outcast: bool = False  # this node's state belongs to another cluster
-    token_ms: int = 0  # the effective (longest) token timeout
-    losses: tuple[NodeLoss, ...] = ()  # the history of node losses, as in `NodeLossHistory.history`
-    # The nodes that are switching to another engine, each with the time by which it must be back (BOOTTIME ns).
-    engine_change_deadlines: tuple[tuple[str, int], ...] = msgspec.field(default=(), name="changing")
-    # When this node found running services that the cluster had not started under the current promise. This field and
-    # the next are restored into `FeederLink`.
-    services_found_at: int | None = msgspec.field(default=None, name="found_at")
-    had_quorum: bool = False  # this node has had quorum at least once
-    # the period of quorum in which this node began to run services without a break (see `PromiseRecords`)
-    serving_since_term: QuorumTerm | None = msgspec.field(default=None, name="served_in")
-    # The time up to which no other partition can have had quorum (BOOTTIME ns, see `QuorumContinuity`). It is -1 if an
-    # earlier release saved the facts.
-    exclusive_until: int | None = -1
-    # the last view; this field and the next are restored into `WatchdogWaits`
-    view: group.View | None = None
-    left_at: dict[int, int] = {}  # by node id: when the node left the view
-    race: RaceFacts | None = None
-    arriving_services: tuple[str, ...] = ()  # as in `FeederLink`
-    unsaved: UnsavedState | None = None
-    lineage_ceiling: int | None = None  # as in `Replica`, together with `unsaved`
-    unstored_expiries: tuple[entries.UnstoredExpiry, ...] = ()  # as in `Replica`
-    format: int = 1
-
-
-def restore_configuration(state: ReplicatedState, stored: ev.StoredState, outputs: OutputCollector) -> None:
-    """Load the stored configuration and its journal into `state`.
-
-    If the journal is damaged, the log position is that of the last record that could be replayed. The node thus never
-    claims to have changes that it has lost.
-    """
-    if stored.damage_report:
-        outputs.report("error", "stored-state", text=stored.damage_report)
-    if stored.cib is None:
-        state.position = stored.position
-        return
-    position = stored.position if not stored.journal else stored.cib_position
-    try:
-        replay = replay_journal(stored.cib, stored.journal)
-    except CibError as error:
-        raise InvariantError(f"the stored configuration does not parse: {error}") from error
-    if replay.problem:
-        outputs.report("error", "journal-record", text=replay.problem)
-    else:
-        position = max(position, stored.position)
-    for name in ("have-quorum", "dc-uuid"):
-        if name in replay.cib.root.attrib:
-            del replay.cib.root.attrib[name]
-    state.cib, state.lineages = replay.cib, replay.lineages
-    state.position = max(position, replay.last_position or position)
-
-
-def adopt_unsaved_state(
-    cluster: ClusterKnowledge, event: ev.ManagerStarted, outputs: OutputCollector
-) -> UnsavedState | None:
-    """Replace the restored configuration by the one that the previous manager could not store, if there is one."""
-    try:
-        facts = decode_msgpack(event.facts, _Facts)
-    except msgspec.MsgspecError:
-        return None  # `RestartFacts.load` reports damaged facts.
-    if facts.boot_id != event.boot_id or facts.unsaved is None or not facts.unsaved.supersedes(event.stored):
-        return None
-    disk_state = msgspec.structs.replace(cluster.state, fork_name=event.stored.fork_name)
-    restore_configuration(cluster.state, facts.unsaved.state, outputs)
-    outputs.emit(*fork_effects(disk_state, cluster.state, dirty=event.stored.is_dirty, source=cluster.node))
-    return facts.unsaved
 
 
 class RestartFacts(ManagerPart):
@@ -217,59 +113,20 @@ class RestartFacts(ManagerPart):
                 self.save()
         return ()
 
-    def load(self, event: ev.ManagerStarted, now: int) -> None:
-        """Restore the previous manager's facts: the state of the absent nodes, whether all nodes were seen, and what
-        runs here.
-
-        Facts from another boot are ignored.
-        """
+    def load(self, event: ev.ManagerStarted) -> SavedFacts | None:
+        """Return the previous manager's facts, or None if it left no readable ones in this boot."""
         self._saved_facts = event.facts
         if not event.facts:
-            return
+            return None
         try:
-            facts = decode_msgpack(event.facts, _Facts)
+            facts = decode_msgpack(event.facts, SavedFacts)
         except msgspec.MsgspecError as error:
             self._outputs.report("warning", "facts-unreadable", text=str(error))
-            return
+            return None
         if facts.boot_id != event.boot_id:
-            return
-        replica = self._cluster.log
-        replica.has_seen_all_nodes = facts.seen_all
-        replica.lineage_ceiling = facts.lineage_ceiling
-        replica.unstored_expiries = facts.unstored_expiries
-        replica.last_dc = facts.last_dc
-        replica.voting_settings_by_node = facts.voting_settings
-        replica.is_outcast = facts.is_outcast
-        self._effective_token.restore(facts.token_ms, now)
-        for name, absent_node in sorted(facts.absent_nodes.items()):
-            self._restore_absent(name, absent_node)
-        self._losses.restore(facts.losses)
-        for name, until in facts.engine_change_deadlines:
-            self._arbitration_inputs.engine_restarts.expect_engine_change(name, until)
-        self._arbitration_inputs.ring_id = facts.ring
-        exclusive_until = facts.exclusive_until if facts.exclusive_until != -1 else now if facts.quorate else None
-        self._arbitration_inputs.arbitration.restore(quorate=facts.quorate, exclusive_until=exclusive_until)
-        self._executor.restore_activating_requests(facts.activities)
-        self._activities = facts.activities
-        self._feeder_link.services_found_at, self._feeder_link.had_quorum = facts.services_found_at, facts.had_quorum
-        self._feeder_link.arriving_services = self._saved_arrivals = facts.arriving_services
-        self._records.serving_since_term = facts.serving_since_term
-        self._watchdog_waits.view, self._watchdog_waits.left_at = facts.view, dict(facts.left_at)
-        if facts.race is not None:
-            self._load_tracker.restore(facts.race)
-
-    def _restore_absent(self, name: str, absent_node: _AbsentNode) -> None:
-        state = self._cluster.state
-        record = state.record(name)
-        record.presence, record.boot_id = absent_node.presence, absent_node.boot_id
-        record.loss_count, record.failover_decision = absent_node.loss_count, absent_node.failover_decision
-        record.id = dict(self._cluster.log.identity.nodes).get(name, record.id)
-        # Without a `node_state` element, the scheduler would treat the node as never seen and have it fenced.
-        write_node_state(state, name)
-        if absent_node.lost_at is not None:
-            self._arbitration_inputs.arbitration.delays.lost_at[name, absent_node.boot_id] = absent_node.lost_at
-        if absent_node.is_unpromised:
-            self._records.restore_unpromised(name)
+            return None
+        self._activities, self._saved_arrivals = facts.activities, facts.arriving_services
+        return facts
 
     def resume_running_services(self) -> None:
         """Tell the executor which services still run from a previous manager. This is done once, when this manager
@@ -335,7 +192,7 @@ class RestartFacts(ManagerPart):
         )
         unpromised = {name for name, record in cluster.promises.records.items() if not record.promise.off_ms}
         absent_nodes = {
-            name: _AbsentNode(
+            name: SavedAbsentNode(
                 record.presence,
                 record.boot_id,
                 record.loss_count,
@@ -348,7 +205,7 @@ class RestartFacts(ManagerPart):
             for boot in [(name, record.boot_id)]
         }
         return msgspec.msgpack.encode(
-            _Facts(
+            SavedFacts(
                 format=FACTS_FORMAT,
                 boot_id=cluster.boot_id,
                 seen_all=replica.has_seen_all_nodes and not is_exiting,

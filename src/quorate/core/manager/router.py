@@ -34,17 +34,18 @@ from .healing import Healer
 from .incidents import IncidentKeeper
 from .last_survivor import LastSurvivor
 from .link_facts import EngineLinkReports
-from .log_input import LogInput, NodeLoadRecorder
+from .log_input import LogInput
 from .losses import NodeLossHistory
 from .no_view import NoViewTimeout
 from .node_elements import NodeElementUpkeep
+from .node_loads import NodeLoadRecorder
+from .option_dates import OptionChangeTimer
 from .own_promise import OwnPromise
 from .promise_records import PromiseRecords
 from .restart_facts import RestartFacts
 from .safety import SplitBrainGuard
 from .settings import SettingsTracker
 from .silences import SilenceTracker
-from .situation import OptionChangeTimer
 from .split_risk import SplitRiskReporter
 from .updating import RollingUpdateCoordinator
 from .waiting_for import WaitReporter

@@ -25,8 +25,8 @@ from quorate.core.scheduler.constraints.defence import ACCEPTED, REFUSED
 from quorate.model.sentences import Sentence, say
 
 from .cluster import ClusterKnowledge
+from .cluster_wait import format_with_commas
 from .configuration import ManagerConfiguration
-from .waiting_for import format_with_commas
 from .watchdog_option import watchdog_option_xml
 
 MAX_SERVICES_SHOWN = 5  # the most service names that the banner lists

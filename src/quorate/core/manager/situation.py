@@ -3,8 +3,7 @@ do.
 
 What the partition may do is given by its `rights`: the permissions to keep services, to fence, to change the
 configuration and to take over services. The situation is the summary on which the components of the manager, the node's
-main cluster process, base their decisions. This module also has the timer that wakes the manager when a date rule
-changes the cluster options.
+main cluster process, base their decisions.
 
 Terms:
 - engine: the membership and messaging layer. A view is one membership that it reports.
@@ -14,26 +13,17 @@ Terms:
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 import msgspec
 
-from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.effects import ManagerOutput
-from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.quorum.rights import QuorumFacts, compute_rights
-from quorate.model.cib import parsed_options_at
-from quorate.model.ids import SECOND
 
 from .arbitration_inputs import ArbitrationInputs
-from .cluster import ClusterKnowledge, OutputCollector, initial_situation
+from .cluster import ClusterKnowledge, initial_situation
 from .leave_consent import has_quorum_without, needed_leaving_nodes
 from .waiting_for import are_all_voters_accounted_for
 from .watchdog_waits import WatchdogWaits
-
-OPTION_CHANGE_TIMER = "node-options"
 
 
 def current_situation(
@@ -123,31 +113,3 @@ def current_situation(
         watchdog_nodes=watchdog_waits.watchdog_fenceable_nodes(),
         reset_waits_ms=watchdog_waits.reset_waits_ms() if cluster.configuration.watchdog_ms else (),
     )
-
-
-class OptionChangeTimer(ManagerPart):
-    """Wakes the manager at the next date on which a rule changes the cluster options.
-
-    The situation is then recomputed even if nothing else happens.
-    """
-
-    EVENTS = (ev.DriverEventHandled,)
-    TIMERS = (OPTION_CHANGE_TIMER,)
-
-    def __init__(self, cluster: ClusterKnowledge, outputs: OutputCollector) -> None:
-        self._cluster = cluster
-        self._outputs = outputs
-        self._next_change_at: int | None = None  # the date for which the timer is set, in wall-clock seconds
-
-    def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
-        if isinstance(event, ev.TimerFired):
-            self._next_change_at = None  # the wall clock may not have reached the date; then the timer is set again
-            return ()
-        next_change = parsed_options_at(moment.state.cib, self._cluster.local_time).next_change_at
-        if next_change != self._next_change_at:
-            self._next_change_at = next_change
-            if next_change is not None:
-                self._outputs.emit(
-                    fx.SetTimer(name=OPTION_CHANGE_TIMER, at=moment.now + max(1, next_change - moment.wall) * SECOND)
-                )
-        return ()

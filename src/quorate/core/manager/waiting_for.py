@@ -34,160 +34,31 @@ from quorate.core.quorum.rights import Electorate
 from quorate.core.remotes.offline import has_failed_start
 from quorate.core.replication.apply import SELF_FENCING_DEVICE
 from quorate.core.replication.remotes import is_unprobed, unreachable_remotes
-from quorate.core.replication.state import ReplicatedState
 from quorate.model.arbiters import Verdict
 from quorate.model.cib.confirmed_nodes import read_confirmed_nodes
-from quorate.model.cib.failures import describe_failure, failed_resource
-from quorate.model.cib.fencing_needs import PEER_WAIT_CODE, FencingNeeds, fencing_needs
+from quorate.model.cib.fencing_needs import PEER_WAIT_CODE, fencing_needs
 from quorate.model.cib.holdings import connection_host, possibly_active_resources
-from quorate.model.cib.private import get_any_attribute
 from quorate.model.cib.remotes import is_connected, remote_names
 from quorate.model.ids import SECOND
-from quorate.model.messages.protocol import WaitReason
 from quorate.model.promises import describe_promise
-from quorate.model.sentences import LocalizedText, Sentence, say
-from quorate.model.store import won
+from quorate.model.sentences import say
 from quorate.model.words import in_words
 
 from .cluster import ClusterKnowledge
+from .cluster_wait import ClusterWait, format_with_commas, format_with_spaces
 from .engine_restarts import EngineRestarts
 from .fencing_hints import fencing_hint, safe_command_of
-from .harmless_waits import format_absence, format_consequences, is_anonymous_instance, with_exception
+from .fencing_waits import (
+    CONFIRM_COMMAND,
+    LISTED_SERVICES_MAX,
+    _active_resources,
+    _except_harmless,
+    lost_node_wait,
+    member_fencing_waits,
+)
+from .harmless_waits import format_absence, format_consequences, is_anonymous_instance
 from .provisional_changes import may_write_provisionally
 from .signs_of_life import SignOfLife, SignsOfLife
-
-
-class ClusterWait(msgspec.Struct, frozen=True, kw_only=True):
-    """One thing that the cluster is waiting for."""
-
-    code: str  # the kind of wait, such as "fencing" or "votes"
-    localized_message: Sentence = msgspec.field(name="said")  # the localized message for the operator
-    command: str = ""  # the command that ends the wait, if there is one
-    blocks_all_starts: bool = msgspec.field(
-        default=False, name="stops_all"
-    )  # nothing is started in this partition meanwhile, except perhaps harmless services
-
-    @property
-    def for_client(self) -> WaitReason:
-        """This wait in the form that is sent to clients."""
-        return WaitReason(
-            code=self.code,
-            text=in_words(self.localized_message),
-            command=self.command,
-            blocks_all_starts=self.blocks_all_starts,
-            localized_text=self.localized_message,
-        )
-
-
-def format_with_spaces(names: Sequence[str], limit: int) -> Sentence:
-    """Return a message that lists at most `limit` of the names, separated by spaces."""
-    return _format_list("manager.names", names, limit)
-
-
-def format_with_commas(names: Sequence[LocalizedText], limit: int) -> Sentence:
-    """Return a message that lists at most `limit` of the names, separated by commas."""
-    return _format_list("manager.row", names, limit)
-
-
-def _format_list(code: str, names: Sequence[LocalizedText], limit: int) -> Sentence:
-    more = say("manager.and-more", count=len(names) - limit) if len(names) > limit else ""
-    return say(code, names=tuple(names[:limit]), more=more)
-
-
-# The functions below describe a fencing that does not succeed: which resources wait for it, why it fails, what to
-# check, and how to confirm it by hand. The target is either a lost node or a member on which a stop has failed.
-
-
-CONFIRM_COMMAND = "stonith_admin --confirm"
-LISTED_SERVICES_MAX = 5  # the most services of a node that a message lists
-
-
-def lost_node_wait(
-    state: ReplicatedState,
-    online: Collection[str],
-    fencer: Fencer,
-    node: str,
-    sign: SignOfLife | None,
-) -> ClusterWait:
-    """Describe the wait for the fencing of a lost node.
-
-    `sign` is a sign that the node is alive, if there is one. A manual confirmation does not help then; the operator has
-    to fix what keeps the node out of the cluster.
-    """
-    needs = fencing_needs(state.cib)
-    last_failure = fencer.last_failure(node, state)
-    # The operator is asked only after all devices have failed.
-    if last_failure is None and (devices := fencer.devices_in_use(node, state)):
-        wait = ClusterWait(code="device", localized_message=say("manager.being-fenced", node=node, devices=devices))
-        return _except_harmless(wait, needs)
-    running_elsewhere = _active_resources(state, online)
-    waiting_services = tuple(
-        resource
-        for resource in possibly_active_resources(state.cib, node)
-        if resource not in running_elsewhere and not needs.is_exempt(resource)
-    )
-    hint = fencing_hint(state, fencer, node, last_failure[1] if last_failure else "")
-    if sign is not None:
-        services = (
-            say("manager.alive-serving", services=format_with_spaces(waiting_services, LISTED_SERVICES_MAX))
-            if waiting_services
-            else ""
-        )
-        message = say(
-            "manager.alive-lost", node=node, sign=sign.description, services=services, look=hint, remedy=sign.remedy
-        )
-        return _except_harmless(ClusterWait(code="fencing", localized_message=message), needs)
-    # The lost node may hold keys in quorate's key-value store: leader keys (such as Patroni's), or claims made with
-    # `quorate claim`. The hint then mentions them.
-    store_holdings = won.parse_attribute(get_any_attribute(state.cib, node, won.ATTRIBUTE))
-    if store_holdings.won_keys:
-        hint = say("manager.primary-by-store", node=node, look=hint)
-    elif store_holdings.claims:
-        hint = say("manager.claims-by-store", node=node, look=hint)
-    command = f"{CONFIRM_COMMAND} {node}"
-    if waiting_services:
-        message = say(
-            "manager.unfenced",
-            node=node,
-            services=format_with_spaces(waiting_services, LISTED_SERVICES_MAX),
-            look=hint,
-            command=command,
-        )
-    elif needs.exempt_ids:
-        message = say("harmless.unfenced-idle", node=node, look=hint, command=command)
-    else:
-        message = say("manager.unfenced-idle", node=node, look=hint, command=command)
-    return ClusterWait(code="fencing", localized_message=message, command=safe_command_of(hint) or command)
-
-
-def _active_resources(state: ReplicatedState, nodes: Collection[str]) -> set[str]:
-    return {resource for node in nodes for resource in possibly_active_resources(state.cib, node)}
-
-
-def _except_harmless(wait: ClusterWait, needs: FencingNeeds) -> ClusterWait:
-    """Return the wait with a note that harmless services do not wait, if there are any."""
-    if not needs.exempt_ids:
-        return wait
-    return msgspec.structs.replace(wait, localized_message=with_exception(wait.localized_message))
-
-
-def member_fencing_waits(state: ReplicatedState, fencer: Fencer) -> Iterator[ClusterWait]:
-    """Yield a wait for each member that must be fenced after a failed stop, and whose fencing has failed."""
-    for name, presence in state.presences.items():
-        last_failure = fencer.last_failure(name, state) if presence is Presence.ONLINE else None
-        resource = failed_resource(last_failure[0]) if last_failure else ""
-        cause = (
-            describe_failure(state.cib, name, resource)
-            if resource and resource in possibly_active_resources(state.cib, name)
-            else ""
-        )
-        if last_failure is None or not cause:
-            continue
-        command = f"{CONFIRM_COMMAND} {name}"
-        hint = fencing_hint(state, fencer, name, last_failure[1])
-        message = say("manager.unfenced-member", node=name, resource=resource, cause=cause, look=hint, command=command)
-        yield ClusterWait(code="fencing", localized_message=message, command=safe_command_of(hint) or command)
-
 
 WAIT_REPORT_TIMER = "node-standstill"
 REPORT_AFTER_NS = 10 * SECOND  # how long a wait lasts before it is logged and alerted

@@ -18,7 +18,7 @@ Quorum:
 * With `wait_for_all`, the partition has no quorum until an arbiter has granted its votes, or until some member has seen
   all configured nodes together since it started.
 * A node that starts alone during an unfinished change of engine must first search for peers on both engines
-  (`manager/settings/switching`).
+  (`manager/settings/engine_search`).
 
 Permissions:
 * *keep* needs quorum, or the policy ignore or freeze. The policy demote keeps resources that are not promoted; stop and

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.manager.clients.status_page import untrusted_device_banners
+from quorate.core.manager.clients.protection_status import untrusted_device_banners
 from quorate.model.cib import status
 from quorate.model.fencing.advice import fencing_findings, unfenceable_nodes
 from quorate.model.fencing.agents import UNGUARDED_DISK_AGENTS_ATTRIBUTE

@@ -4,7 +4,8 @@ trusted until it has really fenced that node.
 
 from __future__ import annotations
 
-from quorate.core.manager.clients.status_page import fence_records, untrusted_device_banners
+from quorate.core.manager.clients.protection_status import untrusted_device_banners
+from quorate.core.manager.clients.status_page import fence_records
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.refuted import STILL_RUNNING_REASON, refute_fencing, refuted_devices
 from quorate.model.engine.group import View

@@ -17,7 +17,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.controller import Controller
 from quorate.core.fencing import Fencer
-from quorate.core.manager.situation import OPTION_CHANGE_TIMER
+from quorate.core.manager.option_dates import OPTION_CHANGE_TIMER
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.scheduler import unpack
 from quorate.model.arbiters import Arbiter

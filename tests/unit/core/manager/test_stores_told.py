@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.core.manager.clients import status_page
+from quorate.core.manager.clients import store_status
 from quorate.core.quorum.conditions import Presence
 from quorate.model.cib import Cib
 from quorate.model.cib.private import set_private_attribute
@@ -22,7 +22,7 @@ def test_a_closed_store_names_the_remedy_and_a_waiting_one_is_silent() -> None:
         won.ATTRIBUTE,
         won.format_attribute(won.WonKeysReport(won_keys=1, closed_reason="not-off", other_node="n1")),
     )
-    texts = [in_words(banner) for banner in status_page.store_banners(cib, ("n1", "n2", "n3"))]
+    texts = [in_words(banner) for banner in store_status.store_banners(cib, ("n1", "n2", "n3"))]
     assert (
         len(texts) == 1
         and has_message(texts[0], "manager.store-closed", node="n1")
@@ -40,4 +40,4 @@ def test_the_keys_won_by_a_lost_node_are_reported_until_it_is_off() -> None:
     for name in ("n1", "n2"):
         set_private_attribute(cib, name, won.ATTRIBUTE, won.format_attribute(won.WonKeysReport(won_keys=1)))
     presences = {"n1": Presence.LOST, "n2": Presence.DOWN, "n3": Presence.ONLINE}
-    assert [*status_page.store_holdings(cib, presences)] == [("n1", won.WonKeysReport(won_keys=1, attributes=()))]
+    assert [*store_status.store_holdings(cib, presences)] == [("n1", won.WonKeysReport(won_keys=1, attributes=()))]

@@ -15,7 +15,7 @@ from quorate.model.cib.remotes import remote_names
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say
 
-from ..waiting_for import format_with_commas
+from ..cluster_wait import format_with_commas
 from .answers import RC_DISCONNECTED, RC_NO_SUCH, RC_UNSAFE, reply_to_request
 
 _LISTED_NODES_MAX = 32

@@ -27,7 +27,8 @@ from quorate.model.sentences import say
 from quorate.model.words import in_words
 
 from ..cluster import ClusterKnowledge
-from ..waiting_for import CONFIRM_COMMAND, WaitReporter, lacks_votes
+from ..fencing_waits import CONFIRM_COMMAND
+from ..waiting_for import WaitReporter, lacks_votes
 
 CACHED_TIMES_MAX = 256  # the number of conversions that `WallTimeConverter` caches
 

@@ -2,7 +2,7 @@
 
 The work is done by the other modules of this package:
 - `queries` answers read-only requests from this node's copy of the state.
-- `writes` turns changes into entries, which `open_requests` takes through the replicated log.
+- `writes` turns changes into entries, which `logged_requests` takes through the replicated log.
 - `fencing_repairs` decides which changes may be written before a lost node is fenced.
 - `fence_requests` tracks requested fencings.
 - `dlm_requests` answers `dlm_stonith`.
@@ -49,7 +49,6 @@ from quorate.model.time import INTERVAL_MS_MAX
 from quorate.model.words import in_words
 
 from ..cluster import ClusterKnowledge
-from ..incidents import IncidentKeeper
 from ..link_facts import EngineLinkReports
 from ..settings import SettingsTracker
 from ..updating import RollingUpdateCoordinator
@@ -68,69 +67,14 @@ from .answers import (
 from .dlm_requests import DlmFenceRequests
 from .fence_requests import ClientFenceRequests
 from .liveness_checks import LivenessChecks
+from .logged_requests import LoggedRequests
 from .named_nodes import reply_for_unavailable_node
-from .open_requests import REQUEST_TIMEOUT_NS, TIMER, LoggedRequests, OpenRequests
+from .open_requests import REQUEST_TIMEOUT_NS, TIMER, OpenRequests
 from .queries import ClientQueries
 from .status_page import StatusReplyBuilder
+from .unversioned_changes import UnversionedChangeDetector
 from .waits import IdleWait, IdleWaits
 from .writes import ClientWrites, is_reported_failure
-
-# Log entries that change the status without necessarily changing the CIB version. `FailoverDecisionMade` is an operator's
-# decision on a failover.
-_UNVERSIONED_ENTRIES = (entries.FenceRequest, entries.FenceResult, entries.FailoverDecisionMade)
-
-
-class UnversionedChangeDetector:
-    """Detects changes that the CIB version does not reflect, for subscribed clients.
-
-    These are changes of the partition's permissions, links, arbiters, fencing, operators' decisions, and what the
-    cluster waits for. The check runs after every event while there is a subscriber, so it compares only values that are
-    cheap to get.
-    """
-
-    def __init__(
-        self,
-        cluster: ClusterKnowledge,
-        arbitration: Arbitration,
-        waiting_for: WaitReporter,
-        link_facts: EngineLinkReports,
-        incidents: IncidentKeeper,
-    ) -> None:
-        self._cluster = cluster
-        self._incidents = incidents
-        self._arbitration = arbitration
-        self._waiting_for = waiting_for
-        self._link_facts = link_facts
-        self._entry_count = 0  # the number of relevant log entries that were applied
-        self._change_count = 0
-        self._last_snapshot: tuple[object, ...] = ()
-
-    def on_log_event(self, event: ev.EntryApplied | ev.EntryCommitted | ev.EntryLost) -> None:
-        entry = event.entry
-        if isinstance(event, ev.EntryApplied) and (
-            isinstance(entry, _UNVERSIONED_ENTRIES) or (isinstance(entry, entries.HistoryCleared) and entry.fences)
-        ):
-            self._entry_count += 1
-
-    def change_count(self) -> int:
-        """Return a counter that has increased if anything has changed since the last call."""
-        situation, arbitration = self._cluster.situation, self._arbitration
-        snapshot = (
-            self._entry_count,
-            self._incidents.version,
-            self._link_facts.link_change_count,
-            arbitration.version,
-            tuple(
-                arbiter_state.last_answer and arbiter_state.last_answer.verdict for arbiter_state in arbitration.states
-            ),
-            tuple(self._waiting_for.reported_keys),
-            (situation.synced, situation.dc, situation.rights, situation.postponed_nodes),
-        )
-        if snapshot != self._last_snapshot:
-            self._last_snapshot = snapshot
-            self._change_count += 1
-        return self._change_count
-
 
 ID_CHARACTERS_MAX = 500  # the longest request id; all members remember the ids of recent requests
 _NOT_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")

@@ -10,9 +10,7 @@ membership and messaging process.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
-
-import msgspec
+from collections.abc import Iterator
 
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.controller import Controller
@@ -21,31 +19,27 @@ from quorate.core.fencing.race_prediction import predict_race
 from quorate.core.fencing.watchdog_fencing import may_be_armed
 from quorate.core.manager import arbiter_status
 from quorate.core.manager.signs_of_life import SignsOfLife
-from quorate.core.quorum.conditions import Presence, stop_evidence
-from quorate.core.quorum.rights import ArbiterAnswers, Electorate, QuorumFacts, check_quorum
+from quorate.core.quorum.conditions import Presence
 from quorate.core.remotes import RemoteConnections
 from quorate.core.replication.guard import hide_internal_sets
-from quorate.core.replication.refuted import is_refuted, refuted_devices, result_reason
+from quorate.core.replication.refuted import is_refuted, result_reason
 from quorate.core.replication.state import ReplicatedState
-from quorate.model.arbiters import Verdict
-from quorate.model.cib import Cib, status
+from quorate.model.cib import status
 from quorate.model.cib.fencing_needs import fencing_needs
 from quorate.model.cib.private import get_any_attribute
 from quorate.model.cib.recovery import has_event_option, is_monitored_on_event
 from quorate.model.cib.remotes import min_rules_version_for_remotes
 from quorate.model.entries import DRILLS, HANDOVERS, RULES
-from quorate.model.fencing.advice import ineffective_devices
-from quorate.model.fencing.configuration import read_devices
 from quorate.model.messages import protocol
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.settings import Link, SerialLink
 from quorate.model.state import full_file_systems, left_running, link_faults, optional_parts, usage
 from quorate.model.state.history import LOST_FORKS_ATTRIBUTE
 from quorate.model.state.run_directory import RUN_DIRECTORY_FULL
-from quorate.model.store import won
 from quorate.model.words import in_words
 
 from ..cluster import ClusterKnowledge
+from ..cluster_wait import ClusterWait
 from ..degraded_nodes import format_degraded_banners
 from ..incidents import IncidentKeeper
 from ..link_facts import EngineLinkReports
@@ -53,103 +47,11 @@ from ..losses import NodeLossHistory
 from ..safety import SplitBrainGuard
 from ..settings import SettingsTracker
 from ..updating import RollingUpdateCoordinator
-from ..waiting_for import ClusterWait, WaitReporter
+from ..waiting_for import WaitReporter
 from .promise_status import fencing_off_banner, node_promises, promise_banners, unfenceable_banner
+from .protection_status import quorum_at_risk_banner, untrusted_device_banners
 from .questions import WallTimeConverter, open_questions
-
-_KEEP_RUNNING_POLICIES = ("ignore", "freeze")  # values of `no-quorum-policy` that stop nothing when quorum is lost
-
-
-def quorum_at_risk_banner(cluster: ClusterKnowledge, arbitration: Arbitration, now: int) -> Sentence | None:
-    """Return a warning if the loss of one more node would cost the quorum, or else None.
-
-    There is no warning while all nodes are present, because the number of tolerated failures then depends only on the
-    configuration.
-    """
-    rights, presences, electorate = cluster.situation.rights, cluster.state.presences, cluster.electorate
-    offline_nodes = tuple(
-        name
-        for name in electorate.votes
-        if presences.get(name) not in (Presence.ONLINE, Presence.JOINING, Presence.IN_GRACE_PERIOD)
-    )
-    if not rights.quorate or not offline_nodes or rights.policy in _KEEP_RUNNING_POLICIES:
-        return None
-    arbiter_verdicts = arbitration.status(now)
-    if all(
-        arbiter_state.last_answer is None or arbiter_state.last_answer.verdict is not Verdict.SILENT
-        for arbiter_state in arbitration.states
-        if arbiter_state.is_voter
-    ):
-        # All arbiters (external tie-breakers) are reachable, so assume that they would grant their votes.
-        arbiter_verdicts = msgspec.structs.replace(arbiter_verdicts, granted_votes=electorate.arbiter_votes)
-    online_nodes = [name for name in electorate.votes if presences.get(name) is Presence.ONLINE]
-    if len(online_nodes) < 2 or all(
-        _keeps_quorum_without(electorate, presences, name, arbiter_verdicts) for name in online_nodes
-    ):
-        return None
-    return say("manager.thin-quorum", nodes=offline_nodes)
-
-
-def _keeps_quorum_without(
-    electorate: Electorate, presences: Mapping[str, Presence], lost_node: str, arbiter_verdicts: ArbiterAnswers
-) -> bool:
-    """Return whether the partition would keep its quorum if the node `lost_node` failed."""
-    facts = QuorumFacts(
-        presences={**presences, lost_node: Presence.LOST},
-        has_seen_all_nodes=True,
-        synced=True,
-        writable=True,
-        policy="stop",
-        arbiter_answers=arbiter_verdicts,
-    )
-    return check_quorum(electorate, facts)[0]
-
-
-def untrusted_device_banners(state: ReplicatedState) -> Iterator[Sentence]:
-    """Yield a banner for each fence device that is not used because its confirmation proves nothing.
-
-    Either its agent does not really fence a node, or it once claimed to have fenced a node that kept running.
-    """
-    devices = read_devices(state.cib)
-    for device, _ in ineffective_devices(state.cib, devices):
-        yield say("manager.device-ends-nobody", device=device.id, agent=device.agent)
-    false_confirmations = refuted_devices(state)
-    for device in devices:
-        if device.id in false_confirmations:
-            yield say("manager.device-lied", device=device.id, node=false_confirmations[device.id])
-
-
-# The status of quorate's two-node key-value store (docs/recipes/claims.md). Each node publishes in a node attribute whether its
-# programs hold keys or claims there. A claim is a name that a program has reserved for its node. If the store is
-# *closed* (refuses requests) until an operator acts, the attribute also says why.
-
-
-def store_holdings(cib: Cib, presences: Mapping[str, Presence]) -> Iterator[tuple[str, won.WonKeysReport]]:
-    """Yield each node with what it holds in the store.
-
-    A lost node keeps its holdings until it is known to be stopped.
-    """
-    for name, presence in sorted(presences.items()):
-        if (
-            stop_evidence(presence) is None
-            and (holdings := won.parse_attribute(get_any_attribute(cib, name, won.ATTRIBUTE))) != won.WonKeysReport()
-        ):
-            yield name, won.with_attributes(holdings, get_any_attribute(cib, name, won.INDEX_ATTRIBUTE))
-
-
-def store_banners(cib: Cib, online: Collection[str]) -> Iterator[Sentence]:
-    """Yield a banner for each online node on which the store is closed, and one with the cause if it has failed there."""
-    for name in online:
-        store_state = won.parse_attribute(get_any_attribute(cib, name, won.ATTRIBUTE))
-        if store_state.closed_reason:
-            yield say(
-                "manager.store-closed",
-                node=name,
-                why=say(f"store.{store_state.closed_reason}", node=store_state.other_node),
-            )
-        if store_state.closed_reason == won.DISABLED and (cause := get_any_attribute(cib, name, won.FAULT_ATTRIBUTE)):
-            yield say("store.failed", node=name, cause=cause[:200])
-
+from .store_status import store_banners, store_holdings
 
 SLOW_ACTION_BANNERS_MAX = 5  # the most slow operations that get a banner
 

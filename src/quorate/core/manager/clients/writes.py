@@ -42,7 +42,8 @@ from ..provisional_changes import may_write_provisionally, with_quorum_remedy
 from . import restricted
 from .answers import RC_CONFIGURATION, RC_NO_SUCH, RC_PERMISSION, RC_QUORUM, RC_UNSAFE, RC_USAGE, reply_to_request
 from .fencing_repairs import is_survivor
-from .open_requests import LoggedRequests, OpenRequest, OpenRequests
+from .logged_requests import LoggedRequests
+from .open_requests import OpenRequest, OpenRequests
 from .promise_status import failover_time_refusal
 from .queries import ClientQueries
 from .whole_documents import without_saved_status

@@ -38,13 +38,14 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.settings.agreed import AgreedSettings, agreed_settings, describe_differences
 
 from ..cluster import ClusterKnowledge
+from ..cluster_wait import format_with_commas
 from ..engine_restarts import EngineRestarts
 from ..promise_records import PromiseRecords
-from ..waiting_for import format_with_commas
 from .clients import SettingsRequests
+from .engine_search import EngineSearch
 from .files import SettingsFiles
 from .steps import SettingsSteps, finish_obstacle
-from .switching import EngineSearch, EngineSwitcher
+from .switching import EngineSwitcher
 
 MAX_DIFFERENCES_SHOWN = 4  # the most differences that a status banner lists
 

@@ -6,7 +6,7 @@ import functools
 from typing import Any
 from unittest import mock
 
-from quorate.core.manager.clients import open_requests
+from quorate.core.manager.clients import logged_requests
 from quorate.core.manager.promise_records import PromiseRecords
 from quorate.core.replication import disk_writes
 from quorate.core.replication.machine import ReplicationMachine
@@ -34,7 +34,7 @@ def change_blocks_log() -> list[Any]:
 def failed_write_counts() -> list[Any]:
     return [
         mock.patch.object(disk_writes.DiskWrites, "_first_unsaved_index", lambda _: 0),
-        mock.patch.object(open_requests, "find_needed_disks", lambda _: {}),
+        mock.patch.object(logged_requests, "find_needed_disks", lambda _: {}),
     ]
 
 
@@ -86,4 +86,4 @@ def slow_is_stalled() -> list[Any]:
 
 @mutant("a change that is already in the log is reported as refused", f"{_QUIET_PAIR} disk-stalls")
 def unknown_is_refused() -> list[Any]:
-    return [mock.patch.object(open_requests.LoggedRequests, "_may_be_in_log", lambda *_: False)]
+    return [mock.patch.object(logged_requests.LoggedRequests, "_may_be_in_log", lambda *_: False)]

@@ -20,7 +20,7 @@ import msgspec
 
 from quorate.core.manager import cluster, configuration, no_view
 from quorate.core.manager.engine_restarts import EngineRestarts
-from quorate.core.manager.settings import clients, steps, switching
+from quorate.core.manager.settings import clients, engine_search, steps
 from quorate.core.manager.settings.clients import SettingsRequests
 from quorate.core.quorum import agreement
 from quorate.core.quorum.conditions import Presence
@@ -122,8 +122,8 @@ def kept_too_long() -> list[Any]:
 @mutant("a node that returns with a different engine than the others keeps that engine", "engine-and-power")
 def engine_not_sought() -> list[Any]:
     return [
-        mock.patch.object(switching, "INITIAL_STAY_NS", 3_600 * SECOND),
-        mock.patch.object(switching, "STAY_MAX_NS", 3_600 * SECOND),
+        mock.patch.object(engine_search, "INITIAL_STAY_NS", 3_600 * SECOND),
+        mock.patch.object(engine_search, "STAY_MAX_NS", 3_600 * SECOND),
     ]
 
 

@@ -1,0 +1,280 @@
+"""Takes the entries of client requests through the replicated log.
+
+An entry is *applied* as soon as it has its place in the log. It is *committed* when enough nodes have it that it cannot
+be undone. If the membership (the *view*) changes before then, the entry may have to be submitted again.
+
+A configuration change is answered when it is committed and every synced member has applied it. Any other request is
+answered when it is applied on this node. An outcome is reported only when it can no longer be undone: a change that
+is applied but has not reached a majority is not done yet. A request that cannot proceed (no view, no quorum) waits at
+most `REQUEST_TIMEOUT_NS`, and is then refused with an explanation.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from quorate.core import effects as fx
+from quorate.core import events as ev
+from quorate.core.access import changes
+from quorate.core.effects import ManagerOutput
+from quorate.core.replication.confirmations import find_unconfirmed_nodes
+from quorate.core.replication.machine import ReplicationMachine
+from quorate.core.replication.outbox import NO_ROOM_CAUSES
+from quorate.model import entries
+from quorate.model.cib import acl
+from quorate.model.ids import MILLISECOND, SECOND, ViewId
+from quorate.model.sentences import LocalizedText, say
+
+from ..cluster import ClusterKnowledge
+from ..degraded_nodes import find_needed_disks, format_write_failure
+from ..provisional_changes import may_write_provisionally, with_quorum_remedy
+from . import fencing_repairs, overlap_changes
+from .answers import RC_DISCONNECTED, RC_INDETERMINATE, RC_IO_ERROR, RC_QUORUM, RC_TIMEOUT, reply_to_request
+from .open_requests import REQUEST_TIMEOUT_NS, TIMER, OpenRequest, OpenRequests, _needs_disks
+
+# The delay before an entry is submitted again if the messaging layer refused it, for example because of a full queue.
+REFUSED_RETRY_NS = 50 * MILLISECOND
+
+
+class LoggedRequests:
+    """Submits the log entries of client requests, resubmits lost ones, and replies when the outcome is final."""
+
+    def __init__(self, cluster: ClusterKnowledge, open_requests: OpenRequests) -> None:
+        self._cluster = cluster
+        self._open_requests = open_requests
+
+    def submit(self, event: ev.Asked, request_id: str, entry: entries.Entry, now: int) -> list[ManagerOutput]:
+        """Submit the entry to the log as soon as possible. The client gets its reply later, unless the outcome is
+        already known.
+        """
+        request_id = request_id or self._open_requests.new_id()
+        if self._open_requests.is_full(event):
+            return [reply_to_request(event, rc=RC_TIMEOUT, message=say("refusals.too-many-open"))]
+        outcome = self.final_outcome(request_id, entry)
+        if outcome is not None:  # the client retries after a lost reply
+            return [reply_to_request(event, rc=outcome[0], message=outcome[1])]
+        if request_id in self._open_requests:
+            return [*self._open_requests.redirect(request_id, event)]
+        open_request = self._open_requests.add(request_id, event, entry, now + REQUEST_TIMEOUT_NS)
+        outputs: list[ManagerOutput] = [fx.SetTimer(name=TIMER, at=now + SECOND)]
+        if request_id not in self._cluster.state.request_outcomes:
+            outputs += self._submit_if_allowed(request_id, open_request, entry)
+        return outputs
+
+    def final_outcome(self, key: str, entry: entries.Entry | None = None) -> tuple[int, str] | None:
+        """Return the exit code and message of a request once no view change can undo them, or else None.
+
+        If `entry` is None, the kind of request is unknown, and it is treated like a configuration change.
+        """
+        replica = self._cluster.replica
+        outcome = self._cluster.state.request_outcomes.get(key)
+        if outcome is None or replica is None:
+            return None
+        if entry is not None and not isinstance(entry, entries.Change):
+            return outcome
+        open_request = self._open_requests.get(key)
+        is_exempt = open_request is not None and (open_request.is_repair or open_request.is_provisional)
+        forced = is_exempt or (entry is not None and entry.forced)
+        needs_no_disk = entry is not None and entry.changes_only_status and self._cluster.situation.rights.quorate
+        is_lasting = needs_no_disk if replica.disk_problems and replica.blocking_disks else forced and replica.is_synced
+        return outcome if (replica.writable or is_lasting) and replica.is_committed(key) else None
+
+    def _may_submit(self, entry: entries.Entry) -> bool:
+        """Return whether the entry may be submitted now.
+
+        A configuration change waits until this partition can commit it, which takes a moment after a view change.
+        """
+        if not isinstance(entry, entries.Change) or entry.changes_only_status:
+            return True
+        state, wall = self._cluster.state, self._cluster.wall_time
+        return self._cluster.situation.rights.may_write or (
+            entry.forced and not acl.is_restricted(state.cib, entry.user, wall)
+        )
+
+    def _submit_if_allowed(self, key: str, open_request: OpenRequest, entry: entries.Entry) -> list[ManagerOutput]:
+        """Submit an entry in the form that fits the current state, or close the request if the change is refused.
+        Return nothing if the entry has to wait.
+        """
+        if self._cluster.log.disk_problems and _needs_disks(entry) and self._cluster.log.blocking_disks:
+            return []  # `advance` submits or refuses it when the disks have turned out to be slow or unusable.
+        may_be_provisional = _needs_disks(entry) and may_write_provisionally(self._cluster)
+        if not self._may_submit(entry) and (
+            open_request.is_held or not (may_be_provisional or fencing_repairs.is_survivor(self._cluster))
+        ):
+            return []
+        if isinstance(entry, entries.Change):
+            change = changes.prepare_for_log(self._cluster.state.cib, entry)
+            if isinstance(change, changes.ChangeRefusal):
+                return [self._open_requests.close(key, rc=change.rc, message=change.message)]
+            if refusal := self._classify(open_request, change, may_be_provisional=may_be_provisional):
+                return [self._open_requests.close(key, rc=refusal.rc, message=refusal.message)]
+            if open_request.is_held:
+                return []
+            verdict = overlap_changes.judge_overlap_change(self._cluster, change)
+            if isinstance(verdict, changes.ChangeRefusal):
+                return [self._open_requests.close(key, rc=verdict.rc, message=verdict.message)]
+            if verdict and (degraded := self._cluster.log.degraded_members):
+                return [self._close_for_disks(key, open_request, degraded)]
+            open_request.forbids_overlap = verdict
+            open_request.entry = change  # It stays unforced, so that it is judged again if the log loses it.
+            entry = msgspec.structs.replace(change, forced=True) if open_request.is_repair else change
+            if open_request.is_provisional:
+                entry = msgspec.structs.replace(change, forced=True, is_provisional=True)
+        open_request.is_submitted = open_request.was_submitted = True
+        return [fx.SubmitEntry(entry=entry)]
+
+    def _classify(
+        self, open_request: OpenRequest, change: entries.Change, *, may_be_provisional: bool
+    ) -> changes.ChangeRefusal | None:
+        """Note in the request whether its change is provisional, a repair, held, or none of these; or refuse it."""
+        cluster = self._cluster
+        verdict = may_be_provisional and fencing_repairs.judge_provisional(cluster, change)
+        if isinstance(verdict, changes.ChangeRefusal):
+            return verdict
+        open_request.is_provisional = verdict
+        must_be_repair = not verdict and not self._may_submit(change)
+        is_survivor = must_be_repair and fencing_repairs.is_survivor(cluster)
+        if must_be_repair and not is_survivor and not cluster.situation.rights.quorate:
+            return changes.ChangeRefusal(RC_QUORUM, with_quorum_remedy(cluster, say("provisional.out-of-scope")))
+        verdict = is_survivor and fencing_repairs.judge_repair(cluster, change)
+        if isinstance(verdict, changes.ChangeRefusal):
+            return verdict
+        open_request.is_repair, open_request.is_held = verdict, must_be_repair and not verdict
+        return None
+
+    def find(self, entry: entries.Entry) -> OpenRequest | None:
+        """Return the open request that this entry was created for, or None."""
+        if request_id := getattr(entry, "request_id", ""):
+            return self._open_requests.get(request_id)
+        return self._open_requests.find(lambda pending: pending.entry is entry or pending.entry == entry)
+
+    def on_log_event(
+        self, open_request: OpenRequest, event: ev.EntryApplied | ev.EntryCommitted | ev.EntryLost, now: int
+    ) -> list[ManagerOutput]:
+        """Record that the request's entry was applied, committed or lost."""
+        match event:
+            case ev.EntryApplied():
+                if event.is_own:
+                    open_request.is_applied, open_request.log_index, open_request.view = (
+                        True,
+                        event.view_index,
+                        self._view(),
+                    )
+                    open_request.rc, open_request.message = event.rc, event.message
+            case ev.EntryCommitted():
+                open_request.is_committed = True
+            case ev.EntryLost():
+                open_request.is_submitted = open_request.is_applied = open_request.is_committed = False
+                if event.cause in NO_ROOM_CAUSES:
+                    open_request.not_before = now + REFUSED_RETRY_NS
+                    return [fx.SetTimer(name=TIMER, at=open_request.not_before)]
+        return []
+
+    def _view(self) -> ViewId | None:
+        replica = self._cluster.replica
+        return None if replica is None or replica.view is None else replica.view.id
+
+    def advance(
+        self, key: str, open_request: OpenRequest, entry: entries.Entry, replica: ReplicationMachine, now: int
+    ) -> list[ManagerOutput]:
+        """Reply to the request if its outcome is final, or submit its entry if that is still needed."""
+        if open_request.is_applied and open_request.view != self._view():  # its index belongs to a view that has ended
+            open_request.is_submitted = open_request.is_applied = open_request.is_committed = False
+        if replica.disk_problems and (problems := self._find_awaited_disks(open_request, replica)):
+            return [self._close_for_disks(key, open_request, problems)]
+        if not open_request.is_submitted and replica.is_synced:
+            outcome = self.final_outcome(key, entry)
+            if open_request.forbids_overlap and replica.unstored_members:
+                return []
+            if outcome is not None:  # it was applied before the view changed, and survived
+                return [self._close_applied(key, open_request, *outcome)]
+            if key not in self._cluster.state.request_outcomes and now >= open_request.not_before:
+                return self._submit_if_allowed(key, open_request, entry)
+            return []
+        return (
+            [self._close_applied(key, open_request, open_request.rc, open_request.message)]
+            if self._can_reply(open_request, replica)
+            else []
+        )
+
+    def _find_awaited_disks(self, open_request: OpenRequest, replica: ReplicationMachine) -> dict[str, str]:
+        """Return the degraded members without whose disks the request cannot succeed, with their problems."""
+        if not _needs_disks(open_request.entry) or self._can_reply(open_request, replica):
+            return {}
+        degraded = replica.degraded_members
+        if open_request.forbids_overlap:
+            return degraded
+        if self._awaits_promise_release(open_request):
+            bound_nodes = self._cluster.unreleased_nodes
+            return find_needed_disks(replica) or {name: degraded[name] for name in bound_nodes if name in degraded}
+        return {} if open_request.is_committed else find_needed_disks(replica)
+
+    def _may_be_in_log(self, key: str, open_request: OpenRequest) -> bool:
+        return open_request.was_submitted or key in self._cluster.state.request_outcomes
+
+    def _close_for_disks(self, key: str, open_request: OpenRequest, problems: dict[str, str]) -> ManagerOutput:
+        if self._awaits_promise_release(open_request):
+            message = say("refusals.disk-keeps-promise", nodes=tuple(problems))
+            return self._open_requests.close(key, rc=RC_INDETERMINATE, message=message)
+        is_refused = not self._may_be_in_log(key, open_request)
+        message = format_write_failure(problems, is_refused=is_refused)
+        return self._open_requests.close(key, rc=RC_IO_ERROR if is_refused else RC_INDETERMINATE, message=message)
+
+    def _close_applied(self, key: str, open_request: OpenRequest, rc: int, message: LocalizedText) -> ManagerOutput:
+        """Reply with the outcome of the entry, unless a node that had to receive it was lost meanwhile."""
+        if not rc and open_request.forbids_overlap:
+            if nodes := find_unconfirmed_nodes(self._cluster.state, self._cluster.electorate, self._cluster.wall_time):
+                rc, message = RC_INDETERMINATE, say("refusals.overlap-missed", node=nodes[0])
+        if not rc and open_request.is_provisional and self._cluster.state.is_provisional:
+            members = self._cluster.log.hellos
+            absent_nodes = tuple(name for name in self._cluster.electorate.names if name not in members)
+            message = say("provisional.accepted", nodes=absent_nodes) if absent_nodes else message
+        return self._open_requests.close(key, rc=rc, message=message)
+
+    def _can_reply(self, open_request: OpenRequest, replica: ReplicationMachine) -> bool:
+        """Return whether the request can be answered now."""
+        if not open_request.is_applied:
+            return False
+        if open_request.rc != 0 or not isinstance(open_request.entry, entries.Change):
+            return True
+        return (
+            open_request.is_committed
+            and replica.is_applied_everywhere(open_request.log_index)
+            and (not open_request.forbids_overlap or replica.have_all_stored(open_request.log_index))
+            and not self._awaits_promise_release(open_request)
+        )
+
+    def _awaits_promise_release(self, open_request: OpenRequest) -> bool:
+        """Return whether the reply must wait until all nodes have stopped enforcing their self-fencing deadline.
+
+        Nodes promise to self-fence when they are cut off. Some changes, such as turning on maintenance mode, release
+        them from that promise. Such a change is complete only when every node has been released.
+        """
+        return (
+            bool(self._cluster.unreleased_nodes)
+            and open_request.is_committed
+            and open_request.log_index == self._cluster.unreleased_since_index
+        )
+
+    def expire(self, key: str, open_request: OpenRequest) -> ManagerOutput:
+        """Close a request that has timed out, with the reason why it did not complete."""
+        if self._awaits_promise_release(open_request):
+            return self._open_requests.close(
+                key, rc=RC_INDETERMINATE, message=say("promise.not-released", nodes=self._cluster.unreleased_nodes)
+            )
+        if _needs_disks(open_request.entry) and self._cluster.log.blocking_disks:
+            return self._close_for_disks(key, open_request, self._cluster.log.disk_problems)
+        if (
+            open_request.is_submitted
+            or getattr(open_request.entry, "request_id", "") in self._cluster.state.request_outcomes
+        ):
+            return self._open_requests.close(key, rc=RC_INDETERMINATE, message=say("refusals.not-confirmed"))
+        if not self._cluster.situation.synced:
+            return self._open_requests.close(key, rc=RC_DISCONNECTED, message=say("refusals.not-joined"))
+        if fencing_repairs.is_survivor(self._cluster):
+            return self.refuse_for_loss(key, fencing_repairs.unfenced_nodes(self._cluster)[0])
+        return self._open_requests.close(key, rc=RC_QUORUM, message=say("refusals.no-quorum"))
+
+    def refuse_for_loss(self, key: str, node: str) -> ManagerOutput:
+        """Close a request that cannot proceed until `node` is back or known to be off."""
+        return self._open_requests.close(key, rc=RC_QUORUM, message=fencing_repairs.format_refusal(self._cluster, node))

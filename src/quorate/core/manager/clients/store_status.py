@@ -1,0 +1,41 @@
+"""The status of quorate's two-node key-value store (docs/recipes/claims.md). Each node publishes in a node attribute whether its
+programs hold keys or claims there. A claim is a name that a program has reserved for its node. If the store is
+*closed* (refuses requests) until an operator acts, the attribute also says why.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+
+from quorate.core.quorum.conditions import Presence, stop_evidence
+from quorate.model.cib import Cib
+from quorate.model.cib.private import get_any_attribute
+from quorate.model.sentences import Sentence, say
+from quorate.model.store import won
+
+
+def store_holdings(cib: Cib, presences: Mapping[str, Presence]) -> Iterator[tuple[str, won.WonKeysReport]]:
+    """Yield each node with what it holds in the store.
+
+    A lost node keeps its holdings until it is known to be stopped.
+    """
+    for name, presence in sorted(presences.items()):
+        if (
+            stop_evidence(presence) is None
+            and (holdings := won.parse_attribute(get_any_attribute(cib, name, won.ATTRIBUTE))) != won.WonKeysReport()
+        ):
+            yield name, won.with_attributes(holdings, get_any_attribute(cib, name, won.INDEX_ATTRIBUTE))
+
+
+def store_banners(cib: Cib, online: Collection[str]) -> Iterator[Sentence]:
+    """Yield a banner for each online node on which the store is closed, and one with the cause if it has failed there."""
+    for name in online:
+        store_state = won.parse_attribute(get_any_attribute(cib, name, won.ATTRIBUTE))
+        if store_state.closed_reason:
+            yield say(
+                "manager.store-closed",
+                node=name,
+                why=say(f"store.{store_state.closed_reason}", node=store_state.other_node),
+            )
+        if store_state.closed_reason == won.DISABLED and (cause := get_any_attribute(cib, name, won.FAULT_ATTRIBUTE)):
+            yield say("store.failed", node=name, cause=cause[:200])
