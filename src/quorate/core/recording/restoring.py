@@ -43,7 +43,7 @@ def _add_missing_attributes(manager: Manager, objects: list[object]) -> None:
     # (restored, fresh), by `id(fresh)`. Keeping `fresh_part` alive keeps its id unique.
     pairs: dict[int, tuple[object, object]] = {}
     _pair_parts(manager, _fresh_manager(manager), pairs)
-    for restored_part, fresh_part in list(pairs.values()):
+    for restored_part, fresh_part in [pair for pair in pairs.values() if _is_part(pair[1])]:
         for name, value in vars(fresh_part).items():
             if name not in vars(restored_part):
                 object.__setattr__(restored_part, name, _rewire(value, pairs, set()))
@@ -79,12 +79,18 @@ def _is_part(value: object) -> bool:
 
 
 def _pair_parts(restored: object, fresh: object, pairs: dict[int, tuple[object, object]]) -> None:
-    """Record in `pairs` which restored part corresponds to each fresh part, recursively."""
-    if id(fresh) in pairs or type(restored) is not type(fresh) or not _is_part(fresh):
+    """Record in `pairs` which restored part corresponds to each fresh part, recursively.
+
+    Mutable structs are paired too, because a new part may share one with its owner.
+    """
+    if id(fresh) in pairs or type(restored) is not type(fresh):
         return
-    pairs[id(fresh)] = restored, fresh
-    for name, value in vars(fresh).items():
-        _pair_parts(vars(restored).get(name), value, pairs)
+    if isinstance(fresh, msgspec.Struct) and not fresh.__struct_config__.frozen:
+        pairs[id(fresh)] = restored, fresh
+    elif _is_part(fresh):
+        pairs[id(fresh)] = restored, fresh
+        for name, value in vars(fresh).items():
+            _pair_parts(vars(restored).get(name), value, pairs)
 
 
 def _rewire(value: Any, pairs: dict[int, tuple[object, object]], visited_ids: set[int]) -> Any:

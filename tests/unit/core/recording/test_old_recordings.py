@@ -88,6 +88,24 @@ def test_a_restored_part_has_exactly_the_current_attributes(name: str) -> None:
     assert len(seen) > 50
 
 
+@pytest.mark.parametrize("name", [name for name in CASES if name.endswith("lock-watchdog")])
+def test_restored_parts_share_what_new_parts_share(name: str) -> None:
+    """A part that was split off must see its owner's clock, effects and tables, and not copies that never change."""
+    restored = new_player(CASES[name].data).manager
+    fresh = Manager(restored.configuration)
+    pending, counterparts = [("manager", restored, fresh)], {}
+    while pending:
+        path, old, new = pending.pop()
+        is_part = type(new).__module__.startswith("quorate.core.") and hasattr(new, "__dict__")
+        if id(new) in counterparts:
+            assert counterparts[id(new)] is old, path
+        elif is_part or type(new).__hash__ is None:
+            counterparts[id(new)] = old
+            attributes = vars(new) if is_part else {}
+            pending += [(f"{path}.{key}", getattr(old, key), value) for key, value in attributes.items()]
+    assert len(counterparts) > 50
+
+
 def test_a_fencing_of_8512d10f_keeps_its_fields() -> None:
     """Three fields were later inserted in the middle of this struct, which was stored by position."""
     words = (b"quorate.core.fencing.execution", b"Job")
