@@ -5,9 +5,8 @@ import pytest
 
 from quorate.analysis.shell import run_crm
 from quorate.core.controller import firing
-from quorate.core.fencing import device_times, machine, race_delays, race_times, shared_devices, turns
+from quorate.core.fencing import device_times, race_delays, race_times, request_delays, shared_devices, turns
 from quorate.core.fencing.last_owners import SharedLoadTracker
-from quorate.core.fencing.machine import Fencer
 from quorate.model import entries
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
@@ -157,14 +156,14 @@ MUTANTS = {
     staggered_cut_with_tight_delay: (race_times.RaceSchedule, "first_patience_ms", 0),
     crossed_cuts_and_late_devices: (race_times, "LATER_TURN_PATIENCES", 1),
     paused_node_on_corosync: (race_delays, "extra_patience_ms", lambda token_ms: 0),
-    token_that_only_one_node_has_changed: (machine, "begin_turns", forget_agreed_token),
+    token_that_only_one_node_has_changed: (request_delays, "begin_turns", forget_agreed_token),
     slow_second_level: (turns.Turns, "command_window", ignore_device_time),
     delayed_agent: (device_times, "_parameter_ms", lambda device, name: 0),
     observed_slow_device: (device_times, "longest_stored_ms", lambda cib, device: 0),
     short_delay_with_observed_slow_device: (device_times, "stored_fence_times", lambda cib: {}),
     late_active_node: (race_times, "can_use_anchors", lambda cib: False),
     slow_repairs: (turns, "SLOW_POWER_OFF_MS", 0),
-    change_that_the_standby_missed: (Fencer, "race_times", read_current_times),
+    change_that_the_standby_missed: (request_delays.RequestDelays, "race_times", read_current_times),
     restart_before_the_loss_is_noticed: (SharedLoadTracker, "facts", lambda self: None),
     restart_of_manager_and_engine: (SharedLoadTracker, "on_turns_begun", lambda self, target, turns: None),
 }

@@ -5,7 +5,7 @@ from unittest import mock
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.core.fencing import Fencer, execution
+from quorate.core.fencing import execution, requester
 from quorate.model.ids import SECOND, SELF_FENCING_DEVICE
 from quorate.model.words.reports import format_report
 from tests.simulation.regressions import assert_catches
@@ -33,7 +33,9 @@ def test_a_lone_survivor_resets_itself_after_a_failed_stop():
         assert site.owners("db") == ["n1"]
         assert not any("n1 is fenced" in line for line in log)
 
-    assert_catches(mock.patch.object(Fencer, "_must_reset_itself", lambda *_: False), scenario, "still blocked")
+    assert_catches(
+        mock.patch.object(requester.FenceRequester, "_must_reset_itself", lambda *_: False), scenario, "still blocked"
+    )
 
 
 @pytest.mark.parametrize(("size", "settings"), [(3, ""), (2, LOCK)], ids=["three", "pair"])

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from quorate.core.arbitration.machine import Arbitration
-from quorate.core.fencing import machine as fencing
+from quorate.core.fencing import own_fencing
 from quorate.core.fencing.watchdog_fencing import SelfFenceWaits
 from quorate.core.manager import leave_consent
 from quorate.core.manager.feeder_terms import FeederLink
@@ -44,7 +44,7 @@ def test_a_failed_stop_resets_the_node(size, settings):
 
 def test_an_order_that_is_not_obeyed_proves_nothing():
     def scenario():
-        with mock.patch.object(fencing, "relies_on_self_fencing", lambda *_: False):
+        with mock.patch.object(own_fencing, "relies_on_self_fencing", lambda *_: False):
             assert fail_a_stop(3, "").owners("db") == ["n1"]
 
     assert_catches(mock.patch.object(SelfFenceWaits, "ends_at", lambda *_: 1), scenario, "two owners")

@@ -13,13 +13,14 @@ from quorate.core.replication.refuted import is_refuted
 from quorate.core.replication.state import FenceState, ReplicatedState
 from quorate.model import entries
 from quorate.model.cib.remotes import remote_nodes
-from quorate.model.ids import SECOND
+from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.state.fencings import MANUAL_DEVICE
 from quorate.model.words import in_words
 
 BACKOFF_NS_MAX = 60 * SECOND
+LOST_RETRY_NS = 200 * MILLISECOND  # The delay before resubmitting an entry that the log lost.
 # The target and its required state: "on", "down" (rebooted or off) or "off" (stays off).
 RequiredState = tuple[str, str]
 
@@ -64,6 +65,17 @@ def action_satisfies(target: str, action: str, required_state: RequiredState) ->
     return target == required_state[0] and required_state[1] in {"on": ("on",), "off": ("down", "off")}.get(
         action, ("down",)
     )
+
+
+def find_open_fence(required_state: RequiredState, state: ReplicatedState) -> FenceState | None:
+    """Return an open request that brings its target into the required state, or None."""
+    for fence in state.fences.values():
+        request = fence.request
+        if not fence.is_open or not action_satisfies(request.target, request.action, required_state):
+            continue
+        if required_state[1] == "on" or state.boot_ids.get(request.target, "") == request.boot_id:
+            return fence
+    return None
 
 
 def backoff_ns(failures: int) -> int:

@@ -32,6 +32,7 @@ from quorate.core.executor import gaps as executor_gaps
 from quorate.core.executor import machine as executor_machine
 from quorate.core.executor import onset as executor_onset
 from quorate.core.executor import queue as executor_queue
+from quorate.core.fencing import confirmations as fencing_confirmations
 from quorate.core.fencing import (
     device_times,
     due_requests,
@@ -43,9 +44,12 @@ from quorate.core.fencing import (
     power_evidence,
     race,
     race_times,
+    request_delays,
+    requester,
     turns,
     wall,
 )
+from quorate.core.fencing import expiry as fencing_expiry
 from quorate.core.fencing import machine as fencing_machine
 from quorate.core.fencing import metadata as fencing_metadata
 from quorate.core.fencing.former import turns as former_turns
@@ -283,9 +287,12 @@ CLASSES: dict[str, type] = {
     "feeder-reported": ev.FeederReported,
     "feeder-terms": promises.FeederTerms,
     "fence-asked": protocol.FenceNodeRequest,
+    "fence-confirmations": fencing_confirmations.OperatorConfirmations,
     "fence-confirmed": protocol.ConfirmFencingRequest,
+    "fence-delays": request_delays.RequestDelays,
     "fence-devices": protocol.FenceDevices,
     "fence-execution": execution.FenceExecution,
+    "fence-expiry": fencing_expiry.RequestExpiry,
     "fence-history": protocol.FenceHistoryRequest,
     "fence-job": execution.FenceJob,
     "fence-level": plan.FenceLevel,
@@ -293,6 +300,7 @@ CLASSES: dict[str, type] = {
     "fence-race-prediction": protocol.FenceRacePrediction,
     "fence-record": protocol.FenceRecord,
     "fence-request": entries.FenceRequest,
+    "fence-requester": requester.FenceRequester,
     "fence-requests": fence_requests.ClientFenceRequests,
     "fence-result": entries.FenceResult,
     "fence-state": state.FenceState,

@@ -645,7 +645,7 @@ def test_only_its_own_confirmed_fencing_of_this_boot_takes_a_node_down(changes: 
 def test_requests_settled_by_a_view_change_leave_no_state() -> None:
     rig = rig_with()
     rig.foreign(request_for("n2"))
-    assert list(rig.fencer._open_since) == ["r1"]
+    assert list(rig.fencer._expiry.open_since) == ["r1"]
     rig.state.fences["r1"].result = entries.FenceResult(
         id="r1",
         target="n3",
@@ -658,7 +658,7 @@ def test_requests_settled_by_a_view_change_leave_no_state() -> None:
     )
     rig.situation(view=None)
     rig.situation()
-    assert not rig.fencer._open_since
+    assert not rig.fencer._expiry.open_since
 
 
 def test_a_device_that_nobody_can_use_is_named() -> None:

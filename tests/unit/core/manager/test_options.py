@@ -52,7 +52,12 @@ def read_everywhere(cib: Cib, now: int = NOON) -> ClusterOptions:
     controller._wall.set(now, 0)
     fencer._wall.set(now, 0)
     options = options_at(cib, now)
-    assert controller.options(state) == fencer._options(state) == unpack(cib.copy().root, now).options == options
+    assert (
+        controller.options(state)
+        == fencer._requester._options(state)
+        == unpack(cib.copy().root, now).options
+        == options
+    )
     return options
 
 

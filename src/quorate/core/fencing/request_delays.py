@@ -1,0 +1,158 @@
+"""Chooses the delay of each fencing request, so that two partitions do not fence each other at once.
+
+`race` decides whether there is a race, and `race_delays` computes the turns. This module remembers what they need to
+know about the split, and chooses between them and the rules of a peer that has not been upgraded (`former`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import msgspec
+
+from quorate.core import events as ev
+from quorate.core.arbitration import lost_node_waits as waits
+from quorate.core.replication.state import ReplicatedState
+from quorate.model.cib import options_at
+from quorate.model.cib.remotes import remote_names
+from quorate.model.engine import group
+from quorate.model.ids import MILLISECOND
+from quorate.model.options import ClusterOptions
+
+from . import anchors, race
+from .due_requests import (
+    PendingFenceRequest,
+)
+from .execution import FenceExecution
+from .former import anchors as former_anchors
+from .former import delay as former_delay
+from .former.turns import FenceRaceTurns
+from .last_owners import SharedLoadTracker
+from .plan import FenceLevel
+from .race import LinkFaultTracker
+from .race_delays import begin_turns, request_start
+from .race_times import RaceTimes, read_race_times
+from .wall import WallTime
+
+
+class RequestDelays:
+    """Delays this node's requests, and gives the turns of a fence race to its `FenceExecution`."""
+
+    def __init__(
+        self,
+        token_ms: int,
+        load_tracker: SharedLoadTracker,
+        link_faults: LinkFaultTracker,
+        execution: FenceExecution,
+        wall: WallTime,
+    ) -> None:
+        self.token_ms = token_ms
+        self._load_tracker = load_tracker
+        self._link_faults = link_faults
+        self._execution = execution
+        self._wall = wall
+        self._last_contacts: anchors.LastContacts = {}
+        self._view_changed_at = 0
+        self._late_until = 0  # A view change before this time may have been delayed by a pause of this node.
+
+    def on_view_changed(self, event: group.ViewChanged, now: int) -> None:
+        self._last_contacts = anchors.contacts_at_loss(self._last_contacts, event)
+        self._view_changed_at = now
+
+    def on_paused(self, now: int) -> None:
+        self._late_until = now + waits.loss_notice_ns(self.token_ms)
+
+    def race_times(self, state: ReplicatedState) -> RaceTimes:
+        """Return the times of a fence race: those from before the split, if this manager has seen one."""
+        return self._load_tracker.shared_race_times or read_race_times(
+            state.cib, self._options(state), self.token_ms, state.nodes, is_paced=self._load_tracker.has_paced_turns
+        )
+
+    def fencing_delay_ms(
+        self,
+        due_request: PendingFenceRequest,
+        levels: Sequence[FenceLevel],
+        attempt: int,
+        last_failed_at: int,
+        now: int,
+        state: ReplicatedState,
+        situation: ev.ClusterSituation,
+    ) -> int:
+        """Return the delay of a request, and begin this partition's turns if the request opens a fence race.
+
+        In a race this replaces the delay from the transition graph. The scheduler computes `priority-fencing-delay`
+        from a different sum of priorities than `race` does, so both partitions might wait and then fence each other.
+        """
+        if not _may_race(due_request, state):
+            return due_request.delay_ms
+        target, boot_id = due_request.target, due_request.boot_id
+        turns = self._execution.turns_against(target, boot_id) if attempt > 1 else None
+        self._execution.turns_by_target.pop(target, None)
+        partitions = race.race_partitions(
+            state, situation, target, self._link_faults.faulty_count(now, state), self._load_tracker
+        )
+        if partitions is None:
+            return due_request.delay_ms
+        contact = (
+            self._last_contacts.get(race.node_id(state, target)) if self._load_tracker.shares_fence_times else None
+        )
+        if isinstance(turns, FenceRaceTurns) or (turns is None and self._load_tracker.has_former_turns):
+            return self._former_delay_ms(due_request, turns, partitions, contact, attempt, now, state)
+        earliest, inherited_turns = now, self._load_tracker.begun_turns.get(target)
+        if turns is None and inherited_turns and partitions.is_target_unseen:
+            turns = msgspec.structs.replace(inherited_turns, boot_id=boot_id)
+        elif turns is None:
+            times = self.race_times(state)
+            if times.configured_delay_ms == 0:
+                return due_request.delay_ms
+            turns = begin_turns(
+                times,
+                partitions,
+                boot_id,
+                now,
+                contact=contact,
+                token_ms=self.token_ms,
+                is_first_attempt=attempt == 1,
+                was_paused=self._view_changed_at < self._late_until,
+            )
+            self._load_tracker.on_turns_begun(target, turns)
+        elif partitions.is_target_unseen or (partitions.is_faulty and not turns.schedule.is_set_by_devices):
+            earliest = max(now, last_failed_at + turns.skipped_ns())
+        self._execution.turns_by_target[target] = turns
+        options = self._options(state)
+        starts_at = request_start(turns, levels, target, state.cib, options, earliest, is_first_attempt=attempt == 1)
+        return -((now - starts_at) // MILLISECOND)
+
+    def _former_delay_ms(
+        self,
+        due_request: PendingFenceRequest,
+        turns: FenceRaceTurns | None,
+        partitions: race.RacePartitions,
+        contact: tuple[int, int] | None,
+        attempt: int,
+        now: int,
+        state: ReplicatedState,
+    ) -> int:
+        """Do the same as `fencing_delay_ms` by the rules of a peer that has not been upgraded."""
+        options = self._options(state)
+        position = former_delay.race_position(state, partitions, options, self.token_ms, self._load_tracker)
+        if position is not None and contact is not None and former_anchors.can_anchor_turns(state, options):
+            position = former_anchors.anchor_position(position, contact, self.token_ms)
+        if turns is not None:
+            delay_ms = turns.retry_delay_ms(now, is_faulty=(position or partitions).is_faulty)
+        elif position is not None:
+            turns, delay_ms = former_anchors.first_turns(
+                position, due_request.boot_id, self.token_ms, now, is_first_attempt=attempt == 1
+            )
+        else:
+            return due_request.delay_ms
+        self._execution.turns_by_target[due_request.target] = turns
+        return delay_ms
+
+    def _options(self, state: ReplicatedState) -> ClusterOptions:
+        return options_at(state.cib, self._wall.local_time)
+
+
+def _may_race(due_request: PendingFenceRequest, state: ReplicatedState) -> bool:
+    """Return whether the rules of a fence race apply to the request. A remote node fences no one."""
+    return not (due_request.by_operator or due_request.action == "on" or due_request.target in remote_names(state.cib))
