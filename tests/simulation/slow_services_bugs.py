@@ -18,7 +18,7 @@ def _first_look_counts(look: WaitSample, before: queue.SlowDiagnosis | None, aft
 
 
 def _looks_of_any_run(self: Executor, event: ev.AgentSlow, now: int) -> None:
-    for instance in self._queues.values():
+    for instance in self._job_queues.by_resource.values():
         if instance.current_job is not None:
             instance.current_job.diagnosis = _judged(
                 event.sample, instance.current_job.diagnosis, now - instance.current_job.begun_at

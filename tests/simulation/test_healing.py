@@ -13,8 +13,7 @@ from quorate.analysis.shell import SimulatedConnection, run_crm
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.controller import requests
-from quorate.core.executor import early_monitors
-from quorate.core.executor import machine as executor
+from quorate.core.executor import early_monitors, own_probes
 from quorate.core.manager import healing
 from quorate.core.replication.machine import ReplicationMachine
 from quorate.core.scheduler import conditions, pipeline
@@ -392,7 +391,7 @@ MUTANTS: dict[str, tuple[object, Callable[[], None], str]] = {
         "not served",
     ),
     "the stop does not probe": (
-        mock.patch.object(executor, "PROBE_FIRST_META", "-"),
+        mock.patch.object(own_probes, "PROBE_FIRST_META", "-"),
         start_by_hand_during_a_failing_start,
         "not served",
     ),
@@ -416,7 +415,7 @@ MUTANTS: dict[str, tuple[object, Callable[[], None], str]] = {
     "a held failure keeps the address": (constant(early_monitors, "is_seen_down", False), stop_by_hand, "not served"),
     "every event moves the address": (constant(early_monitors, "is_seen_down", True), restart_quickly, "disturbed"),
     "nothing stands in for events": (
-        mock.patch.object(executor, "TRACKED_META", "-"),
+        mock.patch.object(own_probes, "TRACKED_META", "-"),
         crash_without_an_event,
         "not served",
     ),

@@ -19,7 +19,7 @@ from collections.abc import Callable, Iterator, Mapping
 import msgspec
 
 from quorate.core.executor.activity import DEACTIVATING_OPERATIONS
-from quorate.core.executor.machine import PARALLEL_AGENTS_MAX
+from quorate.core.executor.job_queues import PARALLEL_AGENTS_MAX
 from quorate.model.entries import ActionRequest
 from quorate.model.graph import Action, ActionKind, Graph
 from quorate.model.options import ClusterOptions

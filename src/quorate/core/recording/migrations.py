@@ -27,7 +27,7 @@ from quorate.core.manager import Manager
 # The tags of classes, events and methods that no longer exist. A replay skips a retired event. A value of a retired
 # class is left out of the list, set, dict, attribute or field that held it. If a tuple held it, or a struct field
 # without a default, the whole tuple or struct is left out too.
-RETIRED_TAGS: set[str] = {"had-quorum", "self-fence"}
+RETIRED_TAGS: set[str] = {"executor.log", "had-quorum", "self-fence"}
 
 # Attributes and fields that no longer exist, by the tag of their class. Their values are dropped.
 REMOVED_ATTRIBUTES: dict[str, tuple[str, ...]] = {
@@ -44,6 +44,7 @@ REMOVED_ATTRIBUTES: dict[str, tuple[str, ...]] = {
 
 # Attributes that an earlier release did not have, by the tag of their class. The function gets the restored object and its manager.
 ADDED_ATTRIBUTES: dict[str, dict[str, Callable[[Any, Manager], object]]] = {
+    "awaiting-metadata": {"_log": lambda waiting, manager: manager.executor._result_log.log_result},
     "last-owners": {
         "has_former_turns": lambda tracker, manager: True,
         "has_paced_turns": lambda tracker, manager: False,
@@ -125,13 +126,24 @@ RENAMED_ATTRIBUTES: dict[str, dict[str, str]] = {
     "engine-restarts": {"_engines": "_history_by_node", "latest": "latest_deadlines", "names": "spared_nodes"},
     "envelopes": {"_next_number": "_next_message_number", "_parts": "_partial_messages", "_sent": "_in_flight"},
     "executor": {
-        "_afterwards": "_after_stop_all", "_calls": "_last_call_id", "_counted": "_limited_runs",
-        "_instances": "_queues", "_news": "_early_monitors", "_only_tells": "_tolerates_timeout",
-        "_onsets": "_failure_onsets", "_outdated": "_outdated_members", "_ready": "_waiting_queues",
-        "_refused": "_refused_results", "_runs": "_queues_by_run_key", "_seen": "_seen_keys",
-        "_spared": "_spared_resources", "_stop_ms": "_stop_timeout_ms", "_stopping": "_stop_all_handled",
-        "_unapplied": "_unapplied_results", "_wall": "_wall_clock_sample", "_withheld": "_awaiting_metadata",
-        "active": "active_resources",
+        "_after_stop_all": "_stop_all._after_stop_all", "_afterwards": "_stop_all._after_stop_all",
+        "_awaiting_metadata": "_result_log.awaiting_metadata", "_calls": "_job_queues.last_call_id",
+        "_counted": "_job_queues._limited_runs", "_instances": "_job_queues.by_resource",
+        "_last_call_id": "_job_queues.last_call_id", "_limited_runs": "_job_queues._limited_runs",
+        "_news": "_early_monitors", "_only_tells": "_monitors._tolerates_timeout", "_onsets": "_failure_onsets",
+        "_outdated": "_outdated_members", "_polled_outages": "_own_probes._polled_outages",
+        "_predict_recovery": "_monitors._predict_recovery", "_probe_codes": "_own_probes.probe_codes",
+        "_queues": "_job_queues.by_resource", "_queues_by_run_key": "_job_queues.by_run_key",
+        "_ready": "_job_queues._waiting_queues", "_refused": "_result_log._refused_results",
+        "_refused_results": "_result_log._refused_results", "_run_number": "_job_queues._run_number",
+        "_runs": "_job_queues.by_run_key", "_seen": "_seen_keys", "_spared": "_stop_all._spared_resources",
+        "_spared_resources": "_stop_all._spared_resources", "_stop_all_handled": "_stop_all._stop_all_handled",
+        "_stop_ms": "_stop_all._stop_timeout_ms", "_stop_timeout_ms": "_stop_all._stop_timeout_ms",
+        "_stopping": "_stop_all._stop_all_handled", "_timers": "_job_queues.timers",
+        "_tolerates_timeout": "_monitors._tolerates_timeout", "_unapplied": "_result_log.unapplied_results",
+        "_unapplied_results": "_result_log.unapplied_results", "_waiting_queues": "_job_queues._waiting_queues",
+        "_wall": "_result_log.wall_clock_sample", "_wall_clock_sample": "_result_log.wall_clock_sample",
+        "_withheld": "_result_log.awaiting_metadata", "active": "active_resources",
     },
     "feeder-link": {
         "_activity_seen": "_activity_cache_key", "_peers": "_peer_answers", "_ping": "_ping_in_flight",

@@ -26,7 +26,17 @@ from quorate.core.arbitration import machine as arbitration_machine
 from quorate.core.controller import absence, backoff, firing, scheduler_runs, transition
 from quorate.core.controller import machine as controller_machine
 from quorate.core.controller import requests as controller_requests
-from quorate.core.executor import activity, bursts, early_monitors, results
+from quorate.core.executor import (
+    activity,
+    bursts,
+    early_monitors,
+    job_queues,
+    monitors,
+    own_probes,
+    result_log,
+    results,
+    stop_all,
+)
 from quorate.core.executor import devices as executor_devices
 from quorate.core.executor import gaps as executor_gaps
 from quorate.core.executor import machine as executor_machine
@@ -358,6 +368,7 @@ CLASSES: dict[str, type] = {
     "incident-tracked-interruption": incidents_availability.TrackedInterruption,
     "incidents-shared": entries.IncidentsShared,
     "instance-alive": notices.LiveInstanceRecord,
+    "job-queues": job_queues.JobQueues,
     "join": group.JoinRequest,
     "keep-alert": fx.JournalAlert,
     "key-state": group.KeyState,
@@ -425,6 +436,7 @@ CLASSES: dict[str, type] = {
     "outputs": cluster.OutputCollector,
     "own-carrier": own_carrier.OwnCarrier,
     "own-links": race.LinkFaultTracker,
+    "own-probes": own_probes.OwnProbes,
     "own-promise": own_promise.OwnPromise,
     "owner-notes": log_input.NodeLoadRecorder,
     "parameter-facts": results.ParameterMetadata,
@@ -472,6 +484,7 @@ CLASSES: dict[str, type] = {
     "reconfigured": group.ReconfigureReply,
     "recorded": remote.Recorded,
     "recurring": executor_queue.RecurringMonitor,
+    "recurring-monitors": monitors.RecurringMonitors,
     "registered-devices": executor_devices.RegisteredDevices,
     "rejoin-wait": absence.RejoinWait,
     "remote": hosts.RemoteConnection,
@@ -490,6 +503,7 @@ CLASSES: dict[str, type] = {
     "resource-queue": executor_queue.ResourceQueue,
     "restart-facts": restart_facts.RestartFacts,
     "restarting-engine": engine_restarts._EngineLossHistory,
+    "result-log": result_log.ResultLog,
     "rights": ev.PartitionRights,
     "run-agent": fx.RunAgent,
     "run-alert": fx.RunAlert,
@@ -553,6 +567,7 @@ CLASSES: dict[str, type] = {
     "status-query": protocol.StatusQuery,
     "status-reply": protocol.StatusReply,
     "steps": steps.SettingsSteps,
+    "stop-all": stop_all.StopAll,
     "stop-asked": ev.StopRequested,
     "stop-node": fx.StopNode,
     "stop-signal": entries.StopSignal,
@@ -627,8 +642,10 @@ METHODS: dict[str, Callable[..., object]] = {
     "arbitration-inputs.wall": arbitration_inputs.ArbitrationInputs._wall_seconds,
     "controller.tell-habit": controller_machine.Controller._report_repeating_action,
     "executor.activities": executor_machine.Executor.activating_requests,
-    "executor.log": executor_machine.Executor._log_result,
+    "executor.blocked": executor_machine.Executor._skip_blocked_jobs,
+    "executor.finished": executor_machine.Executor._on_job_finished,
     "executor.new-call": executor_machine.Executor.allocate_call_id,
+    "executor.refusal": executor_machine.Executor._refusal_reason,
     "manager.active": manager_machine.Manager._active_resources,
     "manager.epoch": manager_machine.Manager._epoch,
     "manager.only-tells": manager_machine.Manager._only_reports_slowness,
@@ -640,6 +657,7 @@ METHODS: dict[str, Callable[..., object]] = {
     "manager.serves": manager_machine.Manager._has_services,
     "manager.stop-ms": manager_machine.Manager._stop_ms,
     "promise-records.has-assumed": promise_records.PromiseRecords.has_assumed_promises,
+    "result-log.log": result_log.ResultLog.log_result,
 }
 
 CLASS_TAGS = {cls: tag for tag, cls in CLASSES.items()}

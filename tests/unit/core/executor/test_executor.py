@@ -6,7 +6,7 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.executor.machine import PARALLEL_AGENTS_MAX
+from quorate.core.executor.job_queues import PARALLEL_AGENTS_MAX
 from quorate.core.replication.outbox import QUEUE_FULL_CAUSE
 from quorate.model.entries import ActionResult
 from quorate.model.ids import MILLISECOND, SECOND

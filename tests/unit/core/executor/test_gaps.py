@@ -369,5 +369,5 @@ def test_a_service_that_keeps_crashing_counts_one_failure_for_each_interval(is_r
 
 def test_every_crash_counts_while_a_member_has_an_earlier_release():
     node = Node()
-    node.executor._supports_bursts = lambda: False
+    node.executor._monitors._supports_bursts = node.executor._result_log._supports_bursts = lambda: False
     assert [crash_and_recover(node) for _ in range(2)] == [True, True]

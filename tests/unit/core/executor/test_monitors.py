@@ -118,5 +118,5 @@ def test_monitors_continue_when_the_fencing_history_is_cleared() -> None:
     rig.done(request("monitor", 10_000))
     assert rig.commit(HistoryCleared(request_id="x", node=None, resource=None, fences=True)) == []
     rig.now += 10 * SECOND
-    (timer,) = rig.executor._timers
+    (timer,) = rig.executor._job_queues.timers
     assert only(rig.give(ev.TimerFired(name=timer)), fx.RunAgent).operation == "monitor"

@@ -74,13 +74,13 @@ def test_without_a_matching_rule_only_the_facts_are_reported() -> None:
 class Monitored(ExecutorRig):
     def __init__(self, *, tells: bool) -> None:
         super().__init__()
-        self.executor._tolerates_timeout = lambda resource: tells
+        self.executor._monitors._tolerates_timeout = lambda resource: tells
         self.done(request())
         self.done(request("monitor", 60_000))
 
     def again(self) -> fx.RunAgent:
         self.now += 60 * SECOND
-        name = next(name for name in self.executor._timers if "monitor" in name)
+        name = next(name for name in self.executor._job_queues.timers if "monitor" in name)
         return only(self.give(ev.TimerFired(name=name)), fx.RunAgent)
 
 

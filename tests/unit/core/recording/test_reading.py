@@ -52,7 +52,7 @@ def test_a_manager_is_restored_with_its_configuration_and_its_wiring():
     assert again.configuration == first.configuration
     assert again.state.cib.serialize() == first.state.cib.serialize()
     assert again.state.cib.configuration_changes == first.state.cib.configuration_changes
-    assert again.executor._stop_timeout_ms.__self__ is again  # type: ignore[attr-defined]
+    assert again.executor._stop_all._stop_timeout_ms.__self__ is again  # type: ignore[attr-defined]
 
 
 def test_a_started_manager_is_restored_with_its_wiring():
