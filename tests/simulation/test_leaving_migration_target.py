@@ -5,7 +5,7 @@ from unittest import mock
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.core.controller import machine as controller
+from quorate.core.controller import run_requests
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation import node as simulated_node
 from quorate.simulation.campaigns.crossed.campaign import run_seed
@@ -32,5 +32,5 @@ def test_the_target_leaves_only_after_the_migration(monkeypatch, fencing, schedu
 
 def test_a_guest_is_recovered_if_its_target_has_rebooted_before_it_reported_the_arrival():
     """In this seed, no other event leads to a new plan after the target's probe."""
-    mutant = mock.patch.object(controller, "unreported_arrivals", lambda cib: set())
+    mutant = mock.patch.object(run_requests, "unreported_arrivals", lambda cib: set())
     assert_catches(mutant, lambda: run_seed(77400809, run_crm).violation, "active on no node")

@@ -23,7 +23,16 @@ from quorate.core.alerts import questions as alerts_questions
 from quorate.core.alerts import queue as alerts_queue
 from quorate.core.arbitration import arbiter_state, continuity, own_carrier
 from quorate.core.arbitration import machine as arbitration_machine
-from quorate.core.controller import absence, backoff, firing, scheduler_runs, transition
+from quorate.core.controller import (
+    absence,
+    backoff,
+    current_transition,
+    entry_reactions,
+    firing,
+    run_requests,
+    scheduler_runs,
+    transition,
+)
 from quorate.core.controller import machine as controller_machine
 from quorate.core.controller import requests as controller_requests
 from quorate.core.executor import (
@@ -263,6 +272,7 @@ CLASSES: dict[str, type] = {
     "console-table": settings_parts.ConsoleTable,
     "continuity": continuity.QuorumContinuity,
     "controller": controller_machine.Controller,
+    "current-transition": current_transition.CurrentTransition,
     "delivered": group.MessageDelivered,
     "degraded-nodes": degraded_nodes.DegradedNodeReporter,
     "departure": departure.NodeDeparture,
@@ -287,6 +297,7 @@ CLASSES: dict[str, type] = {
     "engine-status": group.EngineStatus,
     "engine-trial": switching._EngineChange,
     "entry-lost": ev.EntryLost,
+    "entry-reactions": entry_reactions.EntryReactions,
     "envelopes": outbox.MessageCodec,
     "executor": executor_machine.Executor,
     "exit-code": reports.ExitCode,
@@ -508,6 +519,7 @@ CLASSES: dict[str, type] = {
     "run-agent": fx.RunAgent,
     "run-alert": fx.RunAlert,
     "run-fence-agent": fx.RunFenceAgent,
+    "run-requests": run_requests.RunRequests,
     "run-scheduler": fx.RunScheduler,
     "safety": safety.SplitBrainGuard,
     "save-facts": fx.SaveRestartFacts,

@@ -29,6 +29,7 @@ from quorate.core.controller import Controller, firing, scheduler_runs
 from quorate.core.controller import requests as store_requests
 from quorate.core.controller.absence import AbsentNodeWaits
 from quorate.core.controller.backoff import ActionBackoff
+from quorate.core.controller.current_transition import CurrentTransition
 from quorate.core.controller.firing import ActionDispatcher
 from quorate.core.controller.transition import Transition
 from quorate.core.executor import activity, results
@@ -458,7 +459,9 @@ def looks_too_early() -> list[Any]:
 def waits_for_the_slow() -> list[Any]:
     """Make a new transition wait for all actions in flight."""
     return [
-        mock.patch.object(Controller, "_wait_for_in_flight", lambda self, transition, now: transition.has_abort_blocker)
+        mock.patch.object(
+            CurrentTransition, "wait_for_in_flight", lambda self, transition, now: transition.has_abort_blocker
+        )
     ]
 
 
