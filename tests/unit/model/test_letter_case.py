@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 import pickle
 
-from quorate.core.fencing.execution import parse_hosts
+from quorate.core.fencing.host_lists import parse_hosts
 from quorate.model.cib import status
 from quorate.model.fencing.advice import fencing_findings
 from quorate.model.fencing.configuration import read_devices

@@ -21,7 +21,6 @@ counted, because a hung monitor must not hold up a fencing; `host/agents/fence_s
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 
 import msgspec
@@ -29,16 +28,14 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.quorum.conditions import Presence, is_present
-from quorate.core.replication.refuted import distrusted_devices_for, stops_node_immediately
+from quorate.core.replication.refuted import distrusted_devices_for
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
-from quorate.model.bounded import put_bounded
 from quorate.model.cib import options_at
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.fencing.devices import (
     CHECK_TIMEOUT_MS,
     RETRY_PAUSE_MS,
-    RETRY_TIME_FRACTION,
     UNKNOWN_AGENT,
     AgentCapabilities,
     FenceDevice,
@@ -53,6 +50,8 @@ from quorate.model.words import in_words
 
 from . import shared_devices
 from .device_times import is_passive
+from .host_lists import HostLists
+from .jobs import CONTROLLER_CLIENT, FenceJob
 from .observations import PowerOffWatch
 from .plan import (
     REASON_CHARS_MAX,
@@ -71,77 +70,17 @@ from .plan import (
 from .race import node_id, yields_to_earlier_request
 from .race_delays import AnyTurns, first_active_devices, has_room_for_retry, order_after_failure
 from .turns import AgentRun, Turns
-from .unfencing import is_followed_by_off, must_stay_fenced, refencing_steps, unfencing_obstacle
+from .unfencing import is_followed_by_off, refencing_steps, unfencing_obstacle
 from .wall import WallTime
-from .watchdog_fencing import RESET_ORDER, SelfFenceWaits, no_reset_reason, relies_on_self_fencing, self_fence_waits
+from .watchdog_fencing import RESET_ORDER, SelfFenceWaits, no_reset_reason, self_fence_waits
 
-CONTROLLER_CLIENT = "quorate-controller"  # The client name in the DC's own requests.
 STATUS_OFF = 2  # The exit code of a fence agent's `status` action if the target is off.
 JOB_TIMER = "fencing-job:"
 _STEP_MESSAGES = {"off": "reasons.step-off", "on": "reasons.step-on", "reboot": "reasons.step-reboot"}
-LIST_VALID_NS = 60 * SECOND  # How long a device's host list is cached, as in Pacemaker.
 # A node that was really powered off drops out of the view within this many token timeouts plus this time.
 LEAVE_VIEW_TOKENS, LEAVE_VIEW_NS = 5, 5 * SECOND
 # While a retry waits for its turn, the device is asked at this interval whether the target is off.
 STATUS_POLL_NS = 10 * SECOND
-
-CACHED_DEVICES_MAX = 1024  # the devices whose answer to `list` is remembered
-
-
-class FenceJob(msgspec.Struct):
-    """The state of one fencing request that this node is executing."""
-
-    request: entries.FenceRequest
-    deadline: int
-    delay_ends_at: int = msgspec.field(name="acts_at")
-    levels: tuple[FenceLevel, ...] = ()
-    level_index: int = msgspec.field(default=-1, name="level")  # -1 before the first level.
-    steps: list[FenceStep] = msgspec.field(default_factory=list)
-    step_index: int = msgspec.field(default=0, name="step")
-    step_tries: int = msgspec.field(default=0, name="tries")
-    # The number of agent runs so far, which makes their keys unique.
-    run_count: int = msgspec.field(default=0, name="runs")
-    agent_key: str = ""  # The key of the running agent; "" if none runs.
-    # When the current step or host check was first tried. All its tries share one timeout.
-    step_began_at: int = msgspec.field(default=0, name="began")
-    # Set while the running agent only checks whether this device can fence the target.
-    checked_device: FenceDevice | None = msgspec.field(default=None, name="check")
-    check_tries: int = msgspec.field(default=0, name="questions")  # The number of tries of that host check.
-    # Devices that are known to be able to fence the target.
-    verified_devices: set[str] = msgspec.field(name="checked", default_factory=set)
-    timer_fires_at: int = msgspec.field(default=0, name="waits_until")  # 0 if the job's timer is not set.
-    # Agents whose metadata has not been loaded yet.
-    awaited_agents: set[str] = msgspec.field(name="waits_for", default_factory=set)
-    is_paused: bool = msgspec.field(default=False, name="held")  # Paused because this node is between views.
-    virtual_wait_until: int = msgspec.field(default=0, name="passes_at")  # When the wait of a virtual device ends.
-    # The device, action and timeout of a run that waits because of the action limit.
-    queued_run: tuple[FenceDevice, str, int] | None = msgspec.field(default=None, name="queued")
-    running_device: str = msgspec.field(default="", name="device")  # The device whose agent is running.
-    action: str = ""  # The action of the last agent run.
-    was_absent: bool = False  # The target was absent when the job began.
-    was_off: bool = False  # The device reported the target as off before any power action.
-    has_acted: bool = msgspec.field(default=False, name="acted")  # An agent has completed an action on the target.
-    # The device that has just reported success, until the target is seen to have left the view.
-    successful_device: str = msgspec.field(default="", name="off_by")
-    success_reported_at: int = msgspec.field(default=0, name="off_at")
-    # The result has been submitted or is in the log. Later steps (`on` after `off`) are best effort.
-    is_result_submitted: bool = msgspec.field(default=False, name="told")
-    level_failure_reasons: list[LocalizedText] = msgspec.field(name="reasons", default_factory=list)
-    # The keys of running `status` probes that check whether the target is already off.
-    status_probes: set[str] = msgspec.field(name="looks", default_factory=set)
-    probes_again_at: int = 0  # When a probe that was cut short is repeated (`shared_devices`).
-    # The next agent run begins a try: it is the first of a level, or repeats a failed action. It must begin in a turn.
-    begins_try: bool = True
-    power_off_watch: PowerOffWatch = msgspec.field(default_factory=PowerOffWatch)  # That of the current level.
-
-    @property
-    def is_irrevocable(self) -> bool:
-        """Whether it is too late to cancel: an agent is acting on the target, or has done so and no result is submitted
-        yet.
-        """
-        return not self.is_result_submitted and (
-            bool(self.agent_key) and self.checked_device is None or bool(self.successful_device)
-        )
 
 
 class FenceExecution:
@@ -165,11 +104,7 @@ class FenceExecution:
         self.observed_times: dict[str, StoredFenceTime] = {}  # Those that may not be in the configuration yet.
         self._agent_capabilities = agent_capabilities  # What each fence agent supports, by agent name.
         self._wall = wall
-        # Device id -> (time of the read, hosts, the device's configuration at that time).
-        self._host_lists: dict[str, tuple[int, frozenset[str], FenceDevice]] = {}
-        # Devices that never returned a host list in their current configuration. They are asked for the target's status
-        # instead.
-        self._without_host_list: dict[str, FenceDevice] = {}
+        self._known_hosts = HostLists()
         self._situation: ev.ClusterSituation | None = None  # None until the first one arrives.
         self._effects: list[fx.Effect] = []
 
@@ -310,7 +245,7 @@ class FenceExecution:
             else:
                 self._effects.append(fx.SubmitEntry(entry=result))
         for job in list(self.jobs.values()):
-            if job.is_irrevocable and self._is_missing_from_state(job, state):
+            if job.is_irrevocable and job.is_missing_from_state(state):
                 context = {"cause": job.request.cause, "attempt": str(job.request.attempt)}
                 self._report("notice", "fencing-requested", job, executor=self.node, **context)
                 self._effects.append(fx.SubmitEntry(entry=job.request))
@@ -324,7 +259,9 @@ class FenceExecution:
                 not job.agent_key
                 and not job.is_result_submitted
                 and (
-                    self._stop_reason(job, now, state) or self._must_restart_wait(job) or self._ends_earlier(job, state)
+                    job.stop_reason(self._situation, now, state)
+                    or job.must_restart_wait()
+                    or self._ends_earlier(job, state)
                 )
             ):
                 self._continue_job(job, now, state)
@@ -346,16 +283,6 @@ class FenceExecution:
             elif job.request.attempt > 1:
                 self._fail_job(job, now, reason=say("reasons.replanned"), is_obsolete=True)
         return self._drain_effects()
-
-    @staticmethod
-    def _must_restart_wait(job: FenceJob) -> bool:
-        """Return whether a view change has interrupted the wait of a virtual device."""
-        return (
-            0 <= job.level_index
-            and job.step_index < len(job.steps)
-            and bool(job.steps[job.step_index].device.self_fence_wait_ms)
-            and not job.virtual_wait_until
-        )
 
     def _ends_earlier(self, job: FenceJob, state: ReplicatedState) -> bool:
         """Return whether the wait of a virtual device has become shorter, as when all members have stated a silence."""
@@ -554,11 +481,7 @@ class FenceExecution:
             self._wait(job, now + step.delay_ms * MILLISECOND)
             return
         job.step_tries = max(1, job.step_tries)
-        self._start_agent(job, step.device, step.action, self._remaining_ms(job, step.timeout_ms, now), now, state)
-
-    @staticmethod
-    def _remaining_ms(job: FenceJob, timeout_ms: int, now: int) -> int:
-        return max(1, timeout_ms - (now - job.step_began_at) // MILLISECOND) if job.step_began_at else timeout_ms
+        self._start_agent(job, step.device, step.action, job.remaining_ms(step.timeout_ms, now), now, state)
 
     def _wait_for_virtual_device(self, job: FenceJob, step: FenceStep, now: int, state: ReplicatedState) -> None:
         """Wait until the target has certainly self-fenced, which it has promised to do within a known time."""
@@ -589,13 +512,12 @@ class FenceExecution:
 
         If the result is False, this has either failed the level or started a host check whose result continues the job.
         """
-        check_action = self._host_check_action(device)
+        check_action = self._known_hosts.check_action(device, self._agent_capabilities)
         target = job.request.target
         if not check_action or device.id in job.verified_devices:
             return True
-        cached_list = self._cached_host_list(device) if check_action == "list" else None
-        if cached_list is not None and now - cached_list[0] < LIST_VALID_NS:
-            if device.node_alias(target).lower() in cached_list[1]:
+        if check_action == "list" and self._known_hosts.is_fresh(device, now):
+            if self._known_hosts.is_listed(device, target):
                 job.verified_devices.add(device.id)
                 return True
             self._on_target_unlisted(job, device, now, state)
@@ -603,25 +525,15 @@ class FenceExecution:
         job.checked_device = device
         job.check_tries += 1
         timeout_ms = device.action_timeout_ms(check_action, self._step_timeout_ms(state, job.request))
-        self._start_agent(job, device, check_action, self._remaining_ms(job, timeout_ms, now), now, state)
+        self._start_agent(job, device, check_action, job.remaining_ms(timeout_ms, now), now, state)
         return False
-
-    def _host_check_action(self, device: FenceDevice) -> str:
-        """Return the agent action that finds out whether the device can fence a node, or "" if none is needed."""
-        actions = host_check_actions(device, self._agent_capabilities.get(device.agent, UNKNOWN_AGENT))
-        return actions[-1 if self._without_host_list.get(device.id) == device else 0] if actions else ""
-
-    def _cached_host_list(self, device: FenceDevice) -> tuple[int, frozenset[str], FenceDevice] | None:
-        cached_list = self._host_lists.get(device.id)
-        return cached_list if cached_list is not None and cached_list[2] == device else None
 
     def _on_list_failed(self, job: FenceJob, device: FenceDevice, event: ev.AgentExited) -> bool | None:
         """Handle a failed `list` action, and return whether the target is in the device's cached host list.
 
         Return None if the device never returned a list and can be asked for the target's status instead.
         """
-        cached_list = self._cached_host_list(device)
-        if cached_list is not None:
+        if self._known_hosts.has_list(device):
             self._report(
                 "warning",
                 "fencing-list-failed",
@@ -630,7 +542,7 @@ class FenceExecution:
                 reason=agent_failure_message(event),
                 instead="its last list",
             )
-            return device.node_alias(job.request.target).lower() in cached_list[1]
+            return self._known_hosts.is_listed(device, job.request.target)
         supports_status = len(host_check_actions(device, self._agent_capabilities.get(device.agent, UNKNOWN_AGENT))) > 1
         if supports_status and not event.is_not_installed and not event.is_still_alive:
             self._report(
@@ -641,7 +553,7 @@ class FenceExecution:
                 reason=agent_failure_message(event),
                 instead="status",
             )
-            put_bounded(self._without_host_list, device.id, device, CACHED_DEVICES_MAX)
+            self._known_hosts.fall_back_to_status(device)
             return None
         return False
 
@@ -654,7 +566,7 @@ class FenceExecution:
         target = job.request.target
         check_action = job.action
         # The metadata has arrived in the meantime, and shows that no check was needed.
-        if not self._host_check_action(device):
+        if not self._known_hosts.check_action(device, self._agent_capabilities):
             job.check_tries = job.step_began_at = 0
             self._drop_job(job) if job.is_result_submitted else self._run_step(job, now, state)
             return
@@ -664,7 +576,7 @@ class FenceExecution:
             not succeeded
             and not job.is_result_submitted
             and job.check_tries < device.attempt_count(check_action)
-            and self._has_time(job, timeout_ms, event, now)
+            and job.has_time(timeout_ms, event, now)
         ):
             job.begins_try = True
             self._run_step(job, now, state)
@@ -672,8 +584,8 @@ class FenceExecution:
         job.check_tries = job.step_began_at = 0
         can_fence = succeeded
         if succeeded and check_action == "list":
-            put_bounded(self._host_lists, device.id, (now, parse_hosts(event.output), device), CACHED_DEVICES_MAX)
-            can_fence = device.node_alias(target).lower() in self._host_lists[device.id][1]
+            self._known_hosts.store(device, event.output, now)
+            can_fence = self._known_hosts.is_listed(device, target)
         elif check_action == "list" and not job.is_result_submitted:
             is_listed = self._on_list_failed(job, device, event)
             if is_listed is None:
@@ -792,7 +704,7 @@ class FenceExecution:
             return
         if (
             job.step_tries < step.tries
-            and self._has_time(job, step.timeout_ms, event, now)
+            and job.has_time(step.timeout_ms, event, now)
             and self._may_retry_in_turn(job, now, state)
         ):
             job.step_tries += 1
@@ -806,18 +718,11 @@ class FenceExecution:
         step, retry_at = job.steps[job.step_index], now + RETRY_PAUSE_MS * MILLISECOND
         if step.is_essential and (job.is_result_submitted or self._turns_of(job) is not None):
             return False
-        if job.step_tries >= step.tries or not self._has_time(job, step.timeout_ms, event, retry_at):
+        if job.step_tries >= step.tries or not job.has_time(step.timeout_ms, event, retry_at):
             return False
         job.step_tries += 1
         self._wait(job, retry_at)
         return True
-
-    @staticmethod
-    def _has_time(job: FenceJob, timeout_ms: int, event: ev.AgentExited, now: int) -> bool:
-        """Return whether a failed action may be retried within its timeout."""
-        used_fraction = (now - job.step_began_at) / MILLISECOND / max(1, timeout_ms)
-        # `is_still_alive` means that the agent could not be killed.
-        return used_fraction < RETRY_TIME_FRACTION and not event.is_not_installed and not event.is_still_alive
 
     def _on_step_done(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
         """Go on to the next step. After the last step that the fencing needs, verify the success first."""
@@ -849,13 +754,13 @@ class FenceExecution:
         - A target that is in the view but not online would never read the result, so the level fails.
         """
         fence = state.fences.get(job.request.id)
-        if self._is_missing_from_state(job, state) and now < job.deadline:
+        if job.is_missing_from_state(state) and now < job.deadline:
             self._wait(job, now + SECOND)  # The request is being resubmitted.
             return
         if fence is None or not fence.is_open:
             self._drop_job(job)
             return
-        is_alive = self._is_target_still_sending(job, state)
+        is_alive = job.is_target_still_sending(self._situation, self._agent_capabilities, state)
         leave_deadline = job.success_reported_at + self._leave_view_ns
         if is_alive and (now < leave_deadline or self._situation is None or not self._situation.synced):
             self._wait(job, max(leave_deadline, now + SECOND))
@@ -880,77 +785,9 @@ class FenceExecution:
         else:
             self._drop_job(job)
 
-    @staticmethod
-    def _is_missing_from_state(job: FenceJob, state: ReplicatedState) -> bool:
-        """Return whether the job's request is missing from the replicated state.
-
-        This happens when this node has merged with other nodes, perhaps the target itself, and adopted their state. The
-        running agent still powers the target off. Unless the request is logged again, the other nodes would see an
-        unexplained node loss and fence the target a second time.
-        """
-        request = job.request
-        return request.id not in state.fences and state.boot_ids.get(request.target, "") == request.boot_id
-
-    def _is_target_still_sending(self, job: FenceJob, state: ReplicatedState) -> bool:
-        """Return whether the target, without having rebooted, still sends messages from its main cluster process or
-        from its messaging engine.
-
-        This is always False for a virtual device, which has already waited for the target to stop. It is also False for
-        a fabric device, which leaves the node running.
-        """
-        request, situation = job.request, self._situation
-        record = state.nodes.get(request.target)
-        if (
-            request.action == "on"
-            or record is None
-            or record.boot_id != request.boot_id
-            or job.steps[0].device.self_fence_wait_ms
-        ):
-            return False
-        if not record.id or not stops_node_immediately(state.cib, job.successful_device):
-            # A remote node (id 0) is never in a view, so its loss cannot be checked here.
-            return False
-        if self._agent_capabilities.get(job.steps[job.step_index - 1].device.agent, UNKNOWN_AGENT).unfences_on_join:
-            return False
-        view = situation.view if situation is not None else None
-        return record.presence is Presence.ONLINE or (view is not None and record.id in view.nodes)
-
     def _fail_level(self, job: FenceJob, reason: LocalizedText, now: int, state: ReplicatedState) -> None:
         job.level_failure_reasons.append(reason)
         self._start_next_level(job, now, state)
-
-    def _stop_reason(self, job: FenceJob, now: int, state: ReplicatedState) -> str:
-        """Return a keyword that says why the job must not continue, or "" if it may.
-
-        - "settled": the request already has a result, or no longer exists.
-        - "booted": the target has rebooted since the request was made.
-        - "no-right": this partition has lost its permission to fence.
-        - "postponed": the cluster now waits before it acts against the target (`arbitration/lost_node_waits`).
-        - "back": the target is online again.
-        - "fenced": the target of the cluster's unfencing is lost or is being fenced.
-        - "timeout": the job's deadline has passed.
-
-        "postponed" and "back" apply only to the DC's own requests against an absent node, and only until an agent has
-        acted.
-        """
-        situation = self._situation
-        fence = state.fences.get(job.request.id)
-        if fence is None or not fence.is_open:
-            return "settled"
-        boot_id = state.boot_ids.get(job.request.target, "")
-        if job.request.action != "on" and boot_id not in ("", job.request.boot_id):
-            return "booted"
-        if situation is not None and not situation.rights.may_fence:
-            return "no-right"
-        is_cluster_unfencing = job.request.action == "on" and job.request.client == CONTROLLER_CLIENT
-        if is_cluster_unfencing and must_stay_fenced(job.request.target, state):
-            return "fenced"
-        if job.was_absent and not job.has_acted and job.request.client == CONTROLLER_CLIENT:
-            if situation is not None and job.request.target in situation.postponed_nodes:
-                return "postponed"
-            if state.presence(job.request.target) is Presence.ONLINE:
-                return "back"
-        return "timeout" if now > job.deadline else ""
 
     def _stop_if_needed(self, job: FenceJob, now: int, state: ReplicatedState) -> bool:
         """End or pause the job if it must not continue now. Return whether it did so."""
@@ -962,16 +799,16 @@ class FenceExecution:
             job.is_paused = True
             return True
         # The reset of the target has made the arbiter's vote necessary.
-        if self._situation.rights.is_decision_pending and not job.was_absent and self._must_restart_wait(job):
+        if self._situation.rights.is_decision_pending and not job.was_absent and job.must_restart_wait():
             job.is_paused = True
             return True
-        stop_reason = self._stop_reason(job, now, state)
+        stop_reason = job.stop_reason(self._situation, now, state)
         match stop_reason:
             case "":
                 return False
             case "settled":
                 self._drop_job(job)
-            case "booted" if _awaits_ordered_reset(job, state):
+            case "booted" if job.awaits_ordered_reset(state):
                 reason = say("reasons.booted-since", node=job.request.target)
                 self._submit_result(job, now, confirmed=True, device=NEW_BOOT_DEVICE, reason=reason)
                 self._drop_job(job)
@@ -983,7 +820,7 @@ class FenceExecution:
                 self._fail_job(job, now, reason=say("reasons.postponed", node=job.request.target), is_obsolete=True)
             case "fenced":
                 self._fail_job(job, now, reason=say("reasons.stays-fenced", node=job.request.target))
-            case "no-right" if _awaits_ordered_reset(job, state):
+            case "no-right" if job.awaits_ordered_reset(state):
                 self._fail_job(job, now, reason=say("reasons.reset-unconfirmed", node=job.request.target))
             case "no-right":
                 self._fail_job(job, now, reason=say("reasons.right-lost"))
@@ -1045,26 +882,6 @@ class FenceExecution:
         return effects
 
 
-def _awaits_ordered_reset(job: FenceJob, state: ReplicatedState) -> bool:
-    """Return whether the job only waits for a member that its request has ordered to reset."""
-    is_waiting = bool(job.steps) and all(step.device.self_fence_wait_ms for step in job.steps)
-    return is_waiting and not job.was_absent and relies_on_self_fencing(state.cib, job.request.devices)
-
-
 def _may_use(request: entries.FenceRequest, device: FenceDevice) -> bool:
     """Return whether the request covers the device. For an unfencing, the executor's own metadata decides."""
     return request.action == "on" or device.id in request.devices
-
-
-def parse_hosts(output: str) -> frozenset[str]:
-    """Parse the output of an agent's `list` action into a set of lowercase names and aliases.
-
-    Most agents print name,alias on each line, where either may contain spaces. As in Pacemaker, each word counts too.
-    """
-    hosts: set[str] = set()
-    for line in set(output.lower().splitlines()):
-        fields = [part.strip() for part in line.strip().replace("\t", ",").split(",", 2)]
-        hosts.update(part for part in fields[:2] if part)
-        if "invalid" not in line and "variable" not in line:  # Such a line complains about a parameter.
-            hosts.update(set(re.split(r"[\s,;]|\\n", line)) - {"", "on", "off"})
-    return frozenset(hosts)

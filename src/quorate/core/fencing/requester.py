@@ -44,8 +44,9 @@ from .due_requests import (
     find_open_fence,
     required_state_of,
 )
-from .execution import CONTROLLER_CLIENT, FenceExecution
+from .execution import FenceExecution
 from .expiry import RequestExpiry
+from .jobs import CONTROLLER_CLIENT
 from .metadata import MetadataLoads
 from .plan import FenceLevel, choose_executor, levels_for, may_self_fence, total_timeout_ms
 from .race import LateFenceCommands, busy_executors, late_command_deadline

@@ -159,8 +159,10 @@ RENAMED_ATTRIBUTES: dict[str, dict[str, str]] = {
         "found_at": "services_found_at",
     },
     "fence-execution": {
-        "_facts": "_agent_capabilities", "_leaves_ns": "_leave_view_ns", "_listless": "_without_host_list",
-        "_lists": "_host_lists", "results": "unapplied_results", "turns": "turns_by_target",
+        "_facts": "_agent_capabilities", "_host_lists": "_known_hosts._host_lists", "_leaves_ns": "_leave_view_ns",
+        "_listless": "_known_hosts._without_host_list", "_lists": "_known_hosts._host_lists",
+        "_without_host_list": "_known_hosts._without_host_list", "results": "unapplied_results",
+        "turns": "turns_by_target",
     },
     "fence-requests": {"_open": "_open_requests"},
     "fencer": {

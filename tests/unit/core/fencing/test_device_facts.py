@@ -6,7 +6,7 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.fencing.execution import parse_hosts
+from quorate.core.fencing.host_lists import parse_hosts
 from quorate.core.replication.establish import self_fence_effects
 from quorate.core.replication.refuted import is_refuted, refute_fencing, refuted_devices
 from quorate.model import entries
