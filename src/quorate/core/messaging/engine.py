@@ -5,8 +5,8 @@ cluster process. The driver is the program that runs the engine and does its I/O
 contract with the manager, and interface.py the duties of the driver.
 
 This module dispatches each event to the engine's parts: the failure detector, the neighbourhood (which node hears
-which), view changes and ordered delivery. It also builds the heartbeats, detects stalls of this process, and reports
-the status and network problems (diagnoses).
+which), view changes, ordered delivery and the diagnosis of network problems. It also builds the heartbeats, detects
+stalls of this process, and reports the status.
 
 Terms:
 - beat: a heartbeat packet. A large beat is padded to a full packet, to test the path's MTU.
@@ -40,6 +40,7 @@ from quorate.core.membership.neighbourhood import Neighbourhood
 from quorate.core.membership.pacing import HeartbeatPacing
 from quorate.core.messaging import mtu_probes
 from quorate.core.messaging.changeover import Changeover
+from quorate.core.messaging.diagnoses import FIELD_CHARACTERS_MAX, NetworkDiagnoses
 from quorate.core.messaging.interface import (
     CarrierChanged,
     Effect,
@@ -68,11 +69,7 @@ from quorate.model.settings.agreed import AgreedSettings, AgreedSettingsError
 ENGINE_NAME = "heartbeat"
 GOODBYE_COPIES = 3
 ECHOES_MAX = 4  # the most peers whose timestamps one heartbeat echoes at the full rate
-LARGE_BEATS_LOST_LIMIT = 3  # this many large beats lost in a row are not ordinary packet loss
-FIELD_CHARACTERS_MAX = 200
 SETTINGS_RESEND_NS = SECOND  # between two transmissions of the settings to a peer that has older ones
-SETTINGS_GRACE_NS = 10 * SECOND  # packets refused because of differing settings are reported only after this long
-SETTINGS_MISMATCH_CODES = frozenset({"unknown-node", "address-mismatch"})
 
 
 class HeartbeatEngine:
@@ -96,6 +93,7 @@ class HeartbeatEngine:
             configuration, self.detector, self._neighbourhood, self._delivery, self._outbox
         )
         self._probes = mtu_probes.MtuProber(configuration, self.detector, self._outbox)
+        self._diagnoses = NetworkDiagnoses(configuration, self.detector, self._probes, self._delivery, self._outbox)
         # Records when each peer last heard this node. A node may be set to self-fence if those confirmations stop.
         self.renewals = HeartbeatRenewals(self._delivery)
         self._started = False
@@ -112,13 +110,7 @@ class HeartbeatEngine:
         self._reported_timeout_ns = 0
         self._has_silent_peer = False
         self._silent_members: tuple[group.SilentPeer, ...] = ()  # as last reported to the manager
-        # when each diagnosis was last reported, by (code, peer, link)
-        self._diagnosed_at: dict[tuple[str, NodeId | None, str | None], int] = {}
         self._send_faults = 0
-        # by peer: since when its packets have had an unsupported protocol version
-        self._unsupported_version_since: dict[NodeId, int] = {}
-        # when each kind of refused packet was first and last seen
-        self._refusal_times: dict[tuple[str, NodeId | None, str | None], tuple[int, int]] = {}
 
     @property
     def is_changeover_finished(self) -> bool:
@@ -231,16 +223,12 @@ class HeartbeatEngine:
                     self._outbox.to_manager(group.EngineDied(cause="the manager stalled and was taken out; join again"))
             case LinkSendFailed(link=link, cause=cause):
                 self._send_faults += 1
-                self._report_diagnosis_throttled("send-error", None, link, {"cause": cause}, now)
+                self._diagnoses.report_throttled("send-error", None, link, {"cause": cause}, now)
             case CarrierChanged(link=link, has_carrier=has_carrier):
                 self.detector.on_carrier_changed(link, has_carrier, now)
                 self._prepare_for_timeout(now)
-            case PacketRefused(code="version"):
-                self._on_unsupported_version(event, now)
-            case PacketRefused() if _may_be_settings_mismatch(event) and not self._is_persistent(event, now):
-                pass  # one of the two nodes may have settings that the other is about to receive
-            case PacketRefused(code=code, peer=peer, link=link, fields=fields):
-                self._report_diagnosis_throttled(code, peer, link, dict(fields), now)
+            case PacketRefused():
+                self._diagnoses.on_packet_refused(event, now)
             case Started():
                 self._on_started(event, now)
             case ViewCounterStored(value=limit):
@@ -284,7 +272,7 @@ class HeartbeatEngine:
         if gap > min(configuration.pace_ns, configuration.least_patience_ns):
             self._needs_extra_beat = True
             self._outbox.report("paused", gap_ms=gap // MILLISECOND)
-            self._report_diagnosis("paused", None, None, {"gap_ms": str(gap // MILLISECOND)})
+            self._diagnoses.report("paused", None, None, {"gap_ms": str(gap // MILLISECOND)})
 
     def _on_timer(self, name: str, now: int) -> None:
         self._outbox.on_timer_fired(name)
@@ -337,7 +325,7 @@ class HeartbeatEngine:
         self._outbox.set_timer("beat", now + self._beat_interval)
         self._check_timeouts(now)
         self._prepare_for_timeout(now)
-        self._diagnose_links(now)
+        self._diagnoses.diagnose_links(now)
         for peer in self._delivery.check_unresponsive(now):
             self._on_link_changes(self.detector.declare_peer_lost(peer, CAUSE_UNRESPONSIVE, now), now)
         self._report_timeout()
@@ -504,7 +492,7 @@ class HeartbeatEngine:
         peer_state = self.detector.peers.get(peer)
         if peer_state is None:
             return
-        self._unsupported_version_since.pop(peer, None)
+        self._diagnoses.unsupported_version_since.pop(peer, None)
         run = event.incarnation & wire.RUN_MASK
         if peer_state.run != run:
             self._neighbourhood.forget_peer(peer)
@@ -546,7 +534,7 @@ class HeartbeatEngine:
             case wire.SettingsPacket():
                 self._on_settings(packet)
             case wire.ChallengeAnswer():
-                self._on_probe_answer(peer, peer_state.links[event.link], packet)
+                self._diagnoses.on_probe_answer(peer, peer_state.links[event.link], packet)
             case wire.Heartbeat() | wire.Challenge():
                 pass
             case _:
@@ -559,7 +547,7 @@ class HeartbeatEngine:
         """Count the beats that were lost before this one. Return False if a later beat has overtaken it."""
         if beat.flags & wire.FLAG_UNNUMBERED:
             return beat.timestamp_us > link.peer_timestamp
-        self._track_large_beat_loss(peer, link, beat)
+        self._diagnoses.track_large_beat_loss(peer, link, beat)
         if link.beat_number and beat.number > link.beat_number + 1:
             link.beats_lost += beat.number - link.beat_number - 1
         if beat.number <= link.beat_number:
@@ -595,7 +583,7 @@ class HeartbeatEngine:
             and self._changeover.is_finished
         ):
             fields = {"theirs": wire.LINK_METHODS[link_kind_code - 1], "ours": link.link.kind.value}
-            self._report_diagnosis_throttled("method-differs", peer, link_name, fields, now)
+            self._diagnoses.report_throttled("method-differs", peer, link_name, fields, now)
         for node, timestamp_us, held_us in beat.echoes:
             if node == self._own_id:
                 link.rtt_us = max(0, now // 1000 - timestamp_us - held_us)
@@ -613,37 +601,10 @@ class HeartbeatEngine:
             self._send_beat(link.link, (peer,), now)
         self._needs_view_check |= has_report_changed and not has_link_changed
 
-    def _track_large_beat_loss(self, peer: NodeId, link: PeerLink, beat: wire.Heartbeat) -> None:
-        """Count consecutive lost large beats, to detect a path that loses only large packets.
-
-        A missing or late small beat resets the count, because it indicates ordinary packet loss.
-        """
-        number, period = beat.number, padded_heartbeat_period(self.detector.pace_ns_of(self.detector.peers[peer]))
-        missing_count = number - link.beat_number - 1
-        if missing_count == 1 and ((number - 1) % period == 0 or beat.flags & wire.FLAG_FOLLOWS_LARGE):
-            link.large_beats_lost += 1
-        elif missing_count or number % period == 0 or beat.padding:
-            if not missing_count and link.large_beats_lost >= LARGE_BEATS_LOST_LIMIT:
-                self._report_mtu_restored("large-lost", peer, link)
-            link.large_beats_lost = 0
-
-    def _on_probe_answer(self, peer: NodeId, link: PeerLink, answer: wire.ChallengeAnswer) -> None:
-        was_confirmed = link.mtu.is_confirmed
-        self._probes.on_answer(link, answer)
-        if was_confirmed and not link.mtu.is_confirmed:
-            self._report_mtu_restored("small-mtu", peer, link)
-
-    def _report_mtu_restored(self, code: str, peer: NodeId, link: PeerLink) -> None:
-        """Report that the diagnosis `code` no longer applies to a path."""
-        if self._diagnosed_at.pop((code, peer, link.link.name), None) is not None:
-            self._report_diagnosis(group.MTU_RESTORED, peer, link.link.name, {"ended": code})
-
     def _on_link_changes(self, changes: list[LinkChange], now: int) -> None:
         for change in changes:
-            # Sending works again, so report the next send error at once: a two-node cluster uses it to decide which
-            # node fences first.
             if change.up:
-                self._diagnosed_at.pop(("send-error", None, change.link), None)
+                self._diagnoses.on_link_up(change.link)
             self._outbox.report(
                 "link-up" if change.up else "link-down", peer=change.peer, link=change.link, cause=change.cause
             )
@@ -799,6 +760,7 @@ class HeartbeatEngine:
         self._view_changes.apply_configuration(current)
         self._outbox.apply_configuration(current)
         self._probes.apply_configuration(current)
+        self._diagnoses.apply_configuration(current)
         if self._changeover.is_changing_nodes:
             self._view_changes.keep_heard_members(now + KEEP_HEARD_MEMBERS_NS)
         elif {node.id for node in former.nodes} != {
@@ -807,81 +769,3 @@ class HeartbeatEngine:
             self._view_changes.keep_heard_members(now + current.token_ns)
         if changes:
             self._on_link_changes(changes, now)
-
-    def _diagnose_links(self, now: int) -> None:
-        limit = 2 * self.detector.slowest_pace_ns
-        for node, peer in self.detector.peers.items():
-            for name, link in peer.links.items():
-                if (remaining_ns := self.detector.remaining_probation_ns(link, now)) > limit:
-                    fields = {"times": str(link.flaps), "seconds": str(-(-remaining_ns // SECOND))}
-                    # the link is heard again, but is still on probation
-                    self._report_diagnosis_throttled("proving", node, name, fields, now)
-                if link.up and link.large_beats_lost >= LARGE_BEATS_LOST_LIMIT:
-                    self._report_diagnosis_throttled("large-lost", node, name, {"bytes": str(link.link.mtu_bytes)}, now)
-                if link.up and link.mtu.is_confirmed:
-                    parts_fit = self.detector.datagram_bytes(node, name) == link.mtu.limit_bytes
-                    fields = {"limit": str(link.mtu.limit_bytes)} if parts_fit else {"bytes": str(link.link.mtu_bytes)}
-                    self._report_diagnosis_throttled("small-mtu", node, name, fields, now)
-                self._probes.check_path(link, now)
-                if not link.up or link.is_quiet or link.is_heard_by_peer:
-                    link.one_way_since = now
-                elif now - link.one_way_since >= limit:
-                    self._report_diagnosis_throttled(
-                        "one-way", node, name, {"direction": "we hear the peer, it does not hear us"}, now
-                    )
-
-    def _on_unsupported_version(self, event: PacketRefused, now: int) -> None:
-        """Handle a packet in a protocol version that this node does not support.
-
-        The peer may still hear us and switch to a common version. If it has not done so after one token, report that
-        there is none.
-        """
-        if event.peer is None or self.detector.hears(event.peer):
-            return
-        if now - self._unsupported_version_since.setdefault(event.peer, now) < self.configuration.token_ns:
-            return
-        header_fields = dict(event.fields)
-        version, sender_oldest = int(header_fields["version"]), int(header_fields["oldest"])
-        oldest, newest = self.configuration.protocol_versions
-        fields = {
-            "theirs": f"{sender_oldest} and later" if sender_oldest > newest else f"{version}",
-            "ours": f"{oldest} to {newest}" if oldest < newest else f"{newest}",
-            "behind": "this node" if sender_oldest > newest else "that node",
-        }
-        self._report_diagnosis_throttled("version", event.peer, event.link, fields, now)
-
-    def _is_persistent(self, event: PacketRefused, now: int) -> bool:
-        """Record a refused packet, and return whether the problem has lasted longer than new settings need to reach
-        every node.
-        """
-        key = (event.code, event.peer, event.link)
-        first_at, last_at = self._refusal_times.get(key, (now, now))
-        if now - last_at > SETTINGS_GRACE_NS:
-            first_at = now
-        self._refusal_times[key] = (first_at, now)
-        return now - first_at >= SETTINGS_GRACE_NS
-
-    def _report_diagnosis_throttled(
-        self, code: str, peer: NodeId | None, link: str | None, fields: dict[str, str], now: int
-    ) -> None:
-        """Report a diagnosis, at most once in ten seconds for each code, peer and link."""
-        key = (code, peer, link)
-        last_reported_at = self._diagnosed_at.get(key)
-        if last_reported_at is not None and now - last_reported_at < group.DIAGNOSIS_INTERVAL_NS:
-            return
-        self._diagnosed_at[key] = now
-        self._report_diagnosis(code, peer, link, fields)
-
-    def _report_diagnosis(self, code: str, peer: NodeId | None, link: str | None, fields: dict[str, str]) -> None:
-        truncated_fields = {name: value[:FIELD_CHARACTERS_MAX] for name, value in fields.items()}
-        self._outbox.report("diagnosis", **{**truncated_fields, "what": code, "node": peer, "by": link})
-        if self._delivery.manager_incarnation:
-            self._outbox.to_manager(group.Diagnosis(code=code, peer=peer, link=link, fields=truncated_fields))
-
-
-def _may_be_settings_mismatch(problem: PacketRefused) -> bool:
-    """Return whether differing settings could explain a refused packet.
-
-    "garbage" from a known peer may have come over a link that this node does not have yet.
-    """
-    return problem.code in SETTINGS_MISMATCH_CODES or (problem.code == "garbage" and problem.peer is not None)
