@@ -21,9 +21,7 @@ from quorate.core.alerts import content as alerts_content
 from quorate.core.alerts import machine as alerts_machine
 from quorate.core.alerts import questions as alerts_questions
 from quorate.core.alerts import queue as alerts_queue
-from quorate.core.arbitration import (
-    answers as arbitration_answers,
-)
+from quorate.core.arbitration import answers as arbitration_answers
 from quorate.core.arbitration import (
     arbiter_set,
     arbiter_state,
@@ -33,36 +31,57 @@ from quorate.core.arbitration import (
     own_carrier,
     partition,
 )
-from quorate.core.arbitration import (
-    facts as arbitration_facts,
-)
+from quorate.core.arbitration import facts as arbitration_facts
 from quorate.core.arbitration import machine as arbitration_machine
-from quorate.core.arbitration import (
-    requests as arbitration_requests,
+from quorate.core.arbitration import requests as arbitration_requests
+from quorate.core.controller import (
+    absence,
+    backoff,
+    current_transition,
+    entry_reactions,
+    firing,
+    run_requests,
+    scheduler_runs,
+    transition,
 )
-from quorate.core.controller import absence, backoff, firing, scheduler_runs, transition
 from quorate.core.controller import machine as controller_machine
 from quorate.core.controller import requests as controller_requests
-from quorate.core.executor import activity, bursts, early_monitors, results
+from quorate.core.executor import (
+    activity,
+    bursts,
+    early_monitors,
+    job_queues,
+    monitors,
+    own_probes,
+    result_log,
+    results,
+    stop_all,
+)
 from quorate.core.executor import devices as executor_devices
 from quorate.core.executor import gaps as executor_gaps
 from quorate.core.executor import machine as executor_machine
 from quorate.core.executor import onset as executor_onset
 from quorate.core.executor import queue as executor_queue
+from quorate.core.fencing import confirmations as fencing_confirmations
 from quorate.core.fencing import (
     device_times,
     due_requests,
     execution,
     failover_report,
+    host_lists,
+    jobs,
     last_owners,
     observations,
     plan,
     power_evidence,
     race,
     race_times,
+    request_delays,
+    requester,
     turns,
     wall,
 )
+from quorate.core.fencing import expiry as fencing_expiry
 from quorate.core.fencing import machine as fencing_machine
 from quorate.core.fencing import metadata as fencing_metadata
 from quorate.core.fencing.former import turns as former_turns
@@ -278,6 +297,7 @@ CLASSES: dict[str, type] = {
     "console-table": settings_parts.ConsoleTable,
     "continuity": continuity.QuorumContinuity,
     "controller": controller_machine.Controller,
+    "current-transition": current_transition.CurrentTransition,
     "delivered": group.MessageDelivered,
     "degraded-nodes": degraded_nodes.DegradedNodeReporter,
     "departure": departure.NodeDeparture,
@@ -302,6 +322,7 @@ CLASSES: dict[str, type] = {
     "engine-status": group.EngineStatus,
     "engine-trial": switching._EngineChange,
     "entry-lost": ev.EntryLost,
+    "entry-reactions": entry_reactions.EntryReactions,
     "envelopes": outbox.MessageCodec,
     "executor": executor_machine.Executor,
     "exit-code": reports.ExitCode,
@@ -312,16 +333,20 @@ CLASSES: dict[str, type] = {
     "feeder-reported": ev.FeederReported,
     "feeder-terms": promises.FeederTerms,
     "fence-asked": protocol.FenceNodeRequest,
+    "fence-confirmations": fencing_confirmations.OperatorConfirmations,
     "fence-confirmed": protocol.ConfirmFencingRequest,
+    "fence-delays": request_delays.RequestDelays,
     "fence-devices": protocol.FenceDevices,
     "fence-execution": execution.FenceExecution,
+    "fence-expiry": fencing_expiry.RequestExpiry,
     "fence-history": protocol.FenceHistoryRequest,
-    "fence-job": execution.FenceJob,
+    "fence-job": jobs.FenceJob,
     "fence-level": plan.FenceLevel,
     "fence-metadata-loads": fencing_metadata.MetadataLoads,
     "fence-race-prediction": protocol.FenceRacePrediction,
     "fence-record": protocol.FenceRecord,
     "fence-request": entries.FenceRequest,
+    "fence-requester": requester.FenceRequester,
     "fence-requests": fence_requests.ClientFenceRequests,
     "fence-result": entries.FenceResult,
     "fence-state": state.FenceState,
@@ -350,6 +375,7 @@ CLASSES: dict[str, type] = {
     "history-cleared": entries.HistoryCleared,
     "holdings": activity.HeldResources,
     "host-check": fencing_devices.HostCheck,
+    "host-lists": host_lists.HostLists,
     "hosts": hosts.RemoteConnections,
     "how": remote.SessionStartKind,
     "identity": replica.ReplicaIdentity,
@@ -379,6 +405,7 @@ CLASSES: dict[str, type] = {
     "incident-tracked-interruption": incidents_availability.TrackedInterruption,
     "incidents-shared": entries.IncidentsShared,
     "instance-alive": notices.LiveInstanceRecord,
+    "job-queues": job_queues.JobQueues,
     "join": group.JoinRequest,
     "keep-alert": fx.JournalAlert,
     "key-state": group.KeyState,
@@ -446,6 +473,7 @@ CLASSES: dict[str, type] = {
     "outputs": cluster.OutputCollector,
     "own-carrier": own_carrier.OwnCarrier,
     "own-links": race.LinkFaultTracker,
+    "own-probes": own_probes.OwnProbes,
     "own-promise": own_promise.OwnPromise,
     "owner-notes": node_loads.NodeLoadRecorder,
     "parameter-facts": results.ParameterMetadata,
@@ -493,6 +521,7 @@ CLASSES: dict[str, type] = {
     "reconfigured": group.ReconfigureReply,
     "recorded": remote.Recorded,
     "recurring": executor_queue.RecurringMonitor,
+    "recurring-monitors": monitors.RecurringMonitors,
     "registered-devices": executor_devices.RegisteredDevices,
     "rejoin-wait": absence.RejoinWait,
     "remote": hosts.RemoteConnection,
@@ -511,10 +540,12 @@ CLASSES: dict[str, type] = {
     "resource-queue": executor_queue.ResourceQueue,
     "restart-facts": restart_facts.RestartFacts,
     "restarting-engine": engine_restarts._EngineLossHistory,
+    "result-log": result_log.ResultLog,
     "rights": ev.PartitionRights,
     "run-agent": fx.RunAgent,
     "run-alert": fx.RunAlert,
     "run-fence-agent": fx.RunFenceAgent,
+    "run-requests": run_requests.RunRequests,
     "run-scheduler": fx.RunScheduler,
     "safety": safety.SplitBrainGuard,
     "save-facts": fx.SaveRestartFacts,
@@ -574,6 +605,7 @@ CLASSES: dict[str, type] = {
     "status-query": protocol.StatusQuery,
     "status-reply": protocol.StatusReply,
     "steps": steps.SettingsSteps,
+    "stop-all": stop_all.StopAll,
     "stop-asked": ev.StopRequested,
     "stop-node": fx.StopNode,
     "stop-signal": entries.StopSignal,
@@ -648,8 +680,10 @@ METHODS: dict[str, Callable[..., object]] = {
     "arbitration-inputs.wall": arbitration_inputs.ArbitrationInputs._wall_seconds,
     "controller.tell-habit": controller_machine.Controller._report_repeating_action,
     "executor.activities": executor_machine.Executor.activating_requests,
-    "executor.log": executor_machine.Executor._log_result,
+    "executor.blocked": executor_machine.Executor._skip_blocked_jobs,
+    "executor.finished": executor_machine.Executor._on_job_finished,
     "executor.new-call": executor_machine.Executor.allocate_call_id,
+    "executor.refusal": executor_machine.Executor._refusal_reason,
     "manager.active": manager_machine.Manager._active_resources,
     "manager.epoch": manager_machine.Manager._epoch,
     "manager.only-tells": manager_machine.Manager._only_reports_slowness,
@@ -661,6 +695,7 @@ METHODS: dict[str, Callable[..., object]] = {
     "manager.serves": manager_machine.Manager._has_services,
     "manager.stop-ms": manager_machine.Manager._stop_ms,
     "promise-records.has-assumed": promise_records.PromiseRecords.has_assumed_promises,
+    "result-log.log": result_log.ResultLog.log_result,
 }
 
 CLASS_TAGS = {cls: tag for tag, cls in CLASSES.items()}
