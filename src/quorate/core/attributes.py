@@ -21,6 +21,7 @@ flight.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Protocol
 
 import msgspec
 
@@ -37,6 +38,34 @@ from quorate.model.posix import PatternError, compile_pattern
 NAMES_MAX = 1_000
 TIMER_PREFIX = "attribute:"
 RETRY_MS = 50  # delay before resubmitting an update that did not fit into the send queue
+
+
+class AttributesView(Protocol):
+    """What other parts may read of `AttributeDampener`."""
+
+    def delayed_count(self, node: str) -> int: ...
+    def pending_characters(self, node: str) -> int: ...
+    def pending_update(
+        self, node: str, name: str, set_type: str = "instance_attributes"
+    ) -> entries.AttributeUpdate | None: ...
+
+
+class AttributesForClients(AttributesView, Protocol):
+    """Clients' updates of attributes go through the dampener."""
+
+    def set(self, update: entries.AttributeUpdate, delay_ms: int, now: int) -> Sequence[fx.Effect]: ...
+    def dampen(
+        self, update: entries.AttributeUpdate, delay_ms: int, now: int, state: ReplicatedState
+    ) -> Sequence[fx.Effect]: ...
+    def submit_preceding(self, update: entries.AttributeUpdate) -> Sequence[fx.Effect]: ...
+    def on_applied(self, update: entries.AttributeUpdate) -> None: ...
+    def on_lost(self, update: entries.AttributeUpdate, now: int, *, is_queue_full: bool) -> Sequence[fx.Effect]: ...
+
+
+class AttributesForDeparture(Protocol):
+    """A node submits its delayed updates before it leaves."""
+
+    def flush(self) -> Sequence[fx.Effect]: ...
 
 
 class AttributeDampener(ManagerPart):

@@ -4,6 +4,9 @@ Each part receives events through `handle(event, moment)`, and declares the even
 it sets. `moment` holds the time of the event and the cluster's state. `manager/router` lists the parts in the order in
 which they receive an event. A part may also offer queries and commands to other parts, such as `Executor.stop_all`.
 Those are plain methods.
+
+A part holds another one only through a protocol. One such as `ExecutorView` has queries, which change nothing. One such
+as `ExecutorForStops` has the commands for one use. Source: docs/decisions/0910-parts-hold-views.md.
 """
 
 from __future__ import annotations

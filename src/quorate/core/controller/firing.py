@@ -21,7 +21,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.fencing import Fencer
+from quorate.core.fencing.interface import FencerForController
 from quorate.core.fencing.plan import may_self_fence
 from quorate.core.quorum.conditions import Presence, StopEvidence, stop_evidence
 from quorate.core.replication.notices import CloneInstanceKey, OwedNotice, base_resource_id, is_post_notification_for
@@ -229,7 +229,9 @@ PAUSE_TIMER = "controller-pause"
 class ActionDispatcher:
     """The part of the controller that starts the actions of a transition as soon as they may start."""
 
-    def __init__(self, fencer: Fencer, absence: AbsentNodeWaits, backoff: ActionBackoff, effects: fx.Effects) -> None:
+    def __init__(
+        self, fencer: FencerForController, absence: AbsentNodeWaits, backoff: ActionBackoff, effects: fx.Effects
+    ) -> None:
         self._fencer = fencer
         self._absence = absence
         self._backoff = backoff

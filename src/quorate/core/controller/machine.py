@@ -23,7 +23,7 @@ from __future__ import annotations
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.fencing import Fencer
+from quorate.core.fencing.interface import FencerForController
 from quorate.core.fencing.wall import WallTime
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import Presence
@@ -60,7 +60,7 @@ class Controller(ManagerPart):
     EVENTS = (ev.ManagerStarted, ev.WallClock, ev.ClusterSituation, ev.EntryApplied, ev.EntryLost, ev.SchedulerFinished)
     TIMERS = ("controller-",)
 
-    def __init__(self, node: str, *, grace_ms: int, token_ms: int = 1_000, fencer: Fencer) -> None:
+    def __init__(self, node: str, *, grace_ms: int, token_ms: int = 1_000, fencer: FencerForController) -> None:
         self.node = node
         self.fencer = fencer
         self.situation: ev.ClusterSituation | None = None

@@ -16,6 +16,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping
+from typing import Protocol
 
 import msgspec
 
@@ -189,6 +190,50 @@ def _priority_changes(cib: Cib) -> int:
     """
     sections = overlap_sections(cib)
     return cib.section_changes(*sections) if cib.derived(_has_priorities, *sections) else -cib.section_changes()
+
+
+class LoadTrackerView(Protocol):
+    """What other parts may read of `SharedLoadTracker`."""
+
+    @property
+    def lost_members(self) -> frozenset[int]: ...
+    @property
+    def has_former_turns(self) -> bool: ...
+    @property
+    def has_older_version(self) -> bool: ...
+    @property
+    def has_paced_turns(self) -> bool: ...
+    @property
+    def shares_fence_times(self) -> bool: ...
+    def facts(self) -> RaceFacts | None: ...
+
+
+class LoadTrackerForRecorder(Protocol):
+    """One part keeps the tracker in step with the log."""
+
+    has_former_turns: bool
+    has_older_version: bool
+    has_paced_turns: bool
+    shares_fence_times: bool
+
+    def enter_view(self, members: Collection[int]) -> None: ...
+    def leave_view(self, is_acknowledged_by_all: Callable[[int], bool]) -> None: ...
+    def on_entry_applied(self, entry: entries.Entry) -> None: ...
+    def record_loads(
+        self,
+        index: int,
+        state: ReplicatedState,
+        *,
+        include_store_load: bool = True,
+        race_times: RaceTimes | None = None,
+    ) -> None: ...
+    def drop_outdated(self, is_acknowledged_by_all: Callable[[int], bool]) -> None: ...
+
+
+class LoadTrackerForRestart(LoadTrackerView, Protocol):
+    """The part that saves the tracker's facts marks them as saved."""
+
+    has_unsaved_facts: bool
 
 
 class SharedLoadTracker:

@@ -12,13 +12,13 @@ from quorate.model.options import ClusterOptions
 
 from . import race
 from .former import delay as former_delay
-from .last_owners import SharedLoadTracker
+from .last_owners import LoadTrackerView
 from .race_delays import begin_turns
 from .race_times import read_race_times
 
 
 def predict_race(
-    state: ReplicatedState, nodes: tuple[str, ...], options: ClusterOptions, token_ms: int, tracker: SharedLoadTracker
+    state: ReplicatedState, nodes: tuple[str, ...], options: ClusterOptions, token_ms: int, tracker: LoadTrackerView
 ) -> FenceRacePrediction | None:
     """Return when each of two nodes would send its first command, or None unless each has a device for the other."""
     times = read_race_times(state.cib, options, token_ms, nodes, is_paced=tracker.has_paced_turns)

@@ -11,17 +11,17 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from typing import Any
 
-from quorate.core.arbitration.machine import Arbitration
+from quorate.core.arbitration.interface import ArbitrationView
 from quorate.model.arbiters import Verdict
 from quorate.model.ids import MILLISECOND
 from quorate.model.messages.protocol import ArbiterState
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
 
-from .cluster import ClusterKnowledge
+from .cluster import ClusterView
 
 
-def arbiter_banners(arbitration: Arbitration) -> list[Sentence]:
+def arbiter_banners(arbitration: ArbitrationView) -> list[Sentence]:
     """Return a status banner for each arbiter that objects to a node or does not answer.
 
     Only the node that polls an arbiter knows that it does not answer.
@@ -44,7 +44,7 @@ def arbiter_banners(arbitration: Arbitration) -> list[Sentence]:
     return messages
 
 
-def arbiter_states(arbitration: Arbitration, postponed_nodes: Collection[str], now: int) -> Iterator[ArbiterState]:
+def arbiter_states(arbitration: ArbitrationView, postponed_nodes: Collection[str], now: int) -> Iterator[ArbiterState]:
     """Yield a summary of each arbiter for the cluster status.
 
     `postponed_nodes` names the lost nodes whose failover is postponed.
@@ -71,7 +71,7 @@ def arbiter_states(arbitration: Arbitration, postponed_nodes: Collection[str], n
             )
 
 
-def arbiters_report(cluster: ClusterKnowledge, arbitration: Arbitration, now: int) -> dict[str, Any]:
+def arbiters_report(cluster: ClusterView, arbitration: ArbitrationView, now: int) -> dict[str, Any]:
     """Return the data that `quorate arbiters` shows, as plain values that can be serialized."""
     arbiter_status = arbitration.status(now)
     rows = []

@@ -15,33 +15,57 @@ to have exited, the node is expected back and is *spared* from fencing for a whi
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Protocol
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.arbitration.facts import ArbitrationFacts, LostNode
+from quorate.core.arbitration.interface import ArbitrationForConsent, ArbitrationView
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.arbitration.own_carrier import OwnCarrier
 from quorate.core.effects import ManagerOutput
-from quorate.core.executor import Executor
-from quorate.core.fencing.last_owners import SharedLoadTracker
+from quorate.core.executor.interface import ExecutorForStops
+from quorate.core.fencing.last_owners import LoadTrackerView
 from quorate.core.fencing.race import partition_weight
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import Presence, blocks_failover, stop_evidence
 from quorate.core.quorum.rights import ArbiterAnswers, present_votes
 from quorate.core.quorum.stop_timeouts import sequential_stop_ms
+from quorate.core.replication.interface import ReplicaForArbitration
 from quorate.model import dlm, entries
 from quorate.model.cib import effective_option_name
 from quorate.model.cib.handovers import RELOAD_ATTRIBUTE
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
 
-from .cluster import ClusterKnowledge
-from .engine_restarts import EngineRestarts
+from .cluster import ClusterWithLog
+from .engine_restarts import EngineRestarts, EngineRestartsView
 from .last_man_standing import VOTERS_TIMER, LastManStanding
 
 NODE_RETURN_TIMER = "arbitration-return"
 _VOTING_PRESENCES = (Presence.ONLINE, Presence.IN_GRACE_PERIOD)  # the states in which a node's votes count
+
+
+class ArbitrationInputsView(Protocol):
+    """What other parts may read of `ArbitrationInputs`."""
+
+    @property
+    def ring_id(self) -> tuple[int, int]: ...
+    @property
+    def arbitration(self) -> ArbitrationView: ...
+    @property
+    def engine_restarts(self) -> EngineRestartsView: ...
+    def arbiter_verdicts(self, now: int) -> ArbiterAnswers: ...
+    def postponed_nodes(self, now: int) -> tuple[str, ...]: ...
+
+
+class ArbitrationInputsForDeparture(ArbitrationInputsView, Protocol):
+    """A node releases its grants when it leaves."""
+
+    @property
+    def arbitration(self) -> ArbitrationForConsent: ...
+    def release_grants(self, now: int, *, is_serving: bool) -> list[fx.Effect]: ...
 
 
 class ArbitrationInputs(ManagerPart):
@@ -61,7 +85,9 @@ class ArbitrationInputs(ManagerPart):
     )
     TIMERS = ("arbitration-",)
 
-    def __init__(self, cluster: ClusterKnowledge, executor: Executor, load_tracker: SharedLoadTracker) -> None:
+    def __init__(
+        self, cluster: ClusterWithLog[ReplicaForArbitration], executor: ExecutorForStops, load_tracker: LoadTrackerView
+    ) -> None:
         configuration = cluster.configuration
         self._cluster = cluster
         self._executor = executor

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable
+from typing import Protocol, TypeVar
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
@@ -16,6 +17,7 @@ from quorate.core.promises.table import PromiseTable
 from quorate.core.promises.times import PromiseTiming
 from quorate.core.quorum.agreement import electorate_from_cib
 from quorate.core.quorum.rights import NO_RIGHTS, Electorate
+from quorate.core.replication.interface import ReplicaForRecords, ReplicaView
 from quorate.core.replication.machine import ReplicationMachine
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import parsed_options_at
@@ -26,9 +28,83 @@ from quorate.model.zones import UTC, LocalTime
 from .configuration import ManagerConfiguration
 from .optional_parts import OptionalParts
 
+_Replica = TypeVar("_Replica", bound=ReplicaView, covariant=True)
+
 
 class InvariantError(Exception):
     """An internal error. The manager exits, so that fencing protects the data."""
+
+
+class ClusterView(Protocol):
+    """What other parts may read of `ClusterKnowledge`."""
+
+    @property
+    def node(self) -> str: ...
+    @property
+    def boot_id(self) -> str: ...
+    @property
+    def configuration(self) -> ManagerConfiguration: ...
+    @property
+    def state(self) -> ReplicatedState: ...
+    @property
+    def situation(self) -> ev.ClusterSituation: ...
+    @property
+    def replica(self) -> ReplicaView | None: ...
+    @property
+    def log(self) -> ReplicaView: ...
+    @property
+    def electorate(self) -> Electorate: ...
+    @property
+    def options(self) -> ClusterOptions: ...
+    @property
+    def wall_time(self) -> int: ...
+    @property
+    def local_time(self) -> LocalTime: ...
+    @property
+    def promises(self) -> PromiseTable: ...
+    @property
+    def timing(self) -> PromiseTiming: ...
+    @property
+    def unreleased_nodes(self) -> tuple[str, ...]: ...
+    @property
+    def unreleased_since_index(self) -> int: ...
+    @property
+    def feeder_report(self) -> FeederReport | None: ...
+    @property
+    def is_paced_by_token(self) -> bool: ...
+    @property
+    def optional_parts(self) -> OptionalParts: ...
+    def configuration_cache_key(self) -> tuple[int, int, ClusterOptions]: ...
+
+
+class ClusterWithLog(ClusterView, Protocol[_Replica]):
+    """The cluster for a part that changes the replica. The type argument says what it may change."""
+
+    @property
+    def replica(self) -> _Replica | None: ...
+    @property
+    def log(self) -> _Replica: ...
+
+
+class ClusterForSettings(ClusterView, Protocol):
+    """The settings tracker puts agreed settings into effect."""
+
+    configuration: ManagerConfiguration
+
+
+class ClusterForOwnPromise(ClusterView, Protocol):
+    """The part that makes this node's promise keeps the feeder's last report."""
+
+    feeder_report: FeederReport | None
+
+
+class ClusterForRecords(ClusterWithLog[ReplicaForRecords], Protocol):
+    """The promise records keep the table of promises, and what follows from it."""
+
+    promises: PromiseTable
+    unreleased_nodes: tuple[str, ...]
+    unreleased_since_index: int
+    is_paced_by_token: bool
 
 
 class ClusterKnowledge:

@@ -12,14 +12,14 @@ from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.promises.choice import no_promise_reason
-from quorate.core.replication.replica import Replica
+from quorate.core.replication.interface import ReplicaView
 from quorate.model.cib.document import Cib, element_xpath
 from quorate.model.cib.resolved import resolved
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.disk_problems import format_cause
 from quorate.model.words import in_words
 
-from .cluster import ClusterKnowledge
+from .cluster import ClusterView
 
 _AGENTS_THAT_WRITE = frozenset({"db2", "mariadb", "mysql", "pgsql", "redis"})
 _cloned_primitives = element_xpath("resources/*[self::clone or self::master or self::bundle]/descendant::primitive")
@@ -30,7 +30,7 @@ class DegradedNodeReporter(ManagerPart):
 
     EVENTS = (ev.QueueDrained,)
 
-    def __init__(self, cluster: ClusterKnowledge) -> None:
+    def __init__(self, cluster: ClusterView) -> None:
         self._cluster = cluster
         self._reported_problems: dict[str, str] = {}
 
@@ -50,7 +50,7 @@ class DegradedNodeReporter(ManagerPart):
         return reports
 
 
-def find_needed_disks(replica: Replica) -> dict[str, str]:
+def find_needed_disks(replica: ReplicaView) -> dict[str, str]:
     """Return the degraded members with their problems, if no change can be committed without them."""
     degraded = replica.degraded_members
     return degraded if degraded and not replica.has_majority_without(degraded) else {}
@@ -64,7 +64,7 @@ def format_write_failure(problems: Mapping[str, str], *, is_refused: bool) -> Se
     return say("refusals.disk-lacks-change", nodes=nodes, cause=cause)
 
 
-def format_degraded_banners(cluster: ClusterKnowledge) -> Iterator[Sentence]:
+def format_degraded_banners(cluster: ClusterView) -> Iterator[Sentence]:
     """Yield a warning for each degraded member, and for each failover that would need its disk."""
     replica = cluster.replica
     if replica is None or not (degraded := replica.degraded_members):
@@ -88,7 +88,7 @@ def format_degraded_banners(cluster: ClusterKnowledge) -> Iterator[Sentence]:
             yield say("manager.no-takeover-now", nodes=tuple(degraded), resources=resources)
 
 
-def _lacks_lineage(cluster: ClusterKnowledge, node: str) -> bool:
+def _lacks_lineage(cluster: ClusterView, node: str) -> bool:
     """Return whether an arbiter may have recorded a higher lineage than the degraded node presents."""
     hello = cluster.log.hellos[node]
     ceiling = hello.lineage_ceiling if isinstance(hello.lineage_ceiling, int) else hello.position.lineage
@@ -96,7 +96,7 @@ def _lacks_lineage(cluster: ClusterKnowledge, node: str) -> bool:
     return is_behind and node in cluster.log.unstored_members
 
 
-def _lacks_promise(cluster: ClusterKnowledge, node: str) -> bool:
+def _lacks_promise(cluster: ClusterView, node: str) -> bool:
     """Return whether the options ask for a promise to self-fence that the node has not made."""
     record = cluster.promises.records.get(node)
     return (

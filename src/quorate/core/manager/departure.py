@@ -15,14 +15,15 @@ A node that has been let go also stays while other members need its vote to avoi
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Protocol
 
 import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.attributes import AttributeDampener
+from quorate.core.attributes import AttributesForDeparture
 from quorate.core.effects import ManagerOutput
-from quorate.core.executor import Executor
+from quorate.core.executor.interface import ExecutorForStops
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.replication.guard import may_delete_status
 from quorate.core.replication.outbox import QUEUE_FULL_CAUSE
@@ -32,16 +33,22 @@ from quorate.model.cib import status
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND
 
-from .arbitration_inputs import ArbitrationInputs
-from .cluster import ClusterKnowledge, OutputCollector
-from .feeder_terms import FeederLink
+from .arbitration_inputs import ArbitrationInputsForDeparture
+from .cluster import ClusterView, OutputCollector
+from .feeder_terms import FeederLinkView
 from .leave_consent import CONSENT_TIMER, LeaveConsent, needed_leaving_nodes
-from .own_promise import OwnPromise
-from .restart_facts import RestartFacts
+from .own_promise import OwnPromiseForDeparture
+from .restart_facts import RestartFactsForSaving
 
 DEPARTURE_TIMER = "node-departure"
 REJOIN_TIMER = "node-departure-rejoin"
 REJOIN_WAIT_NS = 5 * SECOND  # how long a stop waits for a view after a restart of the manager or the engine
+
+
+class DepartureView(Protocol):
+    """What other parts may read of `NodeDeparture`."""
+
+    def unmanaged_services(self) -> tuple[str, ...]: ...
 
 
 class NodeDeparture(ManagerPart):
@@ -64,15 +71,15 @@ class NodeDeparture(ManagerPart):
 
     def __init__(
         self,
-        cluster: ClusterKnowledge,
+        cluster: ClusterView,
         outputs: OutputCollector,
         *,
-        attributes: AttributeDampener,
-        executor: Executor,
-        arbitration_inputs: ArbitrationInputs,
-        restart_facts: RestartFacts,
-        own_promise: OwnPromise,
-        feeder_link: FeederLink,
+        attributes: AttributesForDeparture,
+        executor: ExecutorForStops,
+        arbitration_inputs: ArbitrationInputsForDeparture,
+        restart_facts: RestartFactsForSaving,
+        own_promise: OwnPromiseForDeparture,
+        feeder_link: FeederLinkView,
     ) -> None:
         self._cluster = cluster
         self._outputs = outputs

@@ -11,10 +11,11 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
 from quorate.core.parts import ClusterEventContext, ManagerPart
+from quorate.core.replication.interface import ReplicaForProbes
 from quorate.model import entries
 from quorate.model.ids import SECOND
 
-from .cluster import ClusterKnowledge
+from .cluster import ClusterWithLog
 from .degraded_nodes import find_writing_resources
 
 PROBE_TIMER = "state-disk-probe"
@@ -27,7 +28,7 @@ class DiskProber(ManagerPart):
     EVENTS = (ev.SaveFinished,)  # One follows each view and each change of the configuration.
     TIMERS = (PROBE_TIMER,)
 
-    def __init__(self, cluster: ClusterKnowledge) -> None:
+    def __init__(self, cluster: ClusterWithLog[ReplicaForProbes]) -> None:
         self._cluster = cluster
 
     def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:

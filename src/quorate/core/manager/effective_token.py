@@ -10,9 +10,18 @@ it is lost.
 
 from __future__ import annotations
 
+from typing import Protocol
+
 from quorate.model.ids import SECOND
 
 TRANSITION_NS = 60 * SECOND  # the time that all engines get to adopt a new token timeout or to report a failure
+
+
+class EffectiveTokenView(Protocol):
+    """What other parts may read of `EffectiveTokenTimeout`."""
+
+    @property
+    def token_ms(self) -> int: ...
 
 
 class EffectiveTokenTimeout:

@@ -14,6 +14,7 @@ to quorate's own, a node is spared until the deadline of the switch, with or wit
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from typing import Protocol
 
 import msgspec
 
@@ -43,6 +44,22 @@ class _EngineLossHistory(msgspec.Struct):
     def spared_by_change_until(self) -> int:
         """The end of the engine change during which the node was lost, or 0 if it was not lost during one."""
         return self.engine_change_until if self.lost_at is not None and self.lost_at < self.engine_change_until else 0
+
+
+class EngineRestartsView(Protocol):
+    """What other parts may read of `EngineRestarts`."""
+
+    @property
+    def spared_nodes(self) -> tuple[str, ...]: ...
+    @property
+    def latest_deadlines(self) -> Mapping[str, int]: ...
+    def engine_change_deadlines(self) -> tuple[tuple[str, int], ...]: ...
+
+
+class EngineRestartsForSettings(Protocol):
+    """A change of the engine announces that the other nodes will be absent."""
+
+    def expect_engine_change(self, node: str, until: int) -> None: ...
 
 
 class EngineRestarts:

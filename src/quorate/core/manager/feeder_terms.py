@@ -22,13 +22,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from itertools import takewhile
+from typing import Protocol
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.machine import Arbitration
+from quorate.core.arbitration.interface import ArbitrationView
 from quorate.core.effects import ManagerOutput
-from quorate.core.executor import Executor
 from quorate.core.executor.activity import ACTIVATING_OPERATIONS
+from quorate.core.executor.interface import ExecutorView
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.promises.choice import times_for
 from quorate.core.promises.coverage import covered_services, needs_quorum
@@ -42,9 +43,9 @@ from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
 from quorate.model.promises import FeederState, FeederTerms, Renewals, VoteRule
 
-from .cluster import ClusterKnowledge
-from .own_promise import OwnPromise
-from .settings import SettingsTracker
+from .cluster import ClusterView
+from .own_promise import OwnPromiseView
+from .settings.interface import SettingsView
 
 PING_TIMER = "renewal-ping"
 PING_NS = 500 * MILLISECOND
@@ -66,6 +67,19 @@ def start_refusal_event(
     return None if reason is None else ev.AgentExited(key=key, rc=RC_REFUSED, localized_reason=reason, is_refused=True)
 
 
+class FeederLinkView(Protocol):
+    """What other parts may read of `FeederLink`."""
+
+    @property
+    def is_serving(self) -> bool: ...
+    @property
+    def had_quorum(self) -> bool: ...
+    @property
+    def arriving_services(self) -> tuple[str, ...]: ...
+    @property
+    def services_found_at(self) -> int | None: ...
+
+
 class FeederLink(ManagerPart):
     """The part of the manager that builds the feeder's terms after each event, and sends the renewal pings with
     Corosync.
@@ -76,11 +90,11 @@ class FeederLink(ManagerPart):
 
     def __init__(
         self,
-        cluster: ClusterKnowledge,
-        own_promise: OwnPromise,
-        arbitration: Arbitration,
-        executor: Executor,
-        settings: SettingsTracker,
+        cluster: ClusterView,
+        own_promise: OwnPromiseView,
+        arbitration: ArbitrationView,
+        executor: ExecutorView,
+        settings: SettingsView,
     ) -> None:
         self._cluster = cluster
         self._own_promise = own_promise

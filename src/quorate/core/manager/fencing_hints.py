@@ -6,7 +6,7 @@ is wrong.
 
 from __future__ import annotations
 
-from quorate.core.fencing import Fencer
+from quorate.core.fencing.interface import FencerView
 from quorate.core.fencing.plan import no_device_reason
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.state import ReplicatedState
@@ -19,7 +19,7 @@ from quorate.model.words.reports import explain_fencing_failure
 _REASON_CHARACTERS_MAX = 200
 
 
-def fencing_hint(state: ReplicatedState, fencer: Fencer, node: str, reason: LocalizedText) -> LocalizedText:
+def fencing_hint(state: ReplicatedState, fencer: FencerView, node: str, reason: LocalizedText) -> LocalizedText:
     """Return what is wrong with the node's fencing, and what to do first.
 
     `reason` is why the last attempt failed.

@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterator
 
 import msgspec
 
-from quorate.core.fencing import Fencer
+from quorate.core.fencing.interface import FencerView
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib.failures import describe_failure, failed_resource
@@ -30,7 +30,7 @@ LISTED_SERVICES_MAX = 5  # the most services of a node that a message lists
 def lost_node_wait(
     state: ReplicatedState,
     online: Collection[str],
-    fencer: Fencer,
+    fencer: FencerView,
     node: str,
     sign: SignOfLife | None,
 ) -> ClusterWait:
@@ -96,7 +96,7 @@ def _except_harmless(wait: ClusterWait, needs: FencingNeeds) -> ClusterWait:
     return msgspec.structs.replace(wait, localized_message=with_exception(wait.localized_message))
 
 
-def member_fencing_waits(state: ReplicatedState, fencer: Fencer) -> Iterator[ClusterWait]:
+def member_fencing_waits(state: ReplicatedState, fencer: FencerView) -> Iterator[ClusterWait]:
     """Yield a wait for each member that must be fenced after a failed stop, and whose fencing has failed."""
     for name, presence in state.presences.items():
         last_failure = fencer.last_failure(name, state) if presence is Presence.ONLINE else None

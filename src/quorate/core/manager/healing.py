@@ -18,7 +18,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
-from quorate.core.executor import Executor
+from quorate.core.executor.interface import ExecutorForHealer
 from quorate.core.executor.results import ACTIVE_CODES, OCF_NOT_INSTALLED, OCF_NOT_RUNNING
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.scheduler.conditions import find_conditions
@@ -34,7 +34,7 @@ from quorate.model.cib.healing import (
 from quorate.model.cib.overlap import cached_overlap_declarations
 from quorate.model.ids import MILLISECOND, SECOND
 
-from .cluster import ClusterKnowledge
+from .cluster import ClusterView
 from .provisional_changes import is_cluster_without_data
 
 HEALING_TIMER = "healing"
@@ -74,7 +74,7 @@ class Healer(ManagerPart):
     EVENTS = (ev.EntryApplied, ev.ClusterSituation, ev.ServiceStopHint, ev.AgentExited)
     TIMERS = (HEALING_TIMER,)
 
-    def __init__(self, cluster: ClusterKnowledge, executor: Executor) -> None:
+    def __init__(self, cluster: ClusterView, executor: ExecutorForHealer) -> None:
         self._cluster, self._executor = cluster, executor
         self._effects = fx.Effects()
         self._recoveries: dict[str, Recovery] = {}  # Each check drops those of resources that are not configured.

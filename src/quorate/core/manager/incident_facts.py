@@ -26,7 +26,7 @@ from quorate.model.ids import MILLISECOND, SECOND, SELF_FENCING_DEVICE
 from quorate.model.incidents import Fact, FactKind, primitive_name
 from quorate.model.state import link_faults
 
-from .cluster import ClusterKnowledge
+from .cluster import ClusterView
 
 PROBE_WINDOW_NS = 300 * SECOND  # A probe this soon after a manager's exit is taken to be its successor's.
 LATE_RESULT_NS = 1100 * MILLISECOND  # A result has only whole seconds, so a shorter delay may be none.
@@ -50,7 +50,7 @@ def list_result_facts(at: int, result: entries.ActionResult) -> list[Fact]:
 class LiveFactReader:
     """The counterpart of a recording's `FactReader`. It has the replicated state at hand, and need not rebuild it."""
 
-    def __init__(self, cluster: ClusterKnowledge) -> None:
+    def __init__(self, cluster: ClusterView) -> None:
         self._cluster = cluster
         self.configuration = LiveConfiguration(cluster.state)
         self.losses = LossReader()

@@ -10,6 +10,7 @@ Source: docs/decisions/0800-one-record-of-incidents.md.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Protocol
 
 import msgspec
 from msgspec.structs import replace
@@ -22,6 +23,7 @@ from quorate.core.incidents.entries import is_operator_request
 from quorate.core.incidents.record import STALL_NS, IncidentRecord
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import stop_evidence
+from quorate.core.replication.interface import ReplicaForIncidents
 from quorate.core.replication.refuted import stops_node_immediately
 from quorate.model import entries
 from quorate.model.bounded import put_bounded
@@ -31,7 +33,7 @@ from quorate.model.incidents import Fact, FactKind, Incident, select_incident
 from quorate.model.state.incidents import FormerBoot, StoredRecord, decode_record, encode_record
 from quorate.model.zones import LocalTime
 
-from .cluster import ClusterKnowledge
+from .cluster import ClusterWithLog
 from .incident_facts import LiveFactReader, find_result_origin, list_result_facts
 
 SAVE_TIMER = "incidents-save"
@@ -54,6 +56,14 @@ class Exchange(msgspec.Struct):
     is_sent: bool = False
 
 
+class IncidentsView(Protocol):
+    """What other parts may read of `IncidentKeeper`."""
+
+    @property
+    def version(self) -> int: ...
+    def list_incidents(self, now: int, *, is_complete: bool) -> tuple[Incident, ...] | None: ...
+
+
 class IncidentKeeper(ManagerPart):
     """Keeps the record, stores it, and gives it to the status, the log and the alerts."""
 
@@ -71,7 +81,7 @@ class IncidentKeeper(ManagerPart):
     TIMERS = (SAVE_TIMER,)
     OPTIONAL = "incidents"
 
-    def __init__(self, cluster: ClusterKnowledge) -> None:
+    def __init__(self, cluster: ClusterWithLog[ReplicaForIncidents]) -> None:
         self._cluster = cluster
         self._reader = LiveFactReader(cluster)
         self._record = IncidentRecord(self._reader.configuration, StoredRecord())

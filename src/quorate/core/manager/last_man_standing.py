@@ -11,7 +11,7 @@ from quorate.core.quorum.last_man import next_voters, voters_change_entry
 from quorate.core.replication.guard import INTERNAL_CLIENT_NAME
 from quorate.model.ids import MILLISECOND
 
-from .cluster import ClusterKnowledge
+from .cluster import ClusterView
 
 VOTERS_TIMER = "arbitration-voters"
 VOTERS_RETRY_NS = 500 * MILLISECOND
@@ -20,7 +20,7 @@ VOTERS_RETRY_NS = 500 * MILLISECOND
 class LastManStanding:
     """Tracks how long each voter has been offline, and proposes changes of the electorate on the DC."""
 
-    def __init__(self, cluster: ClusterKnowledge) -> None:
+    def __init__(self, cluster: ClusterView) -> None:
         self._cluster = cluster
         self._offline_since: dict[str, int] = {}  # by node name, in ns
 

@@ -13,12 +13,13 @@ from collections.abc import Sequence
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
-from quorate.core.fencing import Fencer
+from quorate.core.fencing.interface import FencerView
 from quorate.core.parts import ClusterEventContext, ManagerPart
+from quorate.core.replication.interface import ReplicaForSurvivor
 from quorate.core.replication.survivor_mark import find_waiting_peer
 from quorate.model.ids import MILLISECOND, SECOND
 
-from .cluster import ClusterKnowledge
+from .cluster import ClusterWithLog
 from .signs_of_life import SignsOfLife
 
 SURVIVOR_TIMER = "last-survivor"
@@ -31,7 +32,7 @@ class LastSurvivor(ManagerPart):
     EVENTS = (ev.ManagerStarted,)
     TIMERS = (SURVIVOR_TIMER,)
 
-    def __init__(self, cluster: ClusterKnowledge, fencer: Fencer, signs: SignsOfLife) -> None:
+    def __init__(self, cluster: ClusterWithLog[ReplicaForSurvivor], fencer: FencerView, signs: SignsOfLife) -> None:
         self._cluster = cluster
         self._fencer = fencer
         self._signs = signs

@@ -16,7 +16,7 @@ from collections.abc import Collection
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.machine import Arbitration
+from quorate.core.arbitration.interface import ArbitrationForConsent
 from quorate.core.effects import ManagerOutput
 from quorate.core.executor.activity import ACTIVATING_OPERATIONS
 from quorate.core.quorum.conditions import Presence, is_present
@@ -25,16 +25,16 @@ from quorate.model import entries
 from quorate.model.cib.status import get_attribute
 from quorate.model.ids import MILLISECOND, SECOND
 
-from .cluster import ClusterKnowledge
-from .feeder_terms import FeederLink
-from .own_promise import RETRY_NS, OwnPromise
+from .cluster import ClusterView
+from .feeder_terms import FeederLinkView
+from .own_promise import RETRY_NS, OwnPromiseForDeparture
 
 CONSENT_TIMER = "node-departure-consent"
 # If no action has run for this long, the remaining services are not going to stop. A wrong guess resets nobody.
 STANDSTILL_NS = 3 * SECOND
 
 
-def needed_leaving_nodes(cluster: ClusterKnowledge) -> tuple[str, ...]:
+def needed_leaving_nodes(cluster: ClusterView) -> tuple[str, ...]:
     """Return the members that the DC has let go, if the other members have no quorum by their own votes."""
     if not cluster.promises.records or not cluster.configuration.can_self_fence:
         return ()
@@ -42,7 +42,7 @@ def needed_leaving_nodes(cluster: ClusterKnowledge) -> tuple[str, ...]:
     return leaving_nodes if leaving_nodes and not has_quorum_without(cluster, leaving_nodes, 0) else ()
 
 
-def has_quorum_without(cluster: ClusterKnowledge, leaving_nodes: Collection[str], arbiter_votes: int) -> bool:
+def has_quorum_without(cluster: ClusterView, leaving_nodes: Collection[str], arbiter_votes: int) -> bool:
     """Return whether the other members have quorum if arbiters grant them this many votes.
 
     They have none to count on while all of them shut down: each may leave, or be fenced for a failed stop.
@@ -63,7 +63,7 @@ def has_quorum_without(cluster: ClusterKnowledge, leaving_nodes: Collection[str]
     return check_quorum(cluster.electorate, facts)[0]
 
 
-def _members(cluster: ClusterKnowledge) -> tuple[str, ...]:
+def _members(cluster: ClusterView) -> tuple[str, ...]:
     presences = cluster.state.presences
     return tuple(name for name in cluster.electorate.names if is_present(presences.get(name, Presence.UNSEEN)))
 
@@ -72,7 +72,11 @@ class LeaveConsent:
     """Gives this node's consent, and collects those of all members. A consent counts only in its own view."""
 
     def __init__(
-        self, cluster: ClusterKnowledge, own_promise: OwnPromise, feeder_link: FeederLink, arbitration: Arbitration
+        self,
+        cluster: ClusterView,
+        own_promise: OwnPromiseForDeparture,
+        feeder_link: FeederLinkView,
+        arbitration: ArbitrationForConsent,
     ) -> None:
         self._cluster = cluster
         self._own_promise = own_promise

@@ -7,14 +7,28 @@ Link changes, network problems (`Diagnosis`) and view (membership) changes are a
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from typing import Protocol
 
 from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.model.engine import group
 
-from .cluster import ClusterKnowledge, OutputCollector
+from .cluster import ClusterView, OutputCollector
+
+
+class LinkReportsView(Protocol):
+    """What other parts may read of `EngineLinkReports`."""
+
+    @property
+    def engine_status(self) -> group.EngineStatus | None: ...
+    @property
+    def key_state(self) -> group.KeyState | None: ...
+    @property
+    def link_change_count(self) -> int: ...
+    @property
+    def links(self) -> Mapping[tuple[int, str], group.LinkChanged]: ...
 
 
 class EngineLinkReports(ManagerPart):
@@ -29,7 +43,7 @@ class EngineLinkReports(ManagerPart):
         group.EngineDied,
     )
 
-    def __init__(self, cluster: ClusterKnowledge, outputs: OutputCollector) -> None:
+    def __init__(self, cluster: ClusterView, outputs: OutputCollector) -> None:
         self._cluster = cluster
         self._outputs = outputs
         self.links: dict[tuple[int, str], group.LinkChanged] = {}  # the last event, by (peer id, link name)

@@ -13,10 +13,10 @@ from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings import SerialLink
 from quorate.model.settings.agreed import AgreedSettings
 
-from .cluster import ClusterKnowledge
+from .cluster import ClusterView
 
 
-def stop_refusal(cluster: ClusterKnowledge, node: str) -> LocalizedText:
+def stop_refusal(cluster: ClusterView, node: str) -> LocalizedText:
     """Return why the node must not leave the cluster, or "". A node that leaves does not stop what is unmanaged."""
     cib = cluster.state.cib
     if not _runs_dlm(cib, node):
@@ -28,7 +28,7 @@ def stop_refusal(cluster: ClusterKnowledge, node: str) -> LocalizedText:
     return say("dlm.stop-refused", node=node)
 
 
-def settings_refusal(cluster: ClusterKnowledge, agreed: AgreedSettings, proposed: AgreedSettings) -> LocalizedText:
+def settings_refusal(cluster: ClusterView, agreed: AgreedSettings, proposed: AgreedSettings) -> LocalizedText:
     """Return why the DLM forbids this change of the settings, or ""."""
     if agreed.engine != "corosync":
         return ""

@@ -7,13 +7,14 @@ from collections.abc import Sequence
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
-from quorate.core.executor import Executor
+from quorate.core.executor.interface import ExecutorForStops
 from quorate.core.parts import ClusterEventContext, ManagerPart
+from quorate.core.replication.interface import ReplicaForInput
 from quorate.model.engine import group
 
-from .cluster import ClusterKnowledge
-from .departure import NodeDeparture
-from .restart_facts import RestartFacts
+from .cluster import ClusterWithLog
+from .departure import DepartureView
+from .restart_facts import RestartFactsForSaving
 
 
 class LogInput(ManagerPart):
@@ -30,7 +31,12 @@ class LogInput(ManagerPart):
     TIMERS = ("replication-",)
 
     def __init__(
-        self, cluster: ClusterKnowledge, *, departure: NodeDeparture, executor: Executor, restart_facts: RestartFacts
+        self,
+        cluster: ClusterWithLog[ReplicaForInput],
+        *,
+        departure: DepartureView,
+        executor: ExecutorForStops,
+        restart_facts: RestartFactsForSaving,
     ) -> None:
         self._cluster = cluster
         self._departure = departure

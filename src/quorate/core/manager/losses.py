@@ -8,11 +8,12 @@ only here.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from typing import Protocol
 
 import msgspec
 
 from quorate.core import events as ev
-from quorate.core.arbitration.machine import Arbitration
+from quorate.core.arbitration.interface import ArbitrationView
 from quorate.core.effects import ManagerOutput
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.model import entries
@@ -20,9 +21,16 @@ from quorate.model.cib.handovers import is_reloading
 from quorate.model.ids import SECOND
 from quorate.model.messages.protocol import NodeLoss
 
-from .cluster import ClusterKnowledge
+from .cluster import ClusterView
 
 LOSSES_KEPT_MAX = 32
+
+
+class LossHistoryView(Protocol):
+    """What other parts may read of `NodeLossHistory`."""
+
+    @property
+    def history(self) -> tuple[NodeLoss, ...]: ...
 
 
 class NodeLossHistory(ManagerPart):
@@ -30,7 +38,7 @@ class NodeLossHistory(ManagerPart):
 
     EVENTS = (ev.EntryApplied, ev.SituationChanged)
 
-    def __init__(self, cluster: ClusterKnowledge, arbitration: Arbitration) -> None:
+    def __init__(self, cluster: ClusterView, arbitration: ArbitrationView) -> None:
         self._cluster = cluster
         self._arbitration = arbitration
         self._losses: dict[tuple[str, str, int], NodeLoss] = {}  # by (node, boot id, number of the loss)

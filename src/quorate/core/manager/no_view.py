@@ -9,14 +9,14 @@ from collections.abc import Sequence
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
-from quorate.core.executor import Executor
+from quorate.core.executor.interface import ExecutorForStops
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.model.engine import group
 from quorate.model.ids import SECOND
 
-from .cluster import ClusterKnowledge, OutputCollector
-from .departure import NodeDeparture
-from .settings import SettingsTracker
+from .cluster import ClusterView, OutputCollector
+from .departure import DepartureView
+from .settings.interface import SettingsView
 
 NO_VIEW_STOP_NS = 5 * SECOND  # how long the node may be without a view before it stops its services
 NO_VIEW_TIMER = "node-no-view"
@@ -30,12 +30,12 @@ class NoViewTimeout(ManagerPart):
 
     def __init__(
         self,
-        cluster: ClusterKnowledge,
+        cluster: ClusterView,
         outputs: OutputCollector,
         *,
-        departure: NodeDeparture,
-        executor: Executor,
-        settings: SettingsTracker,
+        departure: DepartureView,
+        executor: ExecutorForStops,
+        settings: SettingsView,
     ) -> None:
         self._cluster = cluster
         self._outputs = outputs

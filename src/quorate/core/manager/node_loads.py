@@ -6,13 +6,13 @@ from collections.abc import Sequence
 
 from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
-from quorate.core.fencing.last_owners import SharedLoadTracker
+from quorate.core.fencing.last_owners import LoadTrackerForRecorder
 from quorate.core.fencing.race_times import RaceTimes, read_race_times
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.model import entries
 from quorate.model.engine import group
 
-from .cluster import ClusterKnowledge
+from .cluster import ClusterView
 
 
 class NodeLoadRecorder(ManagerPart):
@@ -23,7 +23,7 @@ class NodeLoadRecorder(ManagerPart):
 
     EVENTS = (ev.EntryApplied, group.ViewChanged, group.EngineDied, ev.DriverEventHandled)
 
-    def __init__(self, cluster: ClusterKnowledge, last_owners: SharedLoadTracker) -> None:
+    def __init__(self, cluster: ClusterView, last_owners: LoadTrackerForRecorder) -> None:
         self._cluster = cluster
         self._last_owners = last_owners
         self.token_ms = cluster.configuration.token_ms  # The effective token timeout.

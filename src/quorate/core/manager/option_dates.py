@@ -11,7 +11,7 @@ from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.model.cib import parsed_options_at
 from quorate.model.ids import SECOND
 
-from .cluster import ClusterKnowledge, OutputCollector
+from .cluster import ClusterView, OutputCollector
 
 OPTION_CHANGE_TIMER = "node-options"
 
@@ -25,7 +25,7 @@ class OptionChangeTimer(ManagerPart):
     EVENTS = (ev.DriverEventHandled,)
     TIMERS = (OPTION_CHANGE_TIMER,)
 
-    def __init__(self, cluster: ClusterKnowledge, outputs: OutputCollector) -> None:
+    def __init__(self, cluster: ClusterView, outputs: OutputCollector) -> None:
         self._cluster = cluster
         self._outputs = outputs
         self._next_change_at: int | None = None  # the date for which the timer is set, in wall-clock seconds

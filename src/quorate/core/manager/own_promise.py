@@ -24,13 +24,14 @@ One promise *covers* another if it is at least as strong.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Protocol
 
 import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.arbitration.interface import ArbitrationForOwnPromise
 from quorate.core.arbitration.lost_node_waits import CHANGE_GRACE_NS
-from quorate.core.arbitration.machine import Arbitration
 from quorate.core.effects import ManagerOutput
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.promises.choice import desired_promise
@@ -41,13 +42,31 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.promises import COMPATIBLE, NOTHING, Promise, describe_promise, strongest
 from quorate.model.words import in_words
 
-from .cluster import ClusterKnowledge
-from .promise_records import PromiseRecords
-from .settings import SettingsTracker
+from .cluster import ClusterForOwnPromise
+from .promise_records import PromiseRecordsForOwnPromise
+from .settings.interface import SettingsView
 
 RETRY_TIMER = "promise-retry"
 RETRY_NS = 200 * MILLISECOND  # the delay before a statement that the log has lost is sent again
 _LEFT_SERVING, _OTHERS_SHUT_DOWN = Promise(reason="left-serving"), Promise(reason="others-shut-down")
+
+
+class OwnPromiseView(Protocol):
+    """What other parts may read of `OwnPromise`."""
+
+    @property
+    def requested_promise(self) -> Promise: ...
+    def is_bound(self) -> bool: ...
+
+
+class OwnPromiseForDeparture(OwnPromiseView, Protocol):
+    """A promise is withdrawn or relaxed before a planned stop could reset this node."""
+
+    is_leaving_with_services: bool
+
+    def withdraw(self, now: int) -> list[fx.Effect]: ...
+    def withdraw_for_quorum_loss(self, now: int) -> list[ManagerOutput]: ...
+    def spare_when_idle(self, now: int) -> list[ManagerOutput]: ...
 
 
 class OwnPromise(ManagerPart):
@@ -57,7 +76,11 @@ class OwnPromise(ManagerPart):
     TIMERS = (RETRY_TIMER,)
 
     def __init__(
-        self, cluster: ClusterKnowledge, records: PromiseRecords, arbitration: Arbitration, settings: SettingsTracker
+        self,
+        cluster: ClusterForOwnPromise,
+        records: PromiseRecordsForOwnPromise,
+        arbitration: ArbitrationForOwnPromise,
+        settings: SettingsView,
     ) -> None:
         self._cluster = cluster
         self._records = records

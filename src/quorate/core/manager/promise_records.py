@@ -21,14 +21,15 @@ missed the promise then has an older lineage, and cannot get that vote.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
+from typing import Protocol
 
 import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.machine import Arbitration
+from quorate.core.arbitration.interface import ArbitrationForRecords
 from quorate.core.effects import ManagerOutput
-from quorate.core.executor import Executor
+from quorate.core.executor.interface import ExecutorView
 from quorate.core.fencing.watchdog_fencing import WATCHDOG_DEVICE, WATCHDOG_UNARMED_ATTRIBUTE, may_be_armed
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.promises.choice import assumed_promise, no_promise_reason
@@ -46,9 +47,39 @@ from quorate.model.entries import MAJORITY_STEP, PROMISES
 from quorate.model.promises import COMPATIBLE, Promise, PromiseRecord
 
 from . import unstored_expiries
-from .cluster import ClusterKnowledge
+from .cluster import ClusterForRecords
 
 _LAST = 2**62  # In a record's version, this is greater than any index or time.
+
+
+class PromiseRecordsView(Protocol):
+    """What other parts may read of `PromiseRecords`."""
+
+    @property
+    def version(self) -> int: ...
+    @property
+    def is_in_use(self) -> bool: ...
+    @property
+    def is_durable(self) -> bool: ...
+    @property
+    def serving_since_term(self) -> QuorumTerm | None: ...
+    def promise_of(self, node: str) -> Promise: ...
+    def assumed_promise_of(self, node: str) -> Promise: ...
+    def is_recorded(self, node: str, now: int) -> bool: ...
+    def is_known_to_majority(self, nodes: Collection[str], now: int) -> bool: ...
+
+
+class PromiseRecordsForSettings(PromiseRecordsView, Protocol):
+    """A change of the settings may need a new lineage."""
+
+    def open_lineage(self, nodes: Collection[str], now: int) -> list[ManagerOutput]: ...
+
+
+class PromiseRecordsForOwnPromise(PromiseRecordsView, Protocol):
+    """A change of this node's promise is stored, and may need a new lineage."""
+
+    def open_lineage(self, nodes: Collection[str], now: int) -> list[ManagerOutput]: ...
+    def save(self, now: int) -> list[fx.Effect]: ...
 
 
 class PromiseRecords(ManagerPart):
@@ -64,7 +95,7 @@ class PromiseRecords(ManagerPart):
         group.EngineDied,
     )
 
-    def __init__(self, cluster: ClusterKnowledge, arbitration: Arbitration, executor: Executor) -> None:
+    def __init__(self, cluster: ClusterForRecords, arbitration: ArbitrationForRecords, executor: ExecutorView) -> None:
         self._cluster = cluster
         self._arbitration = arbitration
         self._executor = executor

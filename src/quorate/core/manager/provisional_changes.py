@@ -10,10 +10,10 @@ from quorate.model import entries
 from quorate.model.cib.fencing_needs import fencing_needs, is_free_of_data
 from quorate.model.sentences import LocalizedText, say
 
-from .cluster import ClusterKnowledge
+from .cluster import ClusterView
 
 
-def is_cluster_without_data(cluster: ClusterKnowledge) -> bool:
+def is_cluster_without_data(cluster: ClusterView) -> bool:
     """Return whether the cluster has only harmless services.
 
     An empty configuration says nothing about the cluster's purpose, unless a provisional change has emptied it.
@@ -27,7 +27,7 @@ def is_cluster_without_data(cluster: ClusterKnowledge) -> bool:
     )
 
 
-def may_write_provisionally(cluster: ClusterKnowledge) -> bool:
+def may_write_provisionally(cluster: ClusterView) -> bool:
     """Return whether the cluster has no data, and only the absence of nodes keeps this partition from writing."""
     situation = cluster.situation
     return (
@@ -38,7 +38,7 @@ def may_write_provisionally(cluster: ClusterKnowledge) -> bool:
     )
 
 
-def with_quorum_remedy(cluster: ClusterKnowledge, problem: LocalizedText) -> LocalizedText:
+def with_quorum_remedy(cluster: ClusterView, problem: LocalizedText) -> LocalizedText:
     """Add to a refusal how the partition regains the right to write, if it lacks that because nodes are absent."""
     situation, state = cluster.situation, cluster.state
     reason = dict(situation.rights.denial_reasons).get("write")

@@ -17,14 +17,15 @@ Terms:
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from typing import Protocol
 
 import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
-from quorate.core.executor import Executor
-from quorate.core.fencing.last_owners import SharedLoadTracker
+from quorate.core.executor.interface import ExecutorForRestart
+from quorate.core.fencing.last_owners import LoadTrackerForRestart
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.promises.coverage import covered_services
 from quorate.core.quorum.conditions import Presence, is_present
@@ -33,18 +34,27 @@ from quorate.model.cib.handovers import active_on, highest_call_id, is_reloading
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.untrusted import decode_msgpack
 
-from .arbitration_inputs import ArbitrationInputs
-from .cluster import ClusterKnowledge, OutputCollector
-from .effective_token import EffectiveTokenTimeout
-from .feeder_terms import FeederLink
-from .losses import NodeLossHistory
-from .promise_records import PromiseRecords
+from .arbitration_inputs import ArbitrationInputsView
+from .cluster import ClusterView, OutputCollector
+from .effective_token import EffectiveTokenView
+from .feeder_terms import FeederLinkView
+from .losses import LossHistoryView
+from .promise_records import PromiseRecordsView
 from .saved_facts import FACTS_FORMAT, SavedAbsentNode, SavedFacts
-from .watchdog_waits import WatchdogWaits
+from .watchdog_waits import WatchdogWaitsView
 
 FACTS_TIMER = "node-facts"
 FACTS_DELAY_NS = 100 * MILLISECOND  # changes of the running services within this time are saved in one write
 LEASE_STEP_NS = 2 * SECOND  # a lease's expiry is saved with this precision, so not every renewal is written
+
+
+class RestartFactsForSaving(Protocol):
+    """A part has the facts saved before an effect that depends on them."""
+
+    def save(self) -> None: ...
+    def save_at_exit(
+        self, *, is_expected: bool, spared_services: Collection[str] | None = None
+    ) -> fx.SaveRestartFacts: ...
 
 
 class RestartFacts(ManagerPart):
@@ -58,17 +68,17 @@ class RestartFacts(ManagerPart):
 
     def __init__(
         self,
-        cluster: ClusterKnowledge,
+        cluster: ClusterView,
         outputs: OutputCollector,
         *,
-        executor: Executor,
-        arbitration_inputs: ArbitrationInputs,
-        losses: NodeLossHistory,
-        effective_token: EffectiveTokenTimeout,
-        records: PromiseRecords,
-        feeder_link: FeederLink,
-        watchdog_waits: WatchdogWaits,
-        load_tracker: SharedLoadTracker,
+        executor: ExecutorForRestart,
+        arbitration_inputs: ArbitrationInputsView,
+        losses: LossHistoryView,
+        effective_token: EffectiveTokenView,
+        records: PromiseRecordsView,
+        feeder_link: FeederLinkView,
+        watchdog_waits: WatchdogWaitsView,
+        load_tracker: LoadTrackerForRestart,
     ) -> None:
         self._cluster = cluster
         self._outputs = outputs

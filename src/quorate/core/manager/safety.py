@@ -14,6 +14,8 @@ protection is back.
 
 from __future__ import annotations
 
+from typing import Protocol
+
 from lxml import etree
 
 from quorate.core.effects import ManagerOutput
@@ -24,7 +26,7 @@ from quorate.core.scheduler import resources_refused_without_protection
 from quorate.core.scheduler.constraints.defence import ACCEPTED, REFUSED
 from quorate.model.sentences import Sentence, say
 
-from .cluster import ClusterKnowledge
+from .cluster import ClusterView
 from .cluster_wait import format_with_commas
 from .configuration import ManagerConfiguration
 from .watchdog_option import watchdog_option_xml
@@ -46,12 +48,18 @@ def relies_on_fencing(configuration: ManagerConfiguration, policy: str) -> bool:
     return not (configuration.can_self_fence and policy in ("stop", "suicide"))
 
 
+class SplitBrainGuardView(Protocol):
+    """What other parts may read of `SplitBrainGuard`."""
+
+    def banner(self, *, is_fencing_enabled: bool) -> Sentence | None: ...
+
+
 class SplitBrainGuard(ConfigurationUpkeep):
     """Keeps the options that tell the scheduler how the cluster is protected, and builds the banner if it is not."""
 
     name = INTERNAL_CLIENT_NAME
 
-    def __init__(self, cluster: ClusterKnowledge) -> None:
+    def __init__(self, cluster: ClusterView) -> None:
         super().__init__(cluster)
         self._blocked_cache: tuple[object, tuple[str, ...]] = (None, ())  # a cache: its key, and the blocked services
 

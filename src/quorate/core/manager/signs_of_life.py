@@ -14,13 +14,13 @@ from collections.abc import Collection, Iterable, Iterator
 
 import msgspec
 
-from quorate.core.arbitration.machine import Arbitration
+from quorate.core.arbitration.interface import ArbitrationView
 from quorate.core.quorum.conditions import Presence, is_present, stop_evidence
 from quorate.model.arbiters import Verdict
 from quorate.model.cib.private import get_any_attribute
 from quorate.model.sentences import Sentence, say
 
-from .cluster import ClusterKnowledge
+from .cluster import ClusterView
 
 SIGNS_OF_LIFE_ATTRIBUTE = "#signs-of-life"
 # For each kind of sign, the message codes of its description and its remedy. The kinds that say most about the cause
@@ -93,7 +93,7 @@ def decode_signs(text: str) -> Iterator[SignOfLife]:
 class SignsOfLife:
     """Looks up the signs of life that the members and the arbiters have reported."""
 
-    def __init__(self, cluster: ClusterKnowledge, arbitration: Arbitration) -> None:
+    def __init__(self, cluster: ClusterView, arbitration: ArbitrationView) -> None:
         self._cluster = cluster
         self._arbitration = arbitration
 

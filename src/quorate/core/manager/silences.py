@@ -10,6 +10,7 @@ Source: rule 4 of docs/decisions/0500-self-fencing-promises.md.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from typing import Protocol
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
@@ -19,7 +20,13 @@ from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
 
-from .cluster import ClusterKnowledge
+from .cluster import ClusterView
+
+
+class SilencesView(Protocol):
+    """What other parts may read of `SilenceTracker`."""
+
+    def silent_since(self, node_id: int, now: int) -> int: ...
 
 
 class SilenceTracker(ManagerPart):
@@ -27,7 +34,7 @@ class SilenceTracker(ManagerPart):
 
     EVENTS = (group.ViewChanged, ev.ClusterSituation, ev.EntryApplied)
 
-    def __init__(self, cluster: ClusterKnowledge) -> None:
+    def __init__(self, cluster: ClusterView) -> None:
         self._cluster = cluster
         self.version = 0  # changes with each statement
         self._view: group.View | None = None

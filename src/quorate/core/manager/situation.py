@@ -19,17 +19,17 @@ from quorate.core import events as ev
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.quorum.rights import QuorumFacts, compute_rights
 
-from .arbitration_inputs import ArbitrationInputs
-from .cluster import ClusterKnowledge, initial_situation
+from .arbitration_inputs import ArbitrationInputsView
+from .cluster import ClusterView, initial_situation
 from .leave_consent import has_quorum_without, needed_leaving_nodes
 from .waiting_for import are_all_voters_accounted_for
-from .watchdog_waits import WatchdogWaits
+from .watchdog_waits import WatchdogWaitsView
 
 
 def current_situation(
-    cluster: ClusterKnowledge,
-    arbitration_inputs: ArbitrationInputs,
-    watchdog_waits: WatchdogWaits,
+    cluster: ClusterView,
+    arbitration_inputs: ArbitrationInputsView,
+    watchdog_waits: WatchdogWaitsView,
     now: int,
     *,
     is_searching_engines: bool = False,

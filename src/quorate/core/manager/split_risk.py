@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
-from quorate.core.executor import Executor
+from quorate.core.executor.interface import ExecutorView
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.scheduler.constraints.defence import ACCEPTED
 from quorate.model.cib.overlap import overlap_sections
@@ -20,7 +20,7 @@ from quorate.model.cib.start_requirements import has_harmless_services
 from quorate.model.engine import group
 from quorate.model.fencing.configuration import has_enabled_device
 
-from .cluster import ClusterKnowledge
+from .cluster import ClusterView
 
 
 class SplitRiskReporter(ManagerPart):
@@ -28,7 +28,7 @@ class SplitRiskReporter(ManagerPart):
 
     EVENTS = (group.EngineStatus, group.EngineDied, ev.QueueDrained)
 
-    def __init__(self, cluster: ClusterKnowledge, executor: Executor) -> None:
+    def __init__(self, cluster: ClusterView, executor: ExecutorView) -> None:
         self._cluster = cluster
         self._executor = executor
         self._engine_risk: bool | None = None  # what the engine knows; None unless it accepts the request

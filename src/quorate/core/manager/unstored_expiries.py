@@ -15,18 +15,18 @@ import zlib
 import msgspec
 
 from quorate.core.promises.table import QuorumTerm
-from quorate.core.replication.replica import Replica
+from quorate.core.replication.interface import ReplicaForRecords
 from quorate.model.entries import UnstoredExpiry
 
 EXPIRIES_MAX = 256  # Beyond this number, the lowest terms are dropped.
 
 
-def record_expiry(replica: Replica, node: str, term: QuorumTerm) -> None:
+def record_expiry(replica: ReplicaForRecords, node: str, term: QuorumTerm) -> None:
     managers = sorted((hello.boot_id, hello.incarnation) for hello in replica.hellos.values())
     _add_expiries(replica, [(term, node, zlib.crc32(msgspec.json.encode(managers)))])
 
 
-def merge_hellos(replica: Replica) -> list[QuorumTerm]:
+def merge_hellos(replica: ReplicaForRecords) -> list[QuorumTerm]:
     """Adopt what the members remember. Return the terms in which this node was taken for off without knowing it."""
     known_expiries = set(replica.unstored_expiries)
     for hello in replica.hellos.values():
@@ -36,5 +36,5 @@ def merge_hellos(replica: Replica) -> list[QuorumTerm]:
     return [term for term, node, _ in new_expiries if node == replica.identity.node]
 
 
-def _add_expiries(replica: Replica, expiries: list[UnstoredExpiry]) -> None:
+def _add_expiries(replica: ReplicaForRecords, expiries: list[UnstoredExpiry]) -> None:
     replica.unstored_expiries = tuple(sorted({*replica.unstored_expiries, *expiries})[-EXPIRIES_MAX:])

@@ -13,12 +13,13 @@ runs and no node waits for a reboot, this module sets no timer and writes nothin
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Protocol
 
 import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.controller import Controller
+from quorate.core.controller.interface import ControllerView
 from quorate.core.effects import ManagerOutput
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.replication.guard import INTERNAL_CLIENT_NAME
@@ -34,7 +35,7 @@ from quorate.model.state.optional_parts import format_parts
 from quorate.model.update import CHANGE_ID_PREFIX, PAUSED_STEPS, RESULT_ATTRIBUTE, UpdateRun, Updates, UpdateStep
 from quorate.model.words import in_words
 
-from .cluster import ClusterKnowledge
+from .cluster import ClusterView
 from .provisional_changes import is_cluster_without_data
 
 UPDATE_CHECK_TIMER = "update-look"
@@ -49,6 +50,22 @@ _SEVERITY_AND_CODE_BY_STEP = {
 }
 
 
+class RollingUpdateView(Protocol):
+    """What other parts may read of `RollingUpdateCoordinator`."""
+
+    @property
+    def updates(self) -> Updates | None: ...
+    @property
+    def is_actionable(self) -> bool: ...
+    def banner(self) -> Sentence | None: ...
+
+
+class RollingUpdateForClients(Protocol):
+    """Clients' requests about an update are passed on."""
+
+    def on_request(self, request: UpdateChange, user: str) -> entries.Change | LocalizedText: ...
+
+
 class RollingUpdateCoordinator(ManagerPart):
     """The part of the manager that drives an update on the DC, and reports its steps on every member."""
 
@@ -56,7 +73,7 @@ class RollingUpdateCoordinator(ManagerPart):
     TIMERS = (UPDATE_CHECK_TIMER,)
     OPTIONAL = "updates"  # an exception here disables only this part, which is then reported under this name
 
-    def __init__(self, cluster: ClusterKnowledge, controller: Controller) -> None:
+    def __init__(self, cluster: ClusterView, controller: ControllerView) -> None:
         self._cluster = cluster
         self._controller = controller
         self._last_inputs: tuple[object, ...] = ()  # the inputs of the last check

@@ -15,7 +15,7 @@ from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.replication.guard import INTERNAL_CLIENT_NAME
 from quorate.model import entries
 
-from .cluster import ClusterKnowledge
+from .cluster import ClusterView
 
 
 class ConfigurationUpkeep(ManagerPart):
@@ -28,7 +28,7 @@ class ConfigurationUpkeep(ManagerPart):
     EVENTS = (ev.QueueDrained,)
     name = ""  # the prefix of the part's request ids
 
-    def __init__(self, cluster: ClusterKnowledge) -> None:
+    def __init__(self, cluster: ClusterView) -> None:
         self._cluster = cluster
         self._last_inputs: tuple[object, ...] = ()  # the inputs of the last check
         self._change_count = 0  # counts the logged changes, to make their request ids unique

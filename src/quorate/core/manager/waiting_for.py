@@ -17,16 +17,17 @@ about what to check.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import Protocol
 
 import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.arbitration.interface import ArbitrationView
 from quorate.core.arbitration.lost_node_waits import NEVER
-from quorate.core.arbitration.machine import Arbitration
 from quorate.core.controller import scheduler_runs
 from quorate.core.effects import ManagerOutput
-from quorate.core.fencing import Fencer
+from quorate.core.fencing.interface import FencerView
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import Presence, stop_evidence
 from quorate.core.quorum.file_comparison import describe_conflict
@@ -44,9 +45,9 @@ from quorate.model.promises import describe_promise
 from quorate.model.sentences import say
 from quorate.model.words import in_words
 
-from .cluster import ClusterKnowledge
+from .cluster import ClusterView
 from .cluster_wait import ClusterWait, format_with_commas, format_with_spaces
-from .engine_restarts import EngineRestarts
+from .engine_restarts import EngineRestartsView
 from .fencing_hints import fencing_hint, safe_command_of
 from .fencing_waits import (
     CONFIRM_COMMAND,
@@ -83,6 +84,16 @@ def lacks_votes(situation: ev.ClusterSituation) -> bool:
     return dict(situation.rights.denial_reasons).get("fence") == "votes"
 
 
+class WaitsView(Protocol):
+    """What other parts may read of `WaitReporter`."""
+
+    @property
+    def reported_keys(self) -> Collection[str]: ...
+    def current_waits(self, now: int) -> tuple[ClusterWait, ...]: ...
+    def reported_waits(self, now: int) -> tuple[ClusterWait, ...]: ...
+    def lost_remote_waits(self) -> Iterator[ClusterWait]: ...
+
+
 class WaitReporter(ManagerPart):
     """The part of the manager that finds what the cluster is waiting for.
 
@@ -94,10 +105,10 @@ class WaitReporter(ManagerPart):
 
     def __init__(
         self,
-        cluster: ClusterKnowledge,
-        arbitration: Arbitration,
-        engine_restarts: EngineRestarts,
-        fencer: Fencer,
+        cluster: ClusterView,
+        arbitration: ArbitrationView,
+        engine_restarts: EngineRestartsView,
+        fencer: FencerView,
         signs_of_life: SignsOfLife,
     ) -> None:
         self._cluster = cluster

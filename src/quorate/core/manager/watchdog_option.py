@@ -6,13 +6,13 @@ from lxml import etree
 
 from quorate.core.promises.choice import counts_on_watchdogs
 
-from .cluster import ClusterKnowledge
+from .cluster import ClusterView
 
 _OPTION = "have-watchdog"
 _DEFAULT_SET_ID = "cib-bootstrap-options"
 
 
-def watchdog_option_xml(cluster: ClusterKnowledge) -> bytes | None:
+def watchdog_option_xml(cluster: ClusterView) -> bytes | None:
     """Return the change of `crm_config` that sets the option, or None if no change is needed."""
     cib = cluster.state.cib
     if cluster.options.have_watchdog or not counts_on_watchdogs(

@@ -12,13 +12,14 @@ A view is the agreed membership. `view.nodes` are the nodes whose engine (the me
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from typing import Protocol
 
 import msgspec
 
 from quorate.core import events as ev
 from quorate.core.arbitration import lost_node_waits as waits
-from quorate.core.arbitration.machine import Arbitration
+from quorate.core.arbitration.interface import ArbitrationView
 from quorate.core.effects import ManagerOutput
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import Presence, blocks_failover
@@ -28,10 +29,10 @@ from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
 from quorate.model.promises import Promise, wait_ms
 
-from .cluster import ClusterKnowledge
-from .promise_records import PromiseRecords
+from .cluster import ClusterView
+from .promise_records import PromiseRecordsView
 from .safety import relies_on_fencing
-from .silences import SilenceTracker
+from .silences import SilencesView
 
 
 class PromiseExpiry(msgspec.Struct, frozen=True):
@@ -40,6 +41,22 @@ class PromiseExpiry(msgspec.Struct, frozen=True):
     node: str
     wait_ms: int  # the length of the whole wait
     expires_at: int  # BOOTTIME ns
+
+
+class WatchdogWaitsView(Protocol):
+    """What other parts may read of `WatchdogWaits`."""
+
+    @property
+    def view(self) -> group.View | None: ...
+    @property
+    def left_at(self) -> Mapping[int, int]: ...
+    def expiries(self, rights: ev.PartitionRights, now: int) -> tuple[PromiseExpiry, ...]: ...
+    def unproven_nodes(self, expiries: Sequence[PromiseExpiry]) -> tuple[str, ...]: ...
+    def presumed_off_nodes(
+        self, expiries: Sequence[PromiseExpiry], unproven_nodes: Sequence[str]
+    ) -> tuple[str, ...] | None: ...
+    def watchdog_fenceable_nodes(self) -> tuple[str, ...]: ...
+    def reset_waits_ms(self) -> tuple[tuple[str, int], ...]: ...
 
 
 class WatchdogWaits(ManagerPart):
@@ -51,10 +68,10 @@ class WatchdogWaits(ManagerPart):
 
     def __init__(
         self,
-        cluster: ClusterKnowledge,
-        promise_records: PromiseRecords,
-        arbitration: Arbitration,
-        silences: SilenceTracker,
+        cluster: ClusterView,
+        promise_records: PromiseRecordsView,
+        arbitration: ArbitrationView,
+        silences: SilencesView,
     ) -> None:
         self._silences = silences
         self._cluster = cluster

@@ -21,8 +21,8 @@ again when it is back. Otherwise the node would be fenced at the end of the main
 from __future__ import annotations
 
 import enum
-from collections.abc import Callable, Sequence
-from typing import Union
+from collections.abc import Callable, Mapping, Sequence
+from typing import Protocol, Union
 
 import msgspec
 
@@ -105,6 +105,13 @@ class RemoteConnection(msgspec.Struct, kw_only=True):
     )
     # History cleanups to forward once the connection is back.
     unsent_cleanups: list[entries.HistoryCleared] = msgspec.field(name="unsent", default_factory=list)
+
+
+class RemoteConnectionsView(Protocol):
+    """What other parts may read of `RemoteConnections`."""
+
+    def is_hosting(self, name: str) -> bool: ...
+    def remote_versions(self) -> Mapping[str, str]: ...
 
 
 class RemoteConnections(ManagerPart):

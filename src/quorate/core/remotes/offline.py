@@ -34,7 +34,7 @@ from quorate.model.cib.status import get_attribute, is_failed_result
 from quorate.model.ids import SECOND
 from quorate.model.messages import remote
 
-from .hosts import RemoteConnections, parse_port
+from .hosts import RemoteConnectionsView, parse_port
 
 POLL_TIMER = "absent-remotes"
 DC_POLL_NS, NON_DC_POLL_NS = (
@@ -63,7 +63,7 @@ class OfflineRemotePoller(ManagerPart):
     EVENTS = (ev.ClusterSituation, ev.EntryApplied, ev.RemoteHeard, ev.RemoteLost)
     TIMERS = (POLL_TIMER,)
 
-    def __init__(self, node: str, hosts: RemoteConnections) -> None:
+    def __init__(self, node: str, hosts: RemoteConnectionsView) -> None:
         self._node = node
         self._hosts = hosts
         self._poll_interval_ns = 0  # Poll interval in ns; 0 on a node that may not start resources.

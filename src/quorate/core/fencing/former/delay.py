@@ -21,7 +21,7 @@ from quorate.model.options import ClusterOptions
 from quorate.model.time import INTERVAL_MS_MAX, parse_interval_ms
 from quorate.model.values import parse_digits
 
-from ..last_owners import SharedLoadTracker
+from ..last_owners import LoadTrackerView
 from ..race import RacePartitions
 from .turns import FenceRaceTurns
 
@@ -178,7 +178,7 @@ def race_position(
     partitions: RacePartitions,
     options: ClusterOptions,
     token_ms: int,
-    load_tracker: SharedLoadTracker,
+    load_tracker: LoadTrackerView,
 ) -> RacePosition | None:
     """Return this partition's position in the fence race, or None if the delay is disabled or set on the devices."""
     devices, is_favoured = read_devices(state.cib), partitions.is_heavier

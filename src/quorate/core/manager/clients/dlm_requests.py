@@ -19,7 +19,7 @@ from __future__ import annotations
 
 from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
-from quorate.core.fencing import Fencer
+from quorate.core.fencing.interface import FencerForClients
 from quorate.core.fencing.race_times import DETECTION_SKEW_TOKENS, schedule_race
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.refuted import is_refuted
@@ -28,7 +28,7 @@ from quorate.model.ids import MILLISECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
 
-from ..cluster import ClusterKnowledge
+from ..cluster import ClusterView
 from .answers import RC_NO_SUCH, RC_TIMEOUT, RC_USAGE, reply_to_request
 
 SCHEDULER_WAIT_MS = 5_000  # The time in which the DC normally requests the fencing of a lost node.
@@ -38,7 +38,7 @@ DAEMON_START_WAIT_MS = 30_000  # The default `post_join_delay` of dlm_controld, 
 class DlmFenceRequests:
     """Tracks the reboots of the other nodes, and answers each `DlmFenceRequest` at once."""
 
-    def __init__(self, cluster: ClusterKnowledge, fencer: Fencer) -> None:
+    def __init__(self, cluster: ClusterView, fencer: FencerForClients) -> None:
         self._cluster = cluster
         self._fencer = fencer
         self._boot_ids: dict[str, str] = {}  # The boot of each node that this manager last saw as a member.

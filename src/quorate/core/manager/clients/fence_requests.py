@@ -13,8 +13,8 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
-from quorate.core.fencing import Fencer
 from quorate.core.fencing.due_requests import action_satisfies, recent_fencing, required_state_of
+from quorate.core.fencing.interface import FencerForClients
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.remotes import remote_nodes
@@ -22,7 +22,7 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import LocalizedText, say
 
-from ..cluster import ClusterKnowledge
+from ..cluster import ClusterView
 from .answers import RC_ERROR, RC_NO_SUCH, RC_TIMEOUT, reply_to_request
 from .open_requests import TIMER, OpenRequest, OpenRequests
 
@@ -32,7 +32,7 @@ CONFIRM_TIMEOUT_MS = 20_000  # how long a manual confirmation waits for the log
 class ClientFenceRequests:
     """Passes clients' fencing requests to the fencer, and replies when they succeed, fail or time out."""
 
-    def __init__(self, cluster: ClusterKnowledge, fencer: Fencer, open_requests: OpenRequests) -> None:
+    def __init__(self, cluster: ClusterView, fencer: FencerForClients, open_requests: OpenRequests) -> None:
         self._cluster = cluster
         self._fencer = fencer
         self._open_requests = open_requests

@@ -15,8 +15,8 @@ from __future__ import annotations
 from lxml import etree
 
 from quorate.core.access.changes import ChangeRefusal
-from quorate.core.arbitration.machine import Arbitration
-from quorate.core.fencing import Fencer
+from quorate.core.arbitration.interface import ArbitrationView
+from quorate.core.fencing.interface import FencerView
 from quorate.core.fencing.watchdog_fencing import DISK_AGENT, WATCHDOG_AGENT
 from quorate.core.quorum.conditions import Presence, blocks_failover
 from quorate.core.quorum.stop_timeouts import longest_configured_stop_ms
@@ -33,17 +33,17 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.values import parse_integer
 
-from ..cluster import ClusterKnowledge
+from ..cluster import ClusterView
 from ..provisional_changes import may_write_provisionally, with_quorum_remedy
 from .answers import RC_QUORUM
 
 
-def unfenced_nodes(cluster: ClusterKnowledge) -> list[str]:
+def unfenced_nodes(cluster: ClusterView) -> list[str]:
     """Return the voters that are absent and not known to be stopped."""
     return [name for name in cluster.electorate.names if blocks_failover(cluster.state.presence(name))]
 
 
-def is_survivor(cluster: ClusterKnowledge) -> bool:
+def is_survivor(cluster: ClusterView) -> bool:
     """Return whether this partition may fence, and only an unfenced node keeps it from writing."""
     rights = cluster.situation.rights
     return rights.may_fence and not rights.may_write and bool(unfenced_nodes(cluster))
@@ -62,7 +62,7 @@ def try_change(copy: Cib, change: entries.Change) -> CibResult | ChangeRefusal:
     return outcome
 
 
-def judge_repair(cluster: ClusterKnowledge, change: entries.Change) -> bool | ChangeRefusal:
+def judge_repair(cluster: ClusterView, change: entries.Change) -> bool | ChangeRefusal:
     """Return whether the change is a repair, or a refusal if it is invalid or would shorten a wait."""
     before, after = cluster.state.cib.copy(), cluster.state.cib.copy()
     if isinstance(outcome := try_change(after, change), ChangeRefusal):
@@ -77,7 +77,7 @@ def judge_repair(cluster: ClusterKnowledge, change: entries.Change) -> bool | Ch
     return True
 
 
-def judge_provisional(cluster: ClusterKnowledge, change: entries.Change) -> bool | ChangeRefusal:
+def judge_provisional(cluster: ClusterView, change: entries.Change) -> bool | ChangeRefusal:
     """Return whether the change can be provisional, or a refusal if it is invalid or would shorten a wait."""
     before, after = cluster.state.cib, cluster.state.cib.copy()
     if isinstance(outcome := try_change(after, change), ChangeRefusal):
@@ -96,7 +96,7 @@ def _header_and_status(cib: Cib) -> tuple[dict[str, str], bytes]:
         return header, etree.tostring(cib.status)
 
 
-def _shortened_wait(cluster: ClusterKnowledge, before: Cib, after: Cib) -> str:
+def _shortened_wait(cluster: ClusterView, before: Cib, after: Cib) -> str:
     """Return the setting of a device by which the change would shorten the wait for a lost node, or "".
 
     A node that has stated no promise is given the longest stop timeout of all resources, including devices. Stated
@@ -117,7 +117,7 @@ def _poison_pill_waits_ms(cib: Cib) -> list[int]:
     ]
 
 
-def format_refusal(cluster: ClusterKnowledge, node: str) -> LocalizedText:
+def format_refusal(cluster: ClusterView, node: str) -> LocalizedText:
     """Return why a survivor refuses a change that is no repair. It names no device, because ACLs may hide them."""
     if may_write_provisionally(cluster):
         return with_quorum_remedy(cluster, say("provisional.out-of-scope"))
@@ -125,9 +125,9 @@ def format_refusal(cluster: ClusterKnowledge, node: str) -> LocalizedText:
 
 
 def find_lasting_loss(
-    cluster: ClusterKnowledge,
-    fencer: Fencer,
-    arbitration: Arbitration,
+    cluster: ClusterView,
+    fencer: FencerView,
+    arbitration: ArbitrationView,
     *,
     asked_at: int,
     deadline: int,
@@ -161,7 +161,7 @@ def find_lasting_loss(
     return ""
 
 
-def _can_be_resolved(cluster: ClusterKnowledge, fencer: Fencer, node: str) -> bool:
+def _can_be_resolved(cluster: ClusterView, fencer: FencerView, node: str) -> bool:
     """Return whether the node is expected back, is about to be presumed off, or has a device that can run here."""
     state, situation = cluster.state, cluster.situation
     if node in situation.postponed_nodes or state.presence(node) is Presence.UNSEEN:

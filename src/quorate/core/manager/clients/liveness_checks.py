@@ -21,8 +21,8 @@ from quorate.model.messages import protocol
 from quorate.model.messages.settings import SettingsChange
 from quorate.model.sentences import Sentence, say
 
-from ..cluster import ClusterKnowledge
-from ..settings import SettingsTracker
+from ..cluster import ClusterView
+from ..settings.interface import SettingsView
 
 # How long a request is held. This is enough to check the absent node twice (`host/manager/absent_nodes`) and to share
 # the results with the cluster.
@@ -40,7 +40,7 @@ class _HeldRequest(msgspec.Struct, frozen=True):
 class LivenessChecks:
     """Holds the requests whose target shows signs of life, until the signs disappear or the time is up."""
 
-    def __init__(self, cluster: ClusterKnowledge, signs: SignsOfLife, settings: SettingsTracker) -> None:
+    def __init__(self, cluster: ClusterView, signs: SignsOfLife, settings: SettingsView) -> None:
         self._cluster = cluster
         self._signs = signs
         self._settings = settings

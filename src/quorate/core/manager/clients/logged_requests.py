@@ -18,14 +18,14 @@ from quorate.core import events as ev
 from quorate.core.access import changes
 from quorate.core.effects import ManagerOutput
 from quorate.core.replication.confirmations import find_unconfirmed_nodes
-from quorate.core.replication.machine import ReplicationMachine
+from quorate.core.replication.interface import ReplicaView
 from quorate.core.replication.outbox import NO_ROOM_CAUSES
 from quorate.model import entries
 from quorate.model.cib import acl
 from quorate.model.ids import MILLISECOND, SECOND, ViewId
 from quorate.model.sentences import LocalizedText, say
 
-from ..cluster import ClusterKnowledge
+from ..cluster import ClusterView
 from ..degraded_nodes import find_needed_disks, format_write_failure
 from ..provisional_changes import may_write_provisionally, with_quorum_remedy
 from . import fencing_repairs, overlap_changes
@@ -39,7 +39,7 @@ REFUSED_RETRY_NS = 50 * MILLISECOND
 class LoggedRequests:
     """Submits the log entries of client requests, resubmits lost ones, and replies when the outcome is final."""
 
-    def __init__(self, cluster: ClusterKnowledge, open_requests: OpenRequests) -> None:
+    def __init__(self, cluster: ClusterView, open_requests: OpenRequests) -> None:
         self._cluster = cluster
         self._open_requests = open_requests
 
@@ -175,7 +175,7 @@ class LoggedRequests:
         return None if replica is None or replica.view is None else replica.view.id
 
     def advance(
-        self, key: str, open_request: OpenRequest, entry: entries.Entry, replica: ReplicationMachine, now: int
+        self, key: str, open_request: OpenRequest, entry: entries.Entry, replica: ReplicaView, now: int
     ) -> list[ManagerOutput]:
         """Reply to the request if its outcome is final, or submit its entry if that is still needed."""
         if open_request.is_applied and open_request.view != self._view():  # its index belongs to a view that has ended
@@ -197,7 +197,7 @@ class LoggedRequests:
             else []
         )
 
-    def _find_awaited_disks(self, open_request: OpenRequest, replica: ReplicationMachine) -> dict[str, str]:
+    def _find_awaited_disks(self, open_request: OpenRequest, replica: ReplicaView) -> dict[str, str]:
         """Return the degraded members without whose disks the request cannot succeed, with their problems."""
         if not _needs_disks(open_request.entry) or self._can_reply(open_request, replica):
             return {}
@@ -231,7 +231,7 @@ class LoggedRequests:
             message = say("provisional.accepted", nodes=absent_nodes) if absent_nodes else message
         return self._open_requests.close(key, rc=rc, message=message)
 
-    def _can_reply(self, open_request: OpenRequest, replica: ReplicationMachine) -> bool:
+    def _can_reply(self, open_request: OpenRequest, replica: ReplicaView) -> bool:
         """Return whether the request can be answered now."""
         if not open_request.is_applied:
             return False

@@ -18,7 +18,7 @@ from quorate.model.ids import SECOND, ViewId
 from quorate.model.messages import protocol
 from quorate.model.sentences import LocalizedText, say
 
-from ..cluster import ClusterKnowledge
+from ..cluster import ClusterView
 from .answers import RC_INDETERMINATE, reply_to_client
 
 OPEN_REQUESTS_MAX = 2_000
@@ -70,7 +70,7 @@ def _needs_disks(entry: entries.Entry | None) -> bool:
 class OpenRequests:
     """The client requests that have no reply yet, by request id, in order of arrival."""
 
-    def __init__(self, cluster: ClusterKnowledge) -> None:
+    def __init__(self, cluster: ClusterView) -> None:
         self._cluster = cluster
         self._requests: dict[str, OpenRequest] = {}
         self._last_number = 0

@@ -20,13 +20,13 @@ from quorate.model.cib.start_requirements import has_relaxed_start_requirement, 
 from quorate.model.cib.uncommitted_overlaps import read_suspended_ids, write_suspended_ids
 from quorate.model.sentences import say
 
-from ..cluster import ClusterKnowledge
+from ..cluster import ClusterView
 from ..provisional_changes import is_cluster_without_data
 from .answers import RC_UNSAFE
 from .fencing_repairs import try_change
 
 
-def judge_overlap_change(cluster: ClusterKnowledge, change: entries.Change) -> bool | ChangeRefusal:
+def judge_overlap_change(cluster: ClusterView, change: entries.Change) -> bool | ChangeRefusal:
     """Return whether the change forbids an overlap that was allowed, or a refusal if a node would miss that."""
     state = cluster.state
     if change.changes_only_status or not (exempt_ids := _find_exempt_ids(cluster, state.cib)):
@@ -46,7 +46,7 @@ def judge_overlap_change(cluster: ClusterKnowledge, change: entries.Change) -> b
     return ChangeRefusal(RC_UNSAFE, say("refusals.overlap-remains", node=nodes[0])) if nodes else not is_deletion
 
 
-def _demands_power_off(cluster: ClusterKnowledge) -> bool:
+def _demands_power_off(cluster: ClusterView) -> bool:
     """Return whether a service with data would start only once each lost node is fenced by a device or confirmed off.
 
     That holds only in a plain pair, because a majority can turn the fencing off without a confirmation.
@@ -63,7 +63,7 @@ def _demands_power_off(cluster: ClusterKnowledge) -> bool:
     )
 
 
-def _find_exempt_ids(cluster: ClusterKnowledge, cib: Cib) -> frozenset[str]:
+def _find_exempt_ids(cluster: ClusterView, cib: Cib) -> frozenset[str]:
     """Return the primitives that may run on a node which counts as stopped.
 
     A node without quorum takes over no service with `requires=nothing`, so those matter only where nodes self-fence.

@@ -34,13 +34,13 @@ from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.time import parse_interval_ms
 from quorate.model.watchdog_driver import whole_seconds
 
-from ..cluster import ClusterKnowledge
+from ..cluster import ClusterView
 from ..safety import relies_on_fencing
 
 FAILOVER_TIME_OPTION = "failover-time"
 
 
-def node_promises(cluster: ClusterKnowledge) -> tuple[protocol.NodePromise, ...]:
+def node_promises(cluster: ClusterView) -> tuple[protocol.NodePromise, ...]:
     """Return the last known promise of each node, or nothing if this cluster has no promises."""
     if not cluster.configuration.can_self_fence:
         return ()
@@ -60,7 +60,7 @@ def node_promises(cluster: ClusterKnowledge) -> tuple[protocol.NodePromise, ...]
     )
 
 
-def fencing_off_banner(cluster: ClusterKnowledge) -> Sentence:
+def fencing_off_banner(cluster: ClusterView) -> Sentence:
     """Return the banner that explains what `stonith-enabled=false` means in this cluster.
 
     The conditions are the same as in `WatchdogWaits.unproven_nodes`.
@@ -74,7 +74,7 @@ def fencing_off_banner(cluster: ClusterKnowledge) -> Sentence:
     return say("promise.fencing-off" if waits_for_promises else "manager.fencing-off")
 
 
-def unfenceable_banner(cluster: ClusterKnowledge) -> Sentence | None:
+def unfenceable_banner(cluster: ClusterView) -> Sentence | None:
     """Return a warning if the scheduler counts on watchdogs that no longer fence, and some node has no other device.
 
     The cluster does not clear `have-watchdog` then, because the scheduler could no longer recover any service.
@@ -89,7 +89,7 @@ def unfenceable_banner(cluster: ClusterKnowledge) -> Sentence | None:
     return say("promise.unfenceable", nodes=nodes, why=say(f"promise.why-{reason}")) if nodes else None
 
 
-def promise_banners(cluster: ClusterKnowledge) -> Iterator[Sentence]:
+def promise_banners(cluster: ClusterView) -> Iterator[Sentence]:
     """Yield a warning for each promise that differs from what the options and settings ask for."""
     promises = [
         entry for entry in node_promises(cluster) if entry.node in cluster.situation.online and entry.promise.off_ms
@@ -120,7 +120,7 @@ def promise_banners(cluster: ClusterKnowledge) -> Iterator[Sentence]:
             yield say("promise.not-met", nodes=possibly_older_nodes)  # the version of these nodes is not known
 
 
-def failover_time_refusal(cluster: ClusterKnowledge, xml: bytes | None) -> LocalizedText:
+def failover_time_refusal(cluster: ClusterView, xml: bytes | None) -> LocalizedText:
     """Return the reason to refuse a change that sets a new failover time that is too short, or else ""."""
     if xml is None or FAILOVER_TIME_OPTION.encode() not in xml:
         return ""

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 
 import msgspec
 
-from quorate.core.arbitration.machine import Arbitration
+from quorate.core.arbitration.interface import ArbitrationView
 from quorate.core.quorum.conditions import Presence
 from quorate.core.quorum.rights import ArbiterAnswers, Electorate, QuorumFacts, check_quorum
 from quorate.core.replication.refuted import refuted_devices
@@ -16,12 +16,12 @@ from quorate.model.fencing.advice import ineffective_devices
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.sentences import Sentence, say
 
-from ..cluster import ClusterKnowledge
+from ..cluster import ClusterView
 
 _KEEP_RUNNING_POLICIES = ("ignore", "freeze")  # values of `no-quorum-policy` that stop nothing when quorum is lost
 
 
-def quorum_at_risk_banner(cluster: ClusterKnowledge, arbitration: Arbitration, now: int) -> Sentence | None:
+def quorum_at_risk_banner(cluster: ClusterView, arbitration: ArbitrationView, now: int) -> Sentence | None:
     """Return a warning if the loss of one more node would cost the quorum, or else None.
 
     There is no warning while all nodes are present, because the number of tolerated failures then depends only on the

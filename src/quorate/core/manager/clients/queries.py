@@ -13,7 +13,7 @@ from typing import Any
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.access import changes
-from quorate.core.attributes import AttributeDampener
+from quorate.core.attributes import AttributesView
 from quorate.core.effects import ManagerOutput
 from quorate.core.replication.apply import next_attribute_value
 from quorate.model.cib import CibError, paths, query, status
@@ -23,7 +23,7 @@ from quorate.model.messages import protocol
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.words import error_message, in_words
 
-from ..cluster import ClusterKnowledge
+from ..cluster import ClusterView
 from . import restricted
 from .answers import RC_NO_SUCH, RC_PERMISSION, RC_USAGE, reply_to_request
 from .open_requests import OPEN_REQUESTS_MAX, TIMER
@@ -35,7 +35,7 @@ STATUS_WAIT_NS = SECOND
 class ClientQueries:
     """Answers clients' queries from this node's copy of the replicated state."""
 
-    def __init__(self, cluster: ClusterKnowledge, attributes: AttributeDampener, page: StatusReplyBuilder) -> None:
+    def __init__(self, cluster: ClusterView, attributes: AttributesView, page: StatusReplyBuilder) -> None:
         self._cluster = cluster
         self._attributes = attributes
         self._page = page

@@ -18,17 +18,17 @@ from collections.abc import Iterator
 import msgspec
 
 from quorate.core.arbitration.facts import LostNode
+from quorate.core.arbitration.interface import ArbitrationView
 from quorate.core.arbitration.lost_node_waits import NEVER
-from quorate.core.arbitration.machine import Arbitration
 from quorate.core.manager.signs_of_life import SignsOfLife
 from quorate.model.ids import SECOND
 from quorate.model.messages.protocol import PendingDecision
 from quorate.model.sentences import say
 from quorate.model.words import in_words
 
-from ..cluster import ClusterKnowledge
+from ..cluster import ClusterView
 from ..fencing_waits import CONFIRM_COMMAND
-from ..waiting_for import WaitReporter, lacks_votes
+from ..waiting_for import WaitsView, lacks_votes
 
 CACHED_TIMES_MAX = 256  # the number of conversions that `WallTimeConverter` caches
 
@@ -53,9 +53,9 @@ class WallTimeConverter:
 
 
 def open_questions(
-    cluster: ClusterKnowledge,
-    arbitration: Arbitration,
-    waiting_for: WaitReporter,
+    cluster: ClusterView,
+    arbitration: ArbitrationView,
+    waiting_for: WaitsView,
     signs: SignsOfLife,
     wall_times: WallTimeConverter,
     now: int,

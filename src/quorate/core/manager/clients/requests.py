@@ -25,12 +25,12 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.alerts import Alerts
-from quorate.core.arbitration.machine import Arbitration
-from quorate.core.attributes import AttributeDampener
-from quorate.core.controller import Controller
+from quorate.core.alerts.interface import AlertsForClients
+from quorate.core.arbitration.interface import ArbitrationView
+from quorate.core.attributes import AttributesForClients
+from quorate.core.controller.interface import ControllerView
 from quorate.core.effects import ManagerOutput
-from quorate.core.fencing import Fencer
+from quorate.core.fencing.interface import FencerForClients
 from quorate.core.manager.arbiter_status import arbiters_report
 from quorate.core.manager.signs_of_life import SignsOfLife
 from quorate.core.parts import ClusterEventContext, ManagerPart
@@ -48,11 +48,11 @@ from quorate.model.state.optional_parts import format_parts
 from quorate.model.time import INTERVAL_MS_MAX
 from quorate.model.words import in_words
 
-from ..cluster import ClusterKnowledge
-from ..link_facts import EngineLinkReports
-from ..settings import SettingsTracker
-from ..updating import RollingUpdateCoordinator
-from ..waiting_for import WaitReporter
+from ..cluster import ClusterView
+from ..link_facts import LinkReportsView
+from ..settings.interface import SettingsForClients
+from ..updating import RollingUpdateForClients
+from ..waiting_for import WaitsView
 from . import fencing_repairs, restricted
 from .answers import (
     RC_DISCONNECTED,
@@ -97,19 +97,19 @@ class ClientRequestHandler(ManagerPart):
 
     def __init__(
         self,
-        cluster: ClusterKnowledge,
+        cluster: ClusterView,
         page: StatusReplyBuilder,
         *,
-        alerts: Alerts,
-        arbitration: Arbitration,
-        attributes: AttributeDampener,
-        controller: Controller,
-        fencer: Fencer,
-        settings: SettingsTracker,
+        alerts: AlertsForClients,
+        arbitration: ArbitrationView,
+        attributes: AttributesForClients,
+        controller: ControllerView,
+        fencer: FencerForClients,
+        settings: SettingsForClients,
         signs: SignsOfLife,
-        waiting_for: WaitReporter,
-        updating: RollingUpdateCoordinator,
-        link_facts: EngineLinkReports,
+        waiting_for: WaitsView,
+        updating: RollingUpdateForClients,
+        link_facts: LinkReportsView,
     ) -> None:
         self._cluster = cluster
         self._alerts = alerts

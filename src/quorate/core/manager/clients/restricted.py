@@ -28,19 +28,19 @@ from quorate.model.messages import protocol
 from quorate.model.messages.permissions import REQUESTS_OPEN_TO_RESTRICTED_USERS
 from quorate.model.sentences import say
 
-from ..cluster import ClusterKnowledge
+from ..cluster import ClusterView
 from .answers import RC_PERMISSION, reply_to_request
 from .status_page import StatusReplyBuilder
 
 
-def is_restricted(cluster: ClusterKnowledge, event: ev.Asked) -> bool:
+def is_restricted(cluster: ClusterView, event: ev.Asked) -> bool:
     """Return whether the ACLs restrict the sender of the request."""
     if event.uid == 0 and not event.request.user:
         return False
     return acl.is_restricted(cluster.state.cib, event.user, cluster.wall_time)
 
 
-def is_request_allowed(cluster: ClusterKnowledge, event: ev.Asked) -> bool:
+def is_request_allowed(cluster: ClusterView, event: ev.Asked) -> bool:
     """Return whether the authorization table lets the sender make this request."""
     if event.uid == 0 and not event.request.user:
         return MANAGER.allows(Role.ROOT, event.request)
@@ -63,7 +63,7 @@ def may_ask_before_joining(event: ev.Asked) -> bool:
 
 
 @contextmanager
-def readable_cib(cluster: ClusterKnowledge, event: ev.Asked) -> Iterator[Cib | None]:
+def readable_cib(cluster: ClusterView, event: ev.Asked) -> Iterator[Cib | None]:
     """Provide the CIB as the sender may see it, without the cluster's internal property sets, or None if the sender may
     read nothing.
 
@@ -80,9 +80,7 @@ def readable_cib(cluster: ClusterKnowledge, event: ev.Asked) -> Iterator[Cib | N
             yield visible_cib
 
 
-def readable_attributes(
-    cluster: ClusterKnowledge, event: ev.Asked, name: str, values: dict[str, str]
-) -> dict[str, str]:
+def readable_attributes(cluster: ClusterView, event: ev.Asked, name: str, values: dict[str, str]) -> dict[str, str]:
     """Return those values of a transient attribute, by node, that the sender may read.
 
     A value that is not in the CIB yet is checked as if it were.
@@ -110,7 +108,7 @@ def _attribute_nvpairs(cib: Cib, node: str, name: str) -> list[Element]:
 
 
 def status_reply(
-    cluster: ClusterKnowledge, page: StatusReplyBuilder, event: ev.Asked, request: protocol.StatusQuery, now: int
+    cluster: ClusterView, page: StatusReplyBuilder, event: ev.Asked, request: protocol.StatusQuery, now: int
 ) -> protocol.Answer:
     """Return the status reply, reduced to what the sender may see."""
     if not event.remote and not is_restricted(cluster, event):

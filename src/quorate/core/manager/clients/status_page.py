@@ -12,15 +12,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.core.arbitration.machine import Arbitration
-from quorate.core.controller import Controller
-from quorate.core.executor import Executor
+from quorate.core.arbitration.interface import ArbitrationView
+from quorate.core.controller.interface import ControllerView
+from quorate.core.executor.interface import ExecutorView
 from quorate.core.fencing.race_prediction import predict_race
 from quorate.core.fencing.watchdog_fencing import may_be_armed
 from quorate.core.manager import arbiter_status
 from quorate.core.manager.signs_of_life import SignsOfLife
 from quorate.core.quorum.conditions import Presence
-from quorate.core.remotes import RemoteConnections
+from quorate.core.remotes.hosts import RemoteConnectionsView
 from quorate.core.replication.guard import hide_internal_sets
 from quorate.core.replication.refuted import is_refuted, result_reason
 from quorate.core.replication.state import ReplicatedState
@@ -38,16 +38,16 @@ from quorate.model.state.history import LOST_FORKS_ATTRIBUTE
 from quorate.model.state.run_directory import RUN_DIRECTORY_FULL
 from quorate.model.words import in_words
 
-from ..cluster import ClusterKnowledge
+from ..cluster import ClusterView
 from ..cluster_wait import ClusterWait
 from ..degraded_nodes import format_degraded_banners
-from ..incidents import IncidentKeeper
-from ..link_facts import EngineLinkReports
-from ..losses import NodeLossHistory
-from ..safety import SplitBrainGuard
-from ..settings import SettingsTracker
-from ..updating import RollingUpdateCoordinator
-from ..waiting_for import WaitReporter
+from ..incidents import IncidentsView
+from ..link_facts import LinkReportsView
+from ..losses import LossHistoryView
+from ..safety import SplitBrainGuardView
+from ..settings.interface import SettingsView
+from ..updating import RollingUpdateView
+from ..waiting_for import WaitsView
 from .promise_status import fencing_off_banner, node_promises, promise_banners, unfenceable_banner
 from .protection_status import quorum_at_risk_banner, untrusted_device_banners
 from .questions import WallTimeConverter, open_questions
@@ -61,20 +61,20 @@ class StatusReplyBuilder:
 
     def __init__(
         self,
-        cluster: ClusterKnowledge,
+        cluster: ClusterView,
         *,
-        arbitration: Arbitration,
-        controller: Controller,
-        executor: Executor,
-        hosts: RemoteConnections,
-        incidents: IncidentKeeper,
-        losses: NodeLossHistory,
-        safety: SplitBrainGuard,
-        settings: SettingsTracker,
+        arbitration: ArbitrationView,
+        controller: ControllerView,
+        executor: ExecutorView,
+        hosts: RemoteConnectionsView,
+        incidents: IncidentsView,
+        losses: LossHistoryView,
+        safety: SplitBrainGuardView,
+        settings: SettingsView,
         signs: SignsOfLife,
-        waiting_for: WaitReporter,
-        updating: RollingUpdateCoordinator,
-        link_facts: EngineLinkReports,
+        waiting_for: WaitsView,
+        updating: RollingUpdateView,
+        link_facts: LinkReportsView,
     ) -> None:
         self._cluster = cluster
         self._arbitration = arbitration

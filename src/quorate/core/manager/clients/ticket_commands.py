@@ -25,7 +25,7 @@ from quorate.model.cib.document import Element
 from quorate.model.sentences import Sentence, say
 from quorate.model.values import is_true, parse_digits
 
-from ..cluster import ClusterKnowledge
+from ..cluster import ClusterView
 
 
 def _ticket_commands(xml: bytes | None) -> dict[str, Element]:
@@ -61,7 +61,7 @@ class TicketCommands:
     every change.
     """
 
-    def __init__(self, cluster: ClusterKnowledge) -> None:
+    def __init__(self, cluster: ClusterView) -> None:
         self._cluster = cluster
         self._withdrawals: dict[str, _TicketWithdrawal] = {}  # the unconfirmed withdrawals, by ticket id
         # the epoch (the number of the agreed membership) in which they were last repeated

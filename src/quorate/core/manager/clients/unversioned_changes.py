@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from quorate.core import events as ev
-from quorate.core.arbitration.machine import Arbitration
+from quorate.core.arbitration.interface import ArbitrationView
 from quorate.model import entries
 
-from ..cluster import ClusterKnowledge
-from ..incidents import IncidentKeeper
-from ..link_facts import EngineLinkReports
-from ..waiting_for import WaitReporter
+from ..cluster import ClusterView
+from ..incidents import IncidentsView
+from ..link_facts import LinkReportsView
+from ..waiting_for import WaitsView
 
 # Log entries that change the status without necessarily changing the CIB version. `FailoverDecisionMade` is an operator's
 # decision on a failover.
@@ -26,11 +26,11 @@ class UnversionedChangeDetector:
 
     def __init__(
         self,
-        cluster: ClusterKnowledge,
-        arbitration: Arbitration,
-        waiting_for: WaitReporter,
-        link_facts: EngineLinkReports,
-        incidents: IncidentKeeper,
+        cluster: ClusterView,
+        arbitration: ArbitrationView,
+        waiting_for: WaitsView,
+        link_facts: LinkReportsView,
+        incidents: IncidentsView,
     ) -> None:
         self._cluster = cluster
         self._incidents = incidents

@@ -14,14 +14,14 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.controller import Controller
+from quorate.core.controller.interface import ControllerView
 from quorate.core.effects import ManagerOutput
 from quorate.model import entries
 from quorate.model.ids import MILLISECOND, ViewId
 from quorate.model.messages import protocol
 from quorate.model.sentences import LocalizedText, say
 
-from ..cluster import ClusterKnowledge
+from ..cluster import ClusterView
 from .answers import RC_TIMEOUT
 
 WAITS_MAX = 2_000
@@ -49,7 +49,7 @@ class IdleWaits:
     latter.
     """
 
-    def __init__(self, cluster: ClusterKnowledge, controller: Controller) -> None:
+    def __init__(self, cluster: ClusterView, controller: ControllerView) -> None:
         self._cluster = cluster
         self._controller = controller
         self._local_waits: dict[str, IdleWait] = {}  # the waits of local clients, by request id

@@ -19,7 +19,7 @@ from lxml import etree
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.access import changes
-from quorate.core.attributes import AttributeDampener
+from quorate.core.attributes import AttributesForClients
 from quorate.core.effects import ManagerOutput
 from quorate.core.manager.clients.ticket_commands import TicketCommands
 from quorate.core.replication.apply import next_attribute_value
@@ -36,7 +36,7 @@ from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.sentences import LocalizedText, Sentence, say
 
 from .. import lockspaces
-from ..cluster import ClusterKnowledge
+from ..cluster import ClusterView
 from ..node_elements import node_element, removal_refusal
 from ..provisional_changes import may_write_provisionally, with_quorum_remedy
 from . import restricted
@@ -58,7 +58,7 @@ _REMOTE_NODE_KEYWORDS = (b"remote", b"bundle")  # a change that contains none of
 _IN_BUNDLE = lazy_pattern(r"/bundle(?:\[[^/]*\])?$")
 
 
-def new_remote_node_refusal(cluster: ClusterKnowledge, xml: bytes | None) -> LocalizedText:
+def new_remote_node_refusal(cluster: ClusterView, xml: bytes | None) -> LocalizedText:
     """Return the reason to refuse a change that adds a remote or guest node, or "" if there is none.
 
     The message says what to do. Nodes that are already configured are ignored.
@@ -136,8 +136,8 @@ class ClientWrites:
 
     def __init__(
         self,
-        cluster: ClusterKnowledge,
-        attributes: AttributeDampener,
+        cluster: ClusterView,
+        attributes: AttributesForClients,
         queries: ClientQueries,
         logged_requests: LoggedRequests,
         open_requests: OpenRequests,

@@ -17,7 +17,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.machine import Arbitration
+from quorate.core.arbitration.interface import ArbitrationView
 from quorate.core.effects import ManagerOutput
 from quorate.core.quorum import agreement
 from quorate.core.quorum.conditions import Presence, has_stopped_writing, is_present
@@ -33,7 +33,7 @@ from quorate.model.shared_settings import SHARED_KEYS, non_default_values
 from quorate.model.words import in_words
 
 from .. import lockspaces
-from ..cluster import ClusterKnowledge
+from ..cluster import ClusterView
 from ..degraded_nodes import format_write_failure
 from ..provisional_changes import is_cluster_without_data
 from .files import SettingsFiles
@@ -66,7 +66,7 @@ class SettingsRequests:
     """Tracks the settings requests of this node's clients until they are answered."""
 
     def __init__(
-        self, cluster: ClusterKnowledge, arbitration: Arbitration, files: SettingsFiles, engine_switcher: EngineSwitcher
+        self, cluster: ClusterView, arbitration: ArbitrationView, files: SettingsFiles, engine_switcher: EngineSwitcher
     ) -> None:
         self._cluster = cluster
         self._arbitration = arbitration

@@ -18,13 +18,13 @@ one, and keeps its services meanwhile.
 from __future__ import annotations
 
 from quorate.core import effects as fx
-from quorate.core.executor import Executor
+from quorate.core.executor.interface import ExecutorView
 from quorate.core.manager.signs_of_life import SignsOfLife
 from quorate.model.engine import group
 from quorate.model.ids import SECOND
 from quorate.model.settings.agreed import AgreedSettings
 
-from ..cluster import ClusterKnowledge
+from ..cluster import ClusterView
 
 # How long a searching node stays on its engine before it first visits the other one. Nodes that abort the change are
 # back on the former engine within this time.
@@ -41,7 +41,7 @@ REPEAT_REQUEST_NS = 20 * SECOND
 class EngineSearch:
     """Searches for the other nodes on both engines after an engine change."""
 
-    def __init__(self, cluster: ClusterKnowledge, executor: Executor, signs_of_life: SignsOfLife) -> None:
+    def __init__(self, cluster: ClusterView, executor: ExecutorView, signs_of_life: SignsOfLife) -> None:
         self._cluster = cluster
         self._executor = executor
         self._signs_of_life = signs_of_life

@@ -14,7 +14,7 @@ from quorate.model import entries
 from quorate.model.messages.settings import NodeSettings
 from quorate.model.settings.agreed import AgreedSettings, AgreedSettingsError
 
-from ..cluster import ClusterKnowledge
+from ..cluster import ClusterView
 
 _REQUEST_PREFIX = "settings-file:"  # the prefix of the request id of a log entry that announces a member's file
 
@@ -22,7 +22,7 @@ _REQUEST_PREFIX = "settings-file:"  # the prefix of the request id of a log entr
 class SettingsFiles:
     """Keeps track of the settings files, on this node and on the other members, that differ from the agreed settings."""
 
-    def __init__(self, cluster: ClusterKnowledge) -> None:
+    def __init__(self, cluster: ClusterView) -> None:
         self._cluster = cluster
         # The content of this node's file, if it has been edited since the last agreement.
         self._edited_file: AgreedSettings | None = None

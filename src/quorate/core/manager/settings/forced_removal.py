@@ -11,11 +11,11 @@ from quorate.core.replication.confirmations import find_unconfirmed_nodes
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings.agreed import AgreedSettings
 
-from ..cluster import ClusterKnowledge
+from ..cluster import ClusterView
 
 
 def forced_removal_refusal(
-    cluster: ClusterKnowledge, current: AgreedSettings, proposed: AgreedSettings, *, is_forced: bool = True
+    cluster: ClusterView, current: AgreedSettings, proposed: AgreedSettings, *, is_forced: bool = True
 ) -> LocalizedText:
     """Return why this partition may not make the change without quorum, or "" if it may."""
     if not _removes_nodes(current, proposed):

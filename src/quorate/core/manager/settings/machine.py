@@ -19,6 +19,7 @@ The other modules of this package do the rest:
 - `clients` handles clients' requests.
 - `files` tracks the nodes' settings files.
 - `switching` moves the cluster from one engine to the other.
+- `engine_search` finds the other nodes after an unfinished change of the engine.
 """
 
 from __future__ import annotations
@@ -27,9 +28,9 @@ from collections.abc import Sequence
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.machine import Arbitration
+from quorate.core.arbitration.interface import ArbitrationView
 from quorate.core.effects import ManagerOutput
-from quorate.core.executor import Executor
+from quorate.core.executor.interface import ExecutorView
 from quorate.core.manager.signs_of_life import SignsOfLife
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.model import entries
@@ -37,10 +38,10 @@ from quorate.model.engine import group
 from quorate.model.sentences import Sentence, say
 from quorate.model.settings.agreed import AgreedSettings, agreed_settings, describe_differences
 
-from ..cluster import ClusterKnowledge
+from ..cluster import ClusterForSettings
 from ..cluster_wait import format_with_commas
-from ..engine_restarts import EngineRestarts
-from ..promise_records import PromiseRecords
+from ..engine_restarts import EngineRestartsForSettings
+from ..promise_records import PromiseRecordsForSettings
 from .clients import SettingsRequests
 from .engine_search import EngineSearch
 from .files import SettingsFiles
@@ -69,13 +70,13 @@ class SettingsTracker(ManagerPart):
 
     def __init__(
         self,
-        cluster: ClusterKnowledge,
-        arbitration: Arbitration,
-        engine_restarts: EngineRestarts,
-        executor: Executor,
+        cluster: ClusterForSettings,
+        arbitration: ArbitrationView,
+        engine_restarts: EngineRestartsForSettings,
+        executor: ExecutorView,
         signs_of_life: SignsOfLife,
         # the table of the nodes' self-fencing promises; it can also tell what a majority has on disk
-        promise_records: PromiseRecords,
+        promise_records: PromiseRecordsForSettings,
     ) -> None:
         self._cluster = cluster
         self._local_configuration = cluster.configuration  # the configuration from this node's own file

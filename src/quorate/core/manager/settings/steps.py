@@ -22,14 +22,14 @@ import hashlib
 import msgspec
 
 from quorate.core import effects as fx
-from quorate.core.arbitration.machine import Arbitration
+from quorate.core.arbitration.interface import ArbitrationView
 from quorate.core.effects import ManagerOutput
 from quorate.core.quorum import agreement
 from quorate.core.quorum.conditions import stop_evidence
 from quorate.core.quorum.rights import QuorumFacts, check_quorum, present_votes
 from quorate.core.replication import membership
 from quorate.core.replication.guard import INTERNAL_CLIENT_NAME
-from quorate.core.replication.machine import ReplicationMachine
+from quorate.core.replication.interface import ReplicaView
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.engine import group
 from quorate.model.entries import PROMISES
@@ -37,8 +37,8 @@ from quorate.model.ids import MILLISECOND
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings.agreed import AgreedSettings
 
-from ..cluster import ClusterKnowledge
-from ..promise_records import PromiseRecords
+from ..cluster import ClusterView
+from ..promise_records import PromiseRecordsForSettings
 from .files import SettingsFiles
 from .forced_removal import forced_removal_refusal
 from .switching import EngineSwitcher
@@ -71,7 +71,7 @@ def finish_obstacle(state: ReplicatedState, view: group.View | None, agreed: Agr
 
 
 def quorum_loss_refusal(
-    state: ReplicatedState, arbitration: Arbitration, step: AgreedSettings, now: int
+    state: ReplicatedState, arbitration: ArbitrationView, step: AgreedSettings, now: int
 ) -> LocalizedText:
     """Return a refusal if the present nodes would have no quorum during or after the change, or else "".
 
@@ -108,11 +108,11 @@ class SettingsSteps:
 
     def __init__(
         self,
-        cluster: ClusterKnowledge,
-        arbitration: Arbitration,
+        cluster: ClusterView,
+        arbitration: ArbitrationView,
         files: SettingsFiles,
         engine_switcher: EngineSwitcher,
-        promise_records: PromiseRecords,
+        promise_records: PromiseRecordsForSettings,
     ) -> None:
         self._cluster = cluster
         # The table of self-fencing promises. It is used here only to learn what every later quorate partition will
@@ -174,7 +174,7 @@ class SettingsSteps:
         )
         return [fx.SubmitEntry(entry=entry), fx.SetTimer(name=STEP_TIMER, at=now + RETRY_NS)]
 
-    def _first_settings(self, replica: ReplicationMachine) -> AgreedSettings | None:
+    def _first_settings(self, replica: ReplicaView) -> AgreedSettings | None:
         """Return the settings of the files as the first agreed settings, once all members of the view have the same
         file.
 
@@ -191,7 +191,7 @@ class SettingsSteps:
         identity = hashlib.sha256(seed.encode()).hexdigest()[:32]
         return msgspec.structs.replace(file, epoch=1, cluster_id=identity)
 
-    def _next_step(self, replica: ReplicationMachine, agreed: AgreedSettings, now: int) -> AgreedSettings | None:
+    def _next_step(self, replica: ReplicaView, agreed: AgreedSettings, now: int) -> AgreedSettings | None:
         """Return the next step after `agreed`, or None if none is due."""
         cluster = self._cluster
         if agreed.previous_settings is not None:

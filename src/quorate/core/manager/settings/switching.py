@@ -37,8 +37,8 @@ from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.words import in_words
 
-from ..cluster import ClusterKnowledge
-from ..engine_restarts import EngineRestarts
+from ..cluster import ClusterView
+from ..engine_restarts import EngineRestartsForSettings
 from .engine_search import EngineSearch
 
 ENGINE_CHANGE_PREFIX = "settings-engine:"  # the prefix of the request id of the log entry that announces the change
@@ -68,7 +68,7 @@ class _EngineChange(msgspec.Struct):
 class EngineSwitcher:
     """Changes the engine of a running cluster, and goes back if the nodes do not meet on the new one."""
 
-    def __init__(self, cluster: ClusterKnowledge, engine_restarts: EngineRestarts, search: EngineSearch) -> None:
+    def __init__(self, cluster: ClusterView, engine_restarts: EngineRestartsForSettings, search: EngineSearch) -> None:
         self._cluster = cluster
         self._engine_restarts = engine_restarts
         self._search = search
