@@ -83,7 +83,7 @@ def _list_arguments(manager: Manager, now: int) -> dict[str, Sequence[object]]:
         "result": [fence.result for fence in state.fences.values() if fence.result is not None],
         "rights": [manager.situation.rights],
         "rules_version": [entries.RULES],
-        "set_type": [""],
+        "set_type": ["instance_attributes"],
         "since": [0, now],
         "state": [state],
     }
