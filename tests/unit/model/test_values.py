@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 import quorate
+from quorate.model.dates.time import parse_interval_ms
 from quorate.model.options import resource_option_value
-from quorate.model.time import parse_interval_ms
 from quorate.model.values import boolean, parse_integer, parse_score
 
 SOURCE = Path(quorate.__file__).parent
@@ -100,6 +100,19 @@ def test_no_other_module_keeps_a_list_of_true_and_false() -> None:
     paths = [
         str(path.relative_to(SOURCE))
         for path in sorted(SOURCE.rglob("*.py"))
-        if path.relative_to(SOURCE).parts[0] in ("core", "model", "tools", "host") and lists.search(path.read_text())
+        if path.relative_to(SOURCE).parts[0]
+        in (
+            "core",
+            "model",
+            "tools",
+            "host",
+            "diagnosis",
+            "detector",
+            "migration",
+            "storage",
+            "store",
+            "arbiter_servers",
+        )
+        and lists.search(path.read_text())
     ]
     assert paths == ["model/values.py"], "it has them"

@@ -14,10 +14,10 @@ from pathlib import Path
 import msgspec
 
 from quorate.base.locations import config_path
-from quorate.core.doctor.facts import planned_promises
-from quorate.core.doctor.next_loss import MemoryShortage, memory_shortages
-from quorate.core.doctor.unmeasured import find_unmeasured, format_unmeasured
-from quorate.core.prediction import LiveState
+from quorate.diagnosis.doctor.facts import planned_promises
+from quorate.diagnosis.doctor.next_loss import MemoryShortage, memory_shortages
+from quorate.diagnosis.doctor.unmeasured import find_unmeasured, format_unmeasured
+from quorate.diagnosis.prediction import LiveState
 from quorate.model.cib import Cib, CibError, options_at, status, validate
 from quorate.model.cib.document import Element
 from quorate.model.cib.resolved import resolved
@@ -36,7 +36,7 @@ from quorate.tools.doctor.drbd_findings import inspect_drbd
 from quorate.tools.doctor.stored import read_stored_cib
 from quorate.tools.failure import CommandFailed
 from quorate.tools.invocation import invocation_from_process
-from quorate.tools.node_files import is_manager_running, read_settings
+from quorate.tools.node.node_files import is_manager_running, read_settings
 
 from . import shifted_status
 from .configured import read_services

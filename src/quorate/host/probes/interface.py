@@ -14,9 +14,9 @@ from ipaddress import ip_address
 
 import msgspec
 
-from quorate.host.netlink import pack_attribute, split_attributes
+from quorate.host.linux.netlink import pack_attribute, split_attributes
 from quorate.host.probes import ProbeError
-from quorate.model import network
+from quorate.model.addresses import network
 
 _RTM_NEWROUTE, _RTM_GETROUTE, _NLM_F_REQUEST = 24, 26, 1  # linux/rtnetlink.h, linux/netlink.h
 _NLMSG_ERROR = 2

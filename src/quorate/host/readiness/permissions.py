@@ -15,8 +15,8 @@ import time
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
-from quorate.checks.programs import output
-from quorate.host.accounts import group_name
+from quorate.base.checks.programs import output
+from quorate.host.linux.accounts import group_name
 from quorate.host.sockets.credentials import group_id
 from quorate.model.readiness import ReadinessFact
 from quorate.model.values import parse_digits

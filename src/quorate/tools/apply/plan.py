@@ -18,7 +18,7 @@ import msgspec
 from lxml import etree
 
 from quorate.base.locations import config_path
-from quorate.core.prediction import LiveState, OutageTimer
+from quorate.diagnosis.prediction import LiveState, OutageTimer
 from quorate.model.cib import Cib, options_at
 from quorate.model.fencing.configuration import configured_agents
 from quorate.model.fencing.scope import changes_only_fencing
@@ -31,11 +31,11 @@ from quorate.model.words import in_words
 from ..backends import Backend
 from ..changes.cluster import SettingsClient
 from ..changes.proposal import check_proposal
+from ..command_line.progress import set_step
 from ..commands import resources as resource_reading
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..node_files import read_settings
-from ..progress import set_step
+from ..node.node_files import read_settings
 from ..shell.structure import detach
 from . import operator_state, resources, settings
 from .document import Document

@@ -15,13 +15,13 @@ from quorate.model.cib.document import attributes_of
 from quorate.model.cib.operations import xpath_elements
 from quorate.model.cib.patchset import strip_root_versions
 from quorate.model.cib.paths import is_quick_search
-from quorate.model.escaping import invisible_character_names
+from quorate.model.text.escaping import invisible_character_names
 
 from ..backends import Backend, groups_of, open_backend
+from ..command_line.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from ..commands import cib
 from ..failure import CommandFailed, Exit, errno_text
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from .output import CommandOutput, run_with_output
 from .times import check_duration_options, duration_option_ms
 

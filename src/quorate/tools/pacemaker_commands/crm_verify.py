@@ -7,22 +7,22 @@ from contextlib import closing
 
 from lxml import etree
 
-from quorate.core.doctor import format_dangerous_settings
 from quorate.core.scheduler import schedule
+from quorate.diagnosis.doctor import format_dangerous_settings
 from quorate.model.cib import Cib, CibError, validate
 from quorate.model.cib.acl import unsupported_xpaths
-from quorate.model.escaping import escape_one_line, invisible_character_names
 from quorate.model.fencing.advice import fencing_findings
 from quorate.model.options.lookup import overruled_option_warnings, truncation_warnings
 from quorate.model.reports import Severity
+from quorate.model.text.escaping import escape_one_line, invisible_character_names
 from quorate.model.words import in_words
 
 from ..backends import open_backend
+from ..command_line.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from ..commands.retired import find_obsolete_settings
 from ..commands.shared_addresses import SHARED_AGENT, cloned_addresses, format_problem
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from .output import CommandOutput, with_output
 
 # Scheduler messages that describe the cluster's current state rather than its configuration. They are not reported.

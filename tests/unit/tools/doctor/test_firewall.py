@@ -9,10 +9,10 @@ from collections.abc import Mapping
 
 import pytest
 
-from quorate.core.doctor import MachineProblem, NetworkInterface
+from quorate.diagnosis.doctor import MachineProblem, NetworkInterface
 from quorate.model.settings import Settings
 from quorate.model.words import in_words
-from quorate.tools import firewall
+from quorate.tools.doctor import firewall
 from tests import build
 
 CARDS = {"10.0.0.1": NetworkInterface(interface="eth0", network="10.0.0.0/24", underlying_nic="eth0")}

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.doctor import MachineProblem, NetworkInterface
-from quorate.host import last_exit
+from quorate.diagnosis.doctor import MachineProblem, NetworkInterface
 from quorate.host.manager.storage import StateStorage
+from quorate.host.state import last_exit
 from quorate.model import entries
 from quorate.model.entries import Position
 from quorate.model.sentences import say
@@ -21,7 +21,7 @@ from quorate.tools.doctor import gathering, machine
 from quorate.tools.doctor.stored import read_stored_cib
 from quorate.tools.installation import accounts
 from tests import REPO_ROOT
-from tests.unit.core.doctor.clusters import POWER, SETTINGS, WEB, pair_cib
+from tests.unit.diagnosis.doctor.clusters import POWER, SETTINGS, WEB, pair_cib
 
 Run = Callable[..., tuple[int, str, str]]
 
