@@ -5,10 +5,10 @@ from unittest import mock
 import pytest
 
 from quorate.analysis.shell import run_crm
+from quorate.campaigns.crossed.campaign import run_seed
 from quorate.core.controller import run_requests
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation import node as simulated_node
-from quorate.simulation.campaigns.crossed.campaign import run_seed
 from tests.simulation.crossed_cluster import form_cluster
 from tests.simulation.regressions import assert_catches
 

@@ -6,17 +6,11 @@ from collections import OrderedDict
 from collections.abc import Callable
 
 from quorate.core import effects as fx
-from quorate.model.entries import (
-    ActionRequest,
-)
+from quorate.model.entries import ActionRequest
 from quorate.model.sentences import Sentence
 
 from . import devices, results
-from .activity import (
-    ACTIVATING_OPERATIONS,
-    DEACTIVATING_OPERATIONS,
-    ResourceActivity,
-)
+from .activity import ACTIVATING_OPERATIONS, DEACTIVATING_OPERATIONS, ResourceActivity
 from .queue import AgentJob, RecurringMonitor, ResourceKey, ResourceQueue
 
 PARALLEL_AGENTS_MAX = 64  # concurrent agents; actions that stop or demote are not counted

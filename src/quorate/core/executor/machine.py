@@ -27,24 +27,12 @@ from quorate.model.bounded import put_bounded
 from quorate.model.cib.recovery import RecoveryKind
 from quorate.model.cib.remotes import is_connection
 from quorate.model.cib.status import TIMEOUT, effective_rc, is_failed_result
-from quorate.model.entries import (
-    LEAVES_MONITORS,
-    ActionCancel,
-    ActionRequest,
-    ActionResult,
-    Entry,
-    HistoryCleared,
-)
+from quorate.model.entries import LEAVES_MONITORS, ActionCancel, ActionRequest, ActionResult, Entry, HistoryCleared
 from quorate.model.ids import MILLISECOND
 from quorate.model.sentences import Sentence, say
 
 from . import agent_reports, devices, early_monitors, gaps, queue, results
-from .activity import (
-    ACTIVATING_OPERATIONS,
-    DEACTIVATING_OPERATIONS,
-    STARTING_OPERATIONS,
-    ResourceActivity,
-)
+from .activity import ACTIVATING_OPERATIONS, DEACTIVATING_OPERATIONS, STARTING_OPERATIONS, ResourceActivity
 from .bursts import FailureBursts
 from .job_queues import TIMER_PREFIX, JobQueues
 from .monitors import RecurringMonitors

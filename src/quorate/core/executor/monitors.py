@@ -16,12 +16,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.model.cib.recovery import RecoveryKind
 from quorate.model.cib.status import CANCELLED, effective_rc, is_failed_result
-from quorate.model.entries import (
-    ActionCancel,
-    ActionRequest,
-    ActionResult,
-    HistoryCleared,
-)
+from quorate.model.entries import ActionCancel, ActionRequest, ActionResult, HistoryCleared
 from quorate.model.ids import MILLISECOND
 
 from . import early_monitors, gaps, queue, results

@@ -15,17 +15,12 @@ from quorate.model.bounded import put_bounded
 from quorate.model.cib.healing import PROBE_FIRST_META, TRACKED_META
 from quorate.model.cib.recovery import RecoveryKind
 from quorate.model.cib.status import COMPLETE
-from quorate.model.entries import (
-    ActionRequest,
-)
+from quorate.model.entries import ActionRequest
 from quorate.model.ids import SECOND
 from quorate.model.sentences import say
 
 from . import early_monitors, gaps, results
-from .activity import (
-    ResourceActivity,
-    probe_request,
-)
+from .activity import ResourceActivity, probe_request
 from .job_queues import TIMER_PREFIX, JobQueues
 from .monitors import RecurringMonitors
 from .queue import AgentJob, ResourceQueue

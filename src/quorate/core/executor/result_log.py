@@ -8,11 +8,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.replication.outbox import NO_ROOM_CAUSES
 from quorate.model.cib.recovery import RecoveryKind
-from quorate.model.entries import (
-    ActionRequest,
-    ActionResult,
-    ServiceEvent,
-)
+from quorate.model.entries import ActionRequest, ActionResult, ServiceEvent
 from quorate.model.ids import MILLISECOND, SECOND
 
 from . import results

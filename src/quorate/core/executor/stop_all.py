@@ -8,10 +8,7 @@ from quorate.core import effects as fx
 from quorate.model.words import in_words
 
 from . import results
-from .activity import (
-    ResourceActivity,
-    stop_request,
-)
+from .activity import ResourceActivity, stop_request
 from .job_queues import JobQueues
 from .queue import AgentJob, ResourceKey
 

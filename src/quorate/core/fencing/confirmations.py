@@ -10,11 +10,7 @@ from quorate.model import entries
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 
-from .due_requests import (
-    LOST_RETRY_NS,
-    find_open_fence,
-    manual_confirmation,
-)
+from .due_requests import LOST_RETRY_NS, find_open_fence, manual_confirmation
 from .wall import WallTime
 
 CONFIRMATION_RETRY_NS = 20 * SECOND  # An operator's confirmation that the log lost is resubmitted for this long.

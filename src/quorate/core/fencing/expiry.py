@@ -11,9 +11,7 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.words import in_words
 
-from .due_requests import (
-    LOST_RETRY_NS,
-)
+from .due_requests import LOST_RETRY_NS
 from .wall import WallTime
 
 EXPIRY_MARGIN_NS = 30 * SECOND  # A request's outcome counts as unknown this long after its own timeout.

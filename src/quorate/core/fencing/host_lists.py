@@ -6,16 +6,10 @@ import re
 from collections.abc import Mapping
 
 from quorate.model.bounded import put_bounded
-from quorate.model.fencing.devices import (
-    UNKNOWN_AGENT,
-    AgentCapabilities,
-    FenceDevice,
-)
+from quorate.model.fencing.devices import UNKNOWN_AGENT, AgentCapabilities, FenceDevice
 from quorate.model.ids import SECOND
 
-from .plan import (
-    host_check_actions,
-)
+from .plan import host_check_actions
 
 LIST_VALID_NS = 60 * SECOND  # How long a device's host list is cached, as in Pacemaker.
 CACHED_DEVICES_MAX = 1024  # the devices whose answer to `list` is remembered

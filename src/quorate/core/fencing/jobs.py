@@ -11,20 +11,12 @@ from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.refuted import stops_node_immediately
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
-from quorate.model.fencing.devices import (
-    RETRY_TIME_FRACTION,
-    UNKNOWN_AGENT,
-    AgentCapabilities,
-    FenceDevice,
-)
+from quorate.model.fencing.devices import RETRY_TIME_FRACTION, UNKNOWN_AGENT, AgentCapabilities, FenceDevice
 from quorate.model.ids import MILLISECOND
 from quorate.model.sentences import LocalizedText
 
 from .observations import PowerOffWatch
-from .plan import (
-    FenceLevel,
-    FenceStep,
-)
+from .plan import FenceLevel, FenceStep
 from .unfencing import must_stay_fenced
 from .watchdog_fencing import relies_on_self_fencing
 

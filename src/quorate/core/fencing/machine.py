@@ -31,9 +31,7 @@ from quorate.model.sentences import LocalizedText, say
 
 from . import own_fencing
 from .confirmations import CONFIRMATION_TIMER, OperatorConfirmations
-from .due_requests import (
-    find_open_fence,
-)
+from .due_requests import find_open_fence
 from .execution import JOB_TIMER, FenceExecution
 from .expiry import EXPIRY_TIMER, RequestExpiry
 from .failover_report import FailoverReporter

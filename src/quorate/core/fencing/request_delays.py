@@ -20,9 +20,7 @@ from quorate.model.ids import MILLISECOND
 from quorate.model.options import ClusterOptions
 
 from . import anchors, race
-from .due_requests import (
-    PendingFenceRequest,
-)
+from .due_requests import PendingFenceRequest
 from .execution import FenceExecution
 from .former import anchors as former_anchors
 from .former import delay as former_delay

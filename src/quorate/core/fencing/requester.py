@@ -27,12 +27,12 @@ from quorate.core.replication.refuted import distrusted_devices_for, result_reas
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import options_at
-from quorate.model.dlm import FENCE_PROGRAM as DLM_CLIENT
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.options import ClusterOptions
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.state.fencings import NEW_BOOT_DEVICE
+from quorate.model.storage.dlm import FENCE_PROGRAM as DLM_CLIENT
 from quorate.model.words import in_words
 
 from .due_requests import (

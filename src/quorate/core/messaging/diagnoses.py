@@ -2,15 +2,10 @@
 
 from __future__ import annotations
 
-from quorate.core.membership.configuration import (
-    EngineConfiguration,
-    padded_heartbeat_period,
-)
+from quorate.core.membership.configuration import EngineConfiguration, padded_heartbeat_period
 from quorate.core.membership.links import FailureDetector, PeerLink
 from quorate.core.messaging import mtu_probes
-from quorate.core.messaging.interface import (
-    PacketRefused,
-)
+from quorate.core.messaging.interface import PacketRefused
 from quorate.core.messaging.ordered_delivery import OrderedDelivery
 from quorate.core.messaging.outbox import Outbox
 from quorate.model.engine import group, wire
