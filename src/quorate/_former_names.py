@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 FORMER_NAMES = {
     "quorate.command": "quorate.cli.main",
     "quorate.courier": "quorate.peer_requests",
+    "quorate.host.lean_imports": "quorate.host.process.lean_imports",
     "quorate.host.supervisor": "quorate.supervisor",
     "quorate.lab.command": "quorate.cli.lab",
     "quorate.laboratory": "quorate.lab",
@@ -28,6 +29,7 @@ FORMER_NAMES = {
     "quorate.third_party.lock_service.command": "quorate.cli.quorate_arbiter",
     "quorate.third_party.witness.command": "quorate.cli.quorate_witness",
     "quorate.tools.cli": "quorate.tools.pacemaker_commands",
+    "quorate.tools.store.guardian": "quorate.store.commands.guardian",
     # Only in a checkout: see packages/editable/laboratory.py.
     "laboratory": "quorate.lab",
     "laboratory.bmc": "tests.machines.bmc",

@@ -42,7 +42,6 @@ STARTED = (  # these are started by module name in a new process, so they can mo
     "quorate.tools.store.guardian",
 )
 OPENED = (  # these are opened by path, so they cannot move; the updater watches its own file
-    "checks/sandbox_init.py",
     "host/agents/resident_program.py",
     "host/alerts/launch.py",
     "host/update/service.py",
@@ -141,7 +140,7 @@ def test_the_volume_export_keeper_imports_nothing_late(tmp_path: Path) -> None:
     """It must survive the next upgrade too."""
     script = """
 import sys
-from quorate.host.volume_export import keeper
+from quorate.storage.volume_export import keeper
 loaded = set(sys.modules)
 keeper._heartbeat_addresses()
 print([name for name in sys.modules if name.startswith("quorate") and name not in loaded])

@@ -38,26 +38,26 @@ from quorate.analysis.drill.services import (
 )
 from quorate.analysis.drill.trial import DrillPlan, DrillRunner, ProbingClient
 from quorate.base import atomic_file
+from quorate.base.checks.programs import NotChecked, require_trusted
+from quorate.base.checks.trusted_paths import command_paths
 from quorate.base.locations import config_path
-from quorate.checks.programs import NotChecked, require_trusted
-from quorate.checks.trusted_paths import command_paths
-from quorate.core.prediction import LiveState
 from quorate.core.scheduler import unpack
+from quorate.diagnosis.prediction import LiveState
 from quorate.model.cib import Cib, CibError
 from quorate.model.cib.resolved import resolved
-from quorate.model.escaping import escape_one_line
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.state import fencings as fencing_record
 from quorate.model.state.drills import Drill, DrillRecord
-from quorate.tools import drills
+from quorate.model.text.escaping import escape_one_line
 from quorate.tools.backends import Backend, open_backend
+from quorate.tools.cluster import drills
+from quorate.tools.command_line.progress import set_step
+from quorate.tools.command_line.staging import ask_confirmation
 from quorate.tools.commands.constraints import clear_move_constraints
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import invocation_from_process
-from quorate.tools.node_files import read_settings
-from quorate.tools.progress import set_step
-from quorate.tools.staging import ask_confirmation
+from quorate.tools.node.node_files import read_settings
 
 DEFAULT_LIMIT_SECONDS, POWER_CUT_LIMIT_SECONDS = 300, 900
 EXIT_REFUSED, EXIT_NOT_DONE = 1, 2

@@ -26,15 +26,15 @@ from quorate.core.update.status_text import format_status, last_stop_cause
 from quorate.host import clock
 from quorate.model.cib import Cib
 from quorate.model.cib.remotes import remote_nodes
-from quorate.model.escaping import escape_one_line
 from quorate.model.ids import SECOND
 from quorate.model.node_names import canonical_name
 from quorate.model.settings import SettingsError
+from quorate.model.text.escaping import escape_one_line
 from quorate.model.update import PAUSED_STEPS, NodeUpdateTurn, RebootPolicy, UpdateOptions, UpdateRun, UpdateStep
 from quorate.model.words import in_words
+from quorate.tools.command_line.progress import set_step
+from quorate.tools.command_line.staging import ask_confirmation
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.progress import set_step
-from quorate.tools.staging import ask_confirmation
 
 if TYPE_CHECKING:
     from quorate.analysis.update.plan import UpdatePlan
@@ -492,7 +492,7 @@ def look(cluster: UpdateClient, what: str, node: str) -> int:
     The updater calls this command, because it cannot run the scheduler itself.
     """
     from quorate.analysis.update.plan import readiness_problems
-    from quorate.core.doctor.departure import objection_to_leaving, objection_to_stopping_primary
+    from quorate.diagnosis.doctor.departure import objection_to_leaving, objection_to_stopping_primary
     from quorate.tools.setup.check import faulty_arbiters
 
     reply, cib = cluster.status_and_cib()

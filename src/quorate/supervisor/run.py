@@ -13,11 +13,13 @@ from pathlib import Path
 import click
 
 from quorate.base.locations import CONFIG_FILE_DEFAULT
-from quorate.host import builds, kept_settings, keys, last_exit, places, realtime, removal_mark, state_format
+from quorate.host import keys, places
 from quorate.host.engine import corosync_process
 from quorate.host.engine.adapters import LinkError
 from quorate.host.engine.process import report_start_failure
 from quorate.host.log import Log
+from quorate.host.process import builds, realtime
+from quorate.host.state import kept_settings, last_exit, removal_mark, state_format
 from quorate.model import settings
 from quorate.model.files import authkey
 
@@ -37,7 +39,7 @@ from .unsupervised import stop_survivors_with_unit, wait_beside_survivors
 def _warn_on_first_start(node_settings: settings.Settings, log: Log) -> None:
     """Log the unsafe settings at a node's first start. Later, `quorate doctor` and the cluster status report them."""
     # This imports much of the core, and is needed only at the first start.
-    doctor = importlib.import_module("quorate.core.doctor")
+    doctor = importlib.import_module("quorate.diagnosis.doctor")
     for finding in doctor.examine_cluster(doctor.DoctorFacts(settings=node_settings)).findings:
         if finding.severity >= doctor.Severity.UNSAFE:
             log.write("warning", "not-safe-yet", {"what": finding.problem, "remedy": finding.remedy})

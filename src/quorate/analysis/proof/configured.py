@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec
 
-from quorate.core.doctor.fencing import is_single_target
+from quorate.diagnosis.doctor.fencing import is_single_target
 from quorate.model.addresses.parameters import parse_stock_parameters
 from quorate.model.addresses.reports import ADDRESS_AGENT, STOCK_ADDRESS_AGENTS
 from quorate.model.cib import Cib, bundles
@@ -23,9 +23,9 @@ from quorate.model.cib.resolved import (
     parse_timeout_ms,
     resolved,
 )
+from quorate.model.dates.time import parse_interval_ms
 from quorate.model.fencing.devices import FenceDevice
-from quorate.model.patterns import lazy_pattern
-from quorate.model.time import parse_interval_ms
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import parse_digits
 
 _CLONE_TAGS = ("clone", "master")

@@ -33,11 +33,12 @@ from quorate.core.quorum.conditions import Presence, blocks_failover, stop_evide
 from quorate.core.quorum.rights import ArbiterAnswers, present_votes
 from quorate.core.quorum.stop_timeouts import sequential_stop_ms
 from quorate.core.replication.interface import ReplicaForArbitration
-from quorate.model import dlm, entries
+from quorate.model import entries
 from quorate.model.cib import effective_option_name
 from quorate.model.cib.handovers import RELOAD_ATTRIBUTE
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
+from quorate.model.storage import dlm
 
 from .cluster import ClusterWithLog
 from .engine_restarts import EngineRestarts, EngineRestartsView

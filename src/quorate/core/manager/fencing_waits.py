@@ -44,8 +44,8 @@ def lost_node_wait(
     # The operator is asked only after all devices have failed.
     if last_failure is None and (devices := fencer.devices_in_use(node, state)):
         wait = ClusterWait(code="device", localized_message=say("manager.being-fenced", node=node, devices=devices))
-        return _except_harmless(wait, needs)
-    running_elsewhere = _active_resources(state, online)
+        return except_harmless(wait, needs)
+    running_elsewhere = resources_active_on(state, online)
     waiting_services = tuple(
         resource
         for resource in possibly_active_resources(state.cib, node)
@@ -61,7 +61,7 @@ def lost_node_wait(
         message = say(
             "manager.alive-lost", node=node, sign=sign.description, services=services, look=hint, remedy=sign.remedy
         )
-        return _except_harmless(ClusterWait(code="fencing", localized_message=message), needs)
+        return except_harmless(ClusterWait(code="fencing", localized_message=message), needs)
     # The lost node may hold keys in quorate's key-value store: leader keys (such as Patroni's), or claims made with
     # `quorate claim`. The hint then mentions them.
     store_holdings = won.parse_attribute(get_any_attribute(state.cib, node, won.ATTRIBUTE))
@@ -85,11 +85,11 @@ def lost_node_wait(
     return ClusterWait(code="fencing", localized_message=message, command=safe_command_of(hint) or command)
 
 
-def _active_resources(state: ReplicatedState, nodes: Collection[str]) -> set[str]:
+def resources_active_on(state: ReplicatedState, nodes: Collection[str]) -> set[str]:
     return {resource for node in nodes for resource in possibly_active_resources(state.cib, node)}
 
 
-def _except_harmless(wait: ClusterWait, needs: FencingNeeds) -> ClusterWait:
+def except_harmless(wait: ClusterWait, needs: FencingNeeds) -> ClusterWait:
     """Return the wait with a note that harmless services do not wait, if there are any."""
     if not needs.exempt_ids:
         return wait

@@ -52,8 +52,8 @@ from .fencing_hints import fencing_hint, safe_command_of
 from .fencing_waits import (
     CONFIRM_COMMAND,
     LISTED_SERVICES_MAX,
-    _active_resources,
-    _except_harmless,
+    resources_active_on,
+    except_harmless,
     lost_node_wait,
     member_fencing_waits,
 )
@@ -263,9 +263,9 @@ class WaitReporter(ManagerPart):
                 message = say("harmless.waiting-for-nodes", nodes=message.fields["nodes"], command=wait.command)
                 yield msgspec.structs.replace(wait, localized_message=message)
             else:
-                yield _except_harmless(wait, needs)
+                yield except_harmless(wait, needs)
         for wait in self._lost_node_waits(now):
-            yield _except_harmless(wait, needs) if wait.code in _SELF_FENCING_WAIT_CODES else wait
+            yield except_harmless(wait, needs) if wait.code in _SELF_FENCING_WAIT_CODES else wait
 
     def _nodes_without_startup_fencing(self) -> list[str]:
         """Return the unseen nodes that block all starts, because `startup-fencing=false` keeps them from being fenced.
@@ -292,7 +292,7 @@ class WaitReporter(ManagerPart):
         Only a postponed failover holds such services up.
         """
         state, situation = self._cluster.state, self._cluster.situation
-        running_elsewhere = _active_resources(state, situation.online)
+        running_elsewhere = resources_active_on(state, situation.online)
         for name in self._cluster.electorate.votes:
             presence = state.presence(name)
             if presence not in (Presence.LOST, Presence.UNSEEN):

@@ -24,9 +24,8 @@ from quorate.core.addresses.interface import (
     PacketHeard,
     SendPacket,
 )
-from quorate.host.timers import Loop
-from quorate.model import network
-from quorate.model.addresses import packets
+from quorate.host.event_loop.timers import Loop
+from quorate.model.addresses import network, packets
 
 from .local import LocalAddresses
 from .rtnetlink import ARPHRD_ETHER

@@ -36,12 +36,12 @@ from quorate.core.groups import interface
 from quorate.core.groups.machine import GroupLayer
 from quorate.host import clock
 from quorate.host.log import Log
+from quorate.host.shared_memory.stamp import StampReader
 from quorate.host.sockets import credentials, listen_for_group
 from quorate.host.sockets.half_sent import Deadlines, heaviest_user
-from quorate.host.stamp import StampReader
 from quorate.model.access.rules import Role
 from quorate.model.access.table import CONNECTIONS, ENGINE
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 from quorate.model.engine import applications, group
 from quorate.model.engine import control as engine_control
 from quorate.model.ids import MILLISECOND, SECOND, NodeId

@@ -14,15 +14,15 @@ from collections.abc import Collection
 import msgspec
 from lxml import etree
 
-from quorate.core.prediction import CibChanges, LiveState, predict_with_transitions
 from quorate.core.replication.stored import apply_stored_change, without_internal_sets
+from quorate.diagnosis.prediction import CibChanges, LiveState, predict_with_transitions
 from quorate.model import entries
 from quorate.model.cib import Cib, create_patchset
 from quorate.model.cib.agent_state import keep_agent_state
 from quorate.model.cib.document import CONFIGURATION_SECTIONS
 from quorate.model.cib.masks import find_new_masks
+from quorate.model.dates.zones import LocalTime
 from quorate.model.words import in_words
-from quorate.model.zones import LocalTime
 
 from ..failure import CommandFailed, Exit
 from ..shell.configuration import EditConflict, rebase_changes

@@ -15,7 +15,7 @@ from lxml import etree
 
 from quorate.cli import init, init_addresses
 from quorate.cli import main as command
-from quorate.core.doctor import DoctorFacts, examine_cluster
+from quorate.diagnosis.doctor import DoctorFacts, examine_cluster
 from quorate.host.probes import ProbeError, neighbour
 from quorate.host.readiness.network import Nic
 from quorate.model.addresses.reports import TROUBLE_ATTRIBUTE_PREFIX, AddressTrouble, Obstacle, attribute_value
@@ -29,7 +29,7 @@ from quorate.tools.commands import agents
 from quorate.tools.enrolment import start
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import capturing_invocation
-from quorate.tools.node_files import read_keys, read_settings
+from quorate.tools.node.node_files import read_keys, read_settings
 from tests.messages import has_message
 from tests.unit.tools.shell.shells import ADDRESS_AGENTS, install_agents
 
