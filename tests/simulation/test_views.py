@@ -2,16 +2,14 @@
 
 from tests.unit.core.manager.views_helpers import read_views
 
-from .schedules import Schedule
+from .incident_stories import Story
 
 
-def test_no_view_changes_a_manager_during_a_failover() -> None:
-    schedule = Schedule("lock-held", 2)
-    world, manager = schedule.cluster.world, schedule.cluster.nodes["n2"].manager
-    schedule.cluster.nodes["n1"].power_off()
-    for _ in range(4):
-        read_views(manager, world.now)
-        schedule.wait(1.5)
-    schedule.wait_for_failover()
-    read_views(manager, world.now)
-    assert manager.incidents.list_incidents(world.now, is_complete=True)
+def test_no_view_changes_a_manager_during_an_incident() -> None:
+    story = Story()
+    story.power_off(story.served_by("mail"))
+    manager = next(node.manager for node in story.nodes.values() if node.manager is not None)
+    for _ in range(5):
+        read_views(manager, story.world.now)
+        story.run(2)
+    assert manager.incidents.list_incidents(story.world.now, is_complete=True)

@@ -14,8 +14,8 @@ from quorate.core import effects as fx
 from quorate.model import entries
 from quorate.model.arbiters import Arbiter, Operation, Question, Verdict
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.patience import extra_patience_ms
-from quorate.model.promises import UNPLUGGED_MS
+from quorate.model.self_fencing.promises import UNPLUGGED_MS
+from quorate.model.settings.patience import extra_patience_ms
 
 from .arbiter_set import ArbiterSet
 from .arbiter_state import ArbiterState, PendingArbiterRequest

@@ -50,7 +50,7 @@ class DegradedNodeReporter(ManagerPart):
         return reports
 
 
-def find_needed_disks(replica: ReplicaView) -> dict[str, str]:
+def find_needed_disks(replica: ReplicaView) -> Mapping[str, str]:
     """Return the degraded members with their problems, if no change can be committed without them."""
     degraded = replica.degraded_members
     return degraded if degraded and not replica.has_majority_without(degraded) else {}

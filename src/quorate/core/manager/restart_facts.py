@@ -31,8 +31,8 @@ from quorate.core.promises.coverage import covered_services
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.model import entries
 from quorate.model.cib.handovers import active_on, highest_call_id, is_reloading
+from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.untrusted import decode_msgpack
 
 from .arbitration_inputs import ArbitrationInputsView
 from .cluster import ClusterView, OutputCollector
@@ -239,7 +239,7 @@ class RestartFacts(ManagerPart):
                 if is_exiting or exclusive_until is None
                 else exclusive_until - exclusive_until % LEASE_STEP_NS,
                 view=self._watchdog_waits.view,
-                left_at=self._watchdog_waits.left_at,
+                left_at=dict(self._watchdog_waits.left_at),
                 arriving_services=() if is_expected else self._feeder_link.arriving_services,
                 race=None if is_exiting else self._load_tracker.facts(),
                 unsaved=None if is_exiting and not activities else replica.unsaved_state(),

@@ -16,7 +16,7 @@ from quorate.core.replication.state import ReplicatedState
 from quorate.core.replication.stored import replay_journal
 from quorate.core.replication.unsaved import UnsavedState
 from quorate.model.cib import CibError
-from quorate.model.untrusted import decode_msgpack
+from quorate.model.encoding.untrusted import decode_msgpack
 
 from .arbitration_inputs import ArbitrationInputs
 from .cluster import ClusterKnowledge, InvariantError, OutputCollector

@@ -41,7 +41,7 @@ from quorate.model.cib.fencing_needs import PEER_WAIT_CODE, fencing_needs
 from quorate.model.cib.holdings import connection_host, possibly_active_resources
 from quorate.model.cib.remotes import is_connected, remote_names
 from quorate.model.ids import SECOND
-from quorate.model.promises import describe_promise
+from quorate.model.self_fencing.promises import describe_promise
 from quorate.model.sentences import say
 from quorate.model.words import in_words
 
@@ -52,10 +52,10 @@ from .fencing_hints import fencing_hint, safe_command_of
 from .fencing_waits import (
     CONFIRM_COMMAND,
     LISTED_SERVICES_MAX,
-    resources_active_on,
     except_harmless,
     lost_node_wait,
     member_fencing_waits,
+    resources_active_on,
 )
 from .harmless_waits import format_absence, format_consequences, is_anonymous_instance
 from .provisional_changes import may_write_provisionally

@@ -245,8 +245,8 @@ def test_a_grant_in_transit_to_the_log_is_not_mistaken_for_the_withdrawn_one() -
     cluster.wait(SETTLED_MS)
     holder = cluster.machines["n2"]
     (line,) = holder.states
-    assert holder._is_counted_elsewhere(line, cluster.now)
+    assert holder.partition.is_counted_elsewhere(line, cluster.now)
     line.withdrawal_index = 1
-    assert not holder._is_counted_elsewhere(line, cluster.now)
+    assert not holder.partition.is_counted_elsewhere(line, cluster.now)
     line.grant_expiry_by_request[99] = cluster.now + SECOND
-    assert holder._is_counted_elsewhere(line, cluster.now)
+    assert holder.partition.is_counted_elsewhere(line, cluster.now)

@@ -11,6 +11,8 @@ most `REQUEST_TIMEOUT_NS`, and is then refused with an explanation.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 import msgspec
 
 from quorate.core import effects as fx
@@ -30,10 +32,14 @@ from ..degraded_nodes import find_needed_disks, format_write_failure
 from ..provisional_changes import may_write_provisionally, with_quorum_remedy
 from . import fencing_repairs, overlap_changes
 from .answers import RC_DISCONNECTED, RC_INDETERMINATE, RC_IO_ERROR, RC_QUORUM, RC_TIMEOUT, reply_to_request
-from .open_requests import REQUEST_TIMEOUT_NS, TIMER, OpenRequest, OpenRequests, _needs_disks
+from .open_requests import REQUEST_TIMEOUT_NS, TIMER, OpenRequest, OpenRequests
 
 # The delay before an entry is submitted again if the messaging layer refused it, for example because of a full queue.
 REFUSED_RETRY_NS = 50 * MILLISECOND
+
+
+def _needs_disks(entry: entries.Entry | None) -> bool:
+    return isinstance(entry, entries.Change) and not entry.changes_only_status
 
 
 class LoggedRequests:
@@ -197,7 +203,7 @@ class LoggedRequests:
             else []
         )
 
-    def _find_awaited_disks(self, open_request: OpenRequest, replica: ReplicaView) -> dict[str, str]:
+    def _find_awaited_disks(self, open_request: OpenRequest, replica: ReplicaView) -> Mapping[str, str]:
         """Return the degraded members without whose disks the request cannot succeed, with their problems."""
         if not _needs_disks(open_request.entry) or self._can_reply(open_request, replica):
             return {}
@@ -212,7 +218,7 @@ class LoggedRequests:
     def _may_be_in_log(self, key: str, open_request: OpenRequest) -> bool:
         return open_request.was_submitted or key in self._cluster.state.request_outcomes
 
-    def _close_for_disks(self, key: str, open_request: OpenRequest, problems: dict[str, str]) -> ManagerOutput:
+    def _close_for_disks(self, key: str, open_request: OpenRequest, problems: Mapping[str, str]) -> ManagerOutput:
         if self._awaits_promise_release(open_request):
             message = say("refusals.disk-keeps-promise", nodes=tuple(problems))
             return self._open_requests.close(key, rc=RC_INDETERMINATE, message=message)

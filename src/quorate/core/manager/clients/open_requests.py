@@ -63,10 +63,6 @@ def _is_from_root(event: ev.Asked) -> bool:
     return event.user in acl.UNRESTRICTED_USERS and not event.remote
 
 
-def _needs_disks(entry: entries.Entry | None) -> bool:
-    return isinstance(entry, entries.Change) and not entry.changes_only_status
-
-
 class OpenRequests:
     """The client requests that have no reply yet, by request id, in order of arrival."""
 

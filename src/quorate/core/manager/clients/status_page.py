@@ -125,7 +125,7 @@ class StatusReplyBuilder:
             node_id=configuration.node_id,
             engine=configuration.engine,
             version=configuration.version,
-            remote_versions=self._hosts.remote_versions(),
+            remote_versions=dict(self._hosts.remote_versions()),
             dc=situation.dc,
             quorate=situation.rights.quorate,
             votes=present_votes + self._arbitration.status(now).granted_votes,
