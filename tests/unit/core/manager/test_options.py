@@ -17,7 +17,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.controller import Controller
 from quorate.core.fencing import Fencer
-from quorate.core.manager.situation import OPTION_CHANGE_TIMER
+from quorate.core.manager.option_dates import OPTION_CHANGE_TIMER
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.scheduler import unpack
 from quorate.model.arbiters import Arbiter
@@ -52,7 +52,12 @@ def read_everywhere(cib: Cib, now: int = NOON) -> ClusterOptions:
     controller._wall.set(now, 0)
     fencer._wall.set(now, 0)
     options = options_at(cib, now)
-    assert controller.options(state) == fencer._options(state) == unpack(cib.copy().root, now).options == options
+    assert (
+        controller.options(state)
+        == fencer._requester._options(state)
+        == unpack(cib.copy().root, now).options
+        == options
+    )
     return options
 
 
