@@ -111,6 +111,9 @@ class EventRecorder:
             self.guard.disable(error)
             self._stop(f"the manager's state cannot be saved: {type(error).__name__}: {error}")
             return
+        # `now` lies before the event and the checkpoint, which both take time. The wall clock is read first, so that a
+        # pause between the two readings cannot make an event seem later than the log lines that it wrote.
+        wall_offset_ns = time.time_ns() - clock.now()
         self._queue.append(
             RecordingHeader(
                 release=FULL_VERSION,
@@ -118,7 +121,7 @@ class EventRecorder:
                 node=configuration.node,
                 boot_id=clock.boot_id(),
                 boottime_ns=now,
-                wall_ns=time.time_ns(),
+                wall_ns=now + wall_offset_ns,
                 checkpoint=snapshot,
             )
         )

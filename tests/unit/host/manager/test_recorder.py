@@ -6,6 +6,7 @@ import os
 import threading
 import time
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -254,3 +255,24 @@ def test_a_file_that_is_not_a_recording_is_refused(data: bytes, said: Sentence) 
     with pytest.raises(RecordingError) as refused:
         decode_recording(data)
     assert refused.value.localized_message == said
+
+
+def test_a_slow_checkpoint_does_not_shift_the_times_of_the_events(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A replay up to the time of a log line must include the event that wrote the line."""
+    booted_at, uptime = 1_000_000 * SECOND, 5 * SECOND
+
+    def take_checkpoint(manager: Manager) -> bytes:
+        nonlocal uptime
+        uptime += SECOND
+        return b""
+
+    monkeypatch.setattr(recorder.checkpoint, "take_checkpoint", take_checkpoint)
+    monkeypatch.setattr(recorder.clock, "now", lambda: uptime)
+    monkeypatch.setattr(recorder, "time", SimpleNamespace(time_ns=lambda: booted_at + uptime))
+    house = House(tmp_path / "recording")
+    house.recorder.close()
+    house.recorder._thread.join(PATIENCE_SECONDS)
+    header, _ = decode_recording(house.files[0].read_bytes())
+    assert (header.boottime_ns, header.wall_ns) == (5 * SECOND, booted_at + 5 * SECOND)
