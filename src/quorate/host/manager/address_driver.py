@@ -32,7 +32,7 @@ from quorate.host.addresses.memory_file import MemoryFile
 from quorate.host.addresses.renewal import RenewalList
 from quorate.host.addresses.wire import PacketListener, PacketSender
 from quorate.host.agents.plans import OCF_ERROR, OCF_NOT_CONFIGURED
-from quorate.host.agents.runner import reason_fields
+from quorate.host.agents.results import reason_fields
 from quorate.host.engine.carrier import open_netlink_monitor
 from quorate.host.optional_parts import OptionalPartGuard
 from quorate.host.places import Places

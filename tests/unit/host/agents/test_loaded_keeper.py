@@ -94,12 +94,12 @@ def test_a_loaded_keeper_that_dies_or_hangs_is_replaced(
 
         runner.prepare()
         try:
-            first_pid = runner._loaded_keeper.pid
+            first_pid = runner._launcher._loaded_keeper.pid
             os.kill(first_pid, fault)
             with monkeypatch.context() as impatient:
                 impatient.setattr(loaded_keeper, "FORK_TIMEOUT_S", 0.05)
                 assert await start() == "new\n"
-            await come(lambda: not Path(f"/proc/{first_pid}").exists() and runner._loaded_keeper.pid)
+            await come(lambda: not Path(f"/proc/{first_pid}").exists() and runner._launcher._loaded_keeper.pid)
             assert await start() == "forked\n"
         finally:
             runner.close()
@@ -112,7 +112,7 @@ def with_forked_keeper(act: Callable[[AgentRunner, int], object]) -> Callable[[A
     """Return a step that acts once the keeper is forked, before the manager has read the answer."""
 
     def after(runner: AgentRunner) -> None:
-        server = runner._loaded_keeper.pid
+        server = runner._launcher._loaded_keeper.pid
         (keeper,) = until(lambda: [pid for pid in children(os.getpid()) if pid != server and os.getpgid(pid) == server])
         act(runner, keeper)
 
@@ -136,7 +136,7 @@ def test_the_next_manager_finds_the_keeper_that_replaced_a_dead_one(
         await come(lambda: run_count(rig))
         (entry,) = runner.ledger.directory.iterdir()
         action = ActionLedger(runner.ledger.directory)._read_entry(entry)
-        keeper = runner._running_processes["k"].pid
+        keeper = runner._launcher._running_processes["k"].pid
         runner.perform(fx.KillAgent(key="k"))
         assert action is not None and action[2] == keeper
 
@@ -148,7 +148,7 @@ def test_the_next_manager_finds_the_keeper_that_replaced_a_dead_one(
 def test_a_running_start_survives_the_loaded_keeper(rig: AgentRig) -> None:
     rig.ocf(f"kill -KILL $(cat loaded); sleep 0.1; {AGENT}")
     exited = rig.exited(
-        agent("start"), after=lambda runner: (rig.root / "loaded").write_text(str(runner._loaded_keeper.pid))
+        agent("start"), after=lambda runner: (rig.root / "loaded").write_text(str(runner._launcher._loaded_keeper.pid))
     )
     assert (exited.rc, exited.output, run_count(rig)) == (0, "forked\n", 1)
 
@@ -191,7 +191,7 @@ def test_an_action_that_is_forbidden_while_its_keeper_is_forked_never_runs(
         try:
             if fault == "loaded keeper hangs":
                 monkeypatch.setattr(loaded_keeper, "FORK_TIMEOUT_S", 0.05)
-                os.kill(runner._loaded_keeper.pid, signal.SIGSTOP)
+                os.kill(runner._launcher._loaded_keeper.pid, signal.SIGSTOP)
             elif fault == "forked keeper dies":
                 monkeypatch.setattr(loaded_keeper.ForkedKeeper, "begin", fail_to_begin)
             runner.perform(agent(operation))
@@ -243,7 +243,7 @@ async def main():
     settings = AgentSettings(run_directory=root / "run", ocf_root=root / "ocf", working_directory=root)
     runner = AgentRunner(asyncio.get_running_loop(), print, settings)
     def die(path, pid):
-        print(runner._loaded_keeper.pid, pid, flush=True)
+        print(runner._launcher._loaded_keeper.pid, pid, flush=True)
         os.kill(os.getpid(), signal.SIGKILL)
     runner.ledger.record_pid, loaded_keeper.FORK_TIMEOUT_S = die, 60
     runner.prepare()

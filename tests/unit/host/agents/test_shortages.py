@@ -56,7 +56,7 @@ def test_a_start_does_not_begin_once_the_node_has_lost_its_right(rig: AgentRig, 
     refusal = ev.AgentExited(key="k", rc=1, is_refused=True)
 
     def lose_right(runner: AgentRunner) -> None:
-        runner._check_start = lambda _: refusal
+        runner._check_start = runner._launcher._check_start = lambda _: refusal
         end_shortage()
 
     assert rig.exited(agent("start"), after=lose_right) == refusal

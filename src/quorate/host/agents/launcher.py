@@ -1,0 +1,289 @@
+"""Gives each action of an agent a process, and follows that process until it exits.
+
+The action is first recorded in the ledger. It then runs in the first of these that is available: a resident that has
+the agent loaded, a fork of the loaded keeper, or a new process. An action that has had to wait for its process begins
+only if it still may. `runner.py` explains these terms, and decides what an exit means for the service.
+"""
+
+from __future__ import annotations
+
+import signal
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from quorate.base.shortages import TryAgain
+from quorate.core import effects as fx
+from quorate.core import events as ev
+from quorate.host import clock
+from quorate.host.services.definition import ServiceDefinition
+from quorate.host.services.lifecycle import SPAWNING_ACTIONS, ServiceTracker
+from quorate.host.timers import Loop
+
+from .agents_log import AgentsLog
+from .blocked_recoveries import BlockedRecoveries
+from .ledger import ACTION_MARK_VARIABLE, ActionLedger
+from .loaded_keeper import ForkedKeeper, ForkedKeeperRun, LoadedKeeper
+from .plans import (
+    OCF_ERROR,
+    AgentCommand,
+)
+from .postponed import PostponedActions
+from .process import Exit, RunningProcess, SpawnError, format_obstacle
+from .residents import ResidentPool
+from .results import spawn_failure_event
+from .sampling import SampleTarget, SlowActionSampler
+
+StartCheck = Callable[[fx.RunAgent], ev.AgentExited | None]  # It returns the refusal, or None if the action may begin.
+
+
+class AgentCall(msgspec.Struct, frozen=True, kw_only=True):
+    """An action of a resource agent or a fence agent whose command is ready to run."""
+
+    key: str
+    command: AgentCommand
+    operation: str
+    timeout_ms: int
+    started_at: int  # In seconds since 1970.
+    # The secret values that the agent receives. They are masked in its output, which goes to logs, the status and
+    # alerts.
+    secrets: Sequence[str]
+    definition: ServiceDefinition
+    action: fx.RunAgent | None = None  # None for a fence agent.
+    log_offset: int = 0  # Where the agents' log ended before a resource agent's action.
+    start_by: int = 0  # A fence agent does not begin after this time, if it is set.
+
+    @property
+    def service(self) -> str:
+        """The resource, or "" for a fence agent."""
+        return self.action.resource if self.action is not None else ""
+
+    @property
+    def may_start_service(self) -> bool:
+        return bool(self.service) and self.operation in SPAWNING_ACTIONS
+
+
+class _Launch(msgspec.Struct, kw_only=True):
+    """A call, with what has been prepared for its process."""
+
+    call: AgentCall
+    ledger_entry: Path | None
+    environment: Mapping[str, str]
+    service_cgroup: str
+    before_kill: Callable[[int], None] | None
+    timeout_s: float  # What is left of the call's timeout.
+
+
+class AgentLauncher:
+    """Starts and kills the processes of agents.
+
+    `on_exit(call, exit, killed_pid)` reports a call that has exited, timed out or been killed. `killed_pid` is 0 unless
+    a process had to be killed. `deliver` gets the other results: a refusal, a program that cannot be started, and the
+    late exit of a process that had survived its kill.
+    """
+
+    def __init__(
+        self,
+        loop: Loop,
+        shared_environment: Mapping[str, str],
+        working_directory: Path,
+        *,
+        ledger: ActionLedger,
+        services: ServiceTracker,
+        log: AgentsLog,
+        postponed: PostponedActions,
+        blocked_recoveries: BlockedRecoveries,
+        check_start: StartCheck,
+        on_exit: Callable[[AgentCall, Exit, int], None],
+        deliver: Callable[[ev.AgentExited], None],
+        report_slow: Callable[[ev.AgentSlow], None],
+    ) -> None:
+        self._loop = loop
+        self._working_directory = working_directory
+        self._ledger = ledger
+        self._services = services
+        self._log = log
+        self._postponed = postponed
+        self._blocked_recoveries = blocked_recoveries
+        self._check_start = check_start
+        self._report_exit = on_exit
+        self._deliver = deliver
+        self._residents = ResidentPool(loop, shared_environment, working_directory)
+        self._loaded_keeper = LoadedKeeper(loop, services.keeper, shared_environment, working_directory)
+        # The actions that wait for the loaded keeper to fork, and whether they have been killed meanwhile.
+        self._is_killed_by_forking_key: dict[str, bool] = {}
+        self._samplers = SlowActionSampler(
+            loop, shared_environment, lambda key, sample: report_slow(ev.AgentSlow(key=key, sample=sample))
+        )
+        self._running_processes: dict[str, RunningProcess] = {}
+
+    @property
+    def running_count(self) -> int:
+        """The number of calls that have a process, or wait for the loaded keeper to fork."""
+        return len(self._running_processes) + len(self._is_killed_by_forking_key)
+
+    def prepare(self) -> None:
+        self._loaded_keeper.load()
+
+    def start(self, call: AgentCall) -> None:
+        command, service, may_start_service = call.command, call.service, call.may_start_service
+        ledger_entry, mark = self._ledger.add_entry(call.key, f"{command.argv[0]} {call.operation}")
+        if service and call.operation == "stop":
+            self._services.on_stop_started(service)
+        launch = _Launch(
+            call=call,
+            ledger_entry=ledger_entry,
+            environment={**self._log.environment_for_agent(command.environment), ACTION_MARK_VARIABLE: mark},
+            service_cgroup=self._services.on_action_started(service, call.definition) if may_start_service else "",
+            before_kill=partial(self._services.before_keeper_kill, service) if may_start_service else None,
+            timeout_s=call.timeout_ms / 1000,
+        )
+        if ledger_entry is not None:  # Without a ledger entry, only a new process can be found again.
+            if command.may_stay_loaded and self._try_resident(launch):
+                return
+            if may_start_service and self._try_loaded_keeper(launch):
+                return
+        self._start_new_process(launch)
+
+    def kill(self, key: str) -> None:
+        if key in self._is_killed_by_forking_key:
+            self._is_killed_by_forking_key[key] = True
+        if (process := self._running_processes.get(key)) is not None:
+            process.kill()
+
+    def close(self) -> None:
+        self._samplers.close()
+        self._residents.close()
+        self._loaded_keeper.close()
+
+    def _try_resident(self, launch: _Launch) -> bool:
+        """Run the call in a resident. Return False if none is available."""
+        resident = self._residents.run(
+            Path(launch.call.command.argv[0]),
+            launch.call.operation,
+            launch.environment,
+            launch.service_cgroup,
+            on_spawned=partial(self._ledger.record_pid, launch.ledger_entry),
+            **self._process_options(launch),
+        )
+        if resident is None:
+            return False
+        self._track(launch, resident, is_supervised=False)
+        return True
+
+    def _try_loaded_keeper(self, launch: _Launch) -> bool:
+        """Ask the loaded keeper to fork for the call. Return False if it cannot be asked."""
+        call = launch.call
+
+        def on_forked(keeper: ForkedKeeper | None, waited_s: float) -> None:
+            self._resume(launch, keeper, waited_s, self._is_killed_by_forking_key.pop(call.key))
+
+        if not self._loaded_keeper.fork(
+            call.service, launch.service_cgroup, call.command.argv, launch.environment, launch.timeout_s, on_forked
+        ):
+            return False
+        self._is_killed_by_forking_key[call.key] = False
+        return True
+
+    def _start_new_process(self, launch: _Launch) -> None:
+        call, command = launch.call, launch.call.command
+        argv, attempted_at = list(command.argv), clock.now()
+        try:
+            if call.may_start_service:
+                argv = self._services.keeper.wrap_command(call.service, launch.service_cgroup, argv)
+            process = RunningProcess(
+                self._loop,
+                argv,
+                launch.environment,
+                directory=self._working_directory,
+                stdin=command.stdin,
+                on_spawned=partial(self._ledger.record_pid, launch.ledger_entry),
+                before_kill=launch.before_kill,
+                **self._process_options(launch),
+            )
+        except TryAgain as cause:
+            if call.action is not None and self._blocked_recoveries.record_obstacle(call.action, cause):
+                launch.timeout_s = 0
+            obstacle = format_obstacle(command.argv[0], cause)
+            self._postponed.add(call.key, attempted_at, partial(self._resume, launch, None, obstacle=obstacle))
+        except SpawnError as error:
+            self._ledger.remove_entry(launch.ledger_entry)
+            self._loop.call_soon(self._deliver, spawn_failure_event(call.key, error, call.started_at))
+        else:
+            self._track(launch, process, is_supervised=argv != list(command.argv))
+
+    def _resume(
+        self, launch: _Launch, keeper: ForkedKeeper | None, waited_s: float, is_killed: bool, obstacle: str = ""
+    ) -> None:
+        """Continue a call that has waited for the loaded keeper to fork, or for a shortage to end."""
+        call = launch.call
+        launch.timeout_s -= waited_s
+        is_over = is_killed or launch.timeout_s <= 0  # This process may have been paused meanwhile.
+        # The next manager could not find a forked keeper by its mark, so its PID must be in the ledger first.
+        if (
+            keeper is not None
+            and not is_over
+            and self._ledger.record_pid(launch.ledger_entry, keeper.pid)
+            and not self._find_refusal(call)
+            and keeper.begin()
+        ):
+            run = ForkedKeeperRun(self._loop, keeper, before_kill=launch.before_kill, **self._process_options(launch))
+            self._track(launch, run, is_supervised=True)
+            return
+        if keeper is not None:
+            keeper.discard()
+            self._ledger.forget_pid(launch.ledger_entry)
+        if is_over:
+            self._on_exit(
+                launch, Exit(code=-signal.SIGKILL, killed=is_killed, timed_out=not is_killed, reason=obstacle)
+            )
+        elif refusal := self._find_refusal(call):
+            self._ledger.remove_entry(launch.ledger_entry)
+            if call.may_start_service:
+                self._services.on_action_finished(call.service, call.operation)
+            self._deliver(refusal)
+        else:
+            self._start_new_process(launch)
+
+    def _find_refusal(self, call: AgentCall) -> ev.AgentExited | None:
+        if call.start_by and clock.now() > call.start_by:
+            return ev.AgentExited(key=call.key, rc=OCF_ERROR, is_refused=True)
+        return None if call.action is None else self._check_start(call.action)
+
+    def _process_options(self, launch: _Launch) -> dict[str, Any]:
+        """Return the arguments that every kind of `RunningProcess` takes."""
+        return {
+            "timeout_s": launch.timeout_s,
+            "on_exit": partial(self._on_exit, launch),
+            "on_gone": partial(self._on_gone, launch),
+        }
+
+    def _track(self, launch: _Launch, process: RunningProcess, *, is_supervised: bool) -> None:
+        call = launch.call
+        self._running_processes[call.key] = process
+        if call.action is not None:
+            self._blocked_recoveries.on_action_started(call.action)
+            target = partial(self._sample_target, process.pid, call.service, is_supervised=is_supervised)
+            self._samplers.on_action_started(call.key, launch.timeout_s, target)
+
+    def _sample_target(self, pid: int, service: str, *, is_supervised: bool) -> SampleTarget:
+        return SampleTarget(
+            pid, is_supervised, str(self._services.groups.of(service) or ""), self._services.main_pids(service)
+        )
+
+    def _on_exit(self, launch: _Launch, exit: Exit) -> None:
+        key = launch.call.key
+        self._samplers.on_action_finished(key)
+        if not exit.survives:
+            # A surviving process keeps its entry, so that the next manager tries to kill it again.
+            self._ledger.remove_entry(launch.ledger_entry)
+        process = self._running_processes.pop(key, None)
+        killed_pid = process.pid if process is not None and (exit.killed or exit.timed_out) else 0
+        self._report_exit(launch.call, exit, killed_pid)
+
+    def _on_gone(self, launch: _Launch) -> None:
+        self._ledger.remove_entry(launch.ledger_entry)
+        self._deliver(ev.AgentExited(key=launch.call.key, rc=OCF_ERROR, killed=True))
