@@ -16,6 +16,8 @@ NODES = ("n1", "n2")
 # Appended to the manager's module on the nodes. Each method raises an exception as soon as a file with the name of its
 # part exists.
 INJECTION = """
+import functools, os
+
 def _inject(part, kind, name):
     original = getattr(kind, name)
 
@@ -33,7 +35,7 @@ from quorate.host.services.watching import KernelWatch
 
 own_attributes.FIRST_MEASUREMENT_S = own_attributes.MEASUREMENT_INTERVAL_S = 0.5
 _inject("updates", RollingUpdateCoordinator, "handle")
-_inject("usage", UsageMonitor, "on_measurement")
+_inject("usage", own_attributes.UsageMonitor, "on_measurement")
 _inject("recording", recorder._FileRing, "append_events")
 _inject("events", KernelWatch, "_dispatch_events")
 _inject("alerts", AlertRunner, "perform")

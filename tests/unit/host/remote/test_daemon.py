@@ -18,7 +18,7 @@ from quorate.cli.remote import run
 from quorate.core import effects, events
 from quorate.core.remotes.node import HOST_TIMER, SendToHost
 from quorate.host.log import Log
-from quorate.host.manager.daemon import Daemon as ManagerDaemon
+from quorate.host.manager.driver import ManagerDriver
 from quorate.host.manager.inbox import EventQueue
 from quorate.host.remote import daemon
 from quorate.host.remote.calls import Calls
@@ -152,7 +152,7 @@ def test_a_remote_node_is_read_no_faster_than_its_messages_are_handled() -> None
         inbox.put(events.Asked(client=1, uid=0, user="root", request=protocol.StatusQuery(serial=1), remote="far"))
         manager = SimpleNamespace(_inbox=inbox, finished=asyncio.get_running_loop().create_future())
         serving = asyncio.create_task(
-            Flood().serve(received.append, b"", partial(ManagerDaemon.wait_until_handled, manager, "far"))
+            Flood().serve(received.append, b"", partial(ManagerDriver.wait_until_handled, manager, "far"))
         )
         for _ in range(50):
             await asyncio.sleep(0)

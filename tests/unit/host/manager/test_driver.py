@@ -1,4 +1,4 @@
-"""Tests of the daemon around the manager's state machine: effect order, timers, each kind of effect, and exit codes."""
+"""Tests of the driver around the manager's state machine: effect order, timers, each kind of effect, and exit codes."""
 
 from __future__ import annotations
 
@@ -13,7 +13,8 @@ import pytest
 from quorate.core import effects, events
 from quorate.host import clock, places
 from quorate.host.log import Log
-from quorate.host.manager import daemon
+from quorate.host.manager import driver
+from quorate.host.manager.agent_setup import StartCheck
 from quorate.host.sockets import listen
 from quorate.host.stamp import StampReader
 from quorate.model.engine import group
@@ -92,7 +93,7 @@ class House:
         self.agents: FakeAgents | None = None
         self.log = directory / "log"
         self.engine = listen(self.places.engine_socket)
-        self.daemon = daemon.Daemon(
+        self.driver = driver.ManagerDriver(
             self.script, self.settings, self.places, Log("n1", "manager", str(self.log)), self._make, FakeDisk(), [self]
         )
         self.forgotten = 0
@@ -102,7 +103,7 @@ class House:
         self.forgotten += 1
 
     def _make(
-        self, loop: asyncio.AbstractEventLoop, post: Callable[[events.Event], None], check_start: daemon.StartCheck
+        self, loop: asyncio.AbstractEventLoop, post: Callable[[events.Event], None], check_start: StartCheck
     ) -> FakeAgents:
         self.check_start = check_start
         self.agents = FakeAgents(post)
@@ -115,7 +116,7 @@ class House:
 
     async def code(self) -> int:
         async with asyncio.timeout(PATIENCE_SECONDS):
-            return await self.daemon.finished
+            return await self.driver.finished
 
 
 def inside(test: Callable[[House], Awaitable[None]], directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -126,7 +127,7 @@ def inside(test: Callable[[House], Awaitable[None]], directory: Path, monkeypatc
         try:
             await test(rig)
         finally:
-            await rig.daemon.close()
+            await rig.driver.close()
             rig.engine.close()
 
     asyncio.run(main())
@@ -152,13 +153,13 @@ def test_a_start_brings_boot_id_clock_and_facts_and_the_next_manager_gets_what_w
 ) -> None:
     async def test(house: House) -> None:
         house.script.replies[events.ManagerStarted] = [effects.SaveRestartFacts(data=b"facts")]
-        house.daemon.start(NOTHING_STORED)
+        house.driver.start(NOTHING_STORED)
         await house.until(lambda: bool(house.script.seen(events.ManagerStarted)))
         (started,) = house.script.seen(events.ManagerStarted)
         assert isinstance(started, events.ManagerStarted)
         assert (started.boot_id, started.stored, started.facts) == (clock.boot_id(), NOTHING_STORED, b"")
         assert isinstance(house.script.events[0], events.WallClock)
-        assert places.load_facts(house.daemon._facts_file) == b"facts"
+        assert places.load_facts(house.places.run / "manager.facts") == b"facts"
 
     inside(test, tmp_path, monkeypatch)
 
@@ -171,7 +172,7 @@ def test_the_runner_can_check_a_start_against_the_newest_terms(tmp_path: Path, m
             node_id=1, binding_promise=promise, requested=promise, needs_watchdog=False, fresh_ms=1000, is_serving=True
         )
         house.script.replies[events.ManagerStarted] = [effects.SetFeederTerms(terms=terms)]
-        house.daemon.start(NOTHING_STORED)
+        house.driver.start(NOTHING_STORED)
         await house.until(lambda: bool(house.script.seen(events.ManagerStarted)))
         refusal = house.check_start(run_agent("k"))
         assert refusal is not None and (refusal.key, refusal.is_refused) == ("k", True)
@@ -189,8 +190,8 @@ def test_effects_run_in_order_and_answers_become_events_afterwards(
             effects.SavePromisedEpoch(key=2, promised_epoch=1, lineage=1),
             effects.ToEngine(request=group.SubmitRequest(token=4, payload=b"")),
         ]
-        house.daemon._engine.close()
-        house.daemon.start(NOTHING_STORED)
+        house.driver._engine.close()
+        house.driver.start(NOTHING_STORED)
         await house.until(lambda: len(house.script.seen(events.SaveFinished)) == 2)
         kinds = [type(event).__name__ for event in house.script.events if not isinstance(event, events.WallClock)]
         assert kinds[0] == "ManagerStarted"
@@ -205,10 +206,10 @@ def test_effects_run_in_order_and_answers_become_events_afterwards(
 
 def test_local_reports_are_published_again_in_each_view(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async def test(house: House) -> None:
-        house.daemon.start(NOTHING_STORED)
+        house.driver.start(NOTHING_STORED)
         for number in (1, 2):
             view = group.View(id=ViewId(number, 1), nodes=(1,), members=(1,), transitional=(1,))
-            house.daemon._on_engine_event(group.ViewChanged(view=view))
+            house.driver._on_engine_event(group.ViewChanged(view=view))
             assert house.forgotten == number
 
     inside(test, tmp_path, monkeypatch)
@@ -223,7 +224,7 @@ def test_timers_fire_in_order_and_cancelled_ones_do_not(tmp_path: Path, monkeypa
             effects.SetTimer(name="never", at=now + 5 * MILLISECOND),
             effects.CancelTimer(name="never"),
         ]
-        house.daemon.start(NOTHING_STORED)
+        house.driver.start(NOTHING_STORED)
         await house.until(lambda: len(house.script.seen(events.TimerFired)) == 2)
         assert house.script.seen(events.TimerFired) == [
             events.TimerFired(name="first"),
@@ -236,9 +237,9 @@ def test_timers_fire_in_order_and_cancelled_ones_do_not(tmp_path: Path, monkeypa
 @pytest.mark.parametrize(
     ("how", "is_emptied", "code"),
     [
-        ("left", True, daemon.EXIT_LEFT_CLUSTER),
-        ("left", False, daemon.EXIT_NOT_DRAINED),
-        ("exit", False, daemon.EXIT_RESTART),
+        ("left", True, driver.EXIT_LEFT_CLUSTER),
+        ("left", False, driver.EXIT_NOT_DRAINED),
+        ("exit", False, driver.EXIT_RESTART),
     ],
 )
 def test_the_manager_exits_with_the_code_that_the_supervisor_expects(
@@ -246,7 +247,7 @@ def test_the_manager_exits_with_the_code_that_the_supervisor_expects(
 ) -> None:
     async def test(house: House) -> None:
         house.script.replies[events.ManagerStarted] = [effects.StopNode(mode=how, cause="test", is_drained=is_emptied)]
-        house.daemon.start(NOTHING_STORED)
+        house.driver.start(NOTHING_STORED)
         assert await house.code() == code
 
     inside(test, tmp_path, monkeypatch)
@@ -255,8 +256,8 @@ def test_the_manager_exits_with_the_code_that_the_supervisor_expects(
 def test_self_fencing_runs_the_configured_command(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async def test(house: House) -> None:
         house.script.replies[events.ManagerStarted] = [effects.StopNode(mode="reboot", cause="no quorum")]
-        house.daemon.start(NOTHING_STORED)
-        assert await house.code() == daemon.EXIT_SELF_FENCE
+        house.driver.start(NOTHING_STORED)
+        assert await house.code() == driver.EXIT_SELF_FENCE
         assert (tmp_path / "fenced").read_text() == "reboot\n"
         await house.until(lambda: "This node self-fences (reboot): no quorum" in house.log.read_text())
 
@@ -269,8 +270,8 @@ def test_an_internal_error_exits_the_manager_and_is_logged(tmp_path: Path, monke
             raise ValueError("impossible")
 
         house.script.handle = fails  # type: ignore[method-assign]
-        house.daemon.start(NOTHING_STORED)
-        assert await house.code() == daemon.EXIT_INTERNAL
+        house.driver.start(NOTHING_STORED)
+        assert await house.code() == driver.EXIT_INTERNAL
         assert "ValueError: impossible" in house.log.read_text()
 
     inside(test, tmp_path, monkeypatch)
@@ -278,7 +279,7 @@ def test_an_internal_error_exits_the_manager_and_is_logged(tmp_path: Path, monke
 
 def test_signals_ask_to_stop_cleanly_then_at_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async def test(house: House) -> None:
-        house.daemon.start(NOTHING_STORED)
+        house.driver.start(NOTHING_STORED)
         for count in (1, 2):
             os.kill(os.getpid(), 15)
             await house.until(lambda n=count: len(house.script.seen(events.StopRequested)) == n)  # type: ignore
@@ -309,7 +310,7 @@ def test_answers_find_their_client(tmp_path: Path, monkeypatch: pytest.MonkeyPat
         await house.until(lambda: bool(house.script.seen(events.Asked)))
         (request,) = house.script.seen(events.Asked)
         assert isinstance(request, events.Asked)
-        house.daemon._perform(effects.AnswerClient(client=request.client, answer=protocol.Reply(serial=9, rc=1)))
+        house.driver._perform(effects.AnswerClient(client=request.client, answer=protocol.Reply(serial=9, rc=1)))
         length = int.from_bytes(await reader.readexactly(4), "big")
         assert protocol.decode_answer(await reader.readexactly(length)) == protocol.Reply(serial=9, rc=1)
         writer.close()
@@ -326,11 +327,11 @@ def test_remote_node_support_is_loaded_when_the_first_one_is_configured(
             return effects.AppendJournal(key=key, records=((Position(0, key), xml),))
 
         house.script.replies[events.ManagerStarted] = [saves(1, b'<primitive id="web"/>')]
-        house.daemon.start(NOTHING_STORED)
+        house.driver.start(NOTHING_STORED)
         await house.until(lambda: bool(house.script.seen(events.SaveFinished)))
-        assert house.daemon._remotes is None
-        house.daemon._perform(saves(2, b'<primitive id="far" type="remote"/>'))
-        assert house.daemon._remotes is not None
+        assert house.driver._remotes is None
+        house.driver._perform(saves(2, b'<primitive id="far" type="remote"/>'))
+        assert house.driver._remotes is not None
 
     inside(test, tmp_path, monkeypatch)
 
@@ -373,8 +374,8 @@ def test_a_busy_manager_updates_its_liveness_timestamp_with_or_without_a_watchdo
     watchdog: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def test(house: House) -> None:
-        house.daemon._state_machine = busy = Busy(house.places.liveness_file)
-        house.daemon.start(NOTHING_STORED)
+        house.driver._state_machine = busy = Busy(house.places.liveness_file)
+        house.driver.start(NOTHING_STORED)
         await house.until(lambda: bool(busy.ages))
         assert busy.ages[0] > 0  # the feeder keeps the node's promise, whatever the manager does
 
@@ -385,14 +386,14 @@ def test_a_busy_manager_updates_its_liveness_timestamp_with_or_without_a_watchdo
 def test_many_events_do_not_starve_the_loop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async def test(house: House) -> None:
         for _ in range(3):
-            house.daemon.post(events.ClientGone(client=1))
+            house.driver.post(events.ClientGone(client=1))
         handled: list[int] = []
         while len(house.script.seen(events.ClientGone)) < 3:
             await asyncio.sleep(0)
             handled.append(len(house.script.seen(events.ClientGone)))
         assert {1, 2, 3} <= set(handled)
 
-    monkeypatch.setattr(daemon, "_BATCH_TIME_LIMIT_NS", 0)
+    monkeypatch.setattr(driver, "_BATCH_TIME_LIMIT_NS", 0)
     inside(test, tmp_path, monkeypatch)
 
 
@@ -401,11 +402,11 @@ def test_a_flood_of_requests_delays_neither_the_cluster_nor_root(
 ) -> None:
     async def test(house: House) -> None:
         for number in range(1_000):
-            house.daemon.post(
+            house.driver.post(
                 events.Asked(client=1, uid=4242, user="rita", request=protocol.StatusQuery(serial=number))
             )
-        house.daemon.post(events.Asked(client=2, uid=0, user="root", request=protocol.StatusQuery(serial=0)))
-        house.daemon.post(events.ClientGone(client=3))
+        house.driver.post(events.Asked(client=2, uid=0, user="root", request=protocol.StatusQuery(serial=0)))
+        house.driver.post(events.ClientGone(client=3))
         await house.until(lambda: len(house.script.seen(events.Asked)) > 1_000)
         seen = house.script.events
         users = [event.user for event in seen if isinstance(event, events.Asked)]

@@ -1,0 +1,107 @@
+"""Builds the manager's agent runner, together with the checks that monitor its services."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from typing import Protocol
+
+from quorate.core import effects, events
+from quorate.core.manager import Manager
+from quorate.core.quorum.conditions import Presence
+from quorate.host import places
+from quorate.host.log import Log
+from quorate.host.optional_parts import OptionalPartGuards
+from quorate.model import settings
+from quorate.model.cib.file_systems import find_needed_directories
+
+from .address_driver import AddressDriver
+from .agent_times import AgentDurationRecorder
+from .disk_health import DiskChecker, DiskHealthMonitor
+from .disk_space import DiskSpaceReporter
+from .own_attributes import (
+    LeftoverProcessPublisher,
+    LocalCheck,
+    UsageMonitor,
+)
+
+
+class AgentExecutor(Protocol):
+    """The part of the interface of `host/agents.AgentRunner` that the driver uses."""
+
+    def perform(
+        self, effect: effects.RunAgent | effects.RunFenceAgent | effects.KillAgent | effects.LoadMetadata
+    ) -> None: ...
+
+    def close(self) -> None: ...
+
+
+StartCheck = Callable[[effects.RunAgent], events.AgentExited | None]
+AgentExecutorFactory = Callable[[asyncio.AbstractEventLoop, Callable[[events.Event], None], StartCheck], AgentExecutor]
+
+
+def agent_runner_factory(
+    local_settings: settings.Settings,
+    paths: places.Places,
+    log: Log,
+    checks: list[LocalCheck],
+    guards: OptionalPartGuards,
+    addresses: AddressDriver | None,
+    manager: Manager | None = None,
+) -> AgentExecutorFactory:
+    """Return a factory for the agent runner.
+
+    The factory first kills the actions that a previous manager left running. It adds the checks that monitor services
+    to `checks`.
+    """
+    from quorate.host.agents import AgentRunner, AgentSettings
+    from quorate.host.keys import remote_key_of
+    from quorate.model.files import remote_key
+
+    def list_peers() -> list[str]:
+        presences = manager.state.presences if manager is not None else {}
+        return [name for name in presences if presences[name] is Presence.ONLINE and name != local_settings.node]
+
+    variables = {"QUORATE_CONFIG": local_settings.source, "QUORATE_RUN": str(paths.run)}
+    agent_settings = AgentSettings(
+        run_directory=paths.run,
+        variables=variables,
+        secrets=paths.secrets_dir,
+        peers=list_peers,
+        can_fail_over=lambda: manager is not None and manager.can_fail_over(),
+        dc=lambda: manager.situation.dc if manager is not None else None,
+        needed_directories=lambda resource: (
+            find_needed_directories(manager.state.cib, resource, local_settings.node) if manager is not None else ()
+        ),
+        bundle_key_provider=lambda container, node: remote_key.render(remote_key_of(local_settings, node)),
+    )
+
+    def make_runner(
+        loop: asyncio.AbstractEventLoop, post: Callable[[events.Event], None], check_start: StartCheck
+    ) -> AgentExecutor:
+        agent_times = AgentDurationRecorder(loop, paths.state_dir, post, lambda: manager.state.cib if manager else None)
+        runner = AgentRunner(
+            loop, agent_times.on_event, agent_settings, guards["events"], check_start, guards["incidents"]
+        )
+        for orphan in runner.prepare():
+            severity = "error" if orphan.outcome == "survives" else "notice"
+            log.write(
+                severity, "orphan", {"what": orphan.command_line, "pid": str(orphan.pid), "outcome": orphan.outcome}
+            )
+        if reason := runner.services.groups.unavailable_reason:
+            log.write("notice", "no-service-groups", {"why": reason})
+        usage_monitor = UsageMonitor(loop, runner.services.locations, post, guard=guards["usage"])
+        list_active = manager.executor.activating_requests if manager is not None else tuple
+        disk_space = DiskSpaceReporter(local_settings.node, list_active, post, log.write)
+        disk_health_monitor = DiskHealthMonitor(
+            loop, DiskChecker((str(paths.state_dir),)), lambda: runner.services.mounts, post, log.write, disk_space
+        )
+        usage_monitor.start()
+        disk_health_monitor.start()
+        checks.append(usage_monitor)
+        checks.append(disk_health_monitor)
+        checks.append(disk_space)
+        checks.append(LeftoverProcessPublisher(loop, runner.services.left_running, post))
+        return agent_times.wrap(runner if addresses is None else addresses.wrap(runner, agent_times.on_event))
+
+    return make_runner
