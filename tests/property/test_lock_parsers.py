@@ -112,6 +112,7 @@ def test_the_driver_accepts_only_a_valid_grant(body: bytes, operation: Operation
 @pytest.fixture(scope="module")
 def agent() -> ModuleType:
     module = ModuleType("lock_agent")
+    module.__file__ = str(AGENT)
     exec(compile(AGENT.read_text(), str(AGENT), "exec"), module.__dict__)
     return module
 

@@ -38,6 +38,7 @@ def plan(**fields: int) -> LeasePlan:
 @pytest.fixture(scope="module")
 def agent() -> ModuleType:
     module = ModuleType("lock_agent")
+    module.__file__ = str(AGENT)
     exec(compile(AGENT.read_text(), str(AGENT), "exec"), module.__dict__)
     return module
 
