@@ -9,14 +9,14 @@ from click.testing import CliRunner
 
 from quorate.cli.status import status as status_command
 from quorate.model.cib import Cib
-from quorate.model.zones import UTC, LocalTime
+from quorate.model.dates.zones import UTC, LocalTime
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import capturing_invocation
 from quorate.tools.monitor.headlines import headlines
 from quorate.tools.monitor.status import build_status
 from quorate.tools.monitor.text import format_simple_status
-from tests.unit.core.doctor.states import NOW
-from tests.unit.core.doctor.verdict_helpers import MATRIX
+from tests.unit.diagnosis.doctor.states import NOW
+from tests.unit.diagnosis.doctor.verdict_helpers import MATRIX
 from tests.unit.tools.monitor.monitor_helpers import run
 
 from .fake_manager import CIB, FakeManager

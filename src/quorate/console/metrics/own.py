@@ -11,7 +11,9 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from quorate.core.doctor import (
+from quorate.core.scheduler import WorkingSet
+from quorate.core.scheduler.outcome import primitives
+from quorate.diagnosis.doctor import (
     TRANSITIONAL_STATES,
     failed_resource_ids,
     is_serving,
@@ -19,18 +21,16 @@ from quorate.core.doctor import (
     summarize_health,
     unreachable_resources,
 )
-from quorate.core.scheduler import WorkingSet
-from quorate.core.scheduler.outcome import primitives
 from quorate.model.arbiters import Verdict
 from quorate.model.cib import Cib
 from quorate.model.ids import SECOND
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import Sentence
 from quorate.model.words import in_words
+from quorate.tools.monitor.overview import PARTITION_RIGHTS
 from quorate.tools.monitor.resources import is_disabled
 from quorate.tools.monitor.status import ClusterStatus
 from quorate.tools.monitor.storage_sets import CacheMode, StorageSetLocation, StorageSetState, storage_set_states
-from quorate.tools.overview import PARTITION_RIGHTS
 
 from .samples import MetricFamily, MetricSamples
 

@@ -19,9 +19,9 @@ from quorate.base.shortages import TryAgain
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host import clock
+from quorate.host.event_loop.timers import Loop
 from quorate.host.services.definition import ServiceDefinition
 from quorate.host.services.lifecycle import SPAWNING_ACTIONS, ServiceTracker
-from quorate.host.timers import Loop
 
 from .agents_log import AgentsLog
 from .blocked_recoveries import BlockedRecoveries

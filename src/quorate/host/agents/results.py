@@ -9,7 +9,7 @@ import msgspec
 
 from quorate.core import events as ev
 from quorate.host.services.clearing import CleanupResult, format_processes
-from quorate.model.masks import mask_known_values, mask_secrets
+from quorate.model.masking.masks import mask_known_values, mask_secrets
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import LocalizedError
 

@@ -12,7 +12,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.services.lifecycle import ServiceTracker
-from quorate.model.masks import mask_secrets
+from quorate.model.masking.masks import mask_secrets
 
 from . import agents_log
 from .failures.process_exits import describe_unit_exit

@@ -10,8 +10,8 @@ from quorate.core import effects, events
 from quorate.core.manager import Manager
 from quorate.core.quorum.conditions import Presence
 from quorate.host import places
+from quorate.host.event_loop.optional_parts import OptionalPartGuards
 from quorate.host.log import Log
-from quorate.host.optional_parts import OptionalPartGuards
 from quorate.model import settings
 from quorate.model.cib.file_systems import find_needed_directories
 

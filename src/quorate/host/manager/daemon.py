@@ -25,16 +25,19 @@ import msgspec
 
 from quorate._version import FULL_VERSION
 from quorate.core.manager import Manager, ManagerConfiguration
-from quorate.host import last_exit, netlink, places, realtime
-from quorate.host.kept_settings import (
+from quorate.host import places
+from quorate.host.event_loop.optional_parts import OptionalPartGuards
+from quorate.host.linux import netlink
+from quorate.host.log import Log
+from quorate.host.process import realtime
+from quorate.host.state import last_exit
+from quorate.host.state.kept_settings import (
     SUPERSEDED_FILE,
     load_agreed_settings,
     load_engine_switch,
     matches_agreed_settings,
     node_settings,
 )
-from quorate.host.log import Log
-from quorate.host.optional_parts import OptionalPartGuards
 from quorate.model import settings
 
 from . import reserve

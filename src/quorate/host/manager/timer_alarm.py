@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 from quorate.core import events
 from quorate.host import clock
-from quorate.host.timers import Timers
+from quorate.host.event_loop.timers import Timers
 from quorate.model.ids import SECOND
 
 

@@ -23,7 +23,7 @@ from quorate.base.locations import config_path
 from quorate.model.cib import Cib
 from quorate.model.cib.masks import has_mask
 from quorate.model.files.toml import values_of
-from quorate.model.masks import SecretMasker, mask_commands
+from quorate.model.masking.masks import SecretMasker, mask_commands
 from quorate.model.messages import enrolment
 from quorate.model.secrets import MASKED
 from quorate.model.settings import Settings, decode_file
@@ -35,7 +35,7 @@ from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..node_files import is_local_address, is_manager_running, read_settings, write_atomically
+from ..node.node_files import is_local_address, is_manager_running, read_settings, write_atomically
 from ..setup.check import examine_link
 from . import resources
 from .document import Document

@@ -8,20 +8,20 @@ from contextlib import closing
 import msgspec
 from lxml import etree
 
-from quorate.core.doctor import holds_harmless_services, unreachable_notes
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.working_set import WorkingSet
 from quorate.core.scheduler.working_set.terms import Requires
-from quorate.model.escaping import escape_one_line
+from quorate.diagnosis.doctor import holds_harmless_services, unreachable_notes
+from quorate.model.dates.time import clamp_to_calendar
+from quorate.model.dates.zones import LocalTime
 from quorate.model.messages import protocol
-from quorate.model.time import clamp_to_calendar
+from quorate.model.text.escaping import escape_one_line
 from quorate.model.values import parse_digits
 from quorate.model.words import in_words
-from quorate.model.zones import LocalTime
 
 from ..backends import is_offline, open_backend
-from ..cib_text import parse_cib_root
+from ..command_line.cib_text import parse_cib_root
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from . import causes, drbd, text, trials

@@ -15,13 +15,13 @@ from quorate.host import clock, places
 from quorate.host.log import Log
 from quorate.host.manager import driver
 from quorate.host.manager.agent_setup import StartCheck
+from quorate.host.shared_memory.stamp import StampReader
 from quorate.host.sockets import listen
-from quorate.host.stamp import StampReader
 from quorate.model.engine import group
 from quorate.model.entries import Position
 from quorate.model.ids import MILLISECOND, ViewId
 from quorate.model.messages import protocol
-from quorate.model.promises import FeederTerms, Promise
+from quorate.model.self_fencing.promises import FeederTerms, Promise
 from quorate.model.settings import Settings
 from tests import build
 from tests.waiting import PATIENCE_SECONDS

@@ -12,15 +12,16 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from quorate.model.confinement import Need, Unconfined
+from quorate.model.access.confinement import Need, Unconfined
 
 # This runs in a separate process, because it forks and must be single-threaded.
 PLAYED = """
 import os, sys, threading, time
 from pathlib import Path
 import msgspec
-from quorate.host import clock, confinement as host
-from quorate.model import confinement as model
+from quorate.host import clock
+from quorate.host.process import confinement as host
+from quorate.model.access import confinement as model
 from quorate.tools.confinement import problems
 
 folder, case = Path(sys.argv[1]), sys.argv[2]

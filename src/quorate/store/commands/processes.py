@@ -1,0 +1,158 @@
+"""Finds and signals the processes of a job that runs under a claim (a named lock that at most one node holds).
+
+The guardian is the helper process that keeps a claim while its job runs.
+
+Source: proc(5), prctl(2).
+"""
+
+from __future__ import annotations
+
+import contextlib
+import ctypes
+import os
+import signal
+import stat
+import time
+from collections import defaultdict
+from collections.abc import Callable, Iterable
+from pathlib import Path
+
+import msgspec
+
+from .holding import boottime_now
+
+# Every release recognizes a guardian by this name in its command line. `quorate._former_names` resolves it.
+GUARDIAN_MODULE = "quorate.tools.store.guardian"
+KILL_DELAY_SECONDS = 5.0  # between SIGTERM and SIGKILL
+_POLL_SECONDS = 0.05
+_PR_SET_CHILD_SUBREAPER = 36
+_PF_FORKNOEXEC = 0x40
+
+
+class Process(msgspec.Struct, frozen=True, kw_only=True):
+    """A live process. `start_ticks` is its start time in clock ticks since boot, which distinguishes it from a later
+    process with the same PID.
+    """
+
+    pid: int
+    parent_pid: int = msgspec.field(name="parent")
+    group_id: int = msgspec.field(name="group")
+    start_ticks: int = msgspec.field(name="started")
+    is_fork: bool = False  # it has executed no program since it was forked
+
+    @property
+    def identity(self) -> tuple[int, int]:
+        return self.pid, self.start_ticks
+
+
+def all_processes() -> list[Process]:
+    """Return all processes except zombies."""
+    processes = []
+    for pid in (int(name) for name in os.listdir("/proc") if name.isdecimal()):
+        fields = read_proc_file(pid, "stat").rpartition(b")")[2].split()
+        if fields and (fields[0] != b"Z" or int(fields[17]) > 1):  # other threads may outlive the main thread
+            processes.append(
+                Process(
+                    pid=pid,
+                    parent_pid=int(fields[1]),
+                    group_id=int(fields[2]),
+                    start_ticks=int(fields[19]),
+                    is_fork=bool(int(fields[6]) & _PF_FORKNOEXEC),
+                )
+            )
+    return processes
+
+
+def read_proc_file(pid: int, name: str) -> bytes:
+    """Return the contents of a file in /proc/PID, or b"" if the process has exited or may not be inspected."""
+    try:
+        return Path(f"/proc/{pid}/{name}").read_bytes()
+    except OSError:
+        return b""
+
+
+class OpenPipes(msgspec.Struct, frozen=True, kw_only=True):
+    """The unnamed pipes of which a process has only one end."""
+
+    read_only: set[str]
+    write_only: set[str]
+
+
+def open_pipes(pid: int) -> OpenPipes:
+    """Return the pipes of a process, or none if it has exited or may not be inspected."""
+    read, written = set[str](), set[str]()
+    with contextlib.suppress(OSError):
+        for link in Path(f"/proc/{pid}/fd").iterdir():
+            with contextlib.suppress(FileNotFoundError):  # The descriptor was closed meanwhile.
+                if (target := os.readlink(link)).startswith("pipe:"):
+                    (written if link.lstat().st_mode & stat.S_IWUSR else read).add(target)
+    return OpenPipes(read_only=read - written, write_only=written - read)
+
+
+def with_descendants(roots: Iterable[Process], processes: Iterable[Process]) -> list[Process]:
+    """Return the roots and all their descendants, without duplicates."""
+    children = defaultdict[int, list[Process]](list)
+    for process in processes:
+        children[process.parent_pid].append(process)
+    process_tree = list(roots)
+    for process in process_tree:
+        process_tree += children.pop(process.pid, [])
+    return list(dict.fromkeys(process_tree))
+
+
+def descendants(pid: int, *, excluded: frozenset[tuple[int, int]] = frozenset()) -> list[Process]:
+    """Return the descendants of `pid`, except the children whose identity is in `excluded` and their descendants.
+
+    The guardians of nested claims are left out, because they must survive to release their claims.
+    """
+    processes = all_processes()
+    children = [process for process in processes if process.parent_pid == pid and process.identity not in excluded]
+    return [process for process in with_descendants(children, processes) if not is_guardian(process)]
+
+
+def own_child_pids() -> set[int]:
+    """Return the children of this process's main thread, including zombies and those that `hidepid` hides.
+
+    The result is empty if the kernel lacks CONFIG_PROC_CHILDREN.
+    """
+    return set(map(int, read_proc_file(os.getpid(), f"task/{os.getpid()}/children").split()))
+
+
+def is_guardian(process: Process) -> bool:
+    """Return whether a process is the guardian of a claim.
+
+    The guardian forks the job's main process, which has the same command line until it executes the command. Only the
+    guardian is a process group leader.
+    """
+    return process.group_id == process.pid and read_proc_file(process.pid, "cmdline").split(b"\0")[2:4] == [
+        b"-m",
+        GUARDIAN_MODULE.encode(),
+    ]
+
+
+def set_subreaper(is_subreaper: bool) -> None:
+    """Choose whether this process adopts the orphans among its descendants. Raises OSError."""
+    if ctypes.CDLL(None, use_errno=True).prctl(_PR_SET_CHILD_SUBREAPER, ctypes.c_ulong(is_subreaper), 0, 0, 0) != 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+
+
+def send_signal(processes: Iterable[Process], signum: int) -> None:
+    """Send a signal, and then SIGCONT, because a stopped process would not act on it."""
+    for process in processes:
+        with contextlib.suppress(
+            ProcessLookupError, PermissionError
+        ):  # the process has exited, or it runs as another user and can only be waited for
+            os.kill(process.pid, signum)
+            os.kill(process.pid, signal.SIGCONT)
+
+
+def terminate(find_processes: Callable[[], list[Process]]) -> None:
+    """Send SIGTERM to the processes that `find_processes` returns, later SIGKILL, and return when none is left."""
+    send_signal(find_processes(), signal.SIGTERM)
+    deadline = boottime_now() + KILL_DELAY_SECONDS
+    while (
+        processes := find_processes() or find_processes()
+    ):  # one scan can miss a process whose parent forks and exits meanwhile
+        if boottime_now() >= deadline:
+            send_signal(processes, signal.SIGKILL)
+        time.sleep(_POLL_SECONDS)
