@@ -12,14 +12,11 @@ from pathlib import Path
 
 from quorate.base import atomic_file, directories
 from quorate.base.checks.programs import NotChecked, require_trusted
-from quorate.base.package_managers import (
-    Dnf,
-    RpmDatabase,
-    TaskFailed,
-    UpdateProgramRunner,
-    Zypper,
-    detect_package_manager,
-)
+from quorate.base.package_managers.detection import detect_package_manager
+from quorate.base.package_managers.dnf import Dnf
+from quorate.base.package_managers.rpm import RpmDatabase
+from quorate.base.package_managers.runner import TaskFailed, UpdateProgramRunner
+from quorate.base.package_managers.zypper import Zypper
 from quorate.model.settings import Settings
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.installation.layout import has_packaged_unit, is_installed_by_rpm, is_masked, path_in_root

@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 from quorate.analysis.drill.trial import ProbingClient
-from quorate.base.package_managers import TaskFailed, UpdateProgramRunner, detect_package_manager
+from quorate.base.package_managers.detection import detect_package_manager
+from quorate.base.package_managers.runner import TaskFailed, UpdateProgramRunner
 from quorate.tools.commands import agent_actions
 from quorate.tools.failure import CommandFailed
 from quorate.tools.invocation import write_private_file

@@ -15,7 +15,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from quorate.base.package_managers import UpdateProgramRunner
+from quorate.base.package_managers.runner import UpdateProgramRunner
 from quorate.model.text.patterns import lazy_pattern
 from quorate.model.update import Package
 

@@ -30,13 +30,9 @@ import msgspec
 
 from quorate import _build
 from quorate.base import atomic_file, directories
-from quorate.base.package_managers import (
-    PackageManager,
-    TaskFailed,
-    UpdateProgramRunner,
-    detect_package_manager,
-    require_program,
-)
+from quorate.base.package_managers.detection import detect_package_manager
+from quorate.base.package_managers.interface import PackageManager
+from quorate.base.package_managers.runner import TaskFailed, UpdateProgramRunner, require_program
 from quorate.core.update.updater import ClusterUpdateState, TaskResult, UpdateJob, Updater, UpdaterTask
 from quorate.host import clock, places
 from quorate.host.keys import read_private_file

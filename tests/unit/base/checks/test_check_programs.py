@@ -57,7 +57,7 @@ NO_CHECKS = {
         "store/commands/jobs.py",
     ),
     "administers the machine with the system's programs": (
-        "base/package_managers.py",
+        "base/package_managers/runner.py",
         "supervisor/unsupervised.py",
         "storage/volume_export/system.py",
         "tools/confinement/policy.py",

@@ -8,7 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from quorate.base.package_managers import PackageManager, UpdateProgramRunner, detect_package_manager
+from quorate.base.package_managers.detection import detect_package_manager
+from quorate.base.package_managers.interface import PackageManager
+from quorate.base.package_managers.runner import UpdateProgramRunner
 
 SYSTEM_PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
 # Debian does not install dnf's plug-ins beside zypper, so tests/machines/packages.sh unpacks them here.

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.base.package_managers import TaskFailed
+from quorate.base.package_managers.runner import TaskFailed
 from quorate.model.update import Package
 
 from .package_roots import DNF_PLUGINS, INSTALL_HINT, PackageRoot

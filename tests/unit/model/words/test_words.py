@@ -103,7 +103,7 @@ PARTS = {
     "settings": ("core/quorum", "model/settings"),
     "update": (
         "host/update",
-        "base/package_managers.py",
+        "base/package_managers",
         "core/update",
         "diagnosis/doctor/departure.py",
         "core/manager/updating.py",
