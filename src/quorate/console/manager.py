@@ -27,10 +27,11 @@ from .actions.changes import StagedChangeFile
 from .actions.drafts import drafted_definitions, drafted_inheritance
 from .cluster import ALERT_LINK_ANSWERS, Principal, RequestRefused
 from .configuration_values import Agent, Definition, Definitions, Edits, Inheritance
-from .live.actions import ActionService, RequestSubmitter
+from .live.actions import ActionService
 from .live.connection import ManagerConnection
 from .live.doctor import DoctorCache
 from .live.node_queries import NodeReader
+from .live.submitter import RequestSubmitter
 from .live.visible_status import StatusViewer, incident_only_error, monotonic_seconds
 from .live.workers import Workers
 from .reading import status as status_reading

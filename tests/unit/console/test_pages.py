@@ -13,8 +13,8 @@ from msgspec.structs import replace
 from starlette.requests import Request
 
 from quorate.console.cluster import Principal, RequestRefused
-from quorate.console.live.actions import _outcome_unknown_error
 from quorate.console.live.connection import ManagerUnavailable, refusal_for_answer
+from quorate.console.live.submitter import _outcome_unknown_error
 from quorate.console.pages.language import Localizer
 from quorate.console.pages.overview import truncate
 from quorate.console.pages.proof import headline
