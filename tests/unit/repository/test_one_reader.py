@@ -29,7 +29,7 @@ FILES_BY_REASON = {
         model/cib/nvpairs.py model/cib/schema.py migration/core/sbd.py tools/apply/operator_state.py
         tools/apply/resources.py tools/commands/attributes.py tools/commands/shared_addresses.py
         tools/explain/changes.py tools/pacemaker_commands/cibsecret.py tools/shell/configuration.py
-        tools/shell/insertion.py tools/shell/levels/configure_changes.py tools/shell/levels/resource.py
+        tools/shell/insertion.py tools/shell/levels/configure_changes.py tools/shell/levels/resource_tracing.py
         tools/shell/removal.py
         tools/shell/structure.py storage/commands/renaming.py core/manager/watchdog_option.py
         console/reading/inherited.py migration/keepalived/director.py
