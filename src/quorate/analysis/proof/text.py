@@ -66,22 +66,9 @@ _DERIVED_CAUSES = frozenset(
 def format_proof(inputs: ProofInputs, proof: Proof, remedies: dict[str, Remedy], *, verbose: bool = False) -> list[str]:
     # `NO_FAULT_KEY` is also the text of the verdict on the cluster without any fault.
     faults = [verdict for verdict in proof.verdicts if verdict.text != NO_FAULT_KEY]
-    output = [
-        _format_header(inputs, proof, len(faults)),
-        *(f"{'FENCING':<{LABEL_WIDTH}}{broken_group.reason}" for broken_group in inputs.broken_devices),
-    ]
-    output += [f"{'MEMORY':<{LABEL_WIDTH}}{in_words(shortage.message)}" for shortage in inputs.memory_shortages]
-    output += [f"{'DRBD':<{LABEL_WIDTH}}{in_words(message)}" for message in drbd_messages(inputs)]
-    # a promise is a node's guarantee to self-fence within a known time after it loses contact
-    output += [f"{'PROMISE':<{LABEL_WIDTH}}{in_words(message)}" for message in summarize_promises(inputs.promises)]
-    output += [f"{'PRESENT':<{LABEL_WIDTH}}{in_words(message)}" for message in present_state_messages(proof)]
-    if inputs.is_in_maintenance:
-        output.append(
-            f"{'MAINTENANCE':<{LABEL_WIDTH}}no fault is recovered until `crm maintenance off`; this is what happens afterwards"
-        )
+    output = [_format_header(inputs, proof, len(faults)), *_format_conditions(inputs, proof)]
     if not any(verdict.outcome is FaultOutcome.UNSAFE for verdict in proof.verdicts):
         output.append(f"{FaultOutcome.UNSAFE.text:<{LABEL_WIDTH}}none: no service ever had two owners")
-    hidden_count, shown_remedies = 0, set[tuple[str, ...]]()
     width = max(
         FAULT_WIDTH_MIN,
         min(
@@ -92,40 +79,8 @@ def format_proof(inputs: ProofInputs, proof: Proof, remedies: dict[str, Remedy],
             ),
         ),
     )
-    for outcome in (FaultOutcome.UNSAFE, FaultOutcome.ALL_DOWN, FaultOutcome.STAYS_DOWN, FaultOutcome.AT_RISK):
-        verdicts_by_cause: dict[object, list[FaultVerdict]] = {}  # grouped by cause, and by whether there is a remedy
-        for verdict in sorted(
-            (verdict for verdict in proof.verdicts if verdict.outcome is outcome),
-            key=lambda verdict: (verdict.fault_count, verdict.id not in remedies),
-        ):
-            # Only a limited number of remedies is simulated. A service without a monitor therefore counts as having
-            # a remedy even if none was simulated for it.
-            has_remedy = verdict.id in remedies or is_unmonitored(verdict, proof)
-            verdicts_by_cause.setdefault((verdict.fault_count > 1, has_remedy, cause_key(verdict, proof)), []).append(
-                verdict
-            )
-        for number, similar_verdicts in enumerate(verdicts_by_cause.values()):
-            if number >= ROWS_MAX and not verbose:
-                hidden_count += len(similar_verdicts)
-                continue
-            output += (
-                [format_row(verdict, proof, width) for verdict in similar_verdicts]
-                if verbose
-                else [format_row(similar_verdicts[0], proof, width, similar_verdicts)]
-            )
-            remedy_lines = tuple(
-                dict.fromkeys(
-                    line
-                    for verdict in similar_verdicts
-                    if verdict.id in remedies
-                    for line in remedies[verdict.id].lines
-                )
-            )
-            output += _format_remedy(
-                (SAME_REMEDY_TEXT,) if remedy_lines and remedy_lines in shown_remedies else remedy_lines,
-                similar_verdicts[0],
-            )
-            shown_remedies.add(remedy_lines)
+    grave_lines, hidden_count = _format_grave_verdicts(proof, remedies, width, verbose=verbose)
+    output += grave_lines
     outages = sorted(
         (verdict for verdict in faults if verdict.outcome is FaultOutcome.OUTAGE),
         key=lambda verdict: -verdict.outage_seconds,
@@ -169,6 +124,64 @@ def format_proof(inputs: ProofInputs, proof: Proof, remedies: dict[str, Remedy],
         if verdict.problem
     ]
     return output
+
+
+def _format_conditions(inputs: ProofInputs, proof: Proof) -> list[str]:
+    """Return the lines on the state of the cluster before any fault."""
+    output = [f"{'FENCING':<{LABEL_WIDTH}}{broken_group.reason}" for broken_group in inputs.broken_devices]
+    output += [f"{'MEMORY':<{LABEL_WIDTH}}{in_words(shortage.message)}" for shortage in inputs.memory_shortages]
+    output += [f"{'DRBD':<{LABEL_WIDTH}}{in_words(message)}" for message in drbd_messages(inputs)]
+    # a promise is a node's guarantee to self-fence within a known time after it loses contact
+    output += [f"{'PROMISE':<{LABEL_WIDTH}}{in_words(message)}" for message in summarize_promises(inputs.promises)]
+    output += [f"{'PRESENT':<{LABEL_WIDTH}}{in_words(message)}" for message in present_state_messages(proof)]
+    if inputs.is_in_maintenance:
+        output.append(
+            f"{'MAINTENANCE':<{LABEL_WIDTH}}no fault is recovered until `crm maintenance off`; this is what happens afterwards"
+        )
+    return output
+
+
+def _format_grave_verdicts(
+    proof: Proof, remedies: dict[str, Remedy], width: int, *, verbose: bool
+) -> tuple[list[str], int]:
+    """Return the rows of the grave verdicts with their remedies, and the number of verdicts that are left out."""
+    output: list[str] = []
+    hidden_count, shown_remedies = 0, set[tuple[str, ...]]()
+    for outcome in (FaultOutcome.UNSAFE, FaultOutcome.ALL_DOWN, FaultOutcome.STAYS_DOWN, FaultOutcome.AT_RISK):
+        verdicts_by_cause: dict[object, list[FaultVerdict]] = {}  # grouped by cause, and by whether there is a remedy
+        for verdict in sorted(
+            (verdict for verdict in proof.verdicts if verdict.outcome is outcome),
+            key=lambda verdict: (verdict.fault_count, verdict.id not in remedies),
+        ):
+            # Only a limited number of remedies is simulated. A service without a monitor therefore counts as having
+            # a remedy even if none was simulated for it.
+            has_remedy = verdict.id in remedies or is_unmonitored(verdict, proof)
+            verdicts_by_cause.setdefault((verdict.fault_count > 1, has_remedy, cause_key(verdict, proof)), []).append(
+                verdict
+            )
+        for number, similar_verdicts in enumerate(verdicts_by_cause.values()):
+            if number >= ROWS_MAX and not verbose:
+                hidden_count += len(similar_verdicts)
+                continue
+            output += (
+                [format_row(verdict, proof, width) for verdict in similar_verdicts]
+                if verbose
+                else [format_row(similar_verdicts[0], proof, width, similar_verdicts)]
+            )
+            remedy_lines = tuple(
+                dict.fromkeys(
+                    line
+                    for verdict in similar_verdicts
+                    if verdict.id in remedies
+                    for line in remedies[verdict.id].lines
+                )
+            )
+            output += _format_remedy(
+                (SAME_REMEDY_TEXT,) if remedy_lines and remedy_lines in shown_remedies else remedy_lines,
+                similar_verdicts[0],
+            )
+            shown_remedies.add(remedy_lines)
+    return output, hidden_count
 
 
 def present_state_messages(proof: Proof) -> Iterator[Sentence]:
