@@ -175,8 +175,20 @@ def init(
         code = corosync.write_corosync_files(settings, Path(corosync_conf) if corosync_conf else None, force)
         if code:
             return code
+    if code := _write_files(settings, settings_path, text, first_cib, needs_key=start):
+        return code
+    click.echo(f"{settings_path}: written for node {this} of cluster {cluster}.")
+    _print_warnings(settings, first_cib)
+    if start:
+        return _start(settings)
+    _print_next_steps(settings, first_cib)
+    return Exit.OK
+
+
+def _write_files(settings: Settings, settings_path: Path, text: str, first_cib: Cib | None, *, needs_key: bool) -> int:
+    """Write the key, the first CIB and quorate.toml, and return the exit code."""
     try:
-        _write_key_and_cib(settings, first_cib, needs_key=start)
+        _write_key_and_cib(settings, first_cib, needs_key=needs_key)
     except OSError as error:
         return print_error_and_return(
             Exit.CANTCREAT,
@@ -188,21 +200,24 @@ def init(
         return print_error_and_return(
             Exit.CANTCREAT, f"{settings_path} cannot be written ({error.strerror}); run as root or use --config"
         )
-    click.echo(f"{settings_path}: written for node {this} of cluster {cluster}.")
+    return Exit.OK
+
+
+def _print_warnings(settings: Settings, first_cib: Cib | None) -> None:
     # Like the doctor, this asks for no second link if all services are harmless.
     advice = [str(warning) for warning in settings.advice() if first_cib is None or warning.code != "one-path"]
     if first_cib is None and (token_advice := short_token_advice(settings)):
         advice.append(str(token_advice))
     for warning in (*advice, *_nonlocal_address_warnings(settings)):
         click.echo(f"warning: {warning}")
-    if start:
-        return _start(settings)
+
+
+def _print_next_steps(settings: Settings, first_cib: Cib | None) -> None:
     if first_cib is not None:
         click.echo("Start this node before the others: only it has the virtual IP in its configuration.")
     click.echo("Next, in this order:")
     for number, step in enumerate(_next_steps(settings, starts_first=first_cib is not None), start=1):
         click.echo(f"  {number}. {step}")
-    return Exit.OK
 
 
 def _check_new_cluster(
