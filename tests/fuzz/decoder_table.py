@@ -377,7 +377,7 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "host.agents.plans:_parse_lsb_header": (
         "### BEGIN INIT INFO\n# Provides: a\n# Description: b\n#  c\n### END INIT INFO\n",
     ),
-    "package_managers.dnf:_parse_dnf_transaction": ("Upgrading:\n shop  noarch  2-1  local  6.1 k\n",),
+    "base.package_managers.dnf:_parse_dnf_transaction": ("Upgrading:\n shop  noarch  2-1  local  6.1 k\n",),
     "migration.core.sbd:parse_sbd_header": (b"SBD_SBD_\x02\xff\0\0\0\0\x02\0\0\0\0\x05",),
     "migration.core.sbd:parse_sbd_settings": ('SBD_DEVICE="/dev/a;/dev/b"\nSBD_OPTS="-1 9"\n',),
     "model.storage.drbd:parse_settings": (b'<config><resource name="data"/></config>',),
