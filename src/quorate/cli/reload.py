@@ -1,7 +1,8 @@
 """The command `quorate reload`: switch this node to the installed version of quorate while its services keep running.
 
-The command tests the installed files and waits until a reload is safe (see the module `reload_lock`). It then asks the
-supervisor, the parent of the node's other processes, to replace them (see `supervisor/succession`).
+The command tests the installed files, checks the preconditions of an upgrade, and waits until a reload is safe (see the
+module `reload_lock`). It then asks the supervisor, the parent of the node's other processes, to replace them (see
+`supervisor/succession`).
 """
 
 from __future__ import annotations
@@ -40,13 +41,14 @@ class ReloadFailed(Exception):
 @click.option(
     "--timeout", "timeout_s", default=600, show_default=True, help="How many seconds to wait until a reload is safe."
 )
-@click.option("--force", is_flag=True, help="Do not wait until a reload is safe.")
+@click.option("--force", is_flag=True, help="Do not wait until a reload is safe, and only warn of unmet preconditions.")
 def reload(config: str | None, timeout_s: int, force: bool) -> int:
     """Change this node to the installed version while its services run.
 
     The command replaces all processes of quorate on this node. It stops and moves no service. It waits while the cluster is busy, while a
-    node is lost, and while another node is reloaded. If the installed version cannot take over, it says why and changes nothing."""
-    from quorate.supervisor import reloading, trial  # these load the whole program
+    node is lost, and while another node is reloaded. If the installed version cannot take over, or would harm a cluster with this
+    configuration, it says why and changes nothing."""
+    from quorate.supervisor import preconditions, reloading, trial  # these load the whole program
 
     from .reload_lock import ReloadLock
 
@@ -66,12 +68,14 @@ def reload(config: str | None, timeout_s: int, force: bool) -> int:
                 else "quorate does not run on this node; start it: systemctl start quorate"
             )
         checked_settings = trial.check_can_take_over(path, reload_status.format)
-        reload_lock = ReloadLock(
-            places.places(checked_settings), checked_settings, lambda text: click.echo(text, err=True)
-        )
+        precondition_check = preconditions.PreconditionCheck(checked_settings, reload_status.version, _report)
+        if not force:
+            precondition_check.run(is_final=False)
+        reload_lock = ReloadLock(places.places(checked_settings), checked_settings, _report)
         set_step("Waiting until no other node reloads")
         reload_lock.force_claim() if force else reload_lock.acquire(timeout_s)
         try:
+            precondition_check.run(is_forced=force)  # The configuration may have changed during the wait.
             set_step("Waiting for this node to run the installed version")
             problems = _request_reload(run_dir, reload_status.pid)
             set_step("Waiting for the probes of the services")
@@ -80,6 +84,9 @@ def reload(config: str | None, timeout_s: int, force: bool) -> int:
             reload_lock.release()
     except (places.PlaceError, settings.SettingsError, trial.TrialError) as error:
         click.echo(f"{error}\nNothing has changed.", err=True)
+        return ExitCode.CONFIG
+    except preconditions.PreconditionError as error:
+        click.echo(f"{error}\nNothing has changed. To reload anyway: quorate reload --force", err=True)
         return ExitCode.CONFIG
     except TimeoutError as error:
         click.echo(f"{error}\nNothing has changed. To reload anyway: quorate reload --force", err=True)
@@ -94,6 +101,10 @@ def reload(config: str | None, timeout_s: int, force: bool) -> int:
         click.echo(f"Not done: {problem}", err=True)
     click.echo(_format_outcome(checked_settings.node, reload_status.version))
     return ExitCode.ERROR if problems else 0
+
+
+def _report(text: str) -> None:
+    click.echo(text, err=True)
 
 
 def _format_outcome(node: str, old_version: str) -> str:

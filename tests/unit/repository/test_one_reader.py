@@ -57,6 +57,7 @@ FILES_BY_REASON = {
     """,
     "must get the same result as a node with an earlier release": """
         core/fencing/last_owners.py core/quorum/stop_timeouts.py model/cib/holdings.py
+        supervisor/preconditions/former_reading.py
     """,
 }
 

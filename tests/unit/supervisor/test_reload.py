@@ -13,12 +13,14 @@ import click
 import pytest
 from click.testing import CliRunner
 
+from quorate._version import FULL_VERSION
 from quorate.cli.reload import reload
 from quorate.host import clock, places, state_format
 from quorate.host.manager.storage import StateStorage
 from quorate.host.stamp import StampReader, StampWriter
 from quorate.model.entries import Position
 from quorate.model.ids import SECOND
+from quorate.model.messages import protocol
 from quorate.supervisor import handover, reloading, trial
 from quorate.supervisor.children import ChildProcess
 from quorate.supervisor.succession import ProcessReplacement
@@ -60,6 +62,55 @@ def said(config: Path) -> str:
     assert done.return_value, done
     assert not (config.parent / "run" / "reload").exists(), "the supervisor was asked"
     return done.output
+
+
+STRAY_PLUG = build.cib_xml(
+    build.primitive("power", build.parameters("power", plug="1", pcmk_host_map="r1:2"), "stonith:fence_apc")
+    + build.primitive("r1", agent="ocf:pacemaker:remote"),
+    nodes=1,
+).encode()
+
+
+@pytest.mark.parametrize(
+    ("version", "options", "cibs", "expected_steps", "expected_text"),
+    [
+        ("0.1.0", [], [STRAY_PLUG], [], "error: power: Its plug= is now obeyed"),
+        ("0.1.0", [], [CIB, STRAY_PLUG], ["acquire", "release"], "Nothing has changed"),
+        ("0.1.0", [], [None, CIB], ["acquire", "reload", "release"], ""),
+        ("0.1.0", ["--force"], [STRAY_PLUG], ["force_claim", "reload", "release"], "warning: power: "),
+        ("0.1.0", ["--force"], [None], ["force_claim", "reload", "release"], "no precondition of the upgrade was"),
+        (FULL_VERSION, [], [], ["acquire", "reload", "release"], ""),
+    ],
+    ids=["refused", "changed-meanwhile", "late-answer", "forced", "no-answer", "same-version"],
+)
+def test_preconditions_are_checked_before_anything_changes(
+    config: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    version: str,
+    options: list[str],
+    cibs: list[bytes | None],
+    expected_steps: list[str],
+    expected_text: str,
+) -> None:
+    reloading.ReloadFiles(config.parent / "run").update_status(reloading.SupervisorStatus(os.getpid(), version))
+    replies = (protocol.StatusReply(serial=1, cib=cib) if cib else None for cib in cibs)
+    steps: list[str] = []
+
+    def record(step: str) -> Callable[..., tuple[()]]:
+        def run(*_: object) -> tuple[()]:
+            steps.append(step)
+            return ()
+
+        return run
+
+    monkeypatch.setattr("quorate.supervisor.preconditions.gathering.ask", lambda *_: next(replies))
+    monkeypatch.setattr("quorate.cli.reload._request_reload", record("reload"))
+    monkeypatch.setattr("quorate.cli.reload_lock.ReloadLock.wait_for_probes", lambda _: None)
+    for method in ("acquire", "force_claim", "release"):
+        monkeypatch.setattr(f"quorate.cli.reload_lock.ReloadLock.{method}", record(method))
+    result = CliRunner().invoke(reload, ["--config", str(config), *options], standalone_mode=False)
+    assert (steps, result.return_value) == (expected_steps, 0 if "reload" in expected_steps else 78), result
+    assert expected_text in result.output if expected_text else result.output.startswith("n1 runs version")
 
 
 def test_a_sound_installation_can_take_over(config: Path) -> None:
