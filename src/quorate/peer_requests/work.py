@@ -11,11 +11,11 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.host.kept_settings import matches_agreed_settings, update_config_file
 from quorate.host.places import PlaceError, places
-from quorate.host.removal_mark import set_removal_mark
 from quorate.host.secrets import SecretError, SecretStore
-from quorate.model.masks import MaskError
+from quorate.host.state.kept_settings import matches_agreed_settings, update_config_file
+from quorate.host.state.removal_mark import set_removal_mark
+from quorate.model.masking.masks import MaskError
 from quorate.model.messages import peer_requests
 from quorate.model.messages.peer_requests import (
     CheckSettingsRequest,
@@ -30,10 +30,10 @@ from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.state.drills import StoreDrillRecordRequest
 from quorate.model.state.history import FetchForkRequest
 from quorate.model.words import error_message
-from quorate.tools import drills
+from quorate.tools.cluster import drills
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history.reader import read_fork_and_mark_seen
-from quorate.tools.node_files import read_settings
+from quorate.tools.node.node_files import read_settings
 from quorate.tools.pacemaker_commands import execute
 
 # These take megabytes, and only an administrator's command needs them. So the first such request imports them.

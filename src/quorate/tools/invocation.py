@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING, BinaryIO, Protocol
 import msgspec
 
 from quorate.base.manual import with_installed_pages
-from quorate.model.escaping import allows_colour, escape_for_terminal, escape_lines, escape_one_line
-from quorate.model.zones import LocalTime, Zone, find_zone
+from quorate.model.dates.zones import LocalTime, Zone, find_zone
+from quorate.model.text.escaping import allows_colour, escape_for_terminal, escape_lines, escape_one_line
 
 if TYPE_CHECKING:
     from .client import ManagerTransport
@@ -200,7 +200,7 @@ def private_opener(path: str, flags: int) -> int:
     root overwrite some other file. `open_file` therefore follows another user's link only if that user also owns its
     target.
     """
-    from quorate.checks.links import open_file  # imported late, because most commands write no file
+    from quorate.base.checks.links import open_file  # imported late, because most commands write no file
 
     return open_file(path, flags, 0o600)
 

@@ -11,12 +11,12 @@ import pytest
 
 from quorate.model.fencing.devices import AgentCapabilities, minimal_capabilities
 from quorate.model.messages import protocol
+from quorate.storage.commands.arguments import ExportProtocol
 from quorate.supervisor.preconditions import table
 from quorate.supervisor.preconditions.facts import UpgradeFacts
-from quorate.tools.storage.arguments import ExportProtocol
 from tests import REPO_ROOT, build
 from tests.build import meta, primitive
-from tests.unit.tools.storage.configuration import with_set
+from tests.unit.storage.commands.configuration import with_set
 
 REFUSED, WARNED, SILENT = {True}, {False}, set[bool]()
 CHECKS = {**table.FROM_0_2, **table.FROM_0_1, **table.FROM_EARLY_0_1}

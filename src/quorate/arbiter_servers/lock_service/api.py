@@ -27,9 +27,9 @@ from starlette.requests import ClientDisconnect, Request
 from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
-from quorate.core import locks
-from quorate.core.locks import LockOutcome
-from quorate.core.plain_locks import PlainOperation
+from quorate.arbiter_servers.core import locks
+from quorate.arbiter_servers.core.locks import LockOutcome
+from quorate.arbiter_servers.core.plain_locks import PlainOperation
 from quorate.host import clock
 from quorate.host.web.access import RateLimiter, network_of
 from quorate.host.web.entrance import mark_authenticated
@@ -38,7 +38,7 @@ from quorate.host.web.methods import allow_header
 from quorate.model.access.rules import Role
 from quorate.model.access.table import LOCK_SERVICE, PLAIN_LOCK_SERVICE
 from quorate.model.arbiters import Operation
-from quorate.model.untrusted import decode_json
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.values import parse_digits
 
 from . import openapi

@@ -45,31 +45,32 @@ from quorate.base import frames
 from quorate.base.shortages import TryAgain, pause_after_failed_accept, require_descriptors, try_start_thread
 from quorate.core.arbitration import disk, disk_format, disk_timing
 from quorate.core.arbitration.disk_majority import count_spare_disks
-from quorate.host import clock, keys, places, realtime, run_reserve, sockets
-from quorate.host.disk_threads import read_in_thread
-from quorate.host.kept_settings import node_settings
+from quorate.host import clock, keys, places, run_reserve, sockets
+from quorate.host.disk.endpoint import FRAME_BYTES_MAX, socket_of
+from quorate.host.event_loop.disk_threads import read_in_thread
+from quorate.host.event_loop.timers import Timers
 from quorate.host.log import Log
+from quorate.host.process import realtime
+from quorate.host.process.spare import WAIT, wait_for_go
 from quorate.host.self_fencing import COMMAND_MS, call_with_short_wait, self_fence
-from quorate.host.shared_record import RecordReader
+from quorate.host.shared_memory.shared_record import RecordReader
+from quorate.host.shared_memory.stamp import ARMED, StampReader, StampWriter, watchdog_stamp_of
 from quorate.host.sockets.admission import is_allowed
 from quorate.host.sockets.half_sent import Deadlines
-from quorate.host.spare import WAIT, wait_for_go
-from quorate.host.stamp import ARMED, StampReader, StampWriter, watchdog_stamp_of
-from quorate.host.timers import Timers
+from quorate.host.state.kept_settings import node_settings
 from quorate.model import settings
 from quorate.model.access.table import CONNECTIONS, QUORUM_DISK
 from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Question, Verdict
-from quorate.model.decoding import decoded
+from quorate.model.encoding.decoding import decoded
 from quorate.model.files import authkey
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.promises import FeederState
+from quorate.model.self_fencing.promises import FeederState
 from quorate.model.words import LANGUAGES, table
 
 from . import coming
 from .access import DiskError, DiskThread, QuorumDisk, open_disk
 
 EXIT_CONFIGURATION = 78
-FRAME_BYTES_MAX = 64 * 1024
 CLIENTS_MAX = QUORUM_DISK.limits[CONNECTIONS].root
 _OPEN_RETRY_NS = SECOND
 _LOCK_RETRY_NS = 100 * MILLISECOND
@@ -83,10 +84,6 @@ class DiskList(msgspec.Struct, frozen=True, kw_only=True):
     """The disks whose processes the watchdog feeder watches. The supervisor publishes it."""
 
     arbiters: tuple[str, ...]
-
-
-def socket_of(run_dir: Path, arbiter: str) -> Path:
-    return run_dir / f"disk-{arbiter}.sock"
 
 
 def stamp_of(run_dir: Path, arbiter: str) -> Path:

@@ -30,28 +30,29 @@ import msgspec
 
 from quorate import _build
 from quorate.base import atomic_file, directories
-from quorate.core.update.updater import ClusterUpdateState, TaskResult, UpdateJob, Updater, UpdaterTask
-from quorate.host import builds, clock, places
-from quorate.host.keys import read_private_file
-from quorate.host.log import Log
-from quorate.host.manager_client import ask
-from quorate.host.sockets.exchange import NotRunning
-from quorate.model import python, settings
-from quorate.model.files import remote_key
-from quorate.model.files.authkey import AuthKeyError
-from quorate.model.ids import SECOND
-from quorate.model.messages import protocol
-from quorate.model.sentences import say
-from quorate.model.untrusted import decode_json
-from quorate.model.update import PAUSED_STEPS, RESULT_ATTRIBUTE, Package, PackageSurvey, UpdateStep
-from quorate.model.words import in_words
-from quorate.package_managers import (
+from quorate.base.package_managers import (
     PackageManager,
     TaskFailed,
     UpdateProgramRunner,
     detect_package_manager,
     require_program,
 )
+from quorate.core.update.updater import ClusterUpdateState, TaskResult, UpdateJob, Updater, UpdaterTask
+from quorate.host import clock, places
+from quorate.host.keys import read_private_file
+from quorate.host.log import Log
+from quorate.host.process import builds
+from quorate.host.sockets.exchange import NotRunning
+from quorate.host.sockets.manager_client import ask
+from quorate.model import python, settings
+from quorate.model.encoding.untrusted import decode_json
+from quorate.model.files import remote_key
+from quorate.model.files.authkey import AuthKeyError
+from quorate.model.ids import SECOND
+from quorate.model.messages import protocol
+from quorate.model.sentences import say
+from quorate.model.update import PAUSED_STEPS, RESULT_ATTRIBUTE, Package, PackageSurvey, UpdateStep
+from quorate.model.words import in_words
 
 from . import reboots
 from .reboots import RebootInhibitor

@@ -18,17 +18,17 @@ from pathlib import Path
 import msgspec
 
 from quorate.base.frames import frame, read
-from quorate.host.listening import read_socket_id
 from quorate.host.places import Places
 from quorate.host.sockets.admission import ConnectionQuota, is_root
 from quorate.host.sockets.credentials import CLIENT_GROUP, group_id, is_in_group, peer_of
+from quorate.host.sockets.listening import read_socket_id
 from quorate.host.web.names import console_names, console_url
 from quorate.model.access.rules import Role
 from quorate.model.access.table import CONNECTIONS, LOGIN
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.messages.visits import CreateLoginLinkRequest, LoginLink
 from quorate.model.settings import Settings
 from quorate.model.state.console import AUTHORITY_FILE, CERTIFICATE_FILE
-from quorate.model.untrusted import decode_json
 
 from .judge import Authenticator, run_lookup
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from quorate.core.doctor import DoctorFacts, split_brain_protection
+from quorate.diagnosis.doctor import DoctorFacts, split_brain_protection
 from quorate.model.cib import Cib, options_at
 from quorate.model.cib.remotes import remote_nodes
 from quorate.model.fencing.configuration import read_devices

@@ -6,10 +6,10 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from quorate.core.doctor import split_brain_protection
-from quorate.core.doctor.fencing import SINGLE_HOST_BMC_AGENTS
 from quorate.core.fencing.watchdog_fencing import WATCHDOG_AGENT, may_be_armed
 from quorate.core.quorum.conditions import Presence
+from quorate.diagnosis.doctor import split_brain_protection
+from quorate.diagnosis.doctor.fencing import SINGLE_HOST_BMC_AGENTS
 from quorate.model.cib import Cib
 from quorate.model.cib.resolved import META, PARAMETERS, resolved
 from quorate.model.fencing.advice import ineffective_devices, ways_to_fence

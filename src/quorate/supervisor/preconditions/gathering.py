@@ -6,11 +6,11 @@ import os
 from pathlib import Path
 
 from quorate.base import watchdog_sysfs
-from quorate.checks.trusted_paths import foreign_writer
+from quorate.base.checks.trusted_paths import foreign_writer
 from quorate.core.fencing.watchdog_fencing import WATCHDOG_AGENT
 from quorate.host import clock, places
-from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning
+from quorate.host.sockets.manager_client import ask
 from quorate.model.agents import AgentError
 from quorate.model.cib import Cib
 from quorate.model.cib.resolved import resolved

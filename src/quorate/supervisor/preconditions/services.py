@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.core.doctor.storage import nfs_export_findings
 from quorate.core.remotes.options import monitor_timeout_ns, providing_resource
 from quorate.core.remotes.rights import TRUSTED_META_ATTRIBUTE, is_trusted
 from quorate.core.scheduler import resources_refused_without_protection
+from quorate.diagnosis.doctor.storage import nfs_export_findings
 from quorate.model.agents.kinds import holds_data
 from quorate.model.cib import bundles
 from quorate.model.cib.remotes import remote_names, remote_nodes
 from quorate.model.cib.resolved import META, PARAMETERS, resolved
 from quorate.model.cib.start_requirements import REQUIRES_NOTHING, find_relaxed_requirements
+from quorate.model.dates.time import parse_interval_ms
 from quorate.model.ids import SECOND
-from quorate.model.storage_sets import VOLUME_FRONT_AGENT
-from quorate.model.time import parse_interval_ms
+from quorate.model.storage.storage_sets import VOLUME_FRONT_AGENT
 from quorate.model.values import is_true
 from quorate.model.words import in_words
 

@@ -17,11 +17,10 @@ import msgspec
 from quorate.model.agents.programs import is_unsafe_variable
 from quorate.model.cib import Cib, bundles, unsupported, validate
 from quorate.model.cib.old_defaults import NEW_LOCATION_BY_OLD_DEFAULT
+from quorate.model.cib.pitfalls import ambiguous_dates, is_clustermon_with_agent
 from quorate.model.cib.remotes import remote_and_guest_names
 from quorate.model.cib.resolved import Resolver, resolve_resource
-from quorate.model.dlm import DAEMON_AGENT as DLM_AGENT
 from quorate.model.fencing.advice import fencing_findings
-from quorate.model.migration.configuration import ambiguous_dates, is_clustermon_with_agent
 from quorate.model.options import (
     CLUSTER_OPTIONS_BY_NAME,
     RESOURCE_OPTIONS_BY_NAME,
@@ -35,6 +34,7 @@ from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.reports import Diagnostic, Severity
 from quorate.model.rules import rule_problems
 from quorate.model.sentences import say
+from quorate.model.storage.dlm import DAEMON_AGENT as DLM_AGENT
 from quorate.model.values import INFINITY
 from quorate.model.words import in_words
 
@@ -260,7 +260,7 @@ def _check_split_brain_protection(cib: Cib, now: float) -> Iterator[ConfigFindin
 
 
 def _check_dangerous_settings(cib: Cib, now: float) -> Iterator[ConfigFinding]:
-    from quorate.core.doctor import format_dangerous_settings
+    from quorate.diagnosis.doctor import format_dangerous_settings
 
     for text in format_dangerous_settings(cib, int(now)):
         yield ConfigFinding(is_error=False, text=text, is_note=True)
@@ -271,7 +271,7 @@ def _check_unmonitored(cib: Cib, changed_objects: Iterable[ConfigObject]) -> Ite
     primitives = [obj.element for obj in changed_objects if obj.keyword == "primitive"]
     if all(element.find("operations/op[@name='monitor']") is not None for element in primitives):
         return
-    from quorate.core.doctor import unmonitored_ids
+    from quorate.diagnosis.doctor import unmonitored_ids
 
     names = tuple(unmonitored_ids(cib, primitives))
     if names:
@@ -289,7 +289,7 @@ def _check_database_storage(cib: Cib, changed_objects: Iterable[ConfigObject]) -
     )
     if not primitives:
         return
-    from quorate.core.doctor import databases_with_local_data
+    from quorate.diagnosis.doctor import databases_with_local_data
 
     for name in databases_with_local_data(cib, primitives):
         text = f"{in_words(say('advice.data-stays', service=name))}. {in_words(say('advice.take-data-along'))}"

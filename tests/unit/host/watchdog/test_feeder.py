@@ -11,15 +11,15 @@ from quorate.core.promises.feeding import URGENT_CHECK_INTERVAL_NS
 from quorate.host.disk.service import stamp_of
 from quorate.host.log import Log
 from quorate.host.places import Places
-from quorate.host.shared_record import RecordReader, RecordWriter
-from quorate.host.stamp import ARMED, StampReader, StampWriter, watchdog_stamp_of
+from quorate.host.shared_memory.shared_record import RecordReader, RecordWriter
+from quorate.host.shared_memory.stamp import ARMED, StampReader, StampWriter, watchdog_stamp_of
 from quorate.host.watchdog import arming, device
 from quorate.host.watchdog.device import KernelWatchdog, WatchdogError
 from quorate.host.watchdog.disk_list import DiskListWriter
 from quorate.host.watchdog.feeder import Feeder, WatchedProcess
 from quorate.model.ids import SECOND
-from quorate.model.promises import FeederState, FeederTerms, Promise, Renewals, VoteRule
-from quorate.model.watchdog_driver import DriverLimits
+from quorate.model.self_fencing.promises import FeederState, FeederTerms, Promise, Renewals, VoteRule
+from quorate.model.self_fencing.watchdog_driver import DriverLimits
 
 SEVEN = Promise(off_ms=7_000, has_watchdog=True, grace_ms=3_000)
 RULE = VoteRule(votes=((1, 1), (2, 1), (3, 1)), needed=2)
