@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import argparse
 import os
+import shlex
 import shutil
 import subprocess
 import sys
@@ -79,7 +80,7 @@ _STORED = {
     "CIB": ("crm_attribute --name stored-property --query", "stored-value"),
     "history": ("quorate history --all", "stored-property"),
     "settings": ("quorate settings show", "token_ms = 9000"),
-    "key": ("quorate key status", SECOND),
+    "key": ("quorate key status --json", '"sending_epoch": 1'),
     "secret": ("cibsecret get service fake", _SECRET),
     "store": ("quorate store status", SECOND),
 }
@@ -103,6 +104,7 @@ class Upgrade:
 
     def __init__(self, commit: str, pair: Pair) -> None:
         self._commit, self._pair = commit, pair
+        self._failed_checks = 0
 
     def run(self) -> str:
         """Run all steps, and return the result as a line."""
@@ -120,10 +122,12 @@ class Upgrade:
         actions = [self._run(node, "cat /var/log/actions").split() for node in CONTROLLERS]
         if gap.unanswered or gap.doubled or actions != [["start"], []]:
             raise Trouble(f"the services were disturbed: {gap}, actions {actions}")
-        self._run(FIRST, "! stonith_admin --history '*' | grep c[12]")
+        self._check(FIRST, "! stonith_admin --history '*' | grep c[12]")
         self._restart_cluster()
         self._check_stored(recorded_at)
         self._pair.run_on(CONTROLLERS, f"! journalctl | grep -A20 -E '{'|'.join(_PYTHON_ERRORS)}'")
+        if self._failed_checks:
+            raise Trouble(f"{self._failed_checks} of the checks above")
         return f"{answers} requests, all answered; no service restarted; everything stored opens"
 
     def _install_release(self) -> None:
@@ -143,11 +147,11 @@ class Upgrade:
         output = self._run(FIRST, _INSTALL, "Nothing has changed")
         if "[device-bans]" not in output:
             raise Trouble(f"the reload was refused for another reason: {output}")
-        self._run(FIRST, "! systemctl reload quorate && systemctl is-active quorate")
+        self._check(FIRST, "! systemctl reload quorate && systemctl is-active quorate")
         self._pair.say("the reload is refused, and the old processes run with the new files")
         for command in _DAILY_COMMANDS:
-            self._run(FIRST, command)
-        self._run(SECOND, "quorate doctor || [ $? -le 2 ]")
+            self._check(FIRST, command)
+        self._check(SECOND, "quorate doctor || [ $? -le 2 ]")
         self._run(FIRST, "crm --wait configure delete stray-ban && quorate alert stored-alert")
         self._wait("the alert is postponed", lambda: self._pair.says(FIRST, "cat /var/log/alerts", "postponed"))
         self._run(FIRST, "quorate reload --timeout 90", f"(before: {RELEASES[self._commit]}")
@@ -170,13 +174,21 @@ class Upgrade:
         self._wait("the claim is known", lambda: self._pair.says(SECOND, "quorate claim stored-claim --show", FIRST))
         for node in CONTROLLERS:
             for command, expected in _STORED.values():
-                self._run(node, command, expected)
-            self._run(node, f"quorate history show '{recorded_at}' --xml", "stray-ban")
-        self._run(FIRST, f"quorate replay --at '{recorded_at}' --command 'cibadmin --query'", "stray-ban")
+                self._check(node, command, expected)
+            self._check(node, f"quorate history show '{recorded_at}' --xml", "stray-ban")
+        self._check(FIRST, f"quorate replay --at '{recorded_at}' --command 'cibadmin --query'", "stray-ban")
+
+    def _check(self, node: str, command: str, expected: str = "") -> None:
+        """Run a command on which no later step depends, and count its failure."""
+        try:
+            self._run(node, command, expected)
+        except Trouble as error:
+            self._failed_checks += 1
+            self._pair.say(f"FAILED: {error}")
 
     def _run(self, node: str, command: str, expected: str = "") -> str:
         """Run a command that must succeed and print `expected`, and return its output."""
-        output = self._pair.type(node, command)
+        output = self._pair.type(node, f"timeout {_WAIT_SECONDS} bash -c {shlex.quote(command)}")
         with open(LOGS / f"{self._commit}.commands", "a") as log:
             log.write(f"{time.strftime('%T')} {node}# {command}\n{output}\n")
         if expected not in output or any(error in output for error in _PYTHON_ERRORS):

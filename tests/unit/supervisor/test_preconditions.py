@@ -180,7 +180,7 @@ CASES = {
         (SILENT, cluster(device(pcmk_delay_base="5s"), nodes=3)),
     ],
     "several-disks": [
-        (WARNED, cluster(device("fence_quorate_disk"), toml=WATCHDOG + "".join(map(DISK.format, "abc")))),
+        (WARNED, cluster(device("fence_quorate_disk"), toml=WATCHDOG + "".join(map(DISK.format, "abc")), nodes=4)),
         (SILENT, cluster(device("fence_quorate_disk"), toml=WATCHDOG + DISK.format("a"))),
     ],
     "remote-timeout": [(WARNED, cluster(remote("60s"))), (SILENT, cluster(remote()))],
