@@ -13,6 +13,7 @@ from pathlib import Path
 
 from quorate.model.confinement import APPARMOR, SELINUX
 from quorate.model.files import authkey
+from tests.machines.vms.lab import prepare_for_amx
 
 MODULES = {"n1": SELINUX, "n2": APPARMOR}
 HERE = Path(__file__).parent
@@ -70,6 +71,7 @@ class Machines:
             "-c",
             '"$@" 2>&1 | cat',
             "sh",
+            *prepare_for_amx(self._scratch, machine),
             str(self._directory / "kernel"),
             "mem=700M",
             "root=/dev/ubda",

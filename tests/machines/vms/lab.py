@@ -122,11 +122,11 @@ def create_networks() -> None:
     run_ip("address", "add", f"{FENCE_DEVICE_ADDRESS[0]}/24", "dev", "adm")
 
 
-def prepare_for_amx(name: str) -> list[str]:
-    """Return the command prefix that the kernel needs on a CPU with AMX, and compile its library."""
+def prepare_for_amx(directory: Path, name: str) -> list[str]:
+    """Return the command prefix that the kernel needs on a CPU with AMX, and compile its library in `directory`."""
     if "amx_tile" not in Path("/proc/cpuinfo").read_text():
         return []
-    library = RUN / f"{name}.pad_xstate.so"
+    library = directory / f"{name}.pad_xstate.so"
     if not library.exists():
         source = Path(__file__).with_name("pad_xstate.c")
         subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-Wl,-z,now", "-o", library, source], check=True)
@@ -173,7 +173,7 @@ def power_on(name: str) -> None:
         target = shlex.quote(str(hostfs / mount_name))
         script += f"mount --bind {shlex.quote(source)} {target} && mount -o remount,bind,ro {target} && "
     kernel = [
-        *prepare_for_amx(name),
+        *prepare_for_amx(RUN, name),
         str(IMAGE_DIRECTORY / "kernel"),
         f"mem={MACHINES[name].memory_mib}M",
         "root=/dev/ubda",
