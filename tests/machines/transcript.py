@@ -1,7 +1,8 @@
 """Read a page of the manual as a transcript: which commands a reader runs, where, and what they print.
 
-Each `sh` block holds commands. The last machine that the text before it names ("On `n1`", "on both nodes") runs them.
-If the text names none, the previous block's machine does. A `text` block directly below an `sh` block is its output.
+Each `sh` block holds commands. The last machine that the text before it names ("On `n1`", "on both nodes", "On all
+nodes,") runs them. If the text names none, the previous block's machine does. A `text` block directly below an `sh`
+block is its output.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ BOTH = "both"
 
 _BLOCK = re.compile(r"^( *)```(\w*)\n(.*?)^\1```$", re.MULTILINE | re.DOTALL)
 _HEADING = re.compile(r"^#+ (.*)$", re.MULTILINE)
-_MACHINE = re.compile(rf"\bon\s+(?:({BOTH})\b|`([\w-]+)`)", re.IGNORECASE)
+_MACHINE = re.compile(rf"\bon\s+(?:({BOTH}\b|all\s+nodes,)|`([\w-]+)`)", re.IGNORECASE)
 # A number that is not part of a name such as `n1`, or the names in a date, differ from run to run.
 _VARIABLE = re.compile(
     r"(?<![A-Za-z\d])\d+(?:\.\d+)?|\b(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun) (?:Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec)\b"
@@ -37,7 +38,7 @@ def read_transcript(page: str) -> list[Block]:
     for match, following in zip(matches, [*matches[1:], None], strict=False):
         prose, position = page[position : match.start()], match.end()
         heading = [heading, *_HEADING.findall(prose)][-1]
-        machine = [machine, *(both.lower() or name for both, name in _MACHINE.findall(prose))][-1]
+        machine = [machine, *(BOTH if both else name for both, name in _MACHINE.findall(prose))][-1]
         if match[2] != "sh":
             continue
         output = ""

@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.machines.installation.guide import DOCS
 from tests.machines.transcript import BOTH, Block, find_missing_line, read_transcript
 
 PAGE = """# Title
@@ -40,6 +41,11 @@ def test_a_block_has_its_heading_machine_and_output():
         Block(heading="Look", machine="n1", script="crm status\n", output="Online: [ n1 n2 ]\n"),
         Block(heading="Look", machine="n1", script="true\n", output=""),
     ]
+
+
+def test_the_uninstallation_removes_the_package_from_both_nodes():
+    blocks = read_transcript((DOCS / "setup/install.md").read_text())
+    assert [block.machine for block in blocks if block.heading == "Uninstall"] == ["n1", BOTH]
 
 
 @pytest.mark.parametrize(
