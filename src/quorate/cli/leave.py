@@ -16,21 +16,21 @@ from pathlib import Path
 import click
 import msgspec
 
-from quorate.core.doctor import impact_of_leaving
-from quorate.core.prediction.text import format_services
+from quorate.diagnosis.doctor import impact_of_leaving
+from quorate.diagnosis.prediction.text import format_services
 from quorate.model.cib import Cib
 from quorate.model.cib.node_names import node_references
+from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.messages import peer_requests
 from quorate.model.messages.peer_requests import RemoveNodeRequest
 from quorate.model.settings import changes as change
-from quorate.model.untrusted import decode_msgpack
 from quorate.model.words import in_words
 from quorate.tools.changes.cluster import SettingsClient
 from quorate.tools.changes.fitness import client_environment
 from quorate.tools.changes.proposal import ChangeOptions, ask_confirmation, propose_settings, settings_change_command
+from quorate.tools.cluster.peer_requests import ask_peers
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.node_files import LEAVE_TIMEOUT_S, has_stack_exited, wait_for_nodes_to_leave
-from quorate.tools.peer_requests import ask_peers
+from quorate.tools.node.node_files import LEAVE_TIMEOUT_S, has_stack_exited, wait_for_nodes_to_leave
 
 _LEFT_SUFFIX = ".left"  # appended to the names of quorate.toml and the key file after leaving
 

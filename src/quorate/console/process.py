@@ -25,20 +25,21 @@ from starlette.routing import BaseRoute, Route
 from starlette.types import Message, Scope
 
 from quorate._version import FULL_VERSION
-from quorate.host import clock, places, unprivileged
+from quorate.host import clock, places
 from quorate.host.arbiters import tls
-from quorate.host.listening import CONSOLE_LISTENER, METRICS_LISTENER
 from quorate.host.log import Log
 from quorate.host.log_for_others import LogForOthers
 from quorate.host.places import Places
+from quorate.host.process import unprivileged
+from quorate.host.sockets.listening import CONSOLE_LISTENER, METRICS_LISTENER
 from quorate.host.web import server as web
 from quorate.host.web.listed import allowed_routes
 from quorate.host.web.methods import allow_header
 from quorate.host.web.names import console_names, console_url
 from quorate.model.access import table as access
+from quorate.model.access.confinement import Need
 from quorate.model.access.rules import Role
 from quorate.model.cib import acl
-from quorate.model.confinement import Need
 from quorate.model.ids import SECOND
 from quorate.model.sentences import say
 from quorate.model.settings import SerialLink, Settings

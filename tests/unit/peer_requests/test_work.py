@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from quorate.host import kept_settings
 from quorate.host.secrets import SecretStore
+from quorate.host.state import kept_settings
 from quorate.model.messages.peer_requests import CheckSettingsRequest
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.changes import set_options
 from quorate.peer_requests.work import PeerRequestExecutor
-from quorate.tools.node_files import read_settings
+from quorate.tools.node.node_files import read_settings
 
 from .work_helpers import FILE
 

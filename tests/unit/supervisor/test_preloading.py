@@ -89,7 +89,7 @@ import sys
 from quorate.supervisor import preloading
 preloading.preload_modules(preloading._SHARED_MODULES)
 from quorate.peer_requests.work import LATE_MODULES
-assert "quorate.core.doctor" in sys.modules, "crm_mon needs it"
+assert "quorate.diagnosis.doctor" in sys.modules, "crm_mon needs it"
 print([name for name in LATE_MODULES if name in sys.modules])
 """
     assert subprocess.check_output([sys.executable, "-c", script], text=True, timeout=PATIENCE_SECONDS) == "[]\n"
@@ -97,7 +97,7 @@ print([name for name in LATE_MODULES if name in sys.modules])
 
 def test_preloading_leaves_few_gaps_in_the_heap() -> None:
     script = """
-from quorate.host import memory
+from quorate.host.process import memory
 from quorate.supervisor import preloading
 preloading.preload_modules(preloading._SHARED_MODULES)
 mallinfo2 = memory._libc_function("mallinfo2")

@@ -18,23 +18,23 @@ from collections.abc import Iterable, Iterator
 
 import msgspec
 
-from quorate.core.doctor.dependencies import device_dependencies
-from quorate.core.doctor.fencing import example_device_commands, is_single_target
-from quorate.core.doctor.primitives import top_level_id_of
-from quorate.core.prediction import rules_following
+from quorate.diagnosis.doctor.dependencies import device_dependencies
+from quorate.diagnosis.doctor.fencing import example_device_commands, is_single_target
+from quorate.diagnosis.doctor.primitives import top_level_id_of
+from quorate.diagnosis.prediction import rules_following
 from quorate.model.addresses.remedies import agent_change_command
 from quorate.model.arbiters import Arbiter
 from quorate.model.cib import Cib, effective_option_name, options_at
 from quorate.model.cib.document import Element
 from quorate.model.cib.resolved import META, resolved
-from quorate.model.drbd import is_fence_ban
+from quorate.model.dates.time import parse_interval_ms
 from quorate.model.fencing.advice import unfenceable_nodes
 from quorate.model.fencing.agents import agent_limitation
 from quorate.model.fencing.configuration import fencing_levels, node_attributes, read_devices
 from quorate.model.fencing.devices import DELAY_OPTIONS, FenceDevice
-from quorate.model.patterns import lazy_pattern
 from quorate.model.settings import SerialLink, Settings, UdpLink
-from quorate.model.time import parse_interval_ms
+from quorate.model.storage.drbd import is_fence_ban
+from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import INFINITY, parse_digits, parse_score
 from quorate.simulation.addresses.lan import network_of
 from quorate.tools.explain.causes import ExplainedCause

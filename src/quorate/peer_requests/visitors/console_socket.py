@@ -25,12 +25,13 @@ from lxml import etree
 
 from quorate.base import frames
 from quorate.core.access import changes
-from quorate.host import clock, manager_client
+from quorate.host import clock
+from quorate.host.sockets import manager_client
 from quorate.model import entries
 from quorate.model.access.rules import Role
 from quorate.model.access.table import CONNECTIONS, CONSOLE_BACKEND
 from quorate.model.cib import Cib, CibError, acl, parse_fragment
-from quorate.model.masks import SecretMasker
+from quorate.model.masking.masks import SecretMasker
 from quorate.model.messages import protocol, visits
 from quorate.model.messages.visits import AuthenticatedUser
 from quorate.model.reports import ExitCode

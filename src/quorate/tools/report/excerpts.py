@@ -14,7 +14,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.model.masks import SecretMasker
+from quorate.model.masking.masks import SecretMasker
 from quorate.model.messages.doctor_report import DoctorReport
 from quorate.model.messages.visits import HistoryChange, LogExcerpt
 from quorate.model.settings import SettingsError
@@ -72,7 +72,7 @@ def log_excerpt(path: str, since: int, until: int) -> LogExcerpt:
 
 
 def _doctor_report(config: Path) -> DoctorReport:
-    from quorate.core.doctor import examine_cluster
+    from quorate.diagnosis.doctor import examine_cluster
 
     from ..doctor.console_report import build_report
     from ..doctor.gathering import gather_facts
