@@ -279,6 +279,15 @@ def serve_fence_device() -> None:
         server.serve_forever()
 
 
+def find_fence_device() -> int | None:
+    """Return the PID of the fence device, or None if it is not running."""
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError, ValueError):
+        pid = int((RUN / "switch.pid").read_text())
+        if b"serve-switch" in Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0"):
+            return pid
+    return None
+
+
 def ssh_command(name: str, *argv: str) -> list[str]:
     options = [f"-o{option}" for option in (*SSH_OPTIONS, f"ControlPath={RUN}/ssh-{name}")]
     return in_namespace("ssh", "-i", IMAGE_DIRECTORY / "key", *options, f"root@10.77.0.{MACHINES[name].number}", *argv)
@@ -288,6 +297,8 @@ def start_lab(names: Sequence[str], shares: Sequence[str]) -> None:
     """Start the machines, and wait until they have booted."""
     if not (IMAGE_DIRECTORY / "base.raw").exists():
         raise SystemExit(f"{IMAGE_DIRECTORY} has no image yet: run {GUEST_FILES.parent}/build.sh")
+    if (RUN / "serial-c2").is_symlink() and find_fence_device() is None:
+        stop_lab()  # A run that was killed has left its disks behind.
     started = now()
     RUN.mkdir(exist_ok=True)
     (RUN / "shares").write_text(json.dumps(shares))
@@ -320,8 +331,9 @@ def start_lab(names: Sequence[str], shares: Sequence[str]) -> None:
 def stop_lab() -> None:
     for name in MACHINES:
         power_off(name)
-    with contextlib.suppress(FileNotFoundError, ProcessLookupError, ValueError):  # The fence device is not running.
-        os.kill(int((RUN / "switch.pid").read_text()), signal.SIGTERM)
+    if pid := find_fence_device():
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGTERM)
     subprocess.run(["ip", "netns", "del", NAME], stderr=subprocess.DEVNULL, check=False)
     shutil.rmtree(RUN, ignore_errors=True)
 
