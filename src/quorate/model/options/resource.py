@@ -127,7 +127,9 @@ PRIMITIVE_OPTIONS: tuple[Option, ...] = (
         values=("harmful", "harmless"),
         summary="Whether two running copies of the service would do harm",
         description="A harmless service starts without a fence device, and fails over without proof that its old node "
-        "is off. If it then runs twice, the copy that failed over last stays and the other is stopped. Its defaults are "
+        "is off. If it then runs twice, one copy stays untouched and the other is stopped. An ocf:quorate:address "
+        "stays where it works and has served, and other services stay with it. Without such an address, the copy that "
+        "failed over last stays. A harmless service has the defaults "
         "requires=nothing and resource-stickiness=1. The value harmless is refused for promotable clones, for agents "
         "that hold data, and in rsc_defaults.",
     ),
