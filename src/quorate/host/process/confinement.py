@@ -27,6 +27,7 @@ from pathlib import Path
 
 import msgspec
 
+import quorate
 from quorate.base import atomic_file, kernel
 from quorate.model.access import confinement
 from quorate.model.access.confinement import APPARMOR, SELINUX, Need, Unconfined
@@ -86,7 +87,7 @@ def enter_and_log(role: str, needs: Iterable[Need], log: Log) -> None:
 
 def _common_needs() -> Iterator[Need]:
     # the standard library, third-party packages and quorate may be in three different directories
-    for module in (os, msgspec, confinement):
+    for module in (os, msgspec, quorate):
         yield Need("code", module.__file__ or os.devnull)
     yield Need("log", _path_of(STANDARD_ERROR), STANDARD_ERROR)
 

@@ -360,7 +360,7 @@ def _rule_path(need: Need) -> str:
     path = Path(need.path)
     return str(
         path.parents[2]
-        if path.parent.name == "model"
+        if path.parent.name == "model"  # A process of 0.2.0 names a module there.
         else path.parents[1]
         if path.name == "__init__.py"
         else path.parent

@@ -7,7 +7,9 @@ from pathlib import Path
 
 import pytest
 
+import quorate
 from quorate.diagnosis.doctor import MachineFacts, Severity, examine_cluster
+from quorate.host.process.confinement import _common_needs
 from quorate.model.access import confinement
 from quorate.model.access.confinement import APPARMOR, SELINUX, Need, Unconfined
 from quorate.model.words import LANGUAGES, in_words
@@ -149,6 +151,14 @@ def test_it_says_when_somebody_has_switched_it_off(tmp_path: Path) -> None:
 def test_a_path_that_would_be_denied_comes_with_a_remedy(module: str, role: str, need: Need, first: str) -> None:
     (problem,) = check_processes(module, [process(role, Unconfined("need", need))], ())
     assert problem.lines[0] == first and need.path in in_words(problem.localized_message)
+
+
+def test_the_remedy_for_unreadable_code_covers_the_whole_package() -> None:
+    """A rule for less would let the trial pass, and the confined process would fail at its next import."""
+    package = Path(quorate.__file__).parent
+    (need,) = (need for need in _common_needs() if Path(need.path).is_relative_to(package))
+    (problem,) = check_processes(APPARMOR, [process("engine", Unconfined("need", need))], ())
+    assert f'"{package.parent}/{{,**}}" mr,' in problem.lines[0]
 
 
 def test_only_the_processes_of_this_machine_that_face_a_network_count(tmp_path: Path) -> None:
