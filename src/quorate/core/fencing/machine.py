@@ -251,7 +251,7 @@ class Fencer(ManagerPart):
             # These effects come first, so that a query is killed before a fence agent starts.
             self._outputs[:0] = self._power_evidence.handle(event, context)
         self._outputs += self.failover_reporter.handle(event, now, state)
-        return self._outputs.take()
+        return self._outputs.take() if self._outputs else []  # Most events have no effect here.
 
     def _on_situation(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> None:
         self._outputs += self._execution.on_situation(situation, now, state)
