@@ -60,6 +60,7 @@ JOBS = {
                     "host/engine/corosync_process.py",
                     "host/manager/storage.py",
                     "host/remote/container.py",
+                    "base/package_managers/apt.py",
                     "base/package_managers/runner.py",
                     "arbiter_servers/witness/record.py",
                     "store/files.py",
