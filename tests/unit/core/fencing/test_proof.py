@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.manager.clients.status_page import untrusted_device_banners
+from quorate.core.manager.clients.protection_status import untrusted_device_banners
 from quorate.migration.core.configuration import configuration_differences
 from quorate.migration.core.members import ImportedNode
 from quorate.model.cib import status
