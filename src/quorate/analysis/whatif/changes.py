@@ -14,6 +14,7 @@ from lxml import etree
 
 from quorate.core.manager import ManagerConfiguration
 from quorate.model.cib import Cib
+from quorate.model.cib.trial_edits import ensure_child
 from quorate.model.options import (
     CLUSTER_OPTIONS_BY_NAME,
     OPERATION_OPTIONS_BY_NAME,
@@ -163,8 +164,7 @@ def _set_operation(cib: Cib, change: OptionChange) -> None:
     op, primitive = _find_operation(cib, change), _find_primitive(cib, change.resource)
     assert primitive is not None
     if op is None:
-        operations = primitive.find("operations")
-        operations = etree.SubElement(primitive, "operations") if operations is None else operations
+        operations = ensure_child(primitive, "operations")
         interval = "10s" if change.operation == "monitor" else "0"
         op = etree.SubElement(operations, "op", id=f"{_ELEMENT_ID}-op", name=change.operation, interval=interval)
     op.set(change.name, change.value)

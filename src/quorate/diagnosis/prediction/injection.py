@@ -10,6 +10,7 @@ from quorate.core.scheduler.working_set import Node, Resource
 from quorate.model.cib import Cib, status
 from quorate.model.cib.detour import PREFER_ID_PREFIX
 from quorate.model.cib.document import detach
+from quorate.model.cib.trial_edits import ensure_child
 from quorate.model.graph import Action, ActionKind
 
 OCF_ERR_GENERIC = 1
@@ -32,7 +33,12 @@ def mark_lost(cib: Cib, ws: WorkingSet, node: Node) -> None:
         status.set_node_state(cib, node.name, node.id, in_ccm=False, crmd="offline", join="down", expected="member")
         return
     if node.is_remote:  # A remote node stays off, as a member does. A guest is started again.
-        ban = etree.SubElement(_constraints_of(cib), "rsc_location", id=f"lost-{connection.id}", rsc=connection.id)
+        ban = etree.SubElement(
+            ensure_child(cib.configuration, "constraints"),
+            "rsc_location",
+            id=f"lost-{connection.id}",
+            rsc=connection.id,
+        )
         rule = etree.SubElement(ban, "rule", id=f"lost-{connection.id}-rule", score="-INFINITY")
         etree.SubElement(rule, "expression", id=f"lost-{connection.id}-any", attribute="#uname", operation="defined")
     failed_resource = connection.container or connection
@@ -57,7 +63,7 @@ def mark_down(cib: Cib, node: Node) -> None:
 def add_move(cib: Cib, resource: Resource, node: Node, *, lifts_ban: bool = True) -> None:
     """Change the constraints as `crm resource move` does."""
     name = resource.id.partition(":")[0]
-    constraints = _constraints_of(cib)
+    constraints = ensure_child(cib.configuration, "constraints")
     for location in constraints.findall("rsc_location"):
         id = location.get("id")
         if id == f"{PREFER_ID_PREFIX}{name}" or (lifts_ban and id == f"cli-ban-{name}-on-{node.name}"):
@@ -72,8 +78,3 @@ def add_move(cib: Cib, resource: Resource, node: Node, *, lifts_ban: bool = True
         node=node.name,
         score="INFINITY",
     )
-
-
-def _constraints_of(cib: Cib) -> etree._Element:
-    constraints = cib.configuration.find("constraints")
-    return etree.SubElement(cib.configuration, "constraints") if constraints is None else constraints

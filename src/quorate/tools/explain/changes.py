@@ -14,6 +14,8 @@ from lxml import etree
 from quorate.core.scheduler.facts.failcounts import fail_count_name
 from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.working_set import Resource, Role, WorkingSet
+from quorate.model.cib.document import detach
+from quorate.model.cib.trial_edits import ensure_ticket_state
 
 from .explanation import HEALTH_PREFIX
 
@@ -23,9 +25,7 @@ ID_PREFIX = "explain-trial"  # the prefix of the ids of all elements that an edi
 def remove_constraint(root: etree._Element, constraint_id: str) -> None:
     for element in root.iterfind("configuration/constraints//*"):
         if element.get("id") == constraint_id:
-            parent = element.getparent()
-            if parent is not None:
-                parent.remove(element)
+            detach(element)
             return
 
 
@@ -48,23 +48,21 @@ def exempt_node(root: etree._Element, constraint_id: str, node: str) -> None:
 
 
 def clear_health_attributes(root: etree._Element, node: str) -> None:
+    _remove_node_attributes(root, node, lambda name: name.startswith(HEALTH_PREFIX))
+
+
+def _remove_node_attributes(root: etree._Element, node: str, matches: Callable[[str], bool]) -> None:
     for path in ("configuration/nodes/node", "status/node_state"):
         for element in root.iterfind(path):
             for pair in list(element.iter("nvpair")) if element.get("uname") == node else ():
-                parent = pair.getparent()
-                if parent is not None and (pair.get("name") or "").startswith(HEALTH_PREFIX):
-                    parent.remove(pair)
+                if matches(pair.get("name", "")):
+                    detach(pair)
 
 
 def grant_ticket(root: etree._Element, ticket: str) -> None:
     status = root.find("status")
-    if status is None:
-        return
-    tickets = status.find("tickets")
-    tickets = etree.SubElement(status, "tickets") if tickets is None else tickets
-    state = next((candidate for candidate in tickets if candidate.get("id") == ticket), None)
-    state = etree.SubElement(tickets, "ticket_state", id=ticket) if state is None else state
-    state.attrib.update({"granted": "true", "standby": "false"})
+    if status is not None:
+        ensure_ticket_state(status, ticket).attrib.update({"granted": "true", "standby": "false"})
 
 
 def resource_element(root: etree._Element, rsc: Resource) -> etree._Element | None:
@@ -135,17 +133,11 @@ def add_fence_device(root: etree._Element) -> None:
         )
 
 
-def standby_edit(ws: WorkingSet, node: str, is_standby: bool) -> Callable[[etree._Element], None]:
+def standby_edit(node: str, is_standby: bool) -> Callable[[etree._Element], None]:
     """Return an edit that puts a node into standby, or takes it out."""
 
     def apply(root: etree._Element) -> None:
-        for path in ("configuration/nodes/node", "status/node_state"):
-            for element in root.iterfind(path):
-                if element.get("uname") == node:
-                    for pair in list(element.iter("nvpair")):
-                        parent = pair.getparent()
-                        if pair.get("name") == "standby" and parent is not None:
-                            parent.remove(pair)
+        _remove_node_attributes(root, node, lambda name: name == "standby")
         if is_standby:
             for element in root.iterfind("configuration/nodes/node"):
                 if element.get("uname") == node:
@@ -183,20 +175,15 @@ def simulate_cleanup(ws: WorkingSet, root: etree._Element, rsc: Resource, node: 
         if state.get("uname") != node:
             continue
         for pair in list(state.iter("nvpair")):
-            parent, name = pair.getparent(), pair.get("name", "")
+            name = pair.get("name", "")
             resource_name = name.partition("#")[0].removeprefix("fail-count-").removeprefix("last-failure-")
-            if (
-                parent is not None
-                and name.startswith(("fail-count-", "last-failure-"))
-                and resource_name in fail_count_names
-            ):
-                parent.remove(pair)
+            if name.startswith(("fail-count-", "last-failure-")) and resource_name in fail_count_names:
+                detach(pair)
         for element in list(state.iterfind("lrm/lrm_resources/lrm_resource")):
-            parent = element.getparent()
             if element.get("id") in running_roles:
                 _record_probe(element, running_roles[element.get("id", "")])
-            elif element.get("id") in history_ids and parent is not None:
-                parent.remove(element)
+            elif element.get("id") in history_ids:
+                detach(element)
 
 
 def _record_probe(history: etree._Element, role: Role) -> None:

@@ -274,7 +274,7 @@ def _candidate_changes(plan: Schedule, rsc: Resource, explanations: list[Explana
                 "standby",
                 primitive_explanation.node,
                 f"crm_standby -N {primitive_explanation.node} -v on",
-                changes.standby_edit(ws, primitive_explanation.node, True),
+                changes.standby_edit(primitive_explanation.node, True),
             )
 
 
@@ -345,7 +345,7 @@ def _changes_for_cause(
         yield _meta_change(ws.resource_by_id.get(other_id, rsc), "clone-max", str(len(ws.nodes)))
     elif kind == "standby" and node is not None:
         yield _CandidateChange(
-            "not-standby", "standby", node, f"crm_standby -N {node} -v off", changes.standby_edit(ws, node, False)
+            "not-standby", "standby", node, f"crm_standby -N {node} -v off", changes.standby_edit(node, False)
         )
     elif kind == "maintenance" and subject == "maintenance-mode" or kind == "option" and subject is not None:
         yield _CandidateChange(

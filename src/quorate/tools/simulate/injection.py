@@ -13,6 +13,7 @@ from lxml import etree
 
 from quorate.core.scheduler import unpack
 from quorate.core.scheduler.execution import InjectedFailure, TransitionSimulator
+from quorate.model.cib.trial_edits import ensure_child, ensure_ticket_state
 from quorate.model.graph import Action, ActionKind
 from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import parse_digits
@@ -78,16 +79,11 @@ def inject_events(options: Iterable[tuple[str, str]], root: etree._Element, now:
             events.append(InjectedEvent("modify_node", {"action": action, "node": value}, text.format(value)))
         elif key in _TICKET_EVENTS:
             name, new_value, action, text = _TICKET_EVENTS[key]
-            _inject_ticket_state(root, value, name, new_value)
+            ensure_ticket_state(ensure_child(root, "status"), value).set(name, new_value)
             events.append(InjectedEvent("modify_ticket", {"action": action, "ticket": value}, text.format(value)))
         else:
             events += _inject_operation(root, value, now)
     return events
-
-
-def _status_section(root: etree._Element) -> etree._Element:
-    status = root.find("status")
-    return etree.SubElement(root, "status") if status is None else status
 
 
 def _inject_watchdog(root: etree._Element, value: str) -> None:
@@ -114,7 +110,7 @@ def _inject_node_event(root: etree._Element, option: str, name: str) -> None:
     if state is None:
         if option != "node-up":
             raise CommandFailed(Exit.NOSUCH, f"--{option}: there is no node '{name}'")
-        state = etree.SubElement(_status_section(root), "node_state", {"id": name, "uname": name})
+        state = etree.SubElement(ensure_child(root, "status"), "node_state", {"id": name, "uname": name})
     if option == "node-up":
         _configure_node(root, state.get("id") or name, name)
     is_down = option == "node-down"
@@ -141,7 +137,7 @@ def _configure_node(root: etree._Element, node_id: str, name: str) -> None:
 
 def _node_state(root: etree._Element, name: str) -> etree._Element | None:
     """Return the node's `node_state` element, creating it for a configured node. Return None for an unknown node."""
-    status = _status_section(root)
+    status = ensure_child(root, "status")
     for element in status.iterfind("node_state"):
         if element.get("uname") == name:
             return element
@@ -149,17 +145,6 @@ def _node_state(root: etree._Element, name: str) -> etree._Element | None:
         if node.get("uname") == name:
             return etree.SubElement(status, "node_state", {"id": node.get("id") or name, "uname": name})
     return None
-
-
-def _inject_ticket_state(root: etree._Element, ticket_id: str, name: str, value: str) -> None:
-    status = _status_section(root)
-    tickets = status.find("tickets")
-    if tickets is None:
-        tickets = etree.SubElement(status, "tickets")
-    state = next((child for child in tickets if child.get("id") == ticket_id), None)
-    if state is None:
-        state = etree.SubElement(tickets, "ticket_state", {"id": ticket_id})
-    state.set(name, value)
 
 
 def _inject_operation(root: etree._Element, text: str, now: int) -> list[InjectedEvent]:
