@@ -7,11 +7,11 @@ kernel command line and the modprobe configuration are read instead.
 
 from __future__ import annotations
 
-import contextlib
 import os
 from collections.abc import Iterator
 from pathlib import Path
 
+from quorate.base.optional_files import read_text_or_empty
 from quorate.model.self_fencing.watchdog_driver import is_noboot_configured, noboot_in_log
 
 _MODPROBE_DIRECTORIES = ("usr/lib/modprobe.d", "lib/modprobe.d", "run/modprobe.d", "etc/modprobe.d")
@@ -27,7 +27,8 @@ def ignores_expiry(root: Path = Path("/")) -> bool:
         return is_logged_as_noboot
     files = [path for name in _MODPROBE_DIRECTORIES for path in sorted((root / name).glob("*.conf"))]
     return is_noboot_configured(
-        _read_text_or_empty(root / "proc/cmdline"), [_read_text_or_empty(path) for path in files]
+        read_text_or_empty(root / "proc/cmdline", _FILE_BYTES_MAX),
+        [read_text_or_empty(path, _FILE_BYTES_MAX) for path in files],
     )
 
 
@@ -50,9 +51,3 @@ def _kernel_log(path: Path) -> Iterator[str]:
             yield record.decode(errors="replace")
     finally:
         os.close(descriptor)
-
-
-def _read_text_or_empty(path: Path) -> str:
-    with contextlib.suppress(OSError), open(path, errors="replace") as file:
-        return file.read(_FILE_BYTES_MAX)
-    return ""

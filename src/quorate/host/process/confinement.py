@@ -28,6 +28,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.base import atomic_file, kernel
+from quorate.base.optional_files import read_text_or_empty
 from quorate.model.access import confinement
 from quorate.model.access.confinement import APPARMOR, SELINUX, Need, Unconfined
 from quorate.model.encoding.untrusted import decode_json
@@ -48,7 +49,7 @@ _TRIAL_RESULT_BYTES_MAX = 16 * 1024
 
 def is_wanted() -> bool:
     """Return whether `enter` will try to confine this process."""
-    return bool(confinement.active(_read_text)) and _reason_to_skip() is None
+    return bool(confinement.active(read_text_or_empty)) and _reason_to_skip() is None
 
 
 def enter(role: str, needs: Iterable[Need]) -> str:
@@ -56,7 +57,7 @@ def enter(role: str, needs: Iterable[Need]) -> str:
 
     Return a log message if a policy is loaded but cannot be used, and "" otherwise.
     """
-    security_module = confinement.active(_read_text)
+    security_module = confinement.active(read_text_or_empty)
     if not security_module:
         return ""
     obstacle = (
@@ -122,7 +123,7 @@ def _change_label(security_module: str, role: str) -> Unconfined | None:
         if security_module == APPARMOR:
             request = f"changeprofile {name}"
         else:
-            user, user_role, _, *levels = _read_text(file).rstrip("\0\n").split(":")
+            user, user_role, _, *levels = read_text_or_empty(file).rstrip("\0\n").split(":")
             request = ":".join((user, user_role, name, *levels))
         with open(os.open(file, os.O_WRONLY), "wb", buffering=0) as label_file:
             label_file.write(request.encode())
@@ -259,11 +260,3 @@ def _path_of(descriptor: int) -> str:
         return kernel.decode_name(os.readlink(f"/proc/self/fd/{descriptor}"))
     except OSError:
         return f"descriptor {descriptor}"
-
-
-def _read_text(path: str) -> str:
-    try:
-        with open(path, errors="replace") as file:
-            return file.read()
-    except OSError:
-        return ""

@@ -17,7 +17,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.base import kernel
+from quorate.base import kernel, optional_files
 from quorate.diagnosis.doctor import MachineProblem
 from quorate.model.access import confinement
 from quorate.model.access.confinement import APPARMOR, Need, Unconfined
@@ -43,10 +43,7 @@ class ConfinedProcess(msgspec.Struct, frozen=True, kw_only=True):
 
 def read_text_or_empty(path: str, root: Path = ROOT) -> str:
     """Return the text of a file, or "" if it cannot be read."""
-    try:
-        return (root / path.lstrip("/")).read_text(errors="replace")
-    except OSError:
-        return ""
+    return optional_files.read_text_or_empty(root / path.lstrip("/"))
 
 
 def active_security_module(root: Path = ROOT) -> str:

@@ -16,6 +16,7 @@ from typing import Any, TypedDict
 
 from quorate.base import kernel, watchdog_sysfs
 from quorate.base.checks.programs import NotChecked, run
+from quorate.base.optional_files import read_text_or_empty
 from quorate.diagnosis.doctor import NetworkInterface
 from quorate.model.dates.zones import LOCALTIME_FILE, ZONEINFO_DIRECTORY, find_zone
 from quorate.model.encoding.untrusted import decode_json
@@ -105,8 +106,12 @@ _VIRTUAL_PRODUCT = lazy_pattern(r"QEMU|KVM|VMware|VirtualBox|Virtual Machine|Ope
 
 def is_virtual_machine(root: Path = Path("/")) -> bool:
     """Return whether this machine is known to be virtual: by the CPU's flag on x86, else by the firmware's names."""
-    names = " ".join(_read_text(root / "sys/class/dmi/id" / name) for name in ("sys_vendor", "product_name"))
-    return bool(_HYPERVISOR_FLAG.search(_read_text(root / "proc/cpuinfo")) or _VIRTUAL_PRODUCT.search(names))
+    names = " ".join(
+        read_text_or_empty(root / "sys/class/dmi/id" / name, _BYTES_MAX) for name in ("sys_vendor", "product_name")
+    )
+    return bool(
+        _HYPERVISOR_FLAG.search(read_text_or_empty(root / "proc/cpuinfo", _BYTES_MAX)) or _VIRTUAL_PRODUCT.search(names)
+    )
 
 
 def watchdog_identity(settings: Settings) -> str:
@@ -195,7 +200,7 @@ def patching_problems() -> Iterator[MachineProblem]:
     ):
         message = with_remedy(say("machine.needrestart-restarts"), say("machine.let-it-reload"))
         yield MachineProblem(is_fatal=False, place="needrestart", localized_message=message, lines=("quorate setup",))
-    if _DNF_REBOOTS.search(_read_text(ROOT / "etc/dnf/automatic.conf")):
+    if _DNF_REBOOTS.search(read_text_or_empty(ROOT / "etc/dnf/automatic.conf", _BYTES_MAX)):
         yield MachineProblem(
             is_fatal=False,
             place="dnf-automatic",
@@ -226,7 +231,10 @@ def patching_problems() -> Iterator[MachineProblem]:
 def _has_automatic_reboot() -> bool:
     files = [*sorted(ROOT.glob("etc/apt/apt.conf.d/*")), ROOT / "etc/apt/apt.conf"]
     values = [
-        value for path in files if path.suffix in ("", ".conf") for value in _APT_REBOOTS.findall(_read_text(path))
+        value
+        for path in files
+        if path.suffix in ("", ".conf")
+        for value in _APT_REBOOTS.findall(read_text_or_empty(path, _BYTES_MAX))
     ]
     return (ROOT / "usr/bin/unattended-upgrade").exists() and bool(values) and is_true(values[-1])
 
@@ -237,20 +245,14 @@ def _inhibit_delay_seconds() -> int:
         path.name: path for directory in _LOGIND_DIRECTORIES for path in (ROOT / directory).glob("logind.conf.d/*.conf")
     }
     files = (ROOT / "etc/systemd/logind.conf", *(drop_ins[name] for name in sorted(drop_ins)))
-    value = ["5", *(value for path in files for value in _INHIBIT_DELAY.findall(_read_text(path)))][-1]
+    value = ["5", *(value for path in files for value in _INHIBIT_DELAY.findall(read_text_or_empty(path, _BYTES_MAX)))][
+        -1
+    ]
     return (
         INHIBIT_DELAY_SECONDS_MIN
         if value == "infinity"
         else sum(int(count[:9]) * _SECONDS_BY_UNIT.get(unit, 0) for count, unit in _TIME_SPAN.findall(value))
     )
-
-
-def _read_text(path: Path) -> str:
-    try:
-        with open(path, errors="replace") as file:
-            return file.read(_BYTES_MAX)
-    except OSError:
-        return ""
 
 
 # quorate has a replicated key-value store, which Patroni can use in place of etcd. Three problems need an operator: the

@@ -14,6 +14,7 @@ import shlex
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
+from quorate.base.optional_files import read_text_or_empty
 from quorate.model.messages.peer_requests import MachineProblem
 from quorate.model.sentences import say, with_remedy
 from quorate.model.values import is_true
@@ -63,7 +64,9 @@ def _problems(names: Iterable[str]) -> Iterator[MachineProblem]:
 
 def _network_file_name(link_state_file: Path) -> str:
     """Return the name of the file through which networkd manages an interface, or "" if the interface is unmanaged."""
-    link_state = dict(line.partition("=")[::2] for line in _read_text(link_state_file).splitlines())
+    link_state = dict(
+        line.partition("=")[::2] for line in read_text_or_empty(link_state_file, _FILE_BYTES_MAX).splitlines()
+    )
     return (
         Path(link_state.get("NETWORK_FILE", "")).name
         if link_state.get("ADMIN_STATE") in ("configured", "configuring")
@@ -91,7 +94,7 @@ def _setting(name: str, wanted_key: str) -> str:
                 drop_ins.setdefault(path.name, path)
     setting = ""
     for path in (*((main_file,) if main_file else ()), *(drop_ins[key] for key in sorted(drop_ins))):
-        for line in _read_text(path).splitlines():
+        for line in read_text_or_empty(path, _FILE_BYTES_MAX).splitlines():
             key, _, value = line.partition("=")
             if key.strip() == wanted_key:
                 setting = value.strip().lower()
@@ -103,11 +106,3 @@ def _children(directory: Path) -> list[Path]:
         return list(directory.iterdir())
     except OSError:
         return []
-
-
-def _read_text(path: Path) -> str:
-    try:
-        with open(path, errors="replace") as file:
-            return file.read(_FILE_BYTES_MAX)
-    except OSError:
-        return ""

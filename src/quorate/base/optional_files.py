@@ -1,0 +1,14 @@
+"""Reads files that a machine need not have."""
+
+from __future__ import annotations
+
+import os
+
+
+def read_text_or_empty(path: str | os.PathLike[str], characters_max: int | None = None) -> str:
+    """Return the text of a file, or "" if it cannot be read. Bytes that cannot be decoded are replaced."""
+    try:
+        with open(path, errors="replace") as file:
+            return file.read(characters_max)
+    except OSError:
+        return ""
