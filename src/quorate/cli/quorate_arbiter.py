@@ -27,7 +27,7 @@ from quorate.host.arbiters import tls
 from quorate.model.reports import ExitCode
 from quorate.model.settings import Mistake, SettingsError
 
-from .wrapper import load_or_exit, run_and_exit
+from .wrapper import load_or_exit, make_server_config_option, run_and_exit
 
 EXPIRY_WARNING_DAYS = 30
 CERTIFICATE_VALID_DAYS = 3650  # the validity of the certificate that `init` creates
@@ -53,16 +53,7 @@ def arbiter() -> None:
     """The lock service of quorate clusters; it runs on a machine outside the cluster."""
 
 
-_config_option = click.option(
-    "--config",
-    "-c",
-    "path",
-    type=click.Path(path_type=Path, readable=False),
-    default=config.CONFIG_FILE_DEFAULT,
-    show_default=True,
-    envvar="QUORATE_ARBITER_CONFIG",
-    help="The configuration file.",
-)
+_config_option = make_server_config_option(config.CONFIG_FILE_DEFAULT, "QUORATE_ARBITER_CONFIG")
 
 
 @arbiter.command()

@@ -27,7 +27,7 @@ from quorate.model.reports import ExitCode
 from quorate.model.settings import Mistake, SettingsError
 from quorate.model.text.escaping import escape_one_line
 
-from .wrapper import load_or_exit, run_and_exit
+from .wrapper import load_or_exit, make_server_config_option, run_and_exit
 
 
 def load_config(path: Path) -> WitnessConfig:
@@ -51,16 +51,7 @@ def witness() -> None:
     """The third-party witness of quorate clusters: it gives its grant to one partition and controls the fence devices."""
 
 
-_config_option = click.option(
-    "--config",
-    "-c",
-    "path",
-    type=click.Path(path_type=Path, readable=False),
-    default=config.CONFIG_FILE_DEFAULT,
-    show_default=True,
-    envvar="QUORATE_WITNESS_CONFIG",
-    help="The configuration file.",
-)
+_config_option = make_server_config_option(config.CONFIG_FILE_DEFAULT, "QUORATE_WITNESS_CONFIG")
 
 
 @witness.command()

@@ -24,6 +24,7 @@ from quorate.model.text.escaping import (
 
 EXIT_USAGE, EXIT_CONFIG, EXIT_INTERRUPTED = 64, 78, 130
 
+_Command = TypeVar("_Command", bound=Callable[..., Any])
 _Settings = TypeVar("_Settings")
 
 config_option = click.option(
@@ -31,6 +32,20 @@ config_option = click.option(
     type=click.Path(dir_okay=False),
     help="This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate.",
 )
+
+
+def make_server_config_option(default: str | Path, variable: str) -> Callable[[_Command], _Command]:
+    """Return the option `--config` of an arbiter server, which the environment variable `variable` also sets."""
+    return click.option(
+        "--config",
+        "-c",
+        "path",
+        type=click.Path(path_type=Path, readable=False),
+        default=default,
+        show_default=True,
+        envvar=variable,
+        help="The configuration file.",
+    )
 
 
 class EscapingStream:

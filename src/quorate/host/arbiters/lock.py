@@ -12,16 +12,13 @@ answer) with the cause.
 
 from __future__ import annotations
 
-import asyncio
 import os
 import stat
 from typing import Annotated
 
 import msgspec
 
-from quorate.base.shortages import (
-    TryAgain,
-)
+from quorate.base.shortages import TryAgain
 from quorate.host.event_loop.disk_threads import read_in_thread
 from quorate.model.arbiters import KIND_OPTIONS, Arbiter, ArbiterAnswer, Operation, Question, Verdict
 from quorate.model.encoding.decoding import decoded
@@ -29,7 +26,8 @@ from quorate.model.files.saved_text import NotText, secret_in
 from quorate.model.values import INTEGER_MAX
 
 from . import Surroundings, tls
-from .http import HttpAnswer, HttpClient, HttpError
+from .http import HttpAnswer, HttpClient
+from .http_questions import ask_within_timeout, check_option_names, silent_answer
 
 OPTIONS = tuple(option.name for option in KIND_OPTIONS["lock"])
 TOKEN_BYTES_MAX = 256
@@ -96,14 +94,7 @@ def read_token(path: str) -> str:
 class Driver:
     def __init__(self, arbiter: Arbiter, local_node: Surroundings) -> None:
         options = arbiter.options
-        unknown_options = sorted(set(options) - set(OPTIONS))
-        if unknown_options:
-            raise ValueError(
-                f"arbiter {arbiter.name}: there is no option {unknown_options[0]}; there are {', '.join(OPTIONS)}"
-            )
-        for required_option in ("url", "token_file"):
-            if not options.get(required_option):
-                raise ValueError(f"arbiter {arbiter.name}: option {required_option} is missing")
+        check_option_names(arbiter, OPTIONS)
         url, insecure = options["url"], options.get("insecure", "false")
         if insecure not in ("true", "false"):
             raise ValueError(f"arbiter {arbiter.name}: insecure is {insecure!r}: true or false")
@@ -121,18 +112,11 @@ class Driver:
         self._path = f"/v1/locks/{options.get('name') or local_node.cluster}"
 
     async def ask(self, question: Question) -> ArbiterAnswer:
-        origin = self._client.origin
-        try:
-            async with asyncio.timeout(self._arbiter.timeout_ms / 1000):
-                response = await self._client.ask("POST", self._path, self._headers(), _request_body(question))
-            return self._interpret_response(question, response)
-        except TimeoutError:
-            return _silent_answer(question, f"{origin}: no answer in {self._arbiter.timeout_ms} ms")
-        except (OSError, UnicodeError) as error:  # an invalid host name raises UnicodeError
-            tls.reload_authority(self._context, self._arbiter.options.get("server_ca", ""), error)
-            return _silent_answer(question, tls.format_connection_error(error, origin))
-        except HttpError as error:
-            return _silent_answer(question, str(error))
+        return await ask_within_timeout(self._exchange, question, self._arbiter, self._client.origin, self._context)
+
+    async def _exchange(self, question: Question) -> ArbiterAnswer:
+        response = await self._client.ask("POST", self._path, self._headers(), _request_body(question))
+        return self._interpret_response(question, response)
 
     def _headers(self) -> dict[str, str]:
         return {"Authorization": f"Bearer {self._token}", "Content-Type": "application/json"}
@@ -142,14 +126,14 @@ class Driver:
         if response.status == 401:
             self._reload_token()
         if response.status not in (200, 409):
-            return _silent_answer(question, f"{origin}: {response.status}: {error_message(response.body)}")
+            return silent_answer(question, f"{origin}: {response.status}: {error_message(response.body)}")
         try:
             lock_answer = decode_lock_answer(response.body)
         except msgspec.DecodeError:
-            return _silent_answer(question, f"{origin}: the response is not from a lock service")
+            return silent_answer(question, f"{origin}: the response is not from a lock service")
         verdict = verdict_of(lock_answer, question)
         if verdict is None or f"/v1/locks/{lock_answer.lock}" != self._path:
-            return _silent_answer(
+            return silent_answer(
                 question,
                 f"{origin}: its answer ({lock_answer.outcome!r} for {lock_answer.owner!r}) does not match the request",
             )
@@ -202,7 +186,3 @@ def _request_body(question: Question) -> bytes:
             "lineage": question.lineage,
         }
     )
-
-
-def _silent_answer(question: Question, detail: str) -> ArbiterAnswer:
-    return ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=Verdict.SILENT, detail=detail)

@@ -21,11 +21,10 @@ import contextlib
 import msgspec
 from lxml import etree
 
-from quorate.base.shortages import (
-    TryAgain,
-)
+from quorate.base.shortages import TryAgain
 from quorate.host.arbiters import Surroundings, tls
 from quorate.host.arbiters.http import HttpAnswer, HttpClient, HttpError
+from quorate.host.arbiters.http_questions import ask_within_timeout, check_option_names, silent_answer
 from quorate.host.arbiters.lock import decode_lock_answer, error_message, read_token, verdict_of
 from quorate.host.engine.carrier import fault_of
 from quorate.host.event_loop.disk_threads import read_in_thread
@@ -51,14 +50,7 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
 class Driver:
     def __init__(self, arbiter: Arbiter, local_node: Surroundings) -> None:
         options = arbiter.options
-        unknown_options = sorted(set(options) - set(_OPTIONS))
-        if unknown_options:
-            raise ValueError(
-                f"arbiter {arbiter.name}: there is no option {unknown_options[0]}; there are {', '.join(_OPTIONS)}"
-            )
-        for required_option in ("url", "token_file"):
-            if not options.get(required_option):
-                raise ValueError(f"arbiter {arbiter.name}: option {required_option} is missing")
+        check_option_names(arbiter, _OPTIONS)
         if not options["url"].startswith("https://") and options.get("insecure") != "true":
             raise ValueError(
                 f"arbiter {arbiter.name}: {options['url']} is not https: the token could be read in transit; "
@@ -85,18 +77,11 @@ class Driver:
             self._report_task = asyncio.get_running_loop().create_task(self._report_periodically())
 
     async def ask(self, question: Question) -> ArbiterAnswer:
-        origin = self._client.origin
-        try:
-            async with asyncio.timeout(self._arbiter.timeout_ms / 1000):
-                response = await self._post("grant", _request_body(question))
-            return self._interpret_response(question, response)
-        except TimeoutError:
-            return _silent_answer(question, f"{origin}: no answer in {self._arbiter.timeout_ms} ms")
-        except (OSError, UnicodeError) as error:
-            tls.reload_authority(self._context, self._arbiter.options.get("server_ca", ""), error)
-            return _silent_answer(question, tls.format_connection_error(error, origin))
-        except HttpError as error:
-            return _silent_answer(question, str(error))
+        return await ask_within_timeout(self._exchange, question, self._arbiter, self._client.origin, self._context)
+
+    async def _exchange(self, question: Question) -> ArbiterAnswer:
+        response = await self._post("grant", _request_body(question))
+        return self._interpret_response(question, response)
 
     async def close(self) -> None:
         """Stop reporting, and notify the witness that this node is leaving, so that it is not considered lost."""
@@ -141,18 +126,16 @@ class Driver:
     def _interpret_response(self, question: Question, response: HttpAnswer) -> ArbiterAnswer:
         origin = self._client.origin
         if response.status not in (200, 409):
-            return _silent_answer(question, f"{origin}: {response.status}: {error_message(response.body)}")
+            return silent_answer(question, f"{origin}: {response.status}: {error_message(response.body)}")
         try:
             lock_answer = decode_lock_answer(response.body)
         except msgspec.DecodeError:
-            return _silent_answer(question, f"{origin}: the response is not from a witness")
+            return silent_answer(question, f"{origin}: the response is not from a witness")
         verdict = verdict_of(lock_answer, question)
         if verdict is None or lock_answer.lock != self._local_node.cluster:
-            return _silent_answer(
-                question, f"{origin}: its answer ({lock_answer.outcome!r}) does not match the request"
-            )
+            return silent_answer(question, f"{origin}: its answer ({lock_answer.outcome!r}) does not match the request")
         if verdict is Verdict.GRANTED and lock_answer.token < self._highest_grant_number:
-            return _silent_answer(
+            return silent_answer(
                 question,
                 f"{origin}: its token has gone back from {self._highest_grant_number} to {lock_answer.token}: it has lost its store, "
                 "or two witnesses answer there; it is not trusted",
@@ -237,7 +220,3 @@ def _request_body(question: Question) -> bytes:
             "lineage": question.lineage,
         }
     )
-
-
-def _silent_answer(question: Question, detail: str) -> ArbiterAnswer:
-    return ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=Verdict.SILENT, detail=detail)
