@@ -30,7 +30,6 @@ from quorate.model.secrets import (
 from quorate.model.sentences import say, with_remedy
 from quorate.model.words import LocalizedError
 
-SECRETS_DIRECTORY = "secrets"
 _DIGEST_SUFFIX, _TOMBSTONE_SUFFIX, _NEW_SUFFIX = ".sign", ".gone", ".new"
 
 

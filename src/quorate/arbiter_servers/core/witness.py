@@ -127,10 +127,6 @@ class Witness:
             if now - last_report.received_at <= self._stale_after_ns
         }
 
-    def last_report_at(self, node: str) -> int | None:
-        last_report = self._reports.get(node)
-        return last_report.received_at if last_report else None
-
     def enter_contest(self, partition: Partition, now: int) -> None:
         """Register a partition that asks for the grant while nobody holds it."""
         contest = self._contest

@@ -192,40 +192,7 @@ def _text(message: LocalizedText, level: Level) -> Text:
     return manager_text(in_words(message), message if isinstance(message, Sentence) else None, level)
 
 
-# The operation history in the status section: the last operation of each kind for each resource and node, with its
-# time.
-
-
-STATE_CHANGING_TASKS = ("start", "stop", "promote", "demote", "migrate_from", "migrate_to")
 OP_STATUS_PENDING = "-1"
-
-
-class PastOperation(msgspec.Struct, frozen=True, kw_only=True):
-    at: int
-    resource: str
-    node: str
-    task: str
-    has_succeeded: bool  # It has completed successfully.
-
-
-def past_operations(ws: WorkingSet) -> Iterator[PastOperation]:
-    for state in ws.cib.iterfind("status/node_state"):
-        for resource in state.iterfind("lrm/lrm_resources/lrm_resource"):
-            if resource.get("class") == "stonith":
-                continue
-            for record in resource.iterchildren("lrm_rsc_op"):
-                at, task = record.get("last-rc-change") or "", record.get("operation") or ""
-                if not at.isdecimal() or at == "0":
-                    continue
-                yield PastOperation(
-                    at=int(at),
-                    resource=resource.get("id") or "",
-                    node=state.get("uname") or "",
-                    task=task,
-                    has_succeeded=task in STATE_CHANGING_TASKS
-                    and record.get("op-status") == "0"
-                    and record.get("rc-code") in ("0", "8"),
-                )
 
 
 def _has_pending_operation(ws: WorkingSet) -> bool:

@@ -233,10 +233,6 @@ class Alerts(ManagerPart):
         self._enqueue(request.kind, {"node": self._node, "task": request.task, "desc": desc}, lanes=lanes)
         return len(lanes), self._finish_event()
 
-    @property
-    def queue_length(self) -> int:
-        return len(self._queue)
-
     def _begin_event(self, now: int, wall: int, state: ReplicatedState) -> None:
         """Note the current time, and read the configured alerts again if they may have changed."""
         self._now, self._wall = now, wall

@@ -105,14 +105,6 @@ def pill_wait_ms(target_death_ms: int, drift_ppm: int) -> int:
     return drift_adjusted_ms(target_death_ms, drift_ppm) + MARGIN_MS
 
 
-def hang_reset_ms(manager_stall_ms: int, watchdog_ms: int) -> int:
-    """Return the longest time from a hang of a node's manager until the node is off.
-
-    The result is 0 without a watchdog, because the node is then never certainly off.
-    """
-    return manager_stall_ms + STAMP_MS + feed_interval_ms(watchdog_ms) + watchdog_ms if watchdog_ms else 0
-
-
 class TimingProblem(msgspec.Struct, frozen=True, kw_only=True):
     """A combination of timeouts that is invalid or unwise."""
 

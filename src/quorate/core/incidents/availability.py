@@ -71,14 +71,6 @@ def find_interruptions(facts: Iterable[Fact]) -> list[Interruption]:
     return sort_interruptions(gap.interruption for gap in gaps if not gap.is_retracted)
 
 
-def find_run_periods(facts: Iterable[Fact]) -> list[RunPeriod]:
-    """Return the periods in which each instance ran on each node."""
-    tracker = AvailabilityTracker()
-    for fact in facts:
-        tracker.apply_fact(fact)
-    return tracker.run_periods
-
-
 def sort_interruptions(interruptions_to_sort: Iterable[Interruption]) -> list[Interruption]:
     """Return the interruptions sorted by start time.
 

@@ -19,7 +19,7 @@ at most `submit_window` blocks in flight, so the coordinator's queues hold at mo
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 
 import msgspec
 
@@ -336,9 +336,6 @@ class SubmissionQueue:
         assert submission.number == number, f"delivered submission {number}, expected {submission.number}"
         self.queued_bytes -= len(submission.payload)
         return submission.token
-
-    def pending_tokens(self) -> Iterator[int]:
-        return (submission.token for submission in (*self._sent, *self._waiting) if submission.token is not None)
 
     @property
     def is_idle(self) -> bool:

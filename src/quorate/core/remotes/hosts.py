@@ -170,10 +170,6 @@ class RemoteConnections(ManagerPart):
         """
         return tuple(sorted(key for connection in self._connections.values() for key in connection.open_entries))
 
-    def connected_nodes(self) -> tuple[str, ...]:
-        """Return the names of the remote nodes whose connection is up."""
-        return tuple(name for name, connection in self._connections.items() if connection.phase is ConnectionPhase.UP)
-
     def is_hosting(self, name: str) -> bool:
         """Return whether this node has a connection to the remote node, or is making one."""
         return name in self._connections

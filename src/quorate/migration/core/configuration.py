@@ -38,7 +38,6 @@ from . import BehaviourDifference
 from .members import ImportedNode
 from .old_spellings import convert_fence_actions, spelling_differences
 
-_GENERATED_OPTIONS = ("dc-version", "cluster-infrastructure", "have-watchdog")  # The cluster sets these options itself.
 PAUSE_OPTIONS = {"maintenance-mode": "true", "startup-fencing": "false"}  # In force until all nodes have joined.
 _OFFLINE_STATE = (("in_ccm", "false"), ("crmd", "offline"), ("join", "down"), ("expected", "down"))
 # Transient attributes that belong to Pacemaker's own bookkeeping, or to the history that the probes replace.
