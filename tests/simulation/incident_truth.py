@@ -16,12 +16,13 @@ from quorate.core import effects as fx
 from quorate.model.ids import SECOND
 from quorate.model.incidents import IncidentCause
 from quorate.model.messages import protocol
+from quorate.model.return_codes import OCF_OK, OCF_PROMOTED
 from quorate.model.settings import Settings
 from quorate.simulation.cluster import FenceDevice, SimulatedCluster
 from quorate.simulation.idle import busy_reason
 from quorate.simulation.node import WALL_EPOCH
 from quorate.simulation.observers import Observer
-from quorate.simulation.services import OCF_OK, OCF_PROMOTED, primitive_id
+from quorate.simulation.services import primitive_id
 from quorate.simulation.world import World
 
 from .taped import Tapes

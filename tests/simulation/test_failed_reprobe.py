@@ -7,8 +7,8 @@ from msgspec.structs import replace
 
 from quorate.core.replication import sought
 from quorate.core.scheduler.placement import promotable
-from quorate.model.cib.holdings import RC_NOT_INSTALLED
 from quorate.model.ids import SECOND
+from quorate.model.return_codes import OCF_NOT_INSTALLED
 from quorate.simulation.faults.nodes import ActionsFail
 from tests.simulation.crossed_cluster import form_cluster, promoted_nodes
 from tests.simulation.regressions import assert_catches
@@ -57,7 +57,7 @@ def test_a_node_that_loses_the_agent_of_a_started_service_is_fenced():
         def outcome_without_agent(name, effect, service):
             result = outcome(name, effect, service)
             is_refused = name == node and effect.resource == "db" and service is not None
-            return replace(result, rc=RC_NOT_INSTALLED) if is_refused else result
+            return replace(result, rc=OCF_NOT_INSTALLED) if is_refused else result
 
         cluster.agents.outcome = outcome_without_agent
         assert cluster.crm(f"configure location away ms role=Promoted -inf: {node}")

@@ -7,10 +7,11 @@ import pytest
 from quorate.campaigns.daily.configuration import format_primitive
 from quorate.core import effects as fx
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.return_codes import OCF_ERROR
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.ground_truth import RunningService
 from quorate.simulation.observers import Observer
-from quorate.simulation.services import OCF_ERROR, SimulatedAgents, SimulatedResult
+from quorate.simulation.services import SimulatedAgents, SimulatedResult
 from quorate.simulation.world import World
 from tests.build import cib_xml, settings
 

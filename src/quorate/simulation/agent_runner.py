@@ -13,19 +13,12 @@ from typing import Protocol
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.model.ids import MILLISECOND
+from quorate.model.return_codes import OCF_OK, OCF_PROMOTED
 
 from .addresses.lan import Lans, ip_of
 from .ground_truth import RunningAction, RunningService, SimulatedMachine, SimulatedProcess
 from .observers import Observer
-from .services import (
-    OCF_OK,
-    OCF_PROMOTED,
-    AgentFaults,
-    SimulatedAgents,
-    SimulatedResult,
-    apply_notification,
-    node_to_follow,
-)
+from .services import AgentFaults, SimulatedAgents, SimulatedResult, apply_notification, node_to_follow
 from .world import World
 
 MIGRATION_OPERATIONS = frozenset({"migrate_to", "migrate_from"})

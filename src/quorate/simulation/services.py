@@ -14,10 +14,17 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.model.ids import MILLISECOND
+from quorate.model.return_codes import (
+    OCF_ERROR,
+    OCF_NOT_CONFIGURED,
+    OCF_NOT_RUNNING,
+    OCF_OK,
+    OCF_PROMOTED,
+    OCF_UNIMPLEMENTED,
+)
 
 from .ground_truth import RunningService
 
-OCF_OK, OCF_ERROR, OCF_UNSUPPORTED, OCF_UNCONFIGURED, OCF_NOT_RUNNING, OCF_PROMOTED = 0, 1, 3, 6, 7, 8
 PROMOTED_SCORE, REPLICA_SCORE = "10", "5"
 FENCE_AGENT_METADATA = b"""<resource-agent name="fence_sim"><parameters><parameter name="port" required="0"><content type="string"/>
 </parameter></parameters><actions><action name="on" automatic="0"/><action name="off"/><action name="reboot"/><action name="status"/>
@@ -146,7 +153,7 @@ class SimulatedAgents:
                 else self._random_between(5, 300 if changes_state else 60) * MILLISECOND
             )
         if kind.required_parameter and not effect.parameters.get(kind.required_parameter):
-            return SimulatedResult(OCF_UNCONFIGURED, 20 * MILLISECOND)
+            return SimulatedResult(OCF_NOT_CONFIGURED, 20 * MILLISECOND)
         if (node, effect.resource, effect.operation) in self.hanging_actions:
             return SimulatedResult(OCF_ERROR, (effect.timeout_ms + 1_000) * MILLISECOND)
         if self.is_made_to_fail(node, effect):
@@ -171,7 +178,7 @@ class SimulatedAgents:
                 return SimulatedResult(OCF_OK if service is not None else OCF_NOT_RUNNING, duration_ns)
             case "migrate_to" | "migrate_from" if kind.can_migrate:
                 return SimulatedResult(OCF_OK if service is not None else OCF_ERROR, duration_ns)
-        return SimulatedResult(OCF_UNSUPPORTED, 20 * MILLISECOND)
+        return SimulatedResult(OCF_UNIMPLEMENTED, 20 * MILLISECOND)
 
 
 def apply_notification(service: RunningService, node: str, meta: dict[str, str]) -> None:

@@ -12,15 +12,11 @@ from collections.abc import Callable, Iterable, Mapping
 from quorate.core import effects as fx
 from quorate.diagnosis.doctor.fencing import SINGLE_HOST_BMC_AGENTS
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.return_codes import OCF_ERROR, OCF_NOT_CONFIGURED, OCF_NOT_RUNNING, OCF_OK, OCF_PROMOTED
 from quorate.model.values import parse_score
 from quorate.simulation.ground_truth import RunningService
 from quorate.simulation.services import (
     FENCE_AGENT_METADATA,
-    OCF_ERROR,
-    OCF_NOT_RUNNING,
-    OCF_OK,
-    OCF_PROMOTED,
-    OCF_UNCONFIGURED,
     REPLICA_SCORE,
     AgentKind,
     SimulatedAgents,
@@ -118,7 +114,7 @@ class ConfiguredAgents(SimulatedAgents):
         if fault == ACTION_FAILS:
             return SimulatedResult(OCF_ERROR, duration_ns)
         if resource in self.drbd and lacks_notifications(effect):
-            return SimulatedResult(OCF_UNCONFIGURED, NO_OP_NS)
+            return SimulatedResult(OCF_NOT_CONFIGURED, NO_OP_NS)
         match operation:
             case "monitor":
                 running_rc = OCF_PROMOTED if service is not None and service.is_promoted else OCF_OK

@@ -17,12 +17,13 @@ from quorate.diagnosis.doctor.primitives import agent_spec_of, all_primitives, p
 from quorate.model.cib import Cib
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
+from quorate.model.return_codes import OCF_NOT_RUNNING
 from quorate.model.storage.drbd import AGENT, BAN_ID_PREFIX, promotion_scores_of
 from quorate.model.values import is_true
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.ground_truth import RunningService
 from quorate.simulation.observers import Observer
-from quorate.simulation.services import OCF_NOT_RUNNING, primitive_id
+from quorate.simulation.services import primitive_id
 
 from .drbd_inputs import clones_without_handler, current_obstacles
 from .watch import OutageTracker

@@ -21,6 +21,7 @@ from quorate.model.cib import Cib
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.fencing.stored_times import longest_stored_ms
 from quorate.model.ids import MILLISECOND
+from quorate.model.return_codes import OP_STATUS_TIMEOUT
 from quorate.model.state.recording import DIRECTORY
 from quorate.model.values import parse_digits
 from quorate.simulation.services import primitive_id
@@ -29,7 +30,6 @@ from quorate.tools.failure import CommandFailed
 
 from .configured import ConfiguredService, ServingMode, operation_timeout_ms
 
-OP_STATUS_TIMED_OUT = "2"  # op-status
 TIMEOUT_OVERRUN_MS = 1_000  # an action that timed out is assumed to have needed at least this much longer
 ASSUMED_MS = {"start": 1_000, "stop": 1_000, "promote": 1_000, "demote": 1_000, "migrate_to": 3_000}
 SHORT_ACTION_MS = 50  # monitor, notify and the like
@@ -152,7 +152,10 @@ def _durations_in_status(cib: Cib) -> Iterator[tuple[str, str, str, int, bool]]:
         for history in state.iter("lrm_resource"):
             resource = primitive_id(history.get("id") or "")
             for record in history.iterchildren("lrm_rsc_op"):
-                exec_time, is_timed_out = record.get("exec-time") or "", record.get("op-status") == OP_STATUS_TIMED_OUT
+                exec_time, is_timed_out = (
+                    record.get("exec-time") or "",
+                    record.get("op-status") == str(OP_STATUS_TIMEOUT),
+                )
                 if exec_time.isdecimal() and (record.get("rc-code") in ("0", "8") or is_timed_out):
                     operation, node = record.get("operation") or "", state.get("uname") or ""
                     yield resource, operation, node, parse_digits(exec_time), is_timed_out

@@ -24,6 +24,7 @@ from quorate.model.cib.resolved import ResolvedResource, Resolver
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.incidents import Fact, FactKind
 from quorate.model.messages import protocol
+from quorate.model.return_codes import OCF_ERROR, OCF_OK, OCF_PROMOTED
 from quorate.model.settings.agreed import SETTINGS_SET_ID
 from quorate.model.values import is_true
 from quorate.simulation.cluster import FenceDevice, SimulatedCluster
@@ -31,7 +32,7 @@ from quorate.simulation.faults.nodes import PowerCut, ServiceDies
 from quorate.simulation.ground_truth import RunningService
 from quorate.simulation.idle import busy_reason
 from quorate.simulation.observers import Observer
-from quorate.simulation.services import OCF_ERROR, OCF_OK, OCF_PROMOTED, SimulatedAgents, SimulatedResult, primitive_id
+from quorate.simulation.services import SimulatedAgents, SimulatedResult, primitive_id
 from quorate.simulation.world import World
 
 from .script import ExternalEvent, ExternalEventKind, IncidentScript, RecordedResult

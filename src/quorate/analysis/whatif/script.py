@@ -23,9 +23,8 @@ from quorate.model.cib import Cib
 from quorate.model.dates.zones import LocalTime, Zone
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.incidents import Fact, FactKind, Incident
+from quorate.model.return_codes import OCF_NOT_RUNNING
 from quorate.simulation.services import primitive_id
-
-OCF_NOT_RUNNING = 7
 
 
 class ExternalEventKind(enum.Enum):

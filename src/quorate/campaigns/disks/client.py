@@ -5,9 +5,9 @@ from __future__ import annotations
 from functools import partial
 
 from quorate.campaigns.crossed.cluster import CrossedCluster
-from quorate.core.manager.clients.answers import RC_IO_ERROR
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
+from quorate.model.messages.reply_codes import RC_IO_ERROR
 from quorate.simulation import idle
 from quorate.simulation.ground_truth import SimulatedDisk
 from quorate.simulation.world import Violation

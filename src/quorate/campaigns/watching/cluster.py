@@ -21,11 +21,12 @@ from quorate.core import events as ev
 from quorate.core import leftovers
 from quorate.core.manager import ManagerConfiguration
 from quorate.model.ids import MILLISECOND
+from quorate.model.return_codes import OCF_ERROR, OCF_NOT_RUNNING, OCF_OK
 from quorate.simulation.agent_runner import AgentNode, SimulatedAgentRunner
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.ground_truth import RunningAction, RunningService
 from quorate.simulation.observers import Observer
-from quorate.simulation.services import OCF_ERROR, OCF_NOT_RUNNING, OCF_OK, SimulatedAgents, SimulatedResult
+from quorate.simulation.services import SimulatedAgents, SimulatedResult
 from quorate.simulation.world import Violation, World
 
 from .plan import SERVER, Plan

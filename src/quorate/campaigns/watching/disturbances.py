@@ -13,13 +13,12 @@ from collections.abc import Callable, Mapping
 from quorate.core.events import ServiceStopHint
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
-from quorate.simulation.services import OCF_ERROR, OCF_UNCONFIGURED
+from quorate.model.return_codes import OCF_ERROR, OCF_NOT_CONFIGURED, OCF_NOT_INSTALLED
 
 from .cluster import ServiceEventCluster
 from .plan import ADDRESS, MOUNT, MOUNT_POINT, SERVER, VIRTUAL_IP
 from .processes import CHILD_PID, MAIN_PID
 
-OCF_NOT_INSTALLED = 5
 GapExitCodes = Mapping[tuple[str, str], int]
 
 
@@ -42,7 +41,7 @@ def restart_interface(cluster: ServiceEventCluster, node: str) -> None:
     """Remove the network interface during the gap. It comes back without the address."""
     cluster.crash_service(node, ADDRESS)
     cluster.deliver_event(node, ServiceStopHint(subject_kind="address", name=VIRTUAL_IP))
-    _open_gap(cluster, node, {(ADDRESS, "start"): OCF_UNCONFIGURED}, lambda: None)
+    _open_gap(cluster, node, {(ADDRESS, "start"): OCF_NOT_CONFIGURED}, lambda: None)
 
 
 def remount(cluster: ServiceEventCluster, node: str) -> None:

@@ -34,6 +34,7 @@ from quorate.model.encoding.blake2 import blake2b
 from quorate.model.masking.masks import HIDDEN, SecretMasker
 from quorate.model.messages import protocol
 from quorate.model.messages.protocol import StatusReply
+from quorate.model.return_codes import OP_STATUS_PENDING
 from quorate.model.sentences import LocalizedText, Sentence
 from quorate.model.state.usage import NodeUsage
 from quorate.model.store.won import WonKeysReport
@@ -192,13 +193,10 @@ def _text(message: LocalizedText, level: Level) -> Text:
     return manager_text(in_words(message), message if isinstance(message, Sentence) else None, level)
 
 
-OP_STATUS_PENDING = "-1"
-
-
 def _has_pending_operation(ws: WorkingSet) -> bool:
     """Return whether an operation is pending on any node, not counting the first run of a recurring monitor."""
     return any(
-        record.get("op-status") == OP_STATUS_PENDING and record.get("interval", "0") == "0"
+        record.get("op-status") == str(OP_STATUS_PENDING) and record.get("interval", "0") == "0"
         for record in ws.cib.iterfind("status/node_state/lrm/lrm_resources/lrm_resource/lrm_rsc_op")
     )
 

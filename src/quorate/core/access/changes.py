@@ -19,7 +19,7 @@ from collections.abc import Collection, Iterator
 import msgspec
 from lxml import etree
 
-from quorate.core.replication.apply import RC_INTERNAL_ERROR, cib_operation_for
+from quorate.core.replication.apply import cib_operation_for
 from quorate.core.replication.guard import hide_internal_sets, replaces_status
 from quorate.model import entries
 from quorate.model.cib import Cib, CibError, acl, acl_changes, clearing, parse_fragment, patch_paths, paths
@@ -28,12 +28,17 @@ from quorate.model.cib.document import CONFIGURATION_SECTIONS, Element, ancestor
 from quorate.model.cib.edit import TOO_MANY_ATTRIBUTES_CODE, too_many_attributes_diagnostic
 from quorate.model.cib.operations import Operation, apply
 from quorate.model.messages import protocol
-from quorate.model.reports import Diagnostic, ExitCode
+from quorate.model.messages.reply_codes import (
+    RC_CONFIGURATION,
+    RC_DATA,
+    RC_INTERNAL,
+    RC_NO_SUCH,
+    RC_PERMISSION,
+    RC_USAGE,
+)
+from quorate.model.reports import Diagnostic
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.text.patterns import lazy_pattern
-
-RC_PERMISSION, RC_USAGE, RC_DATA = ExitCode.INSUFFICIENT_PRIV.value, ExitCode.USAGE.value, ExitCode.DATAERR.value
-RC_CONFIGURATION, RC_NO_SUCH = ExitCode.CONFIG.value, ExitCode.NOSUCH.value
 
 XPATH_KINDS = ("create", "modify", "replace", "delete", "delete-all")  # The kinds of change that accept an XPath.
 ELEMENTS_MAX = 2_000  # The most elements in a change by a restricted user.
@@ -221,8 +226,8 @@ def _dry_run_refusal(cib: Cib, entry: entries.Change) -> ChangeRefusal | None:
     except MemoryError:
         raise
     except Exception as error:
-        # `RC_INTERNAL_ERROR` is the return code for an unexpected exception.
-        return ChangeRefusal(RC_INTERNAL_ERROR, say("refusals.fault", kind=type(error).__name__, error=str(error)))
+        # `RC_INTERNAL` is the return code for an unexpected exception.
+        return ChangeRefusal(RC_INTERNAL, say("refusals.fault", kind=type(error).__name__, error=str(error)))
     if reports and reports[0].code == TOO_MANY_ATTRIBUTES_CODE:
         return ChangeRefusal(RC_DATA, reports[0].localized_message)
     if reports:

@@ -12,8 +12,8 @@ from msgspec.structs import replace
 
 from quorate.model.agents.results import RC_TEXT, result_message
 from quorate.model.cib import Cib
-from quorate.model.cib.status import TIMEOUT
 from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, primitive_name
+from quorate.model.return_codes import OP_STATUS_TIMEOUT
 
 
 def count_items(cib: Cib) -> object:
@@ -66,7 +66,7 @@ def filter_incidents(incidents: Iterable[Incident], visible_cib: Cib, resources:
 def _without_texts(fact: Fact) -> Fact:
     bare = replace(fact, reason_text="", reason_message="", agent_output="", actor="", key="", onset=None, signal=None)
     if fact.kind is FactKind.ACTION_FAILED:
-        message = result_message(fact.rc, TIMEOUT if fact.is_timed_out else 0)
+        message = result_message(fact.rc, OP_STATUS_TIMEOUT if fact.is_timed_out else 0)
         return replace(bare, reason_text=RC_TEXT.get(fact.rc, "error"), reason_message=message)
     has_fixed_text = fact.kind in (FactKind.WAIT_EXPIRED, FactKind.FAILOVER_DECISION, FactKind.MULTIPLE_ACTIVE)
     return replace(bare, reason_text=fact.reason_text) if has_fixed_text else bare

@@ -35,8 +35,8 @@ from quorate.model.addresses.reports import (
     ProbeReport,
     attribute_value,
 )
-from quorate.model.cib.status import RC_REFUSED
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.return_codes import OCF_ERROR, OCF_NOT_RUNNING, OCF_OK, OCF_REFUSED
 from quorate.model.sentences import Sentence, say
 from quorate.model.settings.patience import pace_ms
 from quorate.model.state.addresses import AddressMemory
@@ -70,8 +70,6 @@ _PROBE_AGE_NS_MAX = 700 * MILLISECOND  # a holder probes more often than this wh
 _DOUBT_NS_MAX = 2 * SECOND  # after a token timeout of 1 s, a start is then still not later than VRRP's
 _FREE_NS = SECOND  # how long an unanswered round ahead of a start stands in for the start's own
 _PAUSES_NS = {Purpose.WAIT: 250 * MILLISECOND, Purpose.RIVAL: 500 * MILLISECOND}  # tests pause for TEST_INTERVAL_NS
-
-OCF_OK, OCF_ERROR, OCF_NOT_RUNNING = 0, 1, 7
 
 
 def lifetime_s_for(token_ms: int) -> int:
@@ -352,7 +350,7 @@ class VirtualAddress:
     def _add(self) -> None:
         if self._must_wait_for_nic:
             self.state, self._is_nic_gone = State.STOPPED, True
-            self._finish_action(RC_REFUSED, say("address.nic-gone", ip=self._ip))
+            self._finish_action(OCF_REFUSED, say("address.nic-gone", ip=self._ip))
             return
         self._obstacle, self._lifetime_s = None, lifetime_s_for(self._nodes.token_ms)
         self._effects.append(
@@ -371,7 +369,7 @@ class VirtualAddress:
     def _refuse_start(self, obstacle: Obstacle, now: int) -> None:
         self.state = State.STOPPED
         self._set_obstacle(obstacle, now)
-        self._finish_action(RC_REFUSED, say(f"address.obstacle-{obstacle.kind}", **self._obstacle_fields(obstacle)))
+        self._finish_action(OCF_REFUSED, say(f"address.obstacle-{obstacle.kind}", **self._obstacle_fields(obstacle)))
 
     def _stop(self, action: fx.RunAgent) -> None:
         self.action = action
@@ -712,7 +710,7 @@ class VirtualAddress:
 
 def _exit_event(action: fx.RunAgent, rc: int, reason: Sentence | None) -> ev.AgentExited:
     return ev.AgentExited(
-        key=action.key, rc=rc, reason=in_words(reason or ""), localized_reason=reason, is_refused=rc == RC_REFUSED
+        key=action.key, rc=rc, reason=in_words(reason or ""), localized_reason=reason, is_refused=rc == OCF_REFUSED
     )
 
 

@@ -33,7 +33,8 @@ from quorate.model.cib.holdings import may_be_running, newest_record, numeric_at
 from quorate.model.cib.meta import find_possible_meta
 from quorate.model.cib.overlap import cached_overlap_declarations, overlap_sections
 from quorate.model.cib.resolved import resolved
-from quorate.model.cib.status import COMPLETE, find_history, get_attribute, transient_attributes
+from quorate.model.cib.status import find_history, get_attribute, transient_attributes
+from quorate.model.return_codes import OP_STATUS_COMPLETE
 
 from .interface import AddressPlan, ClusterNodes, ConfiguredAddress
 
@@ -159,7 +160,11 @@ class AddressPlanner:
         for node, node_attributes in attributes.items():
             history = find_history(cib, node, address.resource)
             record = newest_record(history) if history is not None else None
-            if history is not None and record is not None and numeric_attribute(record, "op-status") == COMPLETE:
+            if (
+                history is not None
+                and record is not None
+                and numeric_attribute(record, "op-status") == OP_STATUS_COMPLETE
+            ):
                 if not may_be_running(history):
                     releases.add((node, numeric_attribute(record, "call-id")))
                 elif numeric_attribute(record, "rc-code") == 0 and record.get("operation") != "stop":

@@ -28,31 +28,23 @@ from quorate.model.cib.handovers import is_reloading
 from quorate.model.cib.status import expected_rc_of
 from quorate.model.engine.group import PEER_ENGINE_EXIT_CAUSES
 from quorate.model.ids import SECOND
+from quorate.model.return_codes import (
+    OCF_DEGRADED,
+    OCF_DEGRADED_PROMOTED,
+    OCF_REFUSED,
+    OP_STATUS_CANCELLED,
+    OP_STATUS_COMPLETE,
+    OP_STATUS_TEXT,
+)
 from quorate.model.text.patterns import lazy_pattern
 
-OP_STATUS_CANCELLED, OP_STATUS_COMPLETE = 1, 0  # Pacemaker's execution statuses (`op-status`)
-RC_REFUSED = 99  # the exit code of an operation that was refused and never ran
-_DEGRADED_CODES = (190, 191)
+_DEGRADED_CODES = (OCF_DEGRADED, OCF_DEGRADED_PROMOTED)
 _TIME_PATTERN = lazy_pattern(r"\d{4}-\d\d-\d\d \d\d:\d\d")
-_STATUS_TEXTS = {
-    -1: "pending",
-    1: "Cancelled",
-    2: "Timed Out",
-    3: "NOT SUPPORTED",
-    4: "Error",
-    5: "Hard error",
-    6: "Fatal error",
-    7: "Not installed",
-    8: "Internal communication failure",
-    9: "Cannot execute now",
-    10: "No fence device",
-    11: "CIB secrets unavailable",
-}
 
 
 def resource_alert_values(result: entries.ActionResult) -> dict[str, str]:
     is_complete = result.status == OP_STATUS_COMPLETE
-    description = RC_TEXT.get(result.rc, "unknown") if is_complete else _STATUS_TEXTS.get(result.status, "UNKNOWN!")
+    description = RC_TEXT.get(result.rc, "unknown") if is_complete else OP_STATUS_TEXT.get(result.status, "UNKNOWN!")
     target_rc = expected_rc_of(result.key)
     return {
         "node": result.node,
@@ -71,7 +63,7 @@ def is_reportable(result: entries.ActionResult) -> bool:
     """Return whether a result causes an alert. An operation that never ran does not, nor does a probe with the expected
     result.
     """
-    if result.rc == RC_REFUSED and result.status != OP_STATUS_CANCELLED:
+    if result.rc == OCF_REFUSED and result.status != OP_STATUS_CANCELLED:
         return False
     return not (_is_probe(result) and result.rc == expected_rc_of(result.key))
 

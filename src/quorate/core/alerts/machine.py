@@ -43,11 +43,12 @@ from quorate.model.cib.private import is_private_on
 from quorate.model.dates.zones import UTC, LocalTime
 from quorate.model.engine import group
 from quorate.model.messages import protocol
+from quorate.model.return_codes import OP_STATUS_CANCELLED, OP_STATUS_COMPLETE
 from quorate.model.state import optional_parts
 from quorate.model.values import parse_digits
 
+from .content import PLANNED_OUTAGE_TIMER as PLANNED_TIMER
 from .content import (
-    OP_STATUS_CANCELLED,
     RULES_BY_CODE,
     AlertRule,
     PlannedOutages,
@@ -57,7 +58,6 @@ from .content import (
     probe_state_after,
     resource_alert_values,
 )
-from .content import PLANNED_OUTAGE_TIMER as PLANNED_TIMER
 from .questions import ESCALATION_TIMER as ASK_TIMER
 from .questions import OpenQuestions
 from .queue import AlertQueue
@@ -378,7 +378,7 @@ class Alerts(ManagerPart):
             return False
         subjects = {task: f"retry:{result.resource}:{result.node}:{task}" for task in ("monitor", "start", "stop")}
         outcome = f"{result.status}:{result.rc}"
-        if result.operation != "stop" and (result.status, result.rc) == (status.COMPLETE, 0):
+        if result.operation != "stop" and (result.status, result.rc) == (OP_STATUS_COMPLETE, 0):
             for subject in subjects.values():
                 self._set_reported(subject, "")
             return False

@@ -17,6 +17,7 @@ from quorate.model.cib.remotes import remote_nodes
 from quorate.model.cib.status_marks import RESOLVES_NEVER_SEEN_META
 from quorate.model.graph import Action
 from quorate.model.ids import MILLISECOND
+from quorate.model.return_codes import OCF_REFUSED, OP_STATUS_CANCELLED, OP_STATUS_COMPLETE
 
 from . import entry_reports, multiple_active, overlaps, requests
 from .absence import AbsentNodeWaits
@@ -157,7 +158,7 @@ class EntryReactions:
         self._timeouts.unwatch(entry.key)
         transition = self._current.transition
         expected_rc = status.expected_rc_of(entry.key) or 0
-        is_expected = entry.status == status.COMPLETE and status.effective_rc(entry.rc) == expected_rc
+        is_expected = entry.status == OP_STATUS_COMPLETE and status.effective_rc(entry.rc) == expected_rc
         in_flight_action = transition.in_flight_action_for(entry.key) if transition is not None else None
         if in_flight_action is None or transition is None:
             if transition is not None:
@@ -170,10 +171,10 @@ class EntryReactions:
             elif self._runs.is_scheduler_running and is_expected and not entry.interval_ms:
                 self._runs.completed_keys.add(entry.key)  # the graph being computed has it as in flight
                 self._check_remote_connection(entry)
-            elif entry.status != status.CANCELLED:
+            elif entry.status != OP_STATUS_CANCELLED:
                 self._runs.request(entry_reports.format_result(entry), ABORT_AFTER_WAIT)
             return
-        if is_expected or entry.status == status.CANCELLED:
+        if is_expected or entry.status == OP_STATUS_CANCELLED:
             transition.confirm(in_flight_action.action)
             self._check_remote_connection(entry)
             # It was unknown whether the resource ran on that node. This stop or probe has settled that.
@@ -184,12 +185,12 @@ class EntryReactions:
             if in_flight_action.has_outdated_parameters:
                 self._runs.request(f"{entry.resource} {entry.operation} ran with former parameters", ABORT_AFTER_WAIT)
             return
-        if entry.rc == status.RC_REFUSED:
+        if entry.rc == OCF_REFUSED:
             # An address that a holder still answers for is refused, and `overlaps.trouble_report` has already said so.
             severity = "info" if requests.is_harmless_start(in_flight_action.action) else "warning"
             self._effects.append(entry_reports.report_refusal(entry, severity))
         reason = entry_reports.format_result(entry)
-        transition.fail(in_flight_action.action, reason, has_run=entry.rc != status.RC_REFUSED)
+        transition.fail(in_flight_action.action, reason, has_run=entry.rc != OCF_REFUSED)
         self._runs.request_afterwards(reason)
 
     def _check_remote_connection(self, entry: entries.ActionResult) -> None:

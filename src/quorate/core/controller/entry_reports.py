@@ -15,6 +15,7 @@ from quorate.model.agents.results import RC_TEXT, result_message
 from quorate.model.cib import Cib, status
 from quorate.model.cib.meta import find_meta
 from quorate.model.cib.recovery import count_failures
+from quorate.model.return_codes import OCF_REFUSED, OP_STATUS_CANCELLED, OP_STATUS_COMPLETE
 from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import format_score, parse_score
 from quorate.model.words import in_words
@@ -32,7 +33,7 @@ _PLAIN_VALUE = lazy_pattern(r"-?(?:\d{1,5}|INFINITY)|red|yellow|green|true|false
 
 def report_result(result: entries.ActionResult, cib: Cib, *, is_involved: bool) -> list[fx.Report]:
     """Return the line for a result that the CIB already contains, or none if it changes no state."""
-    if result.status == status.CANCELLED or result.operation == "notify" or result.rc == status.RC_REFUSED:
+    if result.status == OP_STATUS_CANCELLED or result.operation == "notify" or result.rc == OCF_REFUSED:
         return []
     fields = {"resource": result.resource, "node": result.node}
     if not status.is_failed_result(result.rc, result.status, result.key):
@@ -65,7 +66,7 @@ def format_result(result: entries.ActionResult) -> str:
     """Return a result as the cause of a transition."""
     if state := _find_probed_state(result):
         return f"{result.resource} was found {state} on {result.node}"
-    outcome = "was not executed" if result.rc == status.RC_REFUSED else "failed" if _has_failed(result) else "succeeded"
+    outcome = "was not executed" if result.rc == OCF_REFUSED else "failed" if _has_failed(result) else "succeeded"
     return f"{_format_operation(result)} of {result.resource} on {result.node} {outcome}"
 
 
@@ -112,12 +113,12 @@ def _format_operation(result: entries.ActionResult) -> str:
 
 
 def _find_probed_state(result: entries.ActionResult) -> str:
-    is_answer = _format_operation(result) == "probe" and result.status == status.COMPLETE
+    is_answer = _format_operation(result) == "probe" and result.status == OP_STATUS_COMPLETE
     return _STATES_BY_RC.get(status.effective_rc(result.rc), "") if is_answer else ""
 
 
 def _format_code(result: entries.ActionResult) -> str:
-    if result.status != status.COMPLETE:
+    if result.status != OP_STATUS_COMPLETE:
         return in_words(result_message(result.rc, result.status)).lower()
     return "running in an unexpected role" if result.rc in (0, 8) else RC_TEXT.get(result.rc, "error")
 

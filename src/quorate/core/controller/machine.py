@@ -29,8 +29,8 @@ from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.node_section import with_true_nodes
 from quorate.core.replication.state import ReplicatedState
-from quorate.model import entries
-from quorate.model.cib import options_at, status
+from quorate.model import entries, return_codes
+from quorate.model.cib import options_at
 from quorate.model.cib.start_requirements import has_harmless_services, has_relaxed_start_requirement
 from quorate.model.graph import Action, Graph, PlacementProblem
 from quorate.model.ids import SECOND
@@ -271,7 +271,7 @@ class Controller(ManagerPart):
         match event.entry:
             case entries.ActionRequest():
                 self._backoff.on_action_request(event.entry, now)
-            case entries.ActionResult(rc=status.RC_REFUSED):
+            case entries.ActionResult(rc=return_codes.OCF_REFUSED):
                 self._backoff.on_refused(event.entry, now)
             case entries.Change() if event.rc == 0 and event.changed:
                 possible_writers = {

@@ -13,6 +13,7 @@ from quorate.model.addresses.reports import (
 )
 from quorate.model.cib import Cib, status
 from quorate.model.cib.overlap import FAILOVER_ATTRIBUTE_PREFIX, SURVIVOR_META, cached_overlap_declarations
+from quorate.model.return_codes import OP_STATUS_COMPLETE
 from quorate.model.values import parse_digits
 
 
@@ -28,7 +29,7 @@ def failover_record(
 
     The value exceeds that of every known node, so that a clock that is behind does not reverse the order.
     """
-    is_start = result.operation == "start" and result.rc == 0 and result.status == status.COMPLETE
+    is_start = result.operation == "start" and result.rc == 0 and result.status == OP_STATUS_COMPLETE
     if not is_start or not situation.absent or result.resource not in cached_overlap_declarations(cib).harmless_ids:
         return None
     name = FAILOVER_ATTRIBUTE_PREFIX + result.resource

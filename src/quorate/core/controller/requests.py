@@ -13,7 +13,6 @@ from quorate.core import effects as fx
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
-from quorate.model.cib import status
 from quorate.model.cib.failures import describe_failure, failed_resource
 from quorate.model.cib.healing import AWAITED_META
 from quorate.model.cib.holdings import possibly_active_resources
@@ -22,6 +21,7 @@ from quorate.model.cib.remotes import CONNECTION_AGENT, remote_names
 from quorate.model.cib.start_requirements import START_REQUIRES_META
 from quorate.model.graph import Action
 from quorate.model.ids import MILLISECOND
+from quorate.model.return_codes import OP_STATUS_COMPLETE
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.words import in_words
 
@@ -143,7 +143,7 @@ def is_orphaned_probe(result: entries.ActionResult, state: ReplicatedState) -> b
     That happens if the node is deleted before it was ever connected. The probe must be removed from the history, or a
     later node with the same name would be suspected of running services.
     """
-    is_inconclusive = result.operation == "monitor" and not result.interval_ms and result.status != status.COMPLETE
+    is_inconclusive = result.operation == "monitor" and not result.interval_ms and result.status != OP_STATUS_COMPLETE
     if not is_inconclusive or result.node == result.executor or result.node in state.boot_ids:
         return False
     return result.node not in remote_names(state.cib)

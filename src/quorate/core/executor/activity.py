@@ -19,8 +19,8 @@ import msgspec
 from quorate.core import events as ev
 from quorate.core.events import ClusterSituation
 from quorate.model.cib import start_requirements
-from quorate.model.cib.status import RC_REFUSED
 from quorate.model.entries import AS_STARTED, ActionRequest, HistoryCleared
+from quorate.model.return_codes import OCF_ERROR, OCF_NOT_RUNNING, OCF_REFUSED
 
 from . import results
 from .queue import ResourceKey
@@ -213,8 +213,8 @@ def stop_request(last_request: ActionRequest, number: int, timeout_ms: int) -> A
 def probe_request(monitor: ActionRequest, number: int) -> ActionRequest:
     """Return a probe of the service that `monitor` watched. The probe belongs to no transition."""
     request = stop_request(monitor, number, monitor.timeout_ms)
-    key = f"{number}:-1:{results.OCF_NOT_RUNNING}:{monitor.executor}"
-    return msgspec.structs.replace(request, key=key, operation="monitor", target_rc=results.OCF_NOT_RUNNING)
+    key = f"{number}:-1:{OCF_NOT_RUNNING}:{monitor.executor}"
+    return msgspec.structs.replace(request, key=key, operation="monitor", target_rc=OCF_NOT_RUNNING)
 
 
 def _resource_meta(meta: Mapping[str, str]) -> dict[str, str]:
@@ -335,15 +335,15 @@ class ResourceActivity:
         """Update the recorded state of a resource from the outcome of an action."""
         rc, status, _ = outcome
         operation, succeeded = request.operation, status == 0 and rc == 0
-        if rc == RC_REFUSED:
+        if rc == OCF_REFUSED:
             return  # the action was not executed
         self.change_count += 1
         if operation == "monitor":
             if status == 0 and rc in results.ACTIVE_CODES:
                 self._mark_active(resource_key, request, promoted=rc in (8, 191))
-            elif status == 0 and rc == results.OCF_NOT_RUNNING:
+            elif status == 0 and rc == OCF_NOT_RUNNING:
                 self._mark_stopped(resource_key)
-            elif rc == results.OCF_ERROR:  # this includes a monitor that timed out
+            elif rc == OCF_ERROR:  # this includes a monitor that timed out
                 self._mark_uncertain(resource_key, request)
         elif operation in ("stop", "migrate_to"):
             if succeeded:

@@ -14,13 +14,13 @@ from __future__ import annotations
 import msgspec
 
 from quorate.model.bounded import put_bounded
-from quorate.model.cib.status import COMPLETE, expected_rc_of
+from quorate.model.cib.status import expected_rc_of
 from quorate.model.entries import ActionRequest, ActionResult, HistoryCleared, ServiceEvent
 from quorate.model.ids import MILLISECOND
+from quorate.model.return_codes import OCF_OK, OCF_PROMOTED, OP_STATUS_COMPLETE
 from quorate.model.values import parse_digits
 
 from .gaps import RECOVERY_NS
-from .results import OCF_OK, OCF_PROMOTED
 
 BURSTS_MAX = 1024
 BURST_META = "burst_left_ms"  # The meta attribute in requests to a remote node.
@@ -81,7 +81,7 @@ class FailureBursts:
                 put_bounded(self._bursts, result.resource, new_burst, BURSTS_MAX)
         elif result.resource in self._bursts:
             burst = self._bursts[result.resource]
-            if (result.operation, result.status, result.rc) == (burst.recovering_operation, COMPLETE, OCF_OK):
+            if (result.operation, result.status, result.rc) == (burst.recovering_operation, OP_STATUS_COMPLETE, OCF_OK):
                 burst.ends_at = burst.ends_at or now + burst.interval_ms * MILLISECOND + RECOVERY_NS
                 if now < burst.ends_at and result.node not in burst.nodes:
                     burst.nodes += (result.node,)

@@ -30,9 +30,15 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.model.cib.recovery import RecoveryKind, restarts_on_failure
-from quorate.model.cib.status import COMPLETE, TIMEOUT
 from quorate.model.entries import ActionRequest, HistoryCleared
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.return_codes import (
+    OCF_ERROR,
+    OCF_NOT_CONFIGURED,
+    OCF_NOT_RUNNING,
+    OP_STATUS_COMPLETE,
+    OP_STATUS_TIMEOUT,
+)
 from quorate.model.sentences import Sentence, say
 
 from . import results
@@ -52,9 +58,8 @@ GAPS_MAX = 4096
 PROBE_TIMER = "executor-probe:"
 BAN_TIMER = "executor-ban:"
 
-_OCF_NOT_CONFIGURED = 6
 # The exit codes of a soft failure. Any other code may ban the resource from one node or from all.
-_SOFT_CODES = frozenset({results.OCF_ERROR, results.OCF_NOT_RUNNING})
+_SOFT_CODES = frozenset({OCF_ERROR, OCF_NOT_RUNNING})
 
 
 class ServiceGap(msgspec.Struct, kw_only=True):
@@ -161,7 +166,7 @@ class ServiceGapTracker:
     ) -> int:
         """Return until when a failed result is held back. `gap.began_at` means that it is not held at all."""
         rc, status, _ = outcome
-        is_soft = status == TIMEOUT or (status == COMPLETE and rc in _SOFT_CODES)
+        is_soft = status == OP_STATUS_TIMEOUT or (status == OP_STATUS_COMPLETE and rc in _SOFT_CODES)
         if is_recovering or recovery == "polled":
             return gap.monitor_due_at
         if gap.cause == "crash":
@@ -257,7 +262,7 @@ class ServiceGapTracker:
         than a start, because a failed stop gets the node fenced.
         """
         gap = self._gaps.get(request.resource)
-        if gap is None or outcome[1] == TIMEOUT or now >= gap.monitor_due_at + RECOVERY_NS:
+        if gap is None or outcome[1] == OP_STATUS_TIMEOUT or now >= gap.monitor_due_at + RECOVERY_NS:
             return False
         is_short = now < gap.began_at + INTENTIONAL_GAP_NS
         if request.operation == "stop":
@@ -295,7 +300,7 @@ class ServiceGapTracker:
             self._effects.set_timer(BAN_TIMER + resource, max(now + BAN_DURATION_NS, gap.monitor_due_at))
         gap.has_failed_start = True
         rc, status, reason = outcome
-        return results.OCF_ERROR if rc == _OCF_NOT_CONFIGURED else rc, status, reason
+        return OCF_ERROR if rc == OCF_NOT_CONFIGURED else rc, status, reason
 
     def lift_ban(self, resource: str, now: int) -> None:
         """Ask the log to clear the failed start. A timer repeats the request until the log has applied it."""

@@ -7,6 +7,7 @@ from collections.abc import Callable
 
 from quorate.core import effects as fx
 from quorate.model.entries import ActionRequest
+from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_OK
 from quorate.model.sentences import Sentence
 
 from . import devices, results
@@ -197,6 +198,4 @@ class JobQueues:
             self._effects.append(devices.monitor_effect(request, job.run_key))
             return
         is_inactive = request.operation == "monitor" and not is_registered
-        self._on_job_finished(
-            resource_queue, job, (results.OCF_NOT_RUNNING if is_inactive else results.OCF_OK, 0, ""), now
-        )
+        self._on_job_finished(resource_queue, job, (OCF_NOT_RUNNING if is_inactive else OCF_OK, 0, ""), now)

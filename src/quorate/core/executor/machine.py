@@ -26,9 +26,10 @@ from quorate.core.parts import EventContext, ManagerPart
 from quorate.model.bounded import put_bounded
 from quorate.model.cib.recovery import RecoveryKind
 from quorate.model.cib.remotes import is_connection
-from quorate.model.cib.status import TIMEOUT, effective_rc, is_failed_result
+from quorate.model.cib.status import effective_rc, is_failed_result
 from quorate.model.entries import LEAVES_MONITORS, ActionCancel, ActionRequest, ActionResult, Entry, HistoryCleared
 from quorate.model.ids import MILLISECOND
+from quorate.model.return_codes import OCF_ERROR, OCF_OK, OP_STATUS_TIMEOUT
 from quorate.model.sentences import Sentence, say
 
 from . import agent_reports, devices, early_monitors, gaps, queue, results
@@ -393,11 +394,11 @@ class Executor(ManagerPart):
         """
         for job in [job for job in resource_queue.jobs if job.request.operation == "notify"]:
             resource_queue.jobs.remove(job)
-            self._on_job_finished(resource_queue, job, (results.OCF_OK, 0, ""), now)
+            self._on_job_finished(resource_queue, job, (OCF_OK, 0, ""), now)
         for job in [job for job in resource_queue.jobs if job.is_local and not job.is_own_probe]:
             job.is_local = False
             self._stop_all.on_stop_finished(
-                resource_queue.resource_key, (results.OCF_ERROR, TIMEOUT, "what ran before could not be ended"), now
+                resource_queue.resource_key, (OCF_ERROR, OP_STATUS_TIMEOUT, "what ran before could not be ended"), now
             )
 
     def _refusal_reason(self, job: AgentJob, resource_key: ResourceKey) -> str:
@@ -452,7 +453,7 @@ class Executor(ManagerPart):
             outcome = self._monitors.tolerated_timeout_outcome(resource_queue, job, monitor, event, now) or outcome
         is_failure = is_failed_result(effective_rc(outcome[0]), outcome[1], job.request.key)
         self._failure_onsets.on_action_ended(
-            resource_queue.resource_key, job, has_failed=is_failure, timed_out=outcome[1] == TIMEOUT
+            resource_queue.resource_key, job, has_failed=is_failure, timed_out=outcome[1] == OP_STATUS_TIMEOUT
         )
         if (
             monitor is not None

@@ -15,9 +15,10 @@ from collections.abc import Callable
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.model.cib.recovery import RecoveryKind
-from quorate.model.cib.status import CANCELLED, effective_rc, is_failed_result
+from quorate.model.cib.status import effective_rc, is_failed_result
 from quorate.model.entries import ActionCancel, ActionRequest, ActionResult, HistoryCleared
 from quorate.model.ids import MILLISECOND
+from quorate.model.return_codes import OP_STATUS_CANCELLED
 
 from . import early_monitors, gaps, queue, results
 from .bursts import FailureBursts
@@ -245,7 +246,7 @@ def _cancel_result(cancel: ActionCancel, monitor: RecurringMonitor | None) -> Ac
         operation=cancel.operation,
         interval_ms=cancel.interval_ms,
         rc=0,
-        status=CANCELLED,
+        status=OP_STATUS_CANCELLED,
         call_id=monitor.call_id if monitor else -1,
         reason="",
     )

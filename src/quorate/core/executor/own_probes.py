@@ -14,9 +14,9 @@ from quorate.core import events as ev
 from quorate.model.bounded import put_bounded
 from quorate.model.cib.healing import PROBE_FIRST_META, TRACKED_META
 from quorate.model.cib.recovery import RecoveryKind
-from quorate.model.cib.status import COMPLETE
 from quorate.model.entries import ActionRequest
 from quorate.model.ids import SECOND
+from quorate.model.return_codes import OP_STATUS_COMPLETE
 from quorate.model.sentences import say
 
 from . import early_monitors, gaps, results
@@ -118,7 +118,7 @@ class OwnProbes:
     def on_finished(
         self, resource_queue: ResourceQueue, job: AgentJob, outcome: results.ActionOutcome, now: int
     ) -> None:
-        is_active = outcome[1] == COMPLETE and outcome[0] in results.ACTIVE_CODES
+        is_active = outcome[1] == OP_STATUS_COMPLETE and outcome[0] in results.ACTIVE_CODES
         if any(TRACKED_META in monitor.request.meta for monitor in resource_queue.recurring_monitors.values()):
             self._on_polled(resource_queue.resource_key[1], outcome, now)
             return
@@ -151,7 +151,7 @@ class OwnProbes:
             self._gaps.record_probe_result(resource_queue.resource_key[1], False, now)
 
     def _on_polled(self, resource: str, outcome: results.ActionOutcome, now: int) -> None:
-        if outcome[1] != COMPLETE:
+        if outcome[1] != OP_STATUS_COMPLETE:
             return  # The agent is too slow for this, so its regular monitor decides.
         if outcome[0] in results.ACTIVE_CODES:
             self._effects.set_timer(POLL_TIMER + resource, now + POLL_INTERVAL_NS)

@@ -19,19 +19,24 @@ from quorate.model.agents import AgentError, parse_metadata
 from quorate.model.agents.error_output import EXCERPT_CHARACTERS_MIN, full_reason, shorten
 from quorate.model.bounded import put_bounded
 from quorate.model.cib.digests import restart_digest
-from quorate.model.cib.status import (
-    COMPLETE,
-    ERROR,
-    NOT_INSTALLED,
-    NOT_SUPPORTED,
-    RC_REFUSED,
-    TIMEOUT,
-    is_failed_result,
-    request_digest,
-)
+from quorate.model.cib.status import is_failed_result, request_digest
 from quorate.model.entries import ActionRequest, ActionResult, ServiceEvent, localized_field
 from quorate.model.fencing.devices import failure_reason
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.return_codes import (
+    OCF_DEGRADED,
+    OCF_DEGRADED_PROMOTED,
+    OCF_ERROR,
+    OCF_NOT_INSTALLED,
+    OCF_OK,
+    OCF_REFUSED,
+    OCF_UNIMPLEMENTED,
+    OP_STATUS_COMPLETE,
+    OP_STATUS_ERROR,
+    OP_STATUS_NOT_INSTALLED,
+    OP_STATUS_NOT_SUPPORTED,
+    OP_STATUS_TIMEOUT,
+)
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import LANGUAGES, can_localize, in_words
 
@@ -74,10 +79,8 @@ def format_name_list(names: tuple[str, ...]) -> str:
 
 OUTPUT_CHARACTERS_MAX = 4000
 REASON_CHARACTERS_MAX = 500
-OCF_OK, OCF_ERROR, OCF_UNIMPLEMENTED, OCF_NOT_INSTALLED, OCF_NOT_RUNNING, OCF_PROMOTED = 0, 1, 3, 5, 7, 8
 ACTIVE_CODES = frozenset({0, 8, 190, 191})
 PROMOTED_CODES = frozenset({8, 191})
-OCF_DEGRADED, OCF_DEGRADED_PROMOTED = 190, 191
 # status output names these; any other code is shown as "unknown"
 _NAMED_CODES = frozenset({*range(10), 190, 191})
 # Reloadable and secret parameters are looked up in the metadata only for these agent classes and operations.
@@ -107,12 +110,16 @@ def exit_outcome(event: AgentExited, request: ActionRequest) -> ActionOutcome:
     """Return the rc, op-status and exit reason of a finished action."""
     # a notification always counts as a success, because the action that it announces must not depend on it
     if request.operation == "notify":
-        return OCF_OK, COMPLETE, ""
+        return OCF_OK, OP_STATUS_COMPLETE, ""
     exit_reason = event.localized_reason or event.reason
     if event.is_refused:
         return refused_outcome(exit_reason)
     if event.is_not_installed:
-        return OCF_NOT_INSTALLED, NOT_INSTALLED, exit_reason or say("reasons.no-such-agent", agent=agent_name(request))
+        return (
+            OCF_NOT_INSTALLED,
+            OP_STATUS_NOT_INSTALLED,
+            exit_reason or say("reasons.no-such-agent", agent=agent_name(request)),
+        )
     if event.timed_out:
         is_device = request.agent_class == "stonith"
         timeout_text = f"{(monitor_timeout_ms(request) if is_device else request.timeout_ms) / 1000:g}s"
@@ -124,23 +131,23 @@ def exit_outcome(event: AgentExited, request: ActionRequest) -> ActionOutcome:
             timeout_reason = say("reasons.agent-late", time=timeout_text)
         return (
             OCF_ERROR,
-            TIMEOUT,
+            OP_STATUS_TIMEOUT,
             say("reasons.with-why", what=timeout_reason, why=exit_reason) if exit_reason else timeout_reason,
         )
     if event.killed:
-        return OCF_ERROR, ERROR, exit_reason or say("reasons.ended-early")
+        return OCF_ERROR, OP_STATUS_ERROR, exit_reason or say("reasons.ended-early")
     if request.agent_class == "stonith" and event.rc:  # fence agents do not print ocf-exit-reason
         # The monitor of fence_kdump checks only this, and prints nothing.
         silent_reason = say("reasons.no-crash-kernel") if request.agent == "fence_kdump" else ""
         rc = event.rc if event.localized_reason else OCF_ERROR  # The driver's codes are OCF codes, unlike the agent's.
-        return rc, COMPLETE, exit_reason or failure_reason(event.errors) or silent_reason
+        return rc, OP_STATUS_COMPLETE, exit_reason or failure_reason(event.errors) or silent_reason
     reason: LocalizedText = exit_reason
     if event.rc == OCF_UNIMPLEMENTED and not reason:
         reason = say("reasons.no-action", agent=agent_name(request), operation=request.operation)
     if _can_fall_back_to_restart(request.operation, event.rc):
         default_reason = say("reasons.answered", agent=agent_name(request), operation=request.operation, code=event.rc)
-        return OCF_ERROR, ERROR, reason or default_reason
-    return event.rc, COMPLETE, reason
+        return OCF_ERROR, OP_STATUS_ERROR, reason or default_reason
+    return event.rc, OP_STATUS_COMPLETE, reason
 
 
 def degraded_outcome(request: ActionRequest, *, is_promoted: bool, is_unchecked: bool) -> ActionOutcome:
@@ -150,7 +157,7 @@ def degraded_outcome(request: ActionRequest, *, is_promoted: bool, is_unchecked:
     """
     return (
         OCF_DEGRADED_PROMOTED if is_promoted else OCF_DEGRADED,
-        COMPLETE,
+        OP_STATUS_COMPLETE,
         # "told": the timeout is only reported, not treated as a failure
         say("slowness.unchecked") if is_unchecked else say("slowness.told", time=f"{request.timeout_ms / 1000:g}s"),
     )
@@ -168,7 +175,7 @@ def with_failure_details(
     different timestamp on each run.
     """
     rc, status, reason = outcome
-    if event is None or rc == RC_REFUSED or not is_failed_result(rc, status, request.key):
+    if event is None or rc == OCF_REFUSED or not is_failed_result(rc, status, request.key):
         return outcome
     facts = select_known_facts(event.facts)
     wait_cause = "" if diagnosis is None or (facts and diagnosis.yields_to_facts) else diagnosis.message
@@ -214,17 +221,17 @@ def _can_fall_back_to_restart(operation: str, rc: int) -> bool:
 
 
 def refused_outcome(reason: LocalizedText) -> ActionOutcome:
-    return RC_REFUSED, ERROR, say("reasons.not-executed", why=reason)
+    return OCF_REFUSED, OP_STATUS_ERROR, say("reasons.not-executed", why=reason)
 
 
 def unsupported_outcome(request: ActionRequest) -> ActionOutcome:
     """Return the outcome of an action that fence devices lack. It does no more harm than it would to a service."""
     if request.operation == "notify":
-        return OCF_OK, COMPLETE, ""
+        return OCF_OK, OP_STATUS_COMPLETE, ""
     reason = say("reasons.no-action", agent=agent_name(request), operation=request.operation)
     if _can_fall_back_to_restart(request.operation, OCF_UNIMPLEMENTED):
-        return OCF_ERROR, ERROR, reason
-    return OCF_UNIMPLEMENTED, NOT_SUPPORTED, reason
+        return OCF_ERROR, OP_STATUS_ERROR, reason
+    return OCF_UNIMPLEMENTED, OP_STATUS_NOT_SUPPORTED, reason
 
 
 class FinishedAction(msgspec.Struct, frozen=True, kw_only=True):

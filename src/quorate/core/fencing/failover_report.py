@@ -18,9 +18,9 @@ from quorate.core import events as ev
 from quorate.core.quorum.conditions import Presence, stop_evidence
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
-from quorate.model.cib import status
 from quorate.model.fencing.configuration import started_resources
 from quorate.model.ids import SECOND, SELF_FENCING_DEVICE
+from quorate.model.return_codes import OP_STATUS_COMPLETE
 from quorate.model.state.fencings import NEW_BOOT_DEVICE
 
 FAILOVER_TIMER = "fencing-takeover:"
@@ -168,7 +168,7 @@ class FailoverReporter:
         self._finish(timeline.node, now, only_if_complete=True)
 
     def _on_action_result(self, action: entries.ActionResult, now: int) -> None:
-        if action.operation not in ("start", "promote") or action.rc != 0 or action.status != status.COMPLETE:
+        if action.operation not in ("start", "promote") or action.rc != 0 or action.status != OP_STATUS_COMPLETE:
             return
         for timeline in list(self.timelines.values()):
             if not timeline.off_at or action.resource not in timeline.unstarted_resources:

@@ -19,9 +19,9 @@ import msgspec
 
 from quorate.model.ids import SECOND
 from quorate.model.incidents import ConfigurationSummary, Fact, FactKind, Interruption, Placement, primitive_name
+from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_OK, OCF_PROMOTED
 
 from .configuration import LiveConfiguration
-from .entries import RC_NOT_RUNNING, RC_RUNNING, RC_RUNNING_PROMOTED
 
 REACTION_NS = 5 * SECOND  # A harmless service that stops this soon after a report of a fault stops because of it.
 
@@ -261,11 +261,11 @@ class AvailabilityTracker:
             self._mark_stopped(service, placement, last_ok_at, noticed_at)
 
     def _on_monitor_result(self, fact: Fact) -> None:
-        services = _service_keys(fact.resource, is_promoted=fact.rc == RC_RUNNING_PROMOTED)
+        services = _service_keys(fact.resource, is_promoted=fact.rc == OCF_PROMOTED)
         placement = Placement(fact.resource, fact.node)
-        if fact.rc == RC_NOT_RUNNING:
+        if fact.rc == OCF_NOT_RUNNING:
             self._mark_instance_stopped(fact, last_ok_at=fact.last_healthy_at)
-        elif fact.rc in (RC_RUNNING, RC_RUNNING_PROMOTED):
+        elif fact.rc in (OCF_OK, OCF_PROMOTED):
             for service in services:
                 self._mark_running(service, placement, fact.at)
 
@@ -307,7 +307,7 @@ class AvailabilityTracker:
             case FactKind.ACTION_FAILED, "monitor" if fact.interval_ns and not self.is_failure_ignored(fact):
                 # If the monitor failed with RC_RUNNING, a promoted instance was found unpromoted, so only the promoted
                 # role is down. `noticed_at` is never earlier than the last time at which another instance worked.
-                for service in ((name, True),) if fact.rc == RC_RUNNING else _service_keys(name, is_promoted=True):
+                for service in ((name, True),) if fact.rc == OCF_OK else _service_keys(name, is_promoted=True):
                     noticed_at = min(fact.at, max(fact.failed_at, self._last_ok_at.get(service, 0)))
                     self._mark_stopped(service, placement, fact.last_healthy_at, noticed_at, fact.key)
                 for address, started_at in self._find_fronting_addresses(name, fact.node).items():

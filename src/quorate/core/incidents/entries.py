@@ -25,12 +25,13 @@ from quorate.model.agents.results import RC_TEXT, result_message
 from quorate.model.cib import CibError
 from quorate.model.cib.document import parse_fragment
 from quorate.model.cib.healing import HEALING_ATTRIBUTE_PREFIX, placement_mark
-from quorate.model.cib.status import COMPLETE, TIMEOUT, effective_rc, is_failed_result
+from quorate.model.cib.status import effective_rc, is_failed_result
 from quorate.model.encoding.untrusted import decode_attribute
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.incidents import ConfigurationSummary, Fact, FactKind, Placement, primitive_name
 from quorate.model.masking.masks import mask_secrets
 from quorate.model.options import CLUSTER_OPTIONS_BY_NAME
+from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_OK, OCF_PROMOTED, OP_STATUS_COMPLETE, OP_STATUS_TIMEOUT
 from quorate.model.secrets import MASKED, names_a_secret
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.words import in_words, message_or_fallback
@@ -68,7 +69,6 @@ def summarize_configuration(ws: WorkingSet, *, with_placements: bool = True) -> 
 
 # operations that change a resource's location or role
 STATE_CHANGING_OPERATIONS = frozenset({"start", "stop", "promote", "demote", "migrate_to", "migrate_from"})
-RC_RUNNING, RC_NOT_RUNNING, RC_RUNNING_PROMOTED = 0, 7, 8  # OCF exit codes of a monitor
 
 # attributes that only reflect other events
 _DERIVED_ATTRIBUTE_PREFIXES = (
@@ -266,12 +266,12 @@ def _action_fact(at: int, message: entries.ActionRequest | entries.ActionResult,
 def _result_facts(at: int, message: entries.ActionResult) -> Iterator[Fact]:
     rc = effective_rc(message.rc)
     duration_ns = message.execution_ms * MILLISECOND
-    is_conclusive = message.status == COMPLETE and rc in (RC_RUNNING, RC_NOT_RUNNING, RC_RUNNING_PROMOTED)
+    is_conclusive = message.status == OP_STATUS_COMPLETE and rc in (OCF_OK, OCF_NOT_RUNNING, OCF_PROMOTED)
     is_failure = is_failed_result(rc, message.status, message.key)
     if (
         message.operation == "monitor"
         and is_conclusive
-        and not (is_failure and (message.interval_ms or rc == RC_NOT_RUNNING))
+        and not (is_failure and (message.interval_ms or rc == OCF_NOT_RUNNING))
     ):
         # a probe that finds the resource running has not failed
         yield msgspec.structs.replace(
@@ -285,7 +285,7 @@ def _result_facts(at: int, message: entries.ActionResult) -> Iterator[Fact]:
             _action_fact(at, message, FactKind.ACTION_FAILED),
             duration_ns=duration_ns,
             rc=rc,
-            is_timed_out=message.status == TIMEOUT,
+            is_timed_out=message.status == OP_STATUS_TIMEOUT,
             agent_output=message.output,
             reason_text=message.reason or f"{RC_TEXT.get(message.rc, 'an unknown code')} (exit code {message.rc})",
             reason_message=_failure_message(message),

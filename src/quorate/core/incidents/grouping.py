@@ -30,9 +30,10 @@ from quorate.model.incidents import (
     is_problem,
     primitive_name,
 )
+from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_OK, OCF_PROMOTED
 
 from .availability import AvailabilityTracker, ServiceKey, TrackedInterruption, sort_interruptions
-from .entries import RC_NOT_RUNNING, RC_RUNNING, RC_RUNNING_PROMOTED, is_operator_request
+from .entries import is_operator_request
 
 SAME_COMMAND_WINDOW_NS = 3 * SECOND  # changes this close together count as one command
 # the facts that resolve the loss of a node
@@ -297,7 +298,7 @@ class IncidentBuilder:
             self._finish_drafts(lambda draft: not draft.is_recent(fact.at) and draft.is_over(fact.at))
         if (
             fact.kind is FactKind.MONITOR_RESULT
-            and fact.rc in (RC_RUNNING, RC_RUNNING_PROMOTED)
+            and fact.rc in (OCF_OK, OCF_PROMOTED)
             and (other_nodes := self._availability.duplicate_nodes(fact))
         ):
             nodes = tuple(sorted((*other_nodes, fact.node)))
@@ -306,7 +307,7 @@ class IncidentBuilder:
             )
         gaps = self._availability.apply_fact(fact)
         if fact.kind is FactKind.MONITOR_RESULT and gaps:  # a probe found the service unexpectedly stopped
-            fact = msgspec.structs.replace(fact, kind=FactKind.ACTION_FAILED, reason_text=RC_TEXT[RC_NOT_RUNNING])
+            fact = msgspec.structs.replace(fact, kind=FactKind.ACTION_FAILED, reason_text=RC_TEXT[OCF_NOT_RUNNING])
         if fact.kind not in (FactKind.CONFIGURATION, FactKind.MONITOR_RESULT):
             self._add_to_draft(fact, gaps)
 

@@ -38,9 +38,9 @@ from quorate.core.promises.times import RENEWAL_FRESH_MS_MIN
 from quorate.core.promises.unknown_services import is_exclusive, is_state_open, sought_resources
 from quorate.core.quorum.rights import Electorate
 from quorate.model import entries
-from quorate.model.cib.status import RC_REFUSED
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
+from quorate.model.return_codes import OCF_REFUSED
 from quorate.model.self_fencing.promises import FeederState, FeederTerms, Renewals, VoteRule
 
 from .cluster import ClusterView
@@ -64,7 +64,7 @@ def start_refusal_event(
     Otherwise, return an exit event for the agent run `key`, which reports the start as refused.
     """
     reason = start_refusal(terms, renewals, feeder, now)
-    return None if reason is None else ev.AgentExited(key=key, rc=RC_REFUSED, localized_reason=reason, is_refused=True)
+    return None if reason is None else ev.AgentExited(key=key, rc=OCF_REFUSED, localized_reason=reason, is_refused=True)
 
 
 class FeederLinkView(Protocol):
@@ -138,7 +138,7 @@ class FeederLink(ManagerPart):
                 if probe.node == self._cluster.node and probe.agent_class != "stonith":
                     self._expect_probes([probe.resource])
             case ev.EntryApplied(entry=entries.ActionResult() as result, is_own=True) if self._unprobed_services:
-                if result.node == self._cluster.node and result.rc != RC_REFUSED:
+                if result.node == self._cluster.node and result.rc != OCF_REFUSED:
                     self._unprobed_services.pop(result.resource, None)
             case ev.EntryLost() if self._ping_in_flight is not None and event.entry == self._ping_in_flight[0]:
                 self._ping_in_flight = None

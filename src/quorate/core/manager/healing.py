@@ -19,7 +19,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
 from quorate.core.executor.interface import ExecutorForHealer
-from quorate.core.executor.results import ACTIVE_CODES, OCF_NOT_INSTALLED, OCF_NOT_RUNNING
+from quorate.core.executor.results import ACTIVE_CODES
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.scheduler.conditions import find_conditions
 from quorate.model import entries
@@ -33,6 +33,7 @@ from quorate.model.cib.healing import (
 )
 from quorate.model.cib.overlap import cached_overlap_declarations
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.return_codes import OCF_NOT_INSTALLED, OCF_NOT_RUNNING, OCF_REFUSED, OP_STATUS_COMPLETE
 
 from .cluster import ClusterView
 from .provisional_changes import is_cluster_without_data
@@ -276,12 +277,8 @@ class Healer(ManagerPart):
 
 
 def _is_failure(result: entries.ActionResult) -> bool:
-    is_success = result.status == status.COMPLETE and result.rc in ACTIVE_CODES  # A probe does not expect that.
-    return (
-        not is_success
-        and result.rc != status.RC_REFUSED
-        and status.is_failed_result(result.rc, result.status, result.key)
-    )
+    is_success = result.status == OP_STATUS_COMPLETE and result.rc in ACTIVE_CODES  # A probe does not expect that.
+    return not is_success and result.rc != OCF_REFUSED and status.is_failed_result(result.rc, result.status, result.key)
 
 
 def _is_long_down(recovery: Recovery, now: int) -> bool:

@@ -13,17 +13,23 @@ from quorate.core.incidents.bounds import clean_fact
 from quorate.core.incidents.changes import ConfigurationText, describe_changes
 from quorate.core.incidents.cluster_state import is_found_stopped
 from quorate.core.incidents.configuration import LiveConfiguration
-from quorate.core.incidents.entries import RC_NOT_RUNNING, facts_of_entry
+from quorate.core.incidents.entries import facts_of_entry
 from quorate.core.incidents.losses import LossReader
 from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
 from quorate.model.addresses.reports import TROUBLE_ATTRIBUTE_PREFIX
 from quorate.model.cib import status
 from quorate.model.cib.handovers import is_reloading
-from quorate.model.cib.holdings import RC_NOT_INSTALLED
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND, SELF_FENCING_DEVICE
 from quorate.model.incidents import Fact, FactKind, primitive_name
+from quorate.model.return_codes import (
+    OCF_NOT_INSTALLED,
+    OCF_NOT_RUNNING,
+    OCF_REFUSED,
+    OP_STATUS_CANCELLED,
+    OP_STATUS_NOT_INSTALLED,
+)
 from quorate.model.state import link_faults
 
 from .cluster import ClusterView
@@ -41,8 +47,8 @@ def find_result_origin(result: entries.ActionResult) -> str:
 def list_result_facts(at: int, result: entries.ActionResult) -> list[Fact]:
     """Return the facts of a result, unless the action did not run or a probe found no software on the node."""
     is_probe = result.operation == "monitor" and not result.interval_ms
-    is_absent = is_probe and (result.rc == RC_NOT_INSTALLED or result.status == status.NOT_INSTALLED)
-    if is_absent or result.status == status.CANCELLED or result.rc == status.RC_REFUSED or result.operation == "notify":
+    is_absent = is_probe and (result.rc == OCF_NOT_INSTALLED or result.status == OP_STATUS_NOT_INSTALLED)
+    if is_absent or result.status == OP_STATUS_CANCELLED or result.rc == OCF_REFUSED or result.operation == "notify":
         return []
     return [clean_fact(fact) for fact in facts_of_entry(at, result)]
 
@@ -108,7 +114,7 @@ class LiveFactReader:
 
     def list_unseen_probes(self, at: int, tracker: AvailabilityTracker) -> list[Fact]:
         """Return the probes with which nodes have found their services stopped while they were apart from this one."""
-        probe = Fact(at=at, kind=FactKind.MONITOR_RESULT, operation="monitor", rc=RC_NOT_RUNNING)
+        probe = Fact(at=at, kind=FactKind.MONITOR_RESULT, operation="monitor", rc=OCF_NOT_RUNNING)
         return [
             self._date_probe(replace(probe, resource=placement.resource, node=placement.node), tracker)
             for placement in (() if self._has_missed_work() else sorted(tracker.list_placements()))
@@ -217,7 +223,7 @@ class LiveFactReader:
 
     def _date_probe(self, fact: Fact, tracker: AvailabilityTracker) -> Fact:
         """Add when a service that a probe finds stopped was last monitored."""
-        if fact.rc != RC_NOT_RUNNING or fact.interval_ns or not tracker.is_running(fact.resource, fact.node):
+        if fact.rc != OCF_NOT_RUNNING or fact.interval_ns or not tracker.is_running(fact.resource, fact.node):
             return fact
         seen_at = self._seen_at.get(fact.node, -self.offset_ns) + self.offset_ns
         watched_until = seen_at if fact.at - seen_at < PROBE_WINDOW_NS else fact.at

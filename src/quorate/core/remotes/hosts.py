@@ -35,10 +35,19 @@ from quorate.model import entries
 from quorate.model.cib import Cib, bundles
 from quorate.model.cib.recovery import RECOVERY_META, RecoveryKind
 from quorate.model.cib.remotes import is_connection
-from quorate.model.cib.status import COMPLETE, ERROR, NOT_CONNECTED, RC_REFUSED, request_digest
+from quorate.model.cib.status import request_digest
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import remote
 from quorate.model.messages.remote_silence import IDLE_TIMEOUT_S, SILENCE_CAUSE
+from quorate.model.return_codes import (
+    OCF_ERROR,
+    OCF_NOT_RUNNING,
+    OCF_REFUSED,
+    OCF_UNIMPLEMENTED,
+    OP_STATUS_COMPLETE,
+    OP_STATUS_ERROR,
+    OP_STATUS_NOT_CONNECTED,
+)
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.values import parse_digits
 from quorate.model.words import in_words
@@ -57,7 +66,6 @@ RESUBMIT_NS = 200 * MILLISECOND  # The delay before entries that the log had no 
 PENDING_RESULTS_MAX = 1_000
 TIMEOUT_MARGIN_MS = 500  # A start gives up this long before its timeout, so that it can report why.
 _VERSION_LENGTH_MAX = 64  # A remote node is not trusted.
-_NOT_RUNNING, _ERROR, _UNIMPLEMENTED = 7, 1, 3  # OCF exit codes
 _SHUTDOWN_REQUEST_PREFIX = "remote:"  # Begins the request id with which a remote node asks to be drained.
 
 HostOutput = Union[fx.Effect, ev.AgentExited]
@@ -249,14 +257,14 @@ class RemoteConnections(ManagerPart):
                 self._monitor(effect, connection)
             case "migrate_to":
                 if connection is None or connection.phase is ConnectionPhase.FAILED:
-                    self._finish_action(effect.key, _ERROR, f"{effect.resource} is not connected")
+                    self._finish_action(effect.key, OCF_ERROR, f"{effect.resource} is not connected")
                 else:
                     connection.is_migrating = True
                     self._monitor(effect, connection)
             case "reload" | "reload-agent":
                 self._finish_action(effect.key, 0)  # No reloadable parameter affects the connection itself.
             case _:
-                self._finish_action(effect.key, _UNIMPLEMENTED)
+                self._finish_action(effect.key, OCF_UNIMPLEMENTED)
         return self._take_output()
 
     def kill_operation(self, key: str) -> list[HostOutput] | None:
@@ -264,7 +272,7 @@ class RemoteConnections(ManagerPart):
         for connection in self._connections.values():
             if key in connection.pending_actions:
                 del connection.pending_actions[key]
-                return [ev.AgentExited(key=key, rc=_ERROR, killed=True)]
+                return [ev.AgentExited(key=key, rc=OCF_ERROR, killed=True)]
         return None
 
     def _connect(self, effect: fx.RunAgent, connection: RemoteConnection | None, now: int) -> None:
@@ -292,24 +300,26 @@ class RemoteConnections(ManagerPart):
     def _monitor(self, effect: fx.RunAgent, connection: RemoteConnection | None) -> None:
         """Answer a monitor of a connection. While the node is being reconnected, the answer waits for the outcome."""
         if connection is None:
-            self._finish_action(effect.key, _NOT_RUNNING)
+            self._finish_action(effect.key, OCF_NOT_RUNNING)
         elif connection.phase is ConnectionPhase.UP:
             self._finish_action(effect.key, 0)
         elif connection.phase is ConnectionPhase.FAILED:
-            self._finish_action(effect.key, _ERROR if effect.interval_ms else _NOT_RUNNING, connection.failure_cause)
+            self._finish_action(
+                effect.key, OCF_ERROR if effect.interval_ms else OCF_NOT_RUNNING, connection.failure_cause
+            )
         else:
             connection.pending_actions[effect.key] = effect.interval_ms > 0
 
     def _finish_action(self, key: str, rc: int, reason: str = "", output: str = "", timed_out: bool = False) -> None:
         self._outputs.append(ev.AgentExited(key=key, rc=rc, reason=reason, output=output, timed_out=timed_out))
 
-    def _drop_connection(self, connection: RemoteConnection, rc: int = _ERROR) -> None:
+    def _drop_connection(self, connection: RemoteConnection, rc: int = OCF_ERROR) -> None:
         """Forget a connection. The actions that wait for it finish with `rc`."""
         del self._connections[connection.name]
         self._outputs.append(fx.CancelTimer(name=CONNECTION_TIMER_PREFIX + connection.name))
         for key in connection.pending_actions:
             self._finish_action(
-                key, rc, connection.failure_cause if rc == _NOT_RUNNING else "the connection was stopped"
+                key, rc, connection.failure_cause if rc == OCF_NOT_RUNNING else "the connection was stopped"
             )
 
     def _attempt_connection(self, connection: RemoteConnection, now: int) -> None:
@@ -404,7 +414,7 @@ class RemoteConnections(ManagerPart):
         self._outputs.append(fx.HangUp(node=connection.name))
         is_monitored = any(connection.pending_actions.values())
         for key in connection.pending_actions:
-            self._finish_action(key, _ERROR, connection.failure_cause, timed_out=not was_up)
+            self._finish_action(key, OCF_ERROR, connection.failure_cause, timed_out=not was_up)
         connection.pending_actions.clear()
         cause = say(
             "reasons.link-lost" if was_up else "reasons.no-link", node=connection.name, why=connection.failure_cause
@@ -416,7 +426,9 @@ class RemoteConnections(ManagerPart):
         self._report("error", "remote-lost", node=connection.name, cause=connection.failure_cause)
         self._schedule_retry(connection, now)
         if not is_monitored:  # Otherwise its recurring monitor has just reported the failure.
-            self._log_result(self._unsolicited_result(connection, now, operation="asyncmon", rc=_ERROR, reason=cause))
+            self._log_result(
+                self._unsolicited_result(connection, now, operation="asyncmon", rc=OCF_ERROR, reason=cause)
+            )
 
     def _fail_open_actions(self, connection: RemoteConnection, now: int, cause: LocalizedText) -> None:
         """Log a failure for each open non-recurring action, because no other result will arrive.
@@ -453,11 +465,11 @@ class RemoteConnections(ManagerPart):
                 # Another node holds the connection, so it no longer runs here.
                 if connection.phase in (ConnectionPhase.UP, ConnectionPhase.RECONNECTING):
                     self._report("notice", "remote-moved", node=connection.name)
-                    self._drop_connection(connection, _NOT_RUNNING)
+                    self._drop_connection(connection, OCF_NOT_RUNNING)
                     if not connection.is_migrating:
                         self._log_result(
                             self._unsolicited_result(
-                                connection, now, operation="monitor", rc=_NOT_RUNNING, expected_rc=_NOT_RUNNING
+                                connection, now, operation="monitor", rc=OCF_NOT_RUNNING, expected_rc=OCF_NOT_RUNNING
                             )
                         )
             case remote.ActionOutcome(entry=result):
@@ -531,8 +543,8 @@ class RemoteConnections(ManagerPart):
         for request in list(connection.open_entries.values()):
             if isinstance(request, entries.ActionRequest):
                 reason = say("reasons.daemon-anew", node=connection.name)
-                # `RC_REFUSED` is Pacemaker's "direct nack": the operation counts as not executed
-                self._log_result(self._make_result(request, now, rc=RC_REFUSED, status=ERROR, reason=reason))
+                # `OCF_REFUSED` is Pacemaker's "direct nack": the operation counts as not executed
+                self._log_result(self._make_result(request, now, rc=OCF_REFUSED, status=OP_STATUS_ERROR, reason=reason))
         connection.open_entries.clear()
         self._log_result(self._unsolicited_result(connection, now, operation="monitor", rc=0, output=greeting.boot_id))
 
@@ -549,7 +561,7 @@ class RemoteConnections(ManagerPart):
                         self._send(connection, remote.Committed(entry=connection.open_entries[entry.key]))
                 elif isinstance(entry, entries.ActionRequest) and entry.operation == "notify":
                     # A notification never fails.
-                    self._log_result(self._make_result(entry, now, rc=0, status=COMPLETE, reason=""))
+                    self._log_result(self._make_result(entry, now, rc=0, status=OP_STATUS_COMPLETE, reason=""))
                 elif isinstance(entry, entries.ActionRequest) and connection is not None:
                     self._log_result(
                         self._unreachable_result(entry, now, say("reasons.lost-link", node=self.node, other=entry.node))
@@ -557,7 +569,9 @@ class RemoteConnections(ManagerPart):
                 # The action never reached the remote node; another node may hold the connection.
                 elif isinstance(entry, entries.ActionRequest):
                     reason = say("reasons.without-link", node=self.node, other=entry.node)
-                    self._log_result(self._make_result(entry, now, rc=RC_REFUSED, status=ERROR, reason=reason))
+                    self._log_result(
+                        self._make_result(entry, now, rc=OCF_REFUSED, status=OP_STATUS_ERROR, reason=reason)
+                    )
             case entries.HistoryCleared(fences=False):
                 for connection in self._connections.values():
                     if entry.node in (None, connection.name):
@@ -656,7 +670,7 @@ class RemoteConnections(ManagerPart):
         self._id_counter += 1
         key = f"0:{self._id_counter}:{expected_rc}:remote-{self.node}-{self._incarnation}"
         request = msgspec.structs.replace(connection.request, key=key, operation=operation, interval_ms=0)
-        result = self._make_result(request, now, rc=rc, status=COMPLETE, reason=reason, output=output)
+        result = self._make_result(request, now, rc=rc, status=OP_STATUS_COMPLETE, reason=reason, output=output)
         return msgspec.structs.replace(result, call_id=self._allocate_call_id())
 
     def _make_result(
@@ -692,7 +706,7 @@ class RemoteConnections(ManagerPart):
         A probe changes nothing, so its result says nothing about the service, and the probe is requested again.
         """
         is_probe = request.operation == "monitor" and not request.interval_ms
-        rc, status = (RC_REFUSED, ERROR) if is_probe else (_ERROR, NOT_CONNECTED)
+        rc, status = (OCF_REFUSED, OP_STATUS_ERROR) if is_probe else (OCF_ERROR, OP_STATUS_NOT_CONNECTED)
         return self._make_result(request, now, rc=rc, status=status, reason=cause)
 
     def _fence_device_result(self, request: entries.ActionRequest, now: int) -> entries.ActionResult:
@@ -701,9 +715,13 @@ class RemoteConnections(ManagerPart):
         A fence device never runs on a remote node, whatever the configuration says. This keeps the device's password
         off that machine.
         """
-        rc = {"monitor": _NOT_RUNNING, "stop": 0}.get(request.operation, _ERROR)
+        rc = {"monitor": OCF_NOT_RUNNING, "stop": 0}.get(request.operation, OCF_ERROR)
         return self._make_result(
-            request, now, rc=rc, status=COMPLETE, reason=say("reasons.remote-device") if rc == _ERROR else ""
+            request,
+            now,
+            rc=rc,
+            status=OP_STATUS_COMPLETE,
+            reason=say("reasons.remote-device") if rc == OCF_ERROR else "",
         )
 
     def _wall_seconds(self, now: int) -> int:

@@ -38,6 +38,7 @@ from quorate.model.cib.remotes import is_connection
 from quorate.model.cib.resolved import resolved
 from quorate.model.messages import protocol
 from quorate.model.posix import PatternError, compile_pattern
+from quorate.model.return_codes import OP_STATUS_PENDING
 from quorate.model.sentences import Sentence, say
 from quorate.model.state import left_running, optional_parts
 from quorate.model.update import RESULT_ATTRIBUTE
@@ -258,7 +259,7 @@ def _resources_on(cib: Cib, node: str) -> Iterator[str]:
     state = status.find_node_state(cib, node)
     for history in state.iterfind("lrm/lrm_resources/lrm_resource") if state is not None else ():
         if any(
-            record.get("operation") != "monitor" and numeric_attribute(record, "op-status") == status.PENDING
+            record.get("operation") != "monitor" and numeric_attribute(record, "op-status") == OP_STATUS_PENDING
             for record in history
         ):
             yield history.get("id", "")

@@ -59,6 +59,8 @@ from quorate.model.cib.remotes import mark_disconnected, remote_names
 from quorate.model.cib.shutdown_locks import keeping_locks, release_locks, update_lock
 from quorate.model.entries import Position
 from quorate.model.ids import SELF_FENCING_DEVICE as SELF_FENCING_DEVICE
+from quorate.model.messages.reply_codes import RC_INTERNAL, RC_NO_SUCH, RC_OK, RC_UNSAFE
+from quorate.model.return_codes import OCF_REFUSED, OP_STATUS_CANCELLED
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings.agreed import is_configured_node
 from quorate.model.values import expand_score
@@ -78,14 +80,6 @@ from .remotes import (
 )
 from .state import FenceState, ReplicatedState, entry_for_rules, fence_result_for_rules
 
-RC_OK, RC_NO_SUCH_OBJECT, RC_BAD_CONFIGURATION, RC_NO_QUORUM, RC_UNSAFE, RC_INTERNAL_ERROR = (
-    0,
-    105,
-    78,
-    106,
-    107,
-    70,
-)  # Pacemaker exit codes
 ORIGIN = "quorate"
 
 
@@ -123,8 +117,8 @@ def apply_entry(state: ReplicatedState, entry: entries.Entry, rules: ApplyContex
     except Exception as error:
         message = say("refusals.fault", kind=type(error).__name__, error=str(error))
         if request := getattr(entry, "request_id", ""):
-            state.record_request_outcome(request, RC_INTERNAL_ERROR, message)
-        return EntryOutcome(rc=RC_INTERNAL_ERROR, message=message, internal_error=in_words(message))
+            state.record_request_outcome(request, RC_INTERNAL, message)
+        return EntryOutcome(rc=RC_INTERNAL, message=message, internal_error=in_words(message))
 
 
 def _dispatch(state: ReplicatedState, entry: entries.Entry, rules: ApplyContext) -> EntryOutcome:
@@ -430,7 +424,7 @@ def _apply_action_result(state: ReplicatedState, entry: entries.ActionResult, ru
             entry,
             notifies_found_instances=rules.version >= entries.TRUE_HISTORIES,
         )
-    if entry.status == status.CANCELLED:
+    if entry.status == OP_STATUS_CANCELLED:
         _remove_monitors(state, entry.node, entry.resource, (entry.operation, entry.interval_ms))
     is_repeated_failure = status.is_known_failure(state.cib, entry)
     is_sought = rules.version >= entries.WATCHDOGS and sought.is_sought(state.cib, entry)
@@ -447,7 +441,7 @@ def _apply_action_result(state: ReplicatedState, entry: entries.ActionResult, ru
     elif is_never_started_stop:
         mark_never_started(state.cib, entry.node, entry.resource)
     unseen.apply_marks(state.cib, entry, marks)
-    if rules.version >= entries.OUTDATED_PROBES and entry.operation == "migrate_to" and entry.rc != status.RC_REFUSED:
+    if rules.version >= entries.OUTDATED_PROBES and entry.operation == "migrate_to" and entry.rc != OCF_REFUSED:
         _drop_probes(state, entry.migrate_target or "", entry.resource)
     update_migration_marks(state.cib, entry)
     has_locks = rules.version >= entries.SHUTDOWN_LOCKS
@@ -679,7 +673,7 @@ def _apply_failover_decision(state: ReplicatedState, entry: entries.FailoverDeci
     record, node = state.nodes.get(entry.node), entry.node
     message: LocalizedText
     if record is None:
-        rc, message = RC_NO_SUCH_OBJECT, say("refusals.no-node", node=node)
+        rc, message = RC_NO_SUCH, say("refusals.no-node", node=node)
     elif is_present(record.presence):
         rc, message = RC_UNSAFE, say("refusals.is-alive", node=node)
     elif stop_evidence(record.presence) is not None:

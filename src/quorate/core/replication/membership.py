@@ -14,10 +14,11 @@ from quorate.core.quorum.agreement import only_grants_votes, proposed_settings
 from quorate.core.quorum.conditions import Presence, has_stopped_writing, is_present
 from quorate.model import entries
 from quorate.model.cib import status
+from quorate.model.messages.reply_codes import RC_UNSAFE
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings.agreed import SETTINGS_SET_ID, AgreedSettings, AgreedSettingsError, agreed_settings
 
-from .apply import RC_UNSAFE, ApplyContext, EntryOutcome, apply_entry, write_node_state
+from .apply import ApplyContext, EntryOutcome, apply_entry, write_node_state
 from .guard import INTERNAL_CLIENT_NAME
 from .notices import on_node_lost
 from .state import ReplicatedState

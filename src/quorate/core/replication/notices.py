@@ -21,8 +21,9 @@ from collections.abc import Collection, Iterable, MutableMapping
 
 import msgspec
 
-from quorate.model.cib.status import COMPLETE, is_failed_result
+from quorate.model.cib.status import is_failed_result
 from quorate.model.entries import ActionRequest, ActionResult
+from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_OK, OCF_PROMOTED, OP_STATUS_COMPLETE
 
 NOTIFIED_OPERATIONS = frozenset({"start", "stop", "promote", "demote"})  # the operations that cause notifications
 CloneInstanceKey = tuple[str, str]  # (node, resource id as it appears in that node's history)
@@ -217,7 +218,6 @@ def _synthetic_promote(request: ActionRequest, instance: CloneInstanceKey) -> Ac
 # So the state keeps the live instances of each clone with `notify=true`, and the request that showed each to be alive.
 # When such a change is discovered, it opens a notice just as a requested operation would.
 
-RC_RUNNING, RC_RUNNING_PROMOTED, RC_NOT_RUNNING = 0, 8, 7  # the OCF exit codes of a probe
 _STATE_OPERATIONS = NOTIFIED_OPERATIONS | {"monitor"}  # the operations whose result shows an instance's state
 
 
@@ -245,15 +245,13 @@ def update_live_instances(
     instance that a probe finds.
     """
     instance, operation, rc = (request.node, request.resource), request.operation, result.rc
-    if request.interval_ms or result.status != COMPLETE or operation not in _STATE_OPERATIONS:
+    if request.interval_ms or result.status != OP_STATUS_COMPLETE or operation not in _STATE_OPERATIONS:
         return
-    if (operation, rc) in (("stop", 0), ("monitor", RC_NOT_RUNNING)) or request.meta.get("notify") != "true":
+    if (operation, rc) in (("stop", 0), ("monitor", OCF_NOT_RUNNING)) or request.meta.get("notify") != "true":
         live_instances.pop(instance, None)
-    elif operation == "monitor" and rc in (RC_RUNNING, RC_RUNNING_PROMOTED) or operation != "stop" and rc == 0:
+    elif operation == "monitor" and rc in (OCF_OK, OCF_PROMOTED) or operation != "stop" and rc == 0:
         previous_record = live_instances.get(instance)
-        record = live_instances[instance] = LiveInstanceRecord(
-            request, operation == "promote" or rc == RC_RUNNING_PROMOTED
-        )
+        record = live_instances[instance] = LiveInstanceRecord(request, operation == "promote" or rc == OCF_PROMOTED)
         if operation != "monitor":
             return
         if previous_record is None and notifies_found_instances:

@@ -39,6 +39,7 @@ from quorate.model.cib.resolved import resolved
 from quorate.model.cib.shutdown_locks import keeping_locks
 from quorate.model.entries import ActionResult, HistoryCleared
 from quorate.model.fencing.configuration import started_resources
+from quorate.model.return_codes import OP_STATUS_COMPLETE
 
 from .notices import base_resource_id, on_node_lost
 from .state import ReplicatedState
@@ -49,7 +50,7 @@ _CONNECTING_OPERATIONS = frozenset({"start", "migrate_from", "monitor"})
 
 def is_connect_result(result: ActionResult) -> bool:
     """Return whether this is the result of an operation that brought a connection up."""
-    is_success = result.rc == 0 and result.status == status.COMPLETE and not result.interval_ms
+    is_success = result.rc == 0 and result.status == OP_STATUS_COMPLETE and not result.interval_ms
     return is_success and bool(result.output) and result.operation in _CONNECTING_OPERATIONS and is_connection(result)
 
 
@@ -211,4 +212,6 @@ def record_disconnect(state: ReplicatedState, result: ActionResult, *, keeps_shu
 
 def is_disconnect_result(result: ActionResult) -> bool:
     """Return whether this is the result of a successful stop of a connection."""
-    return result.operation == "stop" and result.rc == 0 and result.status == status.COMPLETE and is_connection(result)
+    return (
+        result.operation == "stop" and result.rc == 0 and result.status == OP_STATUS_COMPLETE and is_connection(result)
+    )

@@ -29,6 +29,7 @@ from quorate.model.cib.status_marks import (
     mark_awaiting_probe,
 )
 from quorate.model.entries import ActionRequest, ActionResult, HistoryCleared
+from quorate.model.return_codes import OP_STATUS_COMPLETE, OP_STATUS_PENDING
 
 from .notices import base_resource_id
 from .unseen import is_definite_result
@@ -70,7 +71,9 @@ def _shows_state(result: ActionResult) -> bool:
     """
     if result.operation == "monitor" and not result.interval_ms:
         return is_definite_result(result)
-    is_expected = result.status == status.COMPLETE and not status.is_failed_result(result.rc, result.status, result.key)
+    is_expected = result.status == OP_STATUS_COMPLETE and not status.is_failed_result(
+        result.rc, result.status, result.key
+    )
     return is_expected and result.operation != "notify"
 
 
@@ -107,5 +110,5 @@ def _ends_without_answer(history: Element) -> bool:
         record is not None
         and (record.get("operation"), record.get("interval", "0")) in (("stop", "0"), ("monitor", "0"))
         and not is_probe_that_found_active(record)
-        and all(numeric_attribute(operation, "op-status") != status.PENDING for operation in history)
+        and all(numeric_attribute(operation, "op-status") != OP_STATUS_PENDING for operation in history)
     )

@@ -22,9 +22,6 @@ from quorate.model.cib.document import Element, parse_fragment
 from quorate.model.cib.holdings import (
     ACTIVE_MONITOR_RCS,
     NEVER_STARTED_ATTRIBUTE,
-    RC_INVALID,
-    RC_NOT_INSTALLED,
-    RC_NOT_RUNNING,
     is_stop_of_never_started,
     may_be_running,
 )
@@ -40,6 +37,13 @@ from quorate.model.cib.status_marks import (
     is_running_elsewhere,
 )
 from quorate.model.entries import COUNTED_QUESTIONS, UNSEEN_FAILURES, ActionRequest, ActionResult, Hello
+from quorate.model.return_codes import (
+    OCF_INVALID_PARAMETER,
+    OCF_NOT_INSTALLED,
+    OCF_NOT_RUNNING,
+    OP_STATUS_COMPLETE,
+    OP_STATUS_NOT_INSTALLED,
+)
 from quorate.model.values import parse_digits
 
 from .state import NodeRecord
@@ -233,10 +237,10 @@ def apply_marks(cib: Cib, entry: ActionRequest | ActionResult, marks: StatusMark
 def is_definite_result(result: ActionResult) -> bool:
     """Return whether the result shows if the resource runs."""
     if result.operation == "stop":
-        return (result.rc, result.status) == (0, status.COMPLETE)
-    if result.status == status.COMPLETE and result.rc in (*ACTIVE_MONITOR_RCS, RC_NOT_RUNNING):
+        return (result.rc, result.status) == (0, OP_STATUS_COMPLETE)
+    if result.status == OP_STATUS_COMPLETE and result.rc in (*ACTIVE_MONITOR_RCS, OCF_NOT_RUNNING):
         return True
-    return result.status == status.NOT_INSTALLED or result.rc in (RC_INVALID, RC_NOT_INSTALLED)
+    return result.status == OP_STATUS_NOT_INSTALLED or result.rc in (OCF_INVALID_PARAMETER, OCF_NOT_INSTALLED)
 
 
 def forget_served_elsewhere(cib: Cib, node: str) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.cib import Cib
 from quorate.model.cib.healing import ServiceCondition
+from quorate.model.return_codes import OP_STATUS_PENDING
 from quorate.model.sentences import Sentence, say
 from quorate.model.values import INFINITY
 
@@ -20,7 +21,6 @@ from .facts.healing import (
     is_running_on,
     marks_on,
 )
-from .facts.history_entries import PENDING
 from .placement.colocations import is_node_available
 from .placement.criteria import SHIPPED_PROVIDER
 from .working_set import Node, Resource, Role, WorkingSet
@@ -76,7 +76,8 @@ def _condition(ws: WorkingSet, instances: list[Resource], node: Node) -> Service
         is_wanted=rsc.target_role is not Role.STOPPED and is_node_available(node) and not ws.stop_all,
         is_running=is_running_on(ws, rsc, node),
         is_changing=is_changing_on(ws, rsc, node),
-        is_at_rest=(node not in rsc.running_on or rsc.blocked) and all(op.status != PENDING for op in history),
+        is_at_rest=(node not in rsc.running_on or rsc.blocked)
+        and all(op.status != OP_STATUS_PENDING for op in history),
         has_failures=bool(count) or has_hard_error or rsc.failed and node in rsc.running_on,
         has_failed_stop=has_failed_stop,
         is_banned=has_hard_error or 0 < rsc.migration_threshold <= count,

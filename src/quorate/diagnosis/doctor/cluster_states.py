@@ -29,6 +29,7 @@ from quorate.model.cib.fencing_needs import fencing_needs
 from quorate.model.cib.status_marks import exit_reason
 from quorate.model.incidents.incident_reasons import list_clause_keys
 from quorate.model.messages.protocol import FenceRecord, NodeInfo, StatusReply
+from quorate.model.return_codes import OP_STATUS_PENDING, OP_STATUS_TIMEOUT
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.values import INFINITY
 from quorate.model.words import in_words, message_or_fallback
@@ -133,7 +134,7 @@ class ClusterStates:
             for part in primitives_of(rsc)
             for operation in part.operations
             if operation.task == part.pending_action != "monitor"
-            and operation.xml.get("op-status") == _OP_STATUS_PENDING
+            and operation.xml.get("op-status") == str(OP_STATUS_PENDING)
             and operation.node.online
         }
 
@@ -243,7 +244,6 @@ def running_and_lost_nodes(rsc: Resource) -> tuple[tuple[str, ...], tuple[str, .
 # The following functions find out from the status why a service is down.
 
 NO_NODE_REASONS = ("cluster.no-node", "cluster.all-standby")  # a service is down because no node accepts services
-_OP_STATUS_PENDING, _OP_STATUS_TIMED_OUT = "-1", "2"
 _EXIT_CODE_MESSAGES = {
     "2": say("cluster.bad-parameter"),
     "4": say("cluster.no-privileges"),
@@ -323,7 +323,7 @@ def failure_reason(failed_operation: Operation) -> LocalizedText:
     if reason:
         return reason
     rc = failed_operation.xml.get("rc-code") or "?"
-    timed_out = failed_operation.xml.get("op-status") == _OP_STATUS_TIMED_OUT
+    timed_out = failed_operation.xml.get("op-status") == str(OP_STATUS_TIMEOUT)
     return say("cluster.timed-out") if timed_out else _EXIT_CODE_MESSAGES.get(rc) or say("cluster.exit-code", rc=rc)
 
 
@@ -375,7 +375,7 @@ def timeout_advice(rsc: Resource) -> LocalizedText:
     """Return the advice for a service whose starts have all timed out, or else ""."""
     failures = failures_of(rsc)
     is_slow = bool(failures) and all(
-        operation.task == "start" and operation.xml.get("op-status") == _OP_STATUS_TIMED_OUT for operation in failures
+        operation.task == "start" and operation.xml.get("op-status") == str(OP_STATUS_TIMEOUT) for operation in failures
     )
     return say("cluster.more-time") if is_slow else ""
 

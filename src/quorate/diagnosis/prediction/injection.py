@@ -12,8 +12,8 @@ from quorate.model.cib.detour import PREFER_ID_PREFIX
 from quorate.model.cib.document import detach
 from quorate.model.cib.trial_edits import ensure_child
 from quorate.model.graph import Action, ActionKind
+from quorate.model.return_codes import OCF_ERROR
 
-OCF_ERR_GENERIC = 1
 _MONITOR_INTERVAL_MS = 60_000  # any interval will do for the monitor that finds a remote node lost
 
 
@@ -51,7 +51,7 @@ def mark_lost(cib: Cib, ws: WorkingSet, node: Node) -> None:
             resource=failed_resource.history_id,
         )
         TransitionSimulator(cib.root, ws, lambda _: None, now=ws.now).record_result(
-            host.name, monitor, OCF_ERR_GENERIC, 0, False, ""
+            host.name, monitor, OCF_ERROR, 0, False, ""
         )
 
 

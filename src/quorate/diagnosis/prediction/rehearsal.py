@@ -21,9 +21,10 @@ from quorate.model.entries import HistoryCleared
 from quorate.model.fencing.advice import ways_to_fence
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.graph import Action, ActionKind
+from quorate.model.return_codes import OCF_ERROR
 from quorate.model.store import won
 
-from .injection import OCF_ERR_GENERIC, mark_down
+from .injection import mark_down
 from .leaders import LeaderKey
 from .quorum import quorum_after
 from .state import LiveState
@@ -202,7 +203,7 @@ class _Executor(TransitionSimulator):
                 update_lock(self._cib, action.node, action.resource, {SHUTDOWN_LOCK_META: lock_time})
             return is_done
         if action.operation == "stop" and action.node is not None:
-            self.record_result(action.node, action, OCF_ERR_GENERIC, 0, False, "")
+            self.record_result(action.node, action, OCF_ERROR, 0, False, "")
             self.has_failed_stop = True
         return False
 

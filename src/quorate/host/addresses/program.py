@@ -20,12 +20,12 @@ from quorate.model.addresses.parameters import (
     parse_address_parameters,
     parse_stock_parameters,
 )
+from quorate.model.return_codes import OCF_ERROR, OCF_NOT_CONFIGURED, OCF_NOT_RUNNING, OCF_OK, OCF_UNIMPLEMENTED
 from quorate.model.settings import SettingsError
 
 from .local import AddressError, LocalAddresses, heartbeat_addresses
 from .wire import PacketSender
 
-_OK, _ERROR, _UNIMPLEMENTED, _NOT_CONFIGURED, _NOT_RUNNING = 0, 1, 3, 6, 7
 _PARAMETER_PREFIX = "OCF_RESKEY_"
 _ANNOUNCING_S_MAX = 5.0  # The start waits for its announcements, and must end well within its timeout.
 
@@ -36,9 +36,9 @@ def run_action(action: str, values: Mapping[str, str], addresses: LocalAddresses
         # A mistake in another parameter must neither fail the stop nor leave the address behind.
         if (parameters := parse_stock_parameters(values)) is not None:
             addresses.remove(parameters)
-        return _OK
+        return OCF_OK
     if action not in ("start", "monitor", "status", "validate-all"):
-        return _UNIMPLEMENTED
+        return OCF_UNIMPLEMENTED
     parameters = parse_address_parameters(values)
     addresses.check_movable(parameters)
     if action == "start":
@@ -47,10 +47,10 @@ def run_action(action: str, values: Mapping[str, str], addresses: LocalAddresses
     elif action != "validate-all":
         addresses.refresh()
         if not addresses.observe(parameters).is_present:
-            return _NOT_RUNNING
+            return OCF_NOT_RUNNING
         if values.get("CRM_meta_interval", "0") != "0":
             _announce(parameters, parameters.refresh_count, addresses)
-    return _OK
+    return OCF_OK
 
 
 def _announce(parameters: AddressParameters, count: int, addresses: LocalAddresses) -> None:
@@ -85,7 +85,7 @@ def main(arguments: list[str]) -> int:
         return run_action(arguments[0] if arguments else "", values, LocalAddresses(_protected_ips()))
     except (AddressParameterError, AddressError) as error:
         print(f"ocf-exit-reason:{error}", file=sys.stderr)
-        return _NOT_CONFIGURED if isinstance(error, AddressParameterError) else _ERROR
+        return OCF_NOT_CONFIGURED if isinstance(error, AddressParameterError) else OCF_ERROR
 
 
 if __name__ == "__main__":

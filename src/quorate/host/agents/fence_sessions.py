@@ -21,8 +21,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.event_loop.timers import Loop, Timer
 from quorate.model.fencing.devices import RETRY_PAUSE_MS, RETRY_TIME_FRACTION, device_address
-
-from .plans import OCF_ERROR
+from quorate.model.return_codes import OCF_ERROR
 
 POLL_MS = 50  # A waiting monitor checks the device at this interval.
 MONITOR_WAIT_MS_MAX = 45_000  # Then it runs anyway. The DC waits `cluster-delay`, 60 s, beyond an action's timeout.

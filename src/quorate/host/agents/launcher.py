@@ -22,15 +22,13 @@ from quorate.host import clock
 from quorate.host.event_loop.timers import Loop
 from quorate.host.services.definition import ServiceDefinition
 from quorate.host.services.lifecycle import SPAWNING_ACTIONS, ServiceTracker
+from quorate.model.return_codes import OCF_ERROR
 
 from .agents_log import AgentsLog
 from .blocked_recoveries import BlockedRecoveries
 from .ledger import ACTION_MARK_VARIABLE, ActionLedger
 from .loaded_keeper import ForkedKeeper, ForkedKeeperRun, LoadedKeeper
-from .plans import (
-    OCF_ERROR,
-    AgentCommand,
-)
+from .plans import AgentCommand
 from .postponed import PostponedActions
 from .process import Exit, RunningProcess, SpawnError, format_obstacle
 from .residents import ResidentPool

@@ -18,6 +18,7 @@ from quorate.core.effects import RunAgent
 from quorate.host.event_loop.disk_threads import read_in_thread
 from quorate.model.agents import format_fence_agent_input
 from quorate.model.agents.programs import find_program, find_script, is_script_path
+from quorate.model.return_codes import OCF_ERROR, OCF_NOT_INSTALLED, OCF_NOT_RUNNING, OCF_OK, OCF_PERMISSION
 from quorate.model.sentences import say
 from quorate.model.text.escaping import escape_markup
 from quorate.model.text.patterns import lazy_pattern
@@ -26,8 +27,6 @@ from quorate.model.words import LocalizedError
 from .environment import basic_ocf_variables, executor_environment, fence_environment, ocf_environment
 from .settings import AgentSettings
 
-OCF_OK, OCF_ERROR, OCF_UNIMPLEMENTED, OCF_PERMISSION, OCF_NOT_INSTALLED, OCF_NOT_RUNNING = 0, 1, 3, 4, 5, 7
-OCF_NOT_CONFIGURED, OCF_PROMOTED = 6, 8
 _LSB_STATUS = {0: OCF_OK, 1: OCF_NOT_RUNNING, 2: OCF_NOT_RUNNING, 3: OCF_NOT_RUNNING, 4: OCF_ERROR}
 _LSB_STATUS |= {150: OCF_NOT_INSTALLED, 151: OCF_PERMISSION}
 _LSB_ACTIONS = frozenset({"start", "stop", "status", "restart", "reload", "force-reload"})

@@ -10,15 +10,11 @@ import msgspec
 from quorate.core import events as ev
 from quorate.host.services.clearing import CleanupResult, format_processes
 from quorate.model.masking.masks import mask_known_values, mask_secrets
+from quorate.model.return_codes import OCF_ERROR, OCF_NOT_INSTALLED, OCF_PERMISSION
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import LocalizedError
 
-from .plans import (
-    OCF_ERROR,
-    OCF_NOT_INSTALLED,
-    OCF_PERMISSION,
-    AgentCommand,
-)
+from .plans import AgentCommand
 from .process import Exit, SpawnError
 
 

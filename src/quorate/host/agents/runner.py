@@ -43,6 +43,15 @@ from quorate.host.services.lifecycle import ServiceTracker
 from quorate.host.state.secret_exchange import SecretExchange
 from quorate.model.agents import AgentError, parse_metadata
 from quorate.model.agents.programs import NoSuchAgent, is_script_path, is_valid_name
+from quorate.model.return_codes import (
+    OCF_ERROR,
+    OCF_NOT_INSTALLED,
+    OCF_NOT_RUNNING,
+    OCF_OK,
+    OCF_PERMISSION,
+    OCF_PROMOTED,
+    OCF_UNIMPLEMENTED,
+)
 from quorate.model.sentences import say
 from quorate.model.words import LocalizedError
 
@@ -56,20 +65,7 @@ from .fence_sessions import FenceSessions
 from .launcher import AgentCall, AgentLauncher, StartCheck
 from .ledger import ActionLedger, OrphanedAction
 from .metadata import MetadataCache
-from .plans import (
-    OCF_ERROR,
-    OCF_NOT_INSTALLED,
-    OCF_NOT_RUNNING,
-    OCF_OK,
-    OCF_PERMISSION,
-    OCF_PROMOTED,
-    OCF_UNIMPLEMENTED,
-    UnknownAction,
-    fence_agent_command,
-    find,
-    lsb_command,
-    ocf_command,
-)
+from .plans import UnknownAction, fence_agent_command, find, lsb_command, ocf_command
 from .postponed import PostponedActions
 from .process import Exit, format_obstacle, keep_descriptors_private, spawn_error
 from .results import fail_if_running, process_exit_event, reason_fields, spawn_failure_event, with_leftover_processes

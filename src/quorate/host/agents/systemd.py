@@ -26,8 +26,9 @@ import msgspec
 from quorate.base import kernel
 from quorate.host.services.groups import CgroupsUnavailable, cgroup_directory
 from quorate.model.agents.programs import SERVICE_SUFFIX, UNIT_DIRECTORIES, unit_file_names, unit_name
+from quorate.model.return_codes import OCF_ERROR, OCF_NOT_INSTALLED, OCF_NOT_RUNNING, OCF_OK, OCF_UNIMPLEMENTED
 
-from .plans import OCF_ERROR, OCF_NOT_INSTALLED, OCF_NOT_RUNNING, OCF_OK, OCF_UNIMPLEMENTED, service_metadata
+from .plans import service_metadata
 from .settings import AgentSettings
 from .systemd_bus import (
     MANAGER_INTERFACE,

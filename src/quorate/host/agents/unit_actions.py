@@ -13,14 +13,10 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.services.lifecycle import ServiceTracker
 from quorate.model.masking.masks import mask_secrets
+from quorate.model.return_codes import OCF_ERROR, OCF_NOT_RUNNING, OCF_OK
 
 from . import agents_log
 from .failures.process_exits import describe_unit_exit
-from .plans import (
-    OCF_ERROR,
-    OCF_NOT_RUNNING,
-    OCF_OK,
-)
 from .systemd import SystemdClient, UnitOperation
 from .systemd_bus import SystemdError
 

@@ -40,6 +40,7 @@ from quorate.model.access.confinement import Need
 from quorate.model.access.rules import Role
 from quorate.model.alerts import answers
 from quorate.model.messages import protocol
+from quorate.model.return_codes import EXIT_CONFIGURATION
 from quorate.model.sentences import say
 from quorate.model.words import in_words
 
@@ -129,7 +130,6 @@ def _parse_request_head(head: h11.Request) -> HttpRequest:
 CONNECTIONS_MAX = 128
 READ_BYTES = 4 * 1024
 REQUEST_SECONDS = 10.0
-EXIT_CONFIGURATION = 78
 _INTERNAL_ERROR_MESSAGE = "This receiver has failed. Use the link of another node, or `quorate answer`."
 _HEADERS = {
     "Cache-Control": "no-store",

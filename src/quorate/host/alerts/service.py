@@ -21,6 +21,7 @@ from quorate.model import alerts, settings
 from quorate.model.alerts import answers
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
+from quorate.model.messages.reply_codes import RC_ERROR
 from quorate.model.state.console import REGISTRY_FILE
 from quorate.model.state.optional_parts import format_parts
 
@@ -30,7 +31,6 @@ from .runner import AlertRunner, AlertSettings
 
 # Pacemaker's exit codes. "foreign": for another cluster; "late": expired.
 _RC_BY_TOKEN_ERROR = {"malformed": 64, "forged": 4, "foreign": 4, "late": 124}
-_RC_DISABLED = 1
 
 
 class AlertService:
@@ -107,7 +107,7 @@ class AlertService:
 
     def _disabled_reply(self, event: events.Asked) -> effects.AnswerClient:
         """Return the error reply that says that the alert service is disabled."""
-        return reply_to_request(event, rc=_RC_DISABLED, message=next(format_parts(self._node, ["alerts"])))
+        return reply_to_request(event, rc=RC_ERROR, message=next(format_parts(self._node, ["alerts"])))
 
     @guarded(None)
     def _read_token(

@@ -64,13 +64,13 @@ from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Question, Ver
 from quorate.model.encoding.decoding import decoded
 from quorate.model.files import authkey
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.return_codes import EXIT_CONFIGURATION
 from quorate.model.self_fencing.promises import FeederState
 from quorate.model.words import LANGUAGES, table
 
 from . import coming
 from .access import DiskError, DiskThread, QuorumDisk, open_disk
 
-EXIT_CONFIGURATION = 78
 CLIENTS_MAX = QUORUM_DISK.limits[CONNECTIONS].root
 _OPEN_RETRY_NS = SECOND
 _LOCK_RETRY_NS = 100 * MILLISECOND

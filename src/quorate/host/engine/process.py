@@ -21,8 +21,7 @@ from quorate.host.process.spare import WAIT, wait_for_go
 from quorate.host.state import last_exit
 from quorate.host.state.kept_settings import node_settings
 from quorate.model import settings
-
-EXIT_CONFIGURATION = 78
+from quorate.model.return_codes import EXIT_CONFIGURATION
 
 
 class EngineLoop(Protocol):

@@ -31,7 +31,6 @@ from quorate.host.addresses.local import AddressError, LocalAddresses, heartbeat
 from quorate.host.addresses.memory_file import MemoryFile
 from quorate.host.addresses.renewal import RenewalList
 from quorate.host.addresses.wire import PacketListener, PacketSender
-from quorate.host.agents.plans import OCF_ERROR, OCF_NOT_CONFIGURED
 from quorate.host.agents.results import reason_fields
 from quorate.host.engine.carrier import open_netlink_monitor
 from quorate.host.event_loop.optional_parts import OptionalPartGuard
@@ -42,6 +41,7 @@ from quorate.model.addresses.parameters import AddressParameterError, AddressPar
 from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.bounded import put_bounded
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.return_codes import OCF_ERROR, OCF_NOT_CONFIGURED
 from quorate.model.settings import Settings
 
 from .agent_times import AgentRunnerProtocol

@@ -39,6 +39,7 @@ from quorate.host.state.kept_settings import (
     node_settings,
 )
 from quorate.model import settings
+from quorate.model.return_codes import EXIT_CONFIGURATION
 
 from . import reserve
 from .address_driver import AddressDriver, ManagerPlans
@@ -48,8 +49,6 @@ from .own_attributes import (
     LocalCheck,
 )
 from .storage import StateStorage, StorageError
-
-EXIT_CONFIGURATION = 78
 
 
 def manager_configuration(local_settings: settings.Settings) -> ManagerConfiguration:

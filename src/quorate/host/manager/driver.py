@@ -49,6 +49,7 @@ from quorate.model.engine import group
 from quorate.model.entries import StopSignal
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol, remote
+from quorate.model.return_codes import EXIT_INTERNAL, EXIT_LEFT_CLUSTER, EXIT_NOT_DRAINED, EXIT_RESTART, EXIT_SELF_FENCE
 from quorate.model.state.history import DIRECTORY as HISTORY
 from quorate.model.state.history import FORKS_DIRECTORY
 from quorate.model.state.recording import DIRECTORY as RECORDING
@@ -82,11 +83,6 @@ from .writer import StateStore, StorageWriter
 if TYPE_CHECKING:
     from quorate.host.remote.calls import Calls
 
-EXIT_LEFT_CLUSTER = 0
-EXIT_RESTART = 1
-EXIT_NOT_DRAINED = 3  # the node has left, but services may still be running
-EXIT_INTERNAL = 70
-EXIT_SELF_FENCE = 75
 _EVENTS_PER_BATCH = 200
 _BATCH_TIME_LIMIT_NS = LIVENESS_INTERVAL_NS
 FINAL_WRITE_TIMEOUT_SECONDS = 10.0  # how long an exit waits for pending disk writes

@@ -20,10 +20,11 @@ from typing import NoReturn
 
 import msgspec
 
+from quorate.model.return_codes import EXIT_INTERNAL
+
 from . import memory, realtime
 
 IDLE_SECONDS = 60.0
-_EXIT_INTERNAL = 70
 _NUMBER_BYTES = 8
 
 
@@ -83,7 +84,7 @@ def _fork_worker(worker: Worker, state: WorkerState) -> tuple[int, socket.socket
 
 
 def _run_in_fork(worker: Worker, state: WorkerState, channel: socket.socket, parent_pid: int) -> NoReturn:
-    code = _EXIT_INTERNAL
+    code = EXIT_INTERNAL
     try:
         realtime.end_with_parent(parent_pid)
         if (last_state := _serve(worker, state, IDLE_SECONDS)) is not None:
@@ -128,5 +129,5 @@ def _exit_like(pid: int) -> int:
         if -code != signal.SIGKILL:
             signal.signal(-code, signal.SIG_DFL)
         signal.raise_signal(-code)
-        return _EXIT_INTERNAL
+        return EXIT_INTERNAL
     return code

@@ -35,6 +35,7 @@ from quorate.model.entries import ActionRequest
 from quorate.model.files import remote_key
 from quorate.model.files.authkey import AuthKeyError
 from quorate.model.messages import protocol, remote
+from quorate.model.messages.reply_codes import RC_BUSY, RC_PERMISSION
 from quorate.model.secrets import MARK, Secret
 from quorate.model.settings import SerialLink, Settings
 
@@ -45,7 +46,6 @@ PENDING_REQUESTS_MAX = 256  # unanswered requests per remote node
 CALLER_CHARACTERS_MAX = 64 * 1024
 _KEEPALIVE = remote.encode(remote.Poke())  # `Poke` is the message that only shows that the sender is alive
 SECRET_RENEWAL_SECONDS = 1.0  # how often the secrets of remote monitors are checked for changes
-_RC_NO_PERMISSION, _RC_BUSY = 4, 11
 PostCallback = Callable[[events.Outer], None]
 
 
@@ -247,13 +247,13 @@ class Calls:
         # `rights.OPEN` are the requests that a remote node may send
         if not isinstance(request, rights.OPEN):
             refusal = (
-                _RC_NO_PERMISSION,
+                RC_PERMISSION,
                 f"{node} is a remote node, which may not ask for this; do it on a node of the cluster",
             )
         elif len(remote_request.user) + sum(map(len, remote_request.groups)) > CALLER_CHARACTERS_MAX:
-            refusal = (_RC_NO_PERMISSION, f"the names of the user and their groups on {node} are too long")
+            refusal = (RC_PERMISSION, f"the names of the user and their groups on {node} are too long")
         elif sum(entry[0] is link for entry in self._clients.values()) >= PENDING_REQUESTS_MAX:
-            refusal = (_RC_BUSY, f"{PENDING_REQUESTS_MAX} commands of {node} wait for an answer; try again later")
+            refusal = (RC_BUSY, f"{PENDING_REQUESTS_MAX} commands of {node} wait for an answer; try again later")
         if refusal is not None:
             reply = protocol.Reply(serial=request.serial, rc=refusal[0], message=refusal[1])
             link.send(remote.encode(remote.Answered(client=remote_request.client, answer=reply)))

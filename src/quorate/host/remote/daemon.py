@@ -49,6 +49,7 @@ from quorate.model.files import remote_key
 from quorate.model.files.authkey import AuthKey, AuthKeyError
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol, remote
+from quorate.model.messages.reply_codes import RC_DISCONNECTED
 from quorate.model.sentences import say
 from quorate.model.state import left_running, optional_parts
 
@@ -101,7 +102,6 @@ SOCKET_NAME = "manager.sock"  # where commands expect the cluster's socket
 UNAUTHENTICATED_CONNECTIONS_MAX = 16
 _KEEPALIVE = remote.encode(remote.Poke())  # `Poke` is the message that only shows that the sender is alive
 _CHECK_INTERVAL_S = 5.0  # time between checks for stuck clients
-_RC_DISCONNECTED = 102
 _NO_CLIENT = 0  # a client number that is never assigned
 
 
@@ -376,7 +376,7 @@ class RemoteNodeDaemon:
             case events.Asked(request=request) if self._session is None:
                 reason = "no node of the cluster is connected to this remote node; run `crm_mon` on a cluster node for details"
                 self._ipc.send_answer(
-                    event.client, protocol.Reply(serial=request.serial, rc=_RC_DISCONNECTED, message=reason)
+                    event.client, protocol.Reply(serial=request.serial, rc=RC_DISCONNECTED, message=reason)
                 )
             case events.Asked():
                 question = remote.Question(

@@ -54,6 +54,7 @@ from quorate.model.access.rules import Role
 from quorate.model.access.table import CONNECTIONS, MANAGER
 from quorate.model.ids import SECOND
 from quorate.model.messages import RequestFields, protocol
+from quorate.model.messages.reply_codes import RC_BUSY, RC_PERMISSION, RC_USAGE
 
 
 class _Caller(msgspec.Struct, frozen=True, kw_only=True):
@@ -159,9 +160,6 @@ _NON_ROOT_REQUEST_BYTES_MAX = protocol.FRAME_BYTES_MAX
 _CONNECTION_REPLY_BYTES_MAX = protocol.FRAME_BYTES_MAX + 16 * 1024 * 1024  # unread replies per connection
 _NON_ROOT_REPLY_BYTES_MAX = 4 * protocol.FRAME_BYTES_MAX
 _WRITE_STALL_TIMEOUT_NS = 30 * SECOND
-_RC_NO_PERMISSION = 4  # Pacemaker's "insufficient privileges"
-_RC_BUSY = 11
-_RC_BAD_REQUEST = 64
 
 
 class IpcClient:
@@ -310,7 +308,7 @@ class IpcServer:
             )
             if not MANAGER.admits(role):
                 self._log.write("notice", "client-refused", {"uid": str(uid), "group": CLIENT_GROUP})
-                self._refuse(client, _RC_NO_PERMISSION, f"only root and the group {CLIENT_GROUP} may ask this cluster")
+                self._refuse(client, RC_PERMISSION, f"only root and the group {CLIENT_GROUP} may ask this cluster")
             elif self._reserve_connection(client):
                 self._read_deadlines.on_activity(client.number, client.reader, clock.now())
                 groups: frozenset[int] = (
@@ -333,7 +331,7 @@ class IpcServer:
             for connected_client in reversed(same_trust_clients)
             if connected_client.uid == uid_with_most_connections
         )  # the newest
-        self._evict(victim, _RC_BUSY, f"{_CONNECTIONS_MAX} clients are connected; try again later")
+        self._evict(victim, RC_BUSY, f"{_CONNECTIONS_MAX} clients are connected; try again later")
         return victim is not client
 
     def _start_reading(self, client: IpcClient, caller: _Caller) -> None:
@@ -360,7 +358,7 @@ class IpcServer:
             for frame in client.reader.feed(data):
                 self._on_request(client, protocol.decode_request(frame), len(frame))
         except (frames.FrameTooLong, msgspec.DecodeError) as error:
-            self._evict(client, _RC_BAD_REQUEST, f"this is not a request that this version knows: {error}")
+            self._evict(client, RC_USAGE, f"this is not a request that this version knows: {error}")
             return
         if client.number not in self._clients:  # disconnected while it was being answered
             return
@@ -380,7 +378,7 @@ class IpcServer:
                 "uid": str(victim.uid),
             }
             self._log.write("warning", "client-cut", fields)
-            self._evict(victim, _RC_BUSY, "this manager has no room for so large a request now; try again later")
+            self._evict(victim, RC_BUSY, "this manager has no room for so large a request now; try again later")
             if victim is client:
                 return False
         return True
@@ -398,7 +396,7 @@ class IpcServer:
         if not MANAGER.allows(Role.ROOT if client.is_trusted else Role.MEMBER, request):
             self.send_answer(
                 client.number,
-                protocol.Reply(serial=request.serial, rc=_RC_NO_PERMISSION, message="this request is not allowed"),
+                protocol.Reply(serial=request.serial, rc=RC_PERMISSION, message="this request is not allowed"),
             )
             return
         caller = client.caller.effective_for(request, is_trusted=client.is_trusted)

@@ -44,13 +44,13 @@ from quorate.host.shared_memory.stamp import StampReader, StampWriter, watchdog_
 from quorate.host.state.kept_settings import node_settings
 from quorate.model import settings
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.return_codes import EXIT_CONFIGURATION
 from quorate.model.self_fencing.promises import FeederState, FeederTerms, Renewals
 from quorate.model.words import LANGUAGES, table
 
 from .arming import ManagedWatchdog
 from .device import HANDOVER_SIGNAL, ORPHANED_SIGNAL, Watchdog, take_over_watchdog
 
-EXIT_CONFIGURATION = 78
 # Stale timestamps are not logged for this long, because the machine may just have resumed from a pause.
 _RESUME_GRACE_NS = SECOND
 _SELF_FENCE_WAIT_NS = SECOND  # A self-fence command may take a moment to reset the node.

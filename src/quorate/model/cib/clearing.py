@@ -10,11 +10,12 @@ Source: crm_resource(8), "--cleanup" and "--refresh"; the status sections of Pac
 from __future__ import annotations
 
 from quorate.model.entries import HistoryCleared
+from quorate.model.return_codes import OP_STATUS_PENDING
 from quorate.model.text.patterns import lazy_pattern
 
 from .document import Cib, Element, detach
 from .holdings import forget_history, is_probe_that_found_active
-from .status import PENDING, is_failed_result
+from .status import is_failed_result
 from .status_marks import is_awaiting_probe
 
 
@@ -93,7 +94,7 @@ def _clear_operations(state: Element, cleanup: HistoryCleared) -> bool:
 
 
 def _is_pending(record: Element) -> bool:
-    return record.get("op-status") == str(PENDING) and record.get("interval", "0") == "0"
+    return record.get("op-status") == str(OP_STATUS_PENDING) and record.get("interval", "0") == "0"
 
 
 def _clear_last_failures(state: Element, cleanup: HistoryCleared) -> bool:

@@ -13,11 +13,12 @@ from collections.abc import Collection
 import msgspec
 
 from quorate.model import entries
+from quorate.model.return_codes import OCF_NOT_RUNNING, OP_STATUS_COMPLETE, OP_STATUS_PENDING
 
 from .document import Cib, Element
-from .holdings import ACTIVE_MONITOR_RCS, RC_NOT_RUNNING, numeric_attribute
+from .holdings import ACTIVE_MONITOR_RCS, numeric_attribute
 from .overlap import cached_overlap_declarations
-from .status import COMPLETE, PENDING, expected_rc_of, find_history
+from .status import expected_rc_of, find_history
 
 _ATTRIBUTE_PREFIX = "#found-twice-"
 # Limits a stored timestamp to a range that can be shown as a date. Anyone who can set attributes may have written the
@@ -42,10 +43,12 @@ def detect_multiple_active(
 
     Only the nodes in `online` count, because it is unknown what runs on a lost node.
     """
-    is_probe = result.operation == "monitor" and not result.interval_ms and expected_rc_of(result.key) == RC_NOT_RUNNING
+    is_probe = (
+        result.operation == "monitor" and not result.interval_ms and expected_rc_of(result.key) == OCF_NOT_RUNNING
+    )
     if (
         not is_probe
-        or result.status != COMPLETE
+        or result.status != OP_STATUS_COMPLETE
         or result.rc not in ACTIVE_MONITOR_RCS
         or result.agent_class == "stonith"
     ):
@@ -69,12 +72,14 @@ def _is_active(history: Element) -> bool:
     yet.
     """
     results = [
-        record for record in history.iterchildren("lrm_rsc_op") if numeric_attribute(record, "op-status") != PENDING
+        record
+        for record in history.iterchildren("lrm_rsc_op")
+        if numeric_attribute(record, "op-status") != OP_STATUS_PENDING
     ]
     last = max(results, key=lambda record: numeric_attribute(record, "call-id"), default=None)
     is_successful = (
         last is not None
-        and numeric_attribute(last, "op-status") == COMPLETE
+        and numeric_attribute(last, "op-status") == OP_STATUS_COMPLETE
         and numeric_attribute(last, "rc-code") in ACTIVE_MONITOR_RCS
     )
     return last is not None and is_successful and last.get("operation") not in ("stop", "migrate_to")

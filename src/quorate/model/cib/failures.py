@@ -10,13 +10,14 @@ Causes that were written by earlier releases are plain text.
 from __future__ import annotations
 
 from quorate.model.agents.error_output import shorten
+from quorate.model.return_codes import OP_STATUS_COMPLETE, OP_STATUS_TIMEOUT
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.text.patterns import lazy_pattern
 from quorate.model.words import in_words
 
 from .document import Cib, Element
 from .holdings import NEVER_STARTED_ATTRIBUTE, numeric_attribute
-from .status import COMPLETE, TIMEOUT, find_node_state, is_failed_result
+from .status import find_node_state, is_failed_result
 from .status_marks import exit_reason
 
 _REASON_CHARACTERS_MAX = 240
@@ -95,7 +96,7 @@ def _failure_detail(record: Element) -> LocalizedText:
     reason, status = exit_reason(record), numeric_attribute(record, "op-status")
     text = in_words(reason)
     reason = reason if len(text) <= _REASON_CHARACTERS_MAX else shorten(text, _REASON_CHARACTERS_MAX)
-    if status == COMPLETE and "exit code " not in text:
+    if status == OP_STATUS_COMPLETE and "exit code " not in text:
         code = record.get("rc-code", "")
         return say("reasons.exit-code-why", code=code, why=reason) if reason else say("reasons.exit-code", code=code)
-    return reason or (say("reasons.late") if status == TIMEOUT else "")  # "late": the operation timed out
+    return reason or (say("reasons.late") if status == OP_STATUS_TIMEOUT else "")  # "late": the operation timed out

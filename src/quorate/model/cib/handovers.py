@@ -14,6 +14,8 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from quorate.model.return_codes import OP_STATUS_COMPLETE, OP_STATUS_PENDING
+
 from . import status
 from .document import Cib, Element
 from .holdings import ARRIVING_FROM_ATTRIBUTE, newest_record, numeric_attribute, reset_history_for_probing
@@ -92,7 +94,7 @@ def _is_unambiguous(history: Element, suffixes: tuple[str, ...]) -> bool:
     non_recurring_records = [
         record for record in history.iterchildren("lrm_rsc_op") if record.get("interval", "0") == "0"
     ]
-    is_pending = any(numeric_attribute(record, "op-status") == status.PENDING for record in non_recurring_records)
+    is_pending = any(numeric_attribute(record, "op-status") == OP_STATUS_PENDING for record in non_recurring_records)
     # `is_awaiting_probe` means that the resource is waiting for a probe. `ARRIVING_FROM_ATTRIBUTE` means that it is being
     # migrated to this node.
     if is_pending or is_awaiting_probe(history) or ARRIVING_FROM_ATTRIBUTE in history.attrib:
@@ -103,7 +105,7 @@ def _is_unambiguous(history: Element, suffixes: tuple[str, ...]) -> bool:
 
 def _resource_state(record: Element | None) -> str:
     """Return the state in which an operation left or found the resource, or "" if that is unclear."""
-    if record is None or numeric_attribute(record, "op-status") != status.COMPLETE:
+    if record is None or numeric_attribute(record, "op-status") != OP_STATUS_COMPLETE:
         return ""
     rc, operation = numeric_attribute(record, "rc-code"), record.get("operation", "")
     if operation == "monitor":

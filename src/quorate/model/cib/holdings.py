@@ -13,10 +13,18 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import TYPE_CHECKING
 
+from quorate.model.return_codes import (
+    OCF_INVALID_PARAMETER,
+    OCF_NOT_INSTALLED,
+    OCF_NOT_RUNNING,
+    OP_STATUS_COMPLETE,
+    OP_STATUS_NOT_INSTALLED,
+    OP_STATUS_PENDING,
+)
 from quorate.model.values import is_true
 
 from .document import Cib, Element
-from .status import COMPLETE, NOT_INSTALLED, PENDING, find_history, find_node_state, is_failed_result, set_attribute
+from .status import find_history, find_node_state, is_failed_result, set_attribute
 from .status_marks import is_awaiting_probe, mark_awaiting_probe
 
 if TYPE_CHECKING:
@@ -34,7 +42,6 @@ FIRST_PROBE_ATTRIBUTE = "first-probe"
 NEVER_STARTED_ATTRIBUTE = "never-begun"
 # The OCF exit codes of a monitor that found the resource active.
 ACTIVE_MONITOR_RCS = frozenset({0, 8, 9, 190, 191})
-RC_INVALID, RC_NOT_INSTALLED, RC_NOT_RUNNING = 2, 5, 7
 # The OCF exit codes with which an agent refuses to do anything, such as bad arguments or "not installed".
 _REFUSAL_CODES = frozenset({2, 3, 4, 5, 6})
 _REMOTE_CONNECTION_AGENT = ("ocf", "pacemaker", "remote")  # The agent of a connection to a remote node.
@@ -174,7 +181,7 @@ def _is_globally_unique(clone: Element) -> bool:
 def may_be_running(history: Element) -> bool:
     """Return whether a resource may be running on a node, given its `lrm_resource` element there."""
     if ARRIVING_FROM_ATTRIBUTE in history.attrib or any(
-        numeric_attribute(record, "op-status") == PENDING for record in history.iterchildren("lrm_rsc_op")
+        numeric_attribute(record, "op-status") == OP_STATUS_PENDING for record in history.iterchildren("lrm_rsc_op")
     ):
         return True
     newest = newest_record(history)
@@ -182,9 +189,9 @@ def may_be_running(history: Element) -> bool:
         return False
     rc, status = numeric_attribute(newest, "rc-code"), numeric_attribute(newest, "op-status")
     if newest.get("operation") == "stop":
-        return rc != 0 or status != COMPLETE
+        return rc != 0 or status != OP_STATUS_COMPLETE
     if newest.get("operation") == "monitor":
-        return not (rc in (RC_NOT_INSTALLED, RC_NOT_RUNNING) or status == NOT_INSTALLED)
+        return not (rc in (OCF_NOT_INSTALLED, OCF_NOT_RUNNING) or status == OP_STATUS_NOT_INSTALLED)
     return True
 
 
@@ -194,7 +201,7 @@ def is_probe_that_found_active(record: Element) -> bool:
     return (
         is_probe
         and numeric_attribute(record, "rc-code") in (0, 8)
-        and numeric_attribute(record, "op-status") == COMPLETE
+        and numeric_attribute(record, "op-status") == OP_STATUS_COMPLETE
     )
 
 
@@ -217,7 +224,7 @@ def _counts_as_stopped(history: Element) -> bool:
     if newest is None:
         return False
     if newest.get("operation") == "monitor" and newest.get("interval", "0") == "0":
-        return numeric_attribute(newest, "rc-code") == RC_INVALID
+        return numeric_attribute(newest, "rc-code") == OCF_INVALID_PARAMETER
     return newest.get("operation") == "stop" and newest.get(NEVER_STARTED_ATTRIBUTE) == "true"
 
 
@@ -294,13 +301,13 @@ def _suggests_activity(record: Element) -> bool:
         numeric_attribute(record, "op-status"),
     )
     if operation == "monitor":
-        return status in (COMPLETE, PENDING) and rc in ACTIVE_MONITOR_RCS
+        return status in (OP_STATUS_COMPLETE, OP_STATUS_PENDING) and rc in ACTIVE_MONITOR_RCS
     if operation == "stop":
         return record.get(NEVER_STARTED_ATTRIBUTE) != "true"
     if operation in _ACTIVATING_OPERATIONS:
         return not (
             is_failed_result(rc, status, record.get("transition-key", ""))
-            and (rc in _REFUSAL_CODES or status == NOT_INSTALLED)
+            and (rc in _REFUSAL_CODES or status == OP_STATUS_NOT_INSTALLED)
         )
     return True
 

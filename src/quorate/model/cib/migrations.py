@@ -14,11 +14,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from quorate.model.entries import ActionResult
+from quorate.model.return_codes import OCF_REFUSED, OP_STATUS_COMPLETE, OP_STATUS_PENDING
 from quorate.model.values import parse_integer
 
 from .document import Cib, Element, element_xpath
 from .holdings import ARRIVING_FROM_ATTRIBUTE, may_be_running
-from .status import COMPLETE, PENDING, RC_REFUSED, find_history, find_node_state
+from .status import find_history, find_node_state
 from .status_marks import mark_awaiting_probe
 
 # The operations whose result shows whether a node has the resource.
@@ -42,7 +43,7 @@ def mark_migration_target(cib: Cib, resource: str, operation: str, endpoints: Ma
 def update_migration_marks(cib: Cib, result: ActionResult) -> None:
     """Update the marks of a migration after a result was recorded."""
     resource, operation = result.resource, result.operation
-    if result.rc == RC_REFUSED:  # The operation was never executed.
+    if result.rc == OCF_REFUSED:  # The operation was never executed.
         target_history = find_history(cib, result.migrate_target or "", resource) if operation == "migrate_to" else None
         if target_history is not None and target_history.get(ARRIVING_FROM_ATTRIBUTE) == result.node:
             del target_history.attrib[ARRIVING_FROM_ATTRIBUTE]
@@ -80,7 +81,7 @@ def unreported_arrivals(cib: Cib) -> set[tuple[str, str]]:
         history, target = record.getparent(), record.get("migrate_target", "")
         resource = "" if history is None else history.get("id", "")
         target_history = find_history(cib, target, resource)
-        if target_history is None or all(entry.get("op-status") == str(PENDING) for entry in target_history):
+        if target_history is None or all(entry.get("op-status") == str(OP_STATUS_PENDING) for entry in target_history):
             arrivals.add((target, resource))
     return arrivals
 
@@ -107,7 +108,7 @@ def _finish_migration(cib: Cib, resource: str, source: str, target: str) -> None
     if (
         is_on_target
         and arrival is not None
-        and (arrival.get("rc-code"), arrival.get("op-status")) != ("0", str(COMPLETE))
+        and (arrival.get("rc-code"), arrival.get("op-status")) != ("0", str(OP_STATUS_COMPLETE))
     ):
         return  # A failed migration is evaluated from both records.
     if source_history is not None and departure is not None:
@@ -138,7 +139,7 @@ def assume_migrations_arrived(cib: Cib, node: str) -> None:
         resource, source = history.get("id", ""), history.get(ARRIVING_FROM_ATTRIBUTE, "")
         departure = _migration_record(find_history(cib, source, resource), "migrate_to", node)
         del history.attrib[ARRIVING_FROM_ATTRIBUTE]
-        if departure is None or any(record.get("op-status") == str(PENDING) for record in history):
+        if departure is None or any(record.get("op-status") == str(OP_STATUS_PENDING) for record in history):
             continue  # There is no `migrate_to` record to copy, or a pending operation already shows possible activity.
         for old_record in history.findall("lrm_rsc_op[@operation='migrate_from']"):
             history.remove(old_record)
@@ -151,9 +152,9 @@ def assume_migrations_arrived(cib: Cib, node: str) -> None:
             "on_node": node,
             "call-id": str(highest_call + 1),
             "rc-code": "0",
-            "op-status": str(COMPLETE),
+            "op-status": str(OP_STATUS_COMPLETE),
             "exit-reason": "",
-            "transition-magic": f"{COMPLETE}:0;{departure.get('transition-key', '')}",
+            "transition-magic": f"{OP_STATUS_COMPLETE}:0;{departure.get('transition-key', '')}",
         }
         history.append(history.makeelement("lrm_rsc_op", values))
 
@@ -174,5 +175,7 @@ def probe_unconfirmed_arrivals(cib: Cib) -> None:
                 )
                 is not None
             )
-            if not has_source_record and not any(record.get("op-status") == str(PENDING) for record in history):
+            if not has_source_record and not any(
+                record.get("op-status") == str(OP_STATUS_PENDING) for record in history
+            ):
                 mark_awaiting_probe(history)  # "Sought" means that the resource may run there and must be probed.

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Literal, cast, get_args
 
 from quorate.model.entries import ActionRequest, HistoryCleared
+from quorate.model.return_codes import OCF_PROMOTED
 from quorate.model.values import is_true, parse_score
 
 from .clearing import find_failcounts
@@ -26,7 +27,6 @@ RECOVERY_META = "recovery"  # The meta attribute that carries the prediction in 
 # - "lasting": the cluster cannot undo the recovery, as with a promotion elsewhere or a blocked service.
 RecoveryKind = Literal["polled", "restart", "move", "lasting"]
 
-_PROMOTED_RC = 8
 _RESTARTING_ON_FAIL_VALUES = ("restart", "ignore", "nothing")
 # With these, a burst of crashes would take one node after the other, where polling loses only the first.
 NODE_COSTING_ON_FAIL_VALUES = ("fence", "standby")
@@ -57,7 +57,7 @@ def predict_recovery(cib: Cib, monitor: ActionRequest) -> RecoveryKind:
         cib, resource
     ):
         return "polled"
-    if monitor.target_rc == _PROMOTED_RC or not restarts_on_failure(monitor):
+    if monitor.target_rc == OCF_PROMOTED or not restarts_on_failure(monitor):
         return "lasting"
     if count_failures(cib, monitor.node, resource) + 1 < _migration_threshold(cib, resource):
         return "restart"

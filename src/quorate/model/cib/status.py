@@ -24,6 +24,21 @@ from lxml import etree
 from quorate.model.dates.time import parse_interval_ms
 from quorate.model.options import operation_option_value
 from quorate.model.posix import PatternError, compile_pattern
+from quorate.model.return_codes import (
+    OCF_REFUSED,
+    OCF_UNKNOWN,
+    OP_STATUS_CANCELLED,
+    OP_STATUS_COMPLETE,
+    OP_STATUS_ERROR,
+    OP_STATUS_INVALID,
+    OP_STATUS_NO_FENCE_DEVICE,
+    OP_STATUS_NO_SECRETS,
+    OP_STATUS_NOT_CONNECTED,
+    OP_STATUS_NOT_INSTALLED,
+    OP_STATUS_NOT_SUPPORTED,
+    OP_STATUS_PENDING,
+    OP_STATUS_TIMEOUT,
+)
 from quorate.model.text.patterns import lazy_pattern
 
 from . import bundles, status_marks
@@ -37,19 +52,24 @@ if TYPE_CHECKING:
 
 FEATURE_SET = "3.16.1"  # That of Pacemaker 2.1.5. Agents see it, and it is stored with each operation.
 
-# The values of `op-status`.
-COMPLETE, CANCELLED, TIMEOUT, NOT_SUPPORTED, ERROR, ERROR_HARD, ERROR_FATAL = 0, 1, 2, 3, 4, 5, 6
-NOT_INSTALLED, NOT_CONNECTED, INVALID, PENDING = 7, 8, 9, -1
-RC_UNKNOWN = 193  # The return code of a pending operation.
-# Pacemaker's "direct nack": the operation was not executed, and nothing is known to have changed.
-RC_REFUSED = 99
 INFINITY = 1_000_000
 HISTORY_CACHE_SIZE_MAX = 20_000
 SET_TYPES = ("instance_attributes", "utilization")
 PRIVATE_SET_TAG = "private_attributes"  # See the module `private`.
 # The children of a node_state that hold the node's history and attributes.
 _NODE_REPORTED_TAGS = ("lrm", "transient_attributes", PRIVATE_SET_TAG)
-_FAILED_STATUS = frozenset({TIMEOUT, NOT_SUPPORTED, ERROR, NOT_CONNECTED, NOT_INSTALLED, INVALID, 10, 11})
+_FAILED_STATUS = frozenset(
+    {
+        OP_STATUS_TIMEOUT,
+        OP_STATUS_NOT_SUPPORTED,
+        OP_STATUS_ERROR,
+        OP_STATUS_NOT_CONNECTED,
+        OP_STATUS_NOT_INSTALLED,
+        OP_STATUS_INVALID,
+        OP_STATUS_NO_FENCE_DEVICE,
+        OP_STATUS_NO_SECRETS,
+    }
+)
 
 _RESULT_ORIGIN = "do_update_resource"  # The crm-debug-origin of a completed operation, as Pacemaker writes it.
 _UNRECORDED_OPERATIONS = frozenset({"notify", "cancel", "delete", "meta-data"})
@@ -208,7 +228,7 @@ def is_failed_result(rc: int, status: int, transition_key: str) -> bool:
     """Return whether a result is a failure, because of its op-status or because its return code is not the expected
     one.
     """
-    if status in (CANCELLED, PENDING):
+    if status in (OP_STATUS_CANCELLED, OP_STATUS_PENDING):
         return False
     if status in _FAILED_STATUS:
         return True
@@ -240,8 +260,8 @@ def record_pending(cib: Cib, request: ActionRequest, feature_set: str = FEATURE_
         interval_ms=request.interval_ms,
         key=request.key,
         feature_set=feature_set,
-        rc=RC_UNKNOWN,
-        status=PENDING,
+        rc=OCF_UNKNOWN,
+        status=OP_STATUS_PENDING,
         reason="",
         executor=request.executor,
         call_id=-1,
@@ -263,17 +283,17 @@ def record_pending(cib: Cib, request: ActionRequest, feature_set: str = FEATURE_
 
 def record_result(cib: Cib, result: ActionResult, feature_set: str = FEATURE_SET) -> bool:
     """Record the result of an operation, replacing the record that it supersedes."""
-    if result.status == CANCELLED:
+    if result.status == OP_STATUS_CANCELLED:
         return _forget_recurring(cib, result.node, result.resource, result.operation, result.interval_ms)
     if result.operation in _UNRECORDED_OPERATIONS:
         return False
     if _is_monitor_awaiting_probe(cib, result):
         return False
-    if result.rc == RC_REFUSED:
+    if result.rc == OCF_REFUSED:
         return _forget_pending(cib, result.node, result.resource, result.key)
     operation, interval_ms = result.operation, result.interval_ms
     if operation in _RELOADS:  # A reload is recorded as a new start, or as a failed monitor.
-        operation = "start" if result.status == COMPLETE else "monitor"
+        operation = "start" if result.status == OP_STATUS_COMPLETE else "monitor"
     is_failure = is_failed_result(result.rc, result.status, result.key)
     values = _operation_values(
         resource=result.resource,
@@ -327,7 +347,7 @@ def drop_pending_records(cib: Cib, node: str, running_keys: Collection[str] = ()
     state = find_node_state(cib, node)
     changed = False
     for record in list(state.iter("lrm_rsc_op")) if state is not None else []:
-        if record.get("op-status") == str(PENDING) and record.get("transition-key") not in running_keys:
+        if record.get("op-status") == str(OP_STATUS_PENDING) and record.get("transition-key") not in running_keys:
             _forget_record(record)
             changed = True
     return changed
@@ -352,7 +372,9 @@ def pending_transition_keys(cib: Cib, node: str) -> tuple[str, ...]:
     if state is None:
         return ()
     records = state.iter("lrm_rsc_op")
-    return tuple(record.get("transition-key", "") for record in records if record.get("op-status") == str(PENDING))
+    return tuple(
+        record.get("transition-key", "") for record in records if record.get("op-status") == str(OP_STATUS_PENDING)
+    )
 
 
 def request_digest(request: ActionRequest, excluded_names: Collection[str] = ()) -> str:
@@ -381,7 +403,7 @@ def _operation_values(
     return {
         "operation_key": f"{resource}_{operation}_{interval_ms}",
         "operation": operation,
-        "crm-debug-origin": PENDING_ORIGIN if status == PENDING else _RESULT_ORIGIN,
+        "crm-debug-origin": PENDING_ORIGIN if status == OP_STATUS_PENDING else _RESULT_ORIGIN,
         "crm_feature_set": feature_set,
         "transition-key": xml_text(key),
         "transition-magic": f"{status}:{rc};{xml_text(key)}",
@@ -532,7 +554,7 @@ def _forget_pending(cib: Cib, node: str, resource: str, transition_key: str) -> 
     if history is None:
         return False
     records = [record for record in history if record.get("transition-key") == transition_key]
-    records = [record for record in records if record.get("op-status") == str(PENDING)]
+    records = [record for record in records if record.get("op-status") == str(OP_STATUS_PENDING)]
     for record in records:
         _forget_record(record)
     return bool(records)
@@ -542,12 +564,12 @@ def drop_pending_monitors(cib: Cib, node: str, resource: str) -> None:
     """Drop the records of a resource's pending monitors. Once its monitors are stopped, these will never get a result."""
     history = find_history(cib, node, resource)
     for record in list(history) if history is not None else ():
-        if record.get("op-status") == str(PENDING) and record.get("interval", "0") != "0":
+        if record.get("op-status") == str(OP_STATUS_PENDING) and record.get("interval", "0") != "0":
             detach(record)
 
 
 def _drop_pending(history: Element, record_id: str) -> bool:
-    records = [r for r in _operation_by_id(history, id=record_id) if r.get("op-status") == str(PENDING)]
+    records = [r for r in _operation_by_id(history, id=record_id) if r.get("op-status") == str(OP_STATUS_PENDING)]
     for record in records:
         history.remove(record)
     return bool(records)
@@ -570,7 +592,7 @@ def increment_fail_count(cib: Cib, result: ActionResult) -> bool:
     Recurring operations, promote and demote add one. A start adds one, or sets INFINITY with start-failure-is-fatal. A
     stop sets INFINITY. Probes, migrations, reloads and operations with on-fail=ignore do not count.
     """
-    if result.rc == RC_REFUSED or not is_failed_result(effective_rc(result.rc), result.status, result.key):
+    if result.rc == OCF_REFUSED or not is_failed_result(effective_rc(result.rc), result.status, result.key):
         return False
     is_fatal = False
     if result.operation == "start" and not result.interval_ms:

@@ -33,6 +33,7 @@ from quorate.model.access.table import CONNECTIONS, CONSOLE_BACKEND
 from quorate.model.cib import Cib, CibError, acl, parse_fragment
 from quorate.model.masking.masks import SecretMasker
 from quorate.model.messages import protocol, visits
+from quorate.model.messages.reply_codes import RC_BUSY, RC_DISCONNECTED, RC_INTERNAL, RC_NO_SUCH
 from quorate.model.messages.visits import AuthenticatedUser
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
@@ -156,7 +157,6 @@ CONNECTION_REQUESTS_MAX = 2_048  # Per connection.
 SMALL_REQUEST_BYTES, IN_FLIGHT_BYTES_MAX = 64 * 1024, 128 * 2**20
 LARGE_REPLIES_MAX = 8  # Replies with a CIB that the console has not read yet.
 MANAGER_TIMEOUT_SECONDS = 330.0
-RC_BUSY, RC_DISCONNECTED, RC_INTERNAL, RC_NO_SUCH = 11, 102, 70, ExitCode.NOSUCH.value
 ENABLE_ACL_XPATH = "/cib/configuration/crm_config//nvpair[@id-ref or @name='enable-acl']"
 BUSY_MESSAGE = say("entry.busy")
 

@@ -28,6 +28,7 @@ from quorate.host.web.access import token_hash
 from quorate.model.encoding import signed
 from quorate.model.encoding.decoding import decoded
 from quorate.model.ids import SECOND
+from quorate.model.messages.reply_codes import RC_DISCONNECTED, RC_PERMISSION
 from quorate.model.messages.visits import (
     SESSION_PROOF_PREFIX,
     SESSION_SECONDS,
@@ -126,7 +127,6 @@ class UserGroupCache:
 REVOKED_SESSIONS_FILE = "console-left"  # In the state directory.
 CODE_CHARACTERS_MAX = 64
 _REGISTRY_DECODER = msgspec.json.Decoder(Book)
-RC_PERMISSION, RC_UNAVAILABLE = 4, 102
 
 
 class ConsoleRequestRefused(Exception):
@@ -163,7 +163,7 @@ class Authenticator:
     async def authenticate(self, credential: str) -> AuthenticatedUser:
         """Identify a user from a token or a session. Raises ConsoleRequestRefused."""
         if not self.registry().key:
-            raise ConsoleRequestRefused("no-keys", say("entry.no-keys"), RC_UNAVAILABLE)
+            raise ConsoleRequestRefused("no-keys", say("entry.no-keys"), RC_DISCONNECTED)
         kind, _, token_text = credential.partition(" ")
         return await (
             self._authenticate_token(token_text)
@@ -209,7 +209,7 @@ class Authenticator:
         except NoSuchUser:
             raise ConsoleRequestRefused("no-user", say("entry.no-user", user=user)) from None
         except DirectoryUnavailable:
-            raise ConsoleRequestRefused("no-groups", say("entry.no-groups", user=user), RC_UNAVAILABLE) from None
+            raise ConsoleRequestRefused("no-groups", say("entry.no-groups", user=user), RC_DISCONNECTED) from None
 
     def _decode_session(self, credential: str) -> Session | None:
         socket_id = self._socket_id()
@@ -322,7 +322,7 @@ class Authenticator:
     def _start_session(self, session: Session) -> NewSession:
         socket_id = self._socket_id()
         if socket_id is None:
-            raise ConsoleRequestRefused("no-socket", say("entry.no-socket"), RC_UNAVAILABLE)
+            raise ConsoleRequestRefused("no-socket", say("entry.no-socket"), RC_DISCONNECTED)
         session = msgspec.structs.replace(session, last_revocation_at=self.registry().revocations.get(session.user, 0))
         return NewSession(
             cookie=sessions.sign_session(session, self.session_key, socket_id),

@@ -26,6 +26,7 @@ from quorate.host.web.names import console_names, console_url
 from quorate.model.access.rules import Role
 from quorate.model.access.table import CONNECTIONS, LOGIN
 from quorate.model.encoding.untrusted import decode_json
+from quorate.model.messages.reply_codes import RC_PERMISSION, RC_UNAVAILABLE
 from quorate.model.messages.visits import CreateLoginLinkRequest, LoginLink
 from quorate.model.settings import Settings
 from quorate.model.state.console import AUTHORITY_FILE, CERTIFICATE_FILE
@@ -34,7 +35,6 @@ from .judge import Authenticator, run_lookup
 
 REQUEST_BYTES_MAX = 4096
 REQUEST_TIMEOUT_SECONDS = 10.0
-RC_PERMISSION, RC_UNAVAILABLE = 4, 69
 
 
 class LoginSocket:

@@ -21,10 +21,10 @@ from quorate.core.addresses.table import AddressTable
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.model.addresses.parameters import AddressParameterError, AddressParameters, parse_address_parameters
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.return_codes import OCF_NOT_CONFIGURED
 from quorate.model.state.addresses import ExpiringAddress
 from quorate.simulation.ground_truth import KernelAddress, RunningService, SimulatedMachine, SimulatedProcess
 from quorate.simulation.observers import Observer
-from quorate.simulation.services import OCF_UNCONFIGURED
 from quorate.simulation.world import Violation, World
 
 from .lan import Lan, Lans, Nic
@@ -106,7 +106,7 @@ class SimulatedAddressDriver:
         try:
             parameters = parse_address_parameters(action.parameters)
         except AddressParameterError:
-            self._execute(ev.AgentExited(key=action.key, rc=OCF_UNCONFIGURED))
+            self._execute(ev.AgentExited(key=action.key, rc=OCF_NOT_CONFIGURED))
             return
         self._read_packets()
         self._handle(

@@ -18,6 +18,7 @@ from quorate.host.process import unprivileged
 from quorate.host.sockets.listening import ETCD_LISTENER
 from quorate.host.web.server import make_server
 from quorate.model.access.confinement import Need
+from quorate.model.return_codes import EXIT_CONFIGURATION
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.model.store.requests import ETCD_SOCKET_NAME, ETCD_USER
@@ -25,8 +26,6 @@ from quorate.model.store.requests import ETCD_SOCKET_NAME, ETCD_USER
 from .application import EtcdApplication, UserAuthorizer
 from .entrance import PerUserListener, find_uids
 from .link import StoreLink
-
-EXIT_CONFIGURATION = 78
 
 
 def format_url(endpoint: tuple[str, int]) -> str:

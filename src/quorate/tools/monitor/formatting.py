@@ -12,25 +12,9 @@ from quorate.model.agents.results import RC_TEXT as RC_TEXT
 from quorate.model.agents.results import result_message as result_message
 from quorate.model.dates.time import clamp_to_calendar
 from quorate.model.messages import protocol
+from quorate.model.return_codes import OP_STATUS_TEXT, OP_STATUS_UNKNOWN
 from quorate.model.state.fencings import MANUAL_DEVICE
 from quorate.model.text.escaping import escape_one_line
-
-STATUS_TEXT = {
-    -2: "unknown",
-    -1: "pending",
-    0: "complete",
-    1: "Cancelled",
-    2: "Timed Out",
-    3: "NOT SUPPORTED",
-    4: "Error",
-    5: "Hard error",
-    6: "Fatal error",
-    7: "Not installed",
-    8: "Internal communication failure",
-    9: "Cannot execute now",
-    10: "No fence device",
-    11: "CIB secrets unavailable",
-}
 
 
 def rc_text(code: int) -> str:
@@ -38,7 +22,7 @@ def rc_text(code: int) -> str:
 
 
 def status_text(status: int) -> str:
-    return STATUS_TEXT.get(status, "UNKNOWN!")
+    return "unknown" if status == OP_STATUS_UNKNOWN else OP_STATUS_TEXT.get(status, "UNKNOWN!")
 
 
 def format_ctime(seconds: float) -> str:

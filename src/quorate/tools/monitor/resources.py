@@ -18,9 +18,7 @@ from lxml import etree
 
 from quorate.core.scheduler.working_set import BundleReplica, Node, Resource, ResourceVariant, Role, WorkingSet
 from quorate.model.reports import exit_description
-
-# two values of `rc-code` and one of `op-status`
-RC_INVALID_PARAMETER, RC_NOT_INSTALLED, OP_STATUS_NOT_INSTALLED = "2", "5", "7"
+from quorate.model.return_codes import OCF_INVALID_PARAMETER, OCF_NOT_INSTALLED, OP_STATUS_NOT_INSTALLED
 
 
 def display_id(rsc: Resource) -> str:
@@ -159,9 +157,9 @@ def masked_probe_exit_code(op: etree._Element) -> int | None:
     if op.get("operation") != "monitor" or (op.get("interval-ms") or op.get("interval", "0")) != "0":
         return None
     code, status = op.get("rc-code"), op.get("op-status")
-    if code in (RC_INVALID_PARAMETER, RC_NOT_INSTALLED):
+    if code in (str(OCF_INVALID_PARAMETER), str(OCF_NOT_INSTALLED)):
         return int(code)
-    return int(RC_NOT_INSTALLED) if status == OP_STATUS_NOT_INSTALLED else None
+    return OCF_NOT_INSTALLED if status == str(OP_STATUS_NOT_INSTALLED) else None
 
 
 def failed_probe_exit_code(ws: WorkingSet, rsc: Resource, node: str | None) -> int | None:

@@ -11,9 +11,9 @@ import pytest
 
 from quorate.core.controller.backoff import UNDELAYED_ATTEMPTS, UNDELAYED_CLUSTER_ATTEMPTS, ActionBackoff
 from quorate.core.controller.requests import action_request
-from quorate.model.cib.status import RC_REFUSED
 from quorate.model.entries import HistoryCleared
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.return_codes import OCF_REFUSED
 from quorate.model.sentences import say
 
 from .rig import ControllerRig, change, operation, result_of, synapse
@@ -134,7 +134,7 @@ def test_a_refusal_on_one_node_does_not_delay_the_action_on_another() -> None:
     for _ in range(10):
         loop.begin("n1")
         refused = action_request(operation(1, "start", "a:0", "n1", **UNIQUE), "1:1:0:a")
-        loop.pauses.on_refused(result_of(refused, RC_REFUSED, 4), loop.now)
+        loop.pauses.on_refused(result_of(refused, OCF_REFUSED, 4), loop.now)
     assert loop.held("n1")
     assert not loop.held("n2")
 
@@ -161,5 +161,5 @@ def test_a_notification_is_delayed_only_after_its_node_has_refused_it() -> None:
     for _ in range(2 * UNDELAYED_ATTEMPTS):
         pauses.on_action_request(request, SECOND)
     assert pauses.paused_until(notification, SECOND) == 0
-    pauses.on_refused(result_of(request, RC_REFUSED, 4), SECOND)
+    pauses.on_refused(result_of(request, OCF_REFUSED, 4), SECOND)
     assert pauses.paused_until(notification, SECOND) == 2 * SECOND

@@ -8,8 +8,8 @@ import pytest
 
 from quorate.core.events import AgentExited
 from quorate.core.executor.results import exit_outcome, read_parameter_metadata
-from quorate.model.cib.status import COMPLETE, ERROR
 from quorate.model.entries import ActionRequest
+from quorate.model.return_codes import OP_STATUS_COMPLETE, OP_STATUS_ERROR
 from quorate.model.words import in_words
 
 METADATA = """<resource-agent name="x" version="7"><version>{api}</version><parameters>
@@ -39,16 +39,16 @@ def request(operation: str) -> ActionRequest:
 @pytest.mark.parametrize(
     ("operation", "rc", "told"),
     [
-        ("reload-agent", 3, (1, ERROR)),
-        ("reload-agent", 1, (1, ERROR)),
-        ("reload-agent", 6, (1, ERROR)),
-        ("reload-agent", 0, (0, COMPLETE)),
-        ("migrate_to", 3, (1, ERROR)),
-        ("migrate_from", 3, (1, ERROR)),
-        ("migrate_to", 1, (1, COMPLETE)),
-        ("promote", 3, (3, COMPLETE)),
-        ("start", 3, (3, COMPLETE)),
-        ("notify", 3, (0, COMPLETE)),
+        ("reload-agent", 3, (1, OP_STATUS_ERROR)),
+        ("reload-agent", 1, (1, OP_STATUS_ERROR)),
+        ("reload-agent", 6, (1, OP_STATUS_ERROR)),
+        ("reload-agent", 0, (0, OP_STATUS_COMPLETE)),
+        ("migrate_to", 3, (1, OP_STATUS_ERROR)),
+        ("migrate_from", 3, (1, OP_STATUS_ERROR)),
+        ("migrate_to", 1, (1, OP_STATUS_COMPLETE)),
+        ("promote", 3, (3, OP_STATUS_COMPLETE)),
+        ("start", 3, (3, OP_STATUS_COMPLETE)),
+        ("notify", 3, (0, OP_STATUS_COMPLETE)),
     ],
 )
 def test_result_of_a_failure(operation: str, rc: int, told: tuple[int, int]) -> None:

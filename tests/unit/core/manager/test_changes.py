@@ -17,6 +17,7 @@ from quorate.model import entries
 from quorate.model.cib import paths
 from quorate.model.engine import group
 from quorate.model.messages import protocol
+from quorate.model.messages.reply_codes import RC_USAGE
 from quorate.model.sentences import say
 
 from .requests_helpers import change
@@ -182,8 +183,7 @@ def test_an_older_release_may_have_logged_a_search(node: Watched) -> None:
 def test_an_invalid_attribute_pattern_is_reported(node: Watched) -> None:
     refused = node.ask(protocol.AttributeSet(serial=1, request="a", name="(a", value=None, pattern=True))
     assert (
-        refused.rc == changes.RC_USAGE
-        and "is not a regular expression: character 1: this ( is not closed" in refused.message
+        refused.rc == RC_USAGE and "is not a regular expression: character 1: this ( is not closed" in refused.message
     )
 
 

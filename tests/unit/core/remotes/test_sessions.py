@@ -9,10 +9,10 @@ import pytest
 
 from quorate.core import events as ev
 from quorate.core.remotes.hosts import PENDING_RESULTS_MAX, RECONNECT_GRACE_NS
-from quorate.model.cib.status import ERROR, NOT_CONNECTED, RC_REFUSED
 from quorate.model.entries import ActionResult, AttributeUpdate
 from quorate.model.ids import SECOND
 from quorate.model.messages import remote
+from quorate.model.return_codes import OCF_REFUSED, OP_STATUS_ERROR, OP_STATUS_NOT_CONNECTED
 from tests.unit.core.remotes.wire import ALL, Far, Near, situation
 
 from .sessions_helpers import connected
@@ -87,10 +87,10 @@ def test_a_node_that_stays_offline_is_lost_and_unfinished_actions_have_failed() 
     near.ask("stop", "1:1:0:u")
     near.cut()
     near.passes(PATIENCE_S + 1)
-    assert near.results() == [("web", "stop", 1, NOT_CONNECTED), ("far", "asyncmon", 1, 0)]
+    assert near.results() == [("web", "stop", 1, OP_STATUS_NOT_CONNECTED), ("far", "asyncmon", 1, 0)]
     assert near.said[-1] == "remote-lost"
     near.ask("start", "2:1:0:u")  # from a plan that did not know of the loss yet
-    assert near.results()[-1] == ("web", "start", 1, NOT_CONNECTED)
+    assert near.results()[-1] == ("web", "start", 1, OP_STATUS_NOT_CONNECTED)
 
 
 @pytest.mark.parametrize("operation", ["start", "stop", "migrate_from"])
@@ -101,7 +101,7 @@ def test_an_action_that_never_reached_the_node_has_not_failed(operation: str) ->
     near, _ = connected()
     near.connection("stop", "p")
     near.ask(operation, "1:1:0:u")
-    assert near.results() == [("web", operation, RC_REFUSED, ERROR)]
+    assert near.results() == [("web", operation, OCF_REFUSED, OP_STATUS_ERROR)]
 
 
 def test_a_node_that_does_not_answer_fails_its_start_in_time() -> None:
@@ -127,7 +127,10 @@ def test_requests_for_a_node_that_never_connected_are_answered(end: str) -> None
         near.passes(30)
     else:
         near.connection(end, "x")
-    assert near.results() == [("web", "monitor", RC_REFUSED, ERROR), ("web", "start", 1, NOT_CONNECTED)]
+    assert near.results() == [
+        ("web", "monitor", OCF_REFUSED, OP_STATUS_ERROR),
+        ("web", "start", 1, OP_STATUS_NOT_CONNECTED),
+    ]
     assert near.hosts.running_action_keys() == ()
 
 
@@ -137,7 +140,7 @@ def test_a_new_run_of_quorate_remote_is_looked_into() -> None:
     near.cut()
     far.start("boot-1", "run-2")
     near.heal()
-    assert near.results() == [("web", "start", RC_REFUSED, 4), ("far", "monitor", 0, 0)]
+    assert near.results() == [("web", "start", OCF_REFUSED, 4), ("far", "monitor", 0, 0)]
     logged = near.log[-1]
     assert getattr(logged, "output", "") == "boot-1"  # this makes the log request probes of everything there
     near.ask("monitor", "2:2:7:u")
@@ -207,7 +210,7 @@ def test_nothing_starts_there_without_the_right_to_do_so() -> None:
         )
     )
     near.ask("start", "1:1:0:u")
-    assert far.begun == [] and near.results() == [("web", "start", RC_REFUSED, 4)]
+    assert far.begun == [] and near.results() == [("web", "start", OCF_REFUSED, 4)]
 
 
 def test_queued_actions_do_not_start_when_the_cluster_is_gone() -> None:

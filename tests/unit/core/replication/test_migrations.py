@@ -12,9 +12,10 @@ from quorate.core.replication.apply import ApplyContext, apply_entry, mark_stopp
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.scheduler import schedule, unpack
 from quorate.model import entries
-from quorate.model.cib import Cib, status
+from quorate.model.cib import Cib
 from quorate.model.cib.digests import operation_digest
 from quorate.model.cib.holdings import possibly_active_resources, reset_history_for_probing
+from quorate.model.return_codes import OCF_REFUSED
 
 RULES = ApplyContext(feature_set="3.16.1", can_commit_configuration=True)
 CIB = b"""<cib admin_epoch="0" epoch="1" num_updates="0" validate-with="pacemaker-3.9" crm_feature_set="3.16.1"
@@ -179,7 +180,7 @@ def test_a_probe_that_began_before_the_guest_was_sent_says_nothing_of_its_arriva
 
 def test_a_refused_migration_moves_nothing() -> None:
     cluster = Cluster()
-    cluster.did("migrate_to", "n1", rc=status.RC_REFUSED)
+    cluster.did("migrate_to", "n1", rc=OCF_REFUSED)
     assert possibly_active_resources(cluster.state.cib, "n2") == ()
 
 

@@ -22,7 +22,7 @@ from quorate.host.agents import AgentRunner, loaded_keeper
 from quorate.host.agents.ledger import ActionLedger
 from quorate.host.services import keeper_copy, keeper_program
 from quorate.host.services.processes import children
-from quorate.model.cib.status import RC_REFUSED
+from quorate.model.return_codes import OCF_REFUSED
 from tests.waiting import PATIENCE_SECONDS, come, growing, until
 
 from .conftest import AgentRig, agent
@@ -171,7 +171,7 @@ def test_a_start_never_begins_after_its_timeout(rig: AgentRig) -> None:
 def test_an_action_that_is_forbidden_while_its_keeper_is_forked_never_runs(
     rig: AgentRig, monkeypatch: pytest.MonkeyPatch, operation: str, fault: str
 ) -> None:
-    refusal = ev.AgentExited(key="k", rc=RC_REFUSED, is_refused=True)
+    refusal = ev.AgentExited(key="k", rc=OCF_REFUSED, is_refused=True)
     is_forbidden = fault != "forked keeper dies"
 
     def fail_to_begin(_: object) -> bool:

@@ -21,6 +21,7 @@ from quorate.model.engine import group
 from quorate.model.entries import Position
 from quorate.model.ids import MILLISECOND, ViewId
 from quorate.model.messages import protocol
+from quorate.model.return_codes import EXIT_INTERNAL, EXIT_LEFT_CLUSTER, EXIT_NOT_DRAINED, EXIT_RESTART, EXIT_SELF_FENCE
 from quorate.model.self_fencing.promises import FeederTerms, Promise
 from quorate.model.settings import Settings
 from tests import build
@@ -237,9 +238,9 @@ def test_timers_fire_in_order_and_cancelled_ones_do_not(tmp_path: Path, monkeypa
 @pytest.mark.parametrize(
     ("how", "is_emptied", "code"),
     [
-        ("left", True, driver.EXIT_LEFT_CLUSTER),
-        ("left", False, driver.EXIT_NOT_DRAINED),
-        ("exit", False, driver.EXIT_RESTART),
+        ("left", True, EXIT_LEFT_CLUSTER),
+        ("left", False, EXIT_NOT_DRAINED),
+        ("exit", False, EXIT_RESTART),
     ],
 )
 def test_the_manager_exits_with_the_code_that_the_supervisor_expects(
@@ -257,7 +258,7 @@ def test_self_fencing_runs_the_configured_command(tmp_path: Path, monkeypatch: p
     async def test(house: House) -> None:
         house.script.replies[events.ManagerStarted] = [effects.StopNode(mode="reboot", cause="no quorum")]
         house.driver.start(NOTHING_STORED)
-        assert await house.code() == driver.EXIT_SELF_FENCE
+        assert await house.code() == EXIT_SELF_FENCE
         assert (tmp_path / "fenced").read_text() == "reboot\n"
         await house.until(lambda: "This node self-fences (reboot): no quorum" in house.log.read_text())
 
@@ -271,7 +272,7 @@ def test_an_internal_error_exits_the_manager_and_is_logged(tmp_path: Path, monke
 
         house.script.handle = fails  # type: ignore[method-assign]
         house.driver.start(NOTHING_STORED)
-        assert await house.code() == driver.EXIT_INTERNAL
+        assert await house.code() == EXIT_INTERNAL
         assert "ValueError: impossible" in house.log.read_text()
 
     inside(test, tmp_path, monkeypatch)

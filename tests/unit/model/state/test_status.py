@@ -14,6 +14,13 @@ from lxml import etree
 from quorate.model.cib import Cib, status
 from quorate.model.cib.clearing import clear_history
 from quorate.model.entries import ActionCancel, ActionRequest, ActionResult, HistoryCleared
+from quorate.model.return_codes import (
+    OCF_REFUSED,
+    OP_STATUS_CANCELLED,
+    OP_STATUS_ERROR,
+    OP_STATUS_NOT_CONNECTED,
+    OP_STATUS_TIMEOUT,
+)
 from tests.conformance.shared import shared
 from tests.waiting import PATIENCE_SECONDS
 
@@ -172,14 +179,14 @@ def test_a_reload_is_recorded_as_start_or_failed_monitor(cib: Cib) -> None:
     status.record_result(cib, result("reload-agent", restart_parameters="  bar  ", restart_digest="d"))
     record = records(cib)["ip_last_0"]
     assert record["operation_key"] == "ip_start_0" and record["op-force-restart"] == "  bar  "
-    status.record_result(cib, result("reload-agent", rc=1, status=status.ERROR))
+    status.record_result(cib, result("reload-agent", rc=1, status=OP_STATUS_ERROR))
     assert records(cib)["ip_last_failure_0"]["operation"] == "monitor"
 
 
 def test_cancelled_monitor_is_forgotten(cib: Cib) -> None:
     status.record_result(cib, result("monitor", 10_000))
     status.record_result(cib, result())
-    assert status.record_result(cib, result("monitor", 10_000, status=status.CANCELLED))
+    assert status.record_result(cib, result("monitor", 10_000, status=OP_STATUS_CANCELLED))
     assert set(records(cib)) == {"ip_last_0"}
     status.record_result(cib, result("monitor", 10_000))
     cancel = ActionCancel(key="9:9:0:x", node="a", executor="a", resource="ip", operation="monitor", interval_ms=10_000)
@@ -189,7 +196,7 @@ def test_cancelled_monitor_is_forgotten(cib: Cib) -> None:
 def test_a_refused_start_is_no_failure_and_becomes_unknown(cib: Cib) -> None:
     status.record_result(cib, result("monitor", rc=7, target=7))
     status.record_pending(cib, request())
-    refused = result(rc=status.RC_REFUSED, status=status.ERROR)
+    refused = result(rc=OCF_REFUSED, status=OP_STATUS_ERROR)
     assert status.record_result(cib, refused) and not status.increment_fail_count(cib, refused)
     assert records(cib) == {} and not status.record_result(cib, refused)
 
@@ -223,11 +230,11 @@ def test_the_instance_and_the_target_are_apart_from_the_executor(cib: Cib) -> No
     [
         (result(rc=1), "INFINITY"),
         (result("stop", rc=1), "INFINITY"),
-        (result("stop", rc=1, status=status.TIMEOUT), "INFINITY"),
+        (result("stop", rc=1, status=OP_STATUS_TIMEOUT), "INFINITY"),
         (result("monitor", 10_000, rc=7), "1"),
         (result("promote", rc=1), "1"),
         (result("demote", rc=1), "1"),
-        (result("monitor", 10_000, rc=0, status=status.NOT_CONNECTED), "1"),
+        (result("monitor", 10_000, rc=0, status=OP_STATUS_NOT_CONNECTED), "1"),
         (result("monitor", 20_000, rc=7), None),  # on-fail=ignore
         (result("monitor", 0, rc=1, target=7), None),
         (result("migrate_to", rc=1), None),
@@ -236,7 +243,7 @@ def test_the_instance_and_the_target_are_apart_from_the_executor(cib: Cib) -> No
         (result("monitor", 10_000, rc=190), None),  # it runs, degraded
         (result("monitor", 10_000, rc=191, target=8), None),
         (result("monitor", 10_000, rc=191), "1"),
-        (result("monitor", 10_000, rc=1, status=status.CANCELLED), None),
+        (result("monitor", 10_000, rc=1, status=OP_STATUS_CANCELLED), None),
     ],
 )
 def test_a_failure_sets_the_fail_count_and_the_time_if_it_counts(
@@ -250,7 +257,7 @@ def test_a_failure_sets_the_fail_count_and_the_time_if_it_counts(
 
 def test_a_failure_is_as_old_as_the_end_of_its_operation(cib: Cib) -> None:
     """Otherwise an operation that hung for the whole `failure-timeout` would be forgotten before anybody saw it."""
-    status.increment_fail_count(cib, result("monitor", 10_000, rc=1, status=status.TIMEOUT, execution_ms=60_000))
+    status.increment_fail_count(cib, result("monitor", 10_000, rc=1, status=OP_STATUS_TIMEOUT, execution_ms=60_000))
     assert status.get_attribute(cib, "a", "last-failure-ip#monitor_10000") == "1060"
 
 

@@ -1,4 +1,4 @@
-"""Builds the effects that send replies to clients, and defines the Pacemaker exit codes that the replies carry."""
+"""Builds the effects that send replies to clients."""
 
 from __future__ import annotations
 
@@ -9,10 +9,6 @@ from quorate.core import events as ev
 from quorate.model.messages import protocol
 from quorate.model.sentences import LocalizedText, Sentence
 from quorate.model.words import in_words
-
-RC_ERROR, RC_PERMISSION, RC_USAGE, RC_DATA, RC_CONFIGURATION = 1, 4, 64, 65, 78
-RC_IO_ERROR = 74
-RC_DISCONNECTED, RC_NO_SUCH, RC_QUORUM, RC_UNSAFE, RC_INDETERMINATE, RC_TIMEOUT = 102, 105, 106, 107, 112, 124
 
 
 def reply_to_request(event: ev.Asked, rc: int = 0, message: LocalizedText = "", data: Any = None) -> fx.AnswerClient:

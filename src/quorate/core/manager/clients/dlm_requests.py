@@ -25,11 +25,12 @@ from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.refuted import is_refuted
 from quorate.model.ids import MILLISECOND
 from quorate.model.messages import protocol
+from quorate.model.messages.reply_codes import RC_NO_SUCH, RC_TIMEOUT, RC_USAGE
 from quorate.model.sentences import say
 from quorate.model.storage import dlm
 
 from ..cluster import ClusterView
-from .answers import RC_NO_SUCH, RC_TIMEOUT, RC_USAGE, reply_to_request
+from .answers import reply_to_request
 
 SCHEDULER_WAIT_MS = 5_000  # The time in which the DC normally requests the fencing of a lost node.
 DAEMON_START_WAIT_MS = 30_000  # The default `post_join_delay` of dlm_controld, which serves the same purpose.

@@ -20,10 +20,11 @@ from quorate.model.cib import status
 from quorate.model.cib.remotes import remote_nodes
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
+from quorate.model.messages.reply_codes import RC_ERROR, RC_NO_SUCH, RC_TIMEOUT
 from quorate.model.sentences import LocalizedText, say
 
 from ..cluster import ClusterView
-from .answers import RC_ERROR, RC_NO_SUCH, RC_TIMEOUT, reply_to_request
+from .answers import reply_to_request
 from .open_requests import TIMER, OpenRequest, OpenRequests
 
 CONFIRM_TIMEOUT_MS = 20_000  # how long a manual confirmation waits for the log

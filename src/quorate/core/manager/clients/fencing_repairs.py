@@ -20,7 +20,7 @@ from quorate.core.fencing.interface import FencerView
 from quorate.core.fencing.watchdog_fencing import DISK_AGENT, WATCHDOG_AGENT
 from quorate.core.quorum.conditions import Presence, blocks_failover
 from quorate.core.quorum.stop_timeouts import longest_configured_stop_ms
-from quorate.core.replication.apply import RC_INTERNAL_ERROR, cib_operation_for
+from quorate.core.replication.apply import cib_operation_for
 from quorate.core.replication.guard import apply_guarded, hide_internal_sets
 from quorate.core.replication.provisional import is_in_scope
 from quorate.core.replication.provisional_scope import WRITE_ATTRIBUTES
@@ -30,12 +30,12 @@ from quorate.model.cib.document import attributes_of
 from quorate.model.fencing.configuration import disabled_devices, read_devices
 from quorate.model.fencing.scope import changes_only_fencing
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.messages.reply_codes import RC_INTERNAL, RC_QUORUM
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.values import parse_integer
 
 from ..cluster import ClusterView
 from ..provisional_changes import may_write_provisionally, with_quorum_remedy
-from .answers import RC_QUORUM
 
 
 def unfenced_nodes(cluster: ClusterView) -> list[str]:
@@ -56,7 +56,7 @@ def try_change(copy: Cib, change: entries.Change) -> CibResult | ChangeRefusal:
     except MemoryError:
         raise
     except Exception as error:  # As when the log is applied, a client's input must not crash the manager.
-        return ChangeRefusal(RC_INTERNAL_ERROR, say("refusals.fault", kind=type(error).__name__, error=str(error)))
+        return ChangeRefusal(RC_INTERNAL, say("refusals.fault", kind=type(error).__name__, error=str(error)))
     if outcome.rc:
         return ChangeRefusal(outcome.rc, outcome.localized_message)
     return outcome

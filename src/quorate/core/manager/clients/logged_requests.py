@@ -25,13 +25,14 @@ from quorate.core.replication.outbox import NO_ROOM_CAUSES
 from quorate.model import entries
 from quorate.model.cib import acl
 from quorate.model.ids import MILLISECOND, SECOND, ViewId
+from quorate.model.messages.reply_codes import RC_DISCONNECTED, RC_INDETERMINATE, RC_IO_ERROR, RC_QUORUM, RC_TIMEOUT
 from quorate.model.sentences import LocalizedText, say
 
 from ..cluster import ClusterView
 from ..degraded_nodes import find_needed_disks, format_write_failure
 from ..provisional_changes import may_write_provisionally, with_quorum_remedy
 from . import fencing_repairs, overlap_changes
-from .answers import RC_DISCONNECTED, RC_INDETERMINATE, RC_IO_ERROR, RC_QUORUM, RC_TIMEOUT, reply_to_request
+from .answers import reply_to_request
 from .open_requests import REQUEST_TIMEOUT_NS, TIMER, OpenRequest, OpenRequests
 
 # The delay before an entry is submitted again if the messaging layer refused it, for example because of a full queue.

@@ -13,10 +13,11 @@ from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import status
 from quorate.model.cib.remotes import remote_names
 from quorate.model.messages import protocol
+from quorate.model.messages.reply_codes import RC_DISCONNECTED, RC_NO_SUCH, RC_UNSAFE
 from quorate.model.sentences import Sentence, say
 
 from ..cluster_wait import format_with_commas
-from .answers import RC_DISCONNECTED, RC_NO_SUCH, RC_UNSAFE, reply_to_request
+from .answers import reply_to_request
 
 _LISTED_NODES_MAX = 32
 

@@ -16,10 +16,11 @@ from quorate.model import entries
 from quorate.model.cib import acl
 from quorate.model.ids import SECOND, ViewId
 from quorate.model.messages import protocol
+from quorate.model.messages.reply_codes import RC_INDETERMINATE
 from quorate.model.sentences import LocalizedText, say
 
 from ..cluster import ClusterView
-from .answers import RC_INDETERMINATE, reply_to_client
+from .answers import reply_to_client
 
 OPEN_REQUESTS_MAX = 2_000
 REQUEST_TIMEOUT_NS = 20 * SECOND

@@ -18,11 +18,11 @@ from quorate.model.cib.overlap import overlap_sections
 from quorate.model.cib.resolved import resolved
 from quorate.model.cib.start_requirements import has_relaxed_start_requirement, requires_nothing
 from quorate.model.cib.uncommitted_overlaps import read_suspended_ids, write_suspended_ids
+from quorate.model.messages.reply_codes import RC_UNSAFE
 from quorate.model.sentences import say
 
 from ..cluster import ClusterView
 from ..provisional_changes import is_cluster_without_data
-from .answers import RC_UNSAFE
 from .fencing_repairs import try_change
 
 

@@ -20,12 +20,13 @@ from quorate.model.cib import CibError, paths, query, status
 from quorate.model.cib.private import get_any_attribute
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
+from quorate.model.messages.reply_codes import RC_NO_SUCH, RC_PERMISSION, RC_USAGE
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.words import error_message, in_words
 
 from ..cluster import ClusterView
 from . import restricted
-from .answers import RC_NO_SUCH, RC_PERMISSION, RC_USAGE, reply_to_request
+from .answers import reply_to_request
 from .open_requests import OPEN_REQUESTS_MAX, TIMER
 from .status_page import StatusReplyBuilder, fence_records
 

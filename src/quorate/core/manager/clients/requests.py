@@ -42,6 +42,15 @@ from quorate.model.dates.time import INTERVAL_MS_MAX
 from quorate.model.entries import MEMBERS_PRIVACY
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
+from quorate.model.messages.reply_codes import (
+    RC_DISCONNECTED,
+    RC_ERROR,
+    RC_NO_SUCH,
+    RC_PERMISSION,
+    RC_TIMEOUT,
+    RC_UNSAFE,
+    RC_USAGE,
+)
 from quorate.model.messages.settings import SettingsChange, SettingsReply
 from quorate.model.node_names import canonical_name
 from quorate.model.sentences import Sentence, say
@@ -54,16 +63,7 @@ from ..settings.interface import SettingsForClients
 from ..updating import RollingUpdateForClients
 from ..waiting_for import WaitsView
 from . import fencing_repairs, restricted
-from .answers import (
-    RC_DISCONNECTED,
-    RC_ERROR,
-    RC_NO_SUCH,
-    RC_PERMISSION,
-    RC_TIMEOUT,
-    RC_UNSAFE,
-    RC_USAGE,
-    reply_to_request,
-)
+from .answers import reply_to_request
 from .dlm_requests import DlmFenceRequests
 from .fence_requests import ClientFenceRequests
 from .liveness_checks import LivenessChecks

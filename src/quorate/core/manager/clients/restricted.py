@@ -26,10 +26,11 @@ from quorate.model.cib import Cib, acl, status
 from quorate.model.cib.document import Element
 from quorate.model.messages import protocol
 from quorate.model.messages.permissions import REQUESTS_OPEN_TO_RESTRICTED_USERS
+from quorate.model.messages.reply_codes import RC_PERMISSION
 from quorate.model.sentences import say
 
 from ..cluster import ClusterView
-from .answers import RC_PERMISSION, reply_to_request
+from .answers import reply_to_request
 from .status_page import StatusReplyBuilder
 
 

@@ -19,10 +19,10 @@ from quorate.core.effects import ManagerOutput
 from quorate.model import entries
 from quorate.model.ids import MILLISECOND, ViewId
 from quorate.model.messages import protocol
+from quorate.model.messages.reply_codes import RC_TIMEOUT
 from quorate.model.sentences import LocalizedText, say
 
 from ..cluster import ClusterView
-from .answers import RC_TIMEOUT
 
 WAITS_MAX = 2_000
 # The delay before a lost announcement is submitted again.

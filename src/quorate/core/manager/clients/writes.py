@@ -31,6 +31,14 @@ from quorate.model.cib.document import Element
 from quorate.model.cib.remotes import GUEST, remote_names, remote_nodes_in
 from quorate.model.entries import BUNDLES, REMOTE_NODES
 from quorate.model.messages import protocol
+from quorate.model.messages.reply_codes import (
+    RC_CONFIGURATION,
+    RC_NO_SUCH,
+    RC_PERMISSION,
+    RC_QUORUM,
+    RC_UNSAFE,
+    RC_USAGE,
+)
 from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.text.patterns import lazy_pattern
@@ -40,7 +48,7 @@ from ..cluster import ClusterView
 from ..node_elements import node_element, removal_refusal
 from ..provisional_changes import may_write_provisionally, with_quorum_remedy
 from . import restricted
-from .answers import RC_CONFIGURATION, RC_NO_SUCH, RC_PERMISSION, RC_QUORUM, RC_UNSAFE, RC_USAGE, reply_to_request
+from .answers import reply_to_request
 from .fencing_repairs import is_survivor
 from .logged_requests import LoggedRequests
 from .open_requests import OpenRequest, OpenRequests

@@ -26,6 +26,14 @@ from quorate.core.replication.guard import INTERNAL_CLIENT_NAME
 from quorate.model import entries
 from quorate.model.cib.remotes import remote_names
 from quorate.model.ids import SECOND
+from quorate.model.messages.reply_codes import (
+    RC_CONFIGURATION,
+    RC_DISCONNECTED,
+    RC_INDETERMINATE,
+    RC_OK,
+    RC_QUORUM,
+    RC_UNSAFE,
+)
 from quorate.model.messages.settings import SettingsChange, SettingsQuery, SettingsReply
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.settings.agreed import AgreedSettings
@@ -44,8 +52,6 @@ from .switching import ENGINE_CHANGE_PREFIX, EngineSwitcher
 CHANGE_TIMEOUT_NS = 20 * SECOND  # how long a client's change may take before it is answered with a timeout
 MAX_PENDING_CHANGES = 100  # the most changes that may wait for a reply at the same time
 CLIENTS_TIMER = "settings-clients"
-# Pacemaker's exit codes, which the replies carry.
-RC_OK, RC_CONFIGURATION, RC_DISCONNECTED, RC_QUORUM, RC_UNSAFE, RC_INDETERMINATE = 0, 78, 102, 106, 107, 112
 
 
 class _PendingChange(msgspec.Struct):

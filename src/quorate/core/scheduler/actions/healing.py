@@ -6,9 +6,9 @@ Source: docs/decisions/0631-harmless-services-heal.md.
 from __future__ import annotations
 
 from quorate.model.cib.healing import AWAITED_META, PROBE_FIRST_META, TRACKED_META
+from quorate.model.return_codes import OP_STATUS_TIMEOUT
 
 from ..facts.healing import can_heal, history_on, is_free_of_data
-from ..facts.history_entries import TIMEOUT
 from ..placement.criteria import SHIPPED_PROVIDER
 from ..placement.readiness import awaited_clones, required_clones
 from ..working_set import Node, Operation, Resource, WorkingSet
@@ -58,7 +58,7 @@ def mark_healing_actions(ws: WorkingSet) -> None:
 
 def _is_rejected_start(op: Operation) -> bool:
     """Return whether the last operation is a failed start. One that timed out may have left half a service behind."""
-    return op.task == "start" and op.failed and op.status != TIMEOUT and op.id.endswith("_last_0")
+    return op.task == "start" and op.failed and op.status != OP_STATUS_TIMEOUT and op.id.endswith("_last_0")
 
 
 def _mark_awaited(instance: Resource) -> None:

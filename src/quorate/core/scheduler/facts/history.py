@@ -16,6 +16,30 @@ from typing import TYPE_CHECKING
 
 from quorate.model.cib import status_marks
 from quorate.model.cib.holdings import FIRST_PROBE_ATTRIBUTE, NEVER_STARTED_ATTRIBUTE
+from quorate.model.return_codes import (
+    OCF_DEGRADED,
+    OCF_DEGRADED_PROMOTED,
+    OCF_FAILED_PROMOTED,
+    OCF_INVALID_PARAMETER,
+    OCF_NOT_CONFIGURED,
+    OCF_NOT_INSTALLED,
+    OCF_NOT_RUNNING,
+    OCF_OK,
+    OCF_PERMISSION,
+    OCF_PROMOTED,
+    OCF_UNIMPLEMENTED,
+    OP_STATUS_CANCELLED,
+    OP_STATUS_COMPLETE,
+    OP_STATUS_ERROR,
+    OP_STATUS_ERROR_FATAL,
+    OP_STATUS_ERROR_HARD,
+    OP_STATUS_NO_FENCE_DEVICE,
+    OP_STATUS_NO_SECRETS,
+    OP_STATUS_NOT_CONNECTED,
+    OP_STATUS_NOT_INSTALLED,
+    OP_STATUS_NOT_SUPPORTED,
+    OP_STATUS_PENDING,
+)
 
 from ..working_set import Node, OnFail, Operation, Resource, ResourceVariant, Role, WorkingSet
 from . import in_flight, lock_waits, resource_options, unseen
@@ -33,29 +57,7 @@ from .failcounts import FailCountFlags, fail_count, parse_score_integer, renew_e
 from .fencing import can_fence
 from .healing import can_heal, is_being_retried, is_free_of_data
 from .history_entries import (
-    CANCELLED,
-    DEGRADED,
-    DEGRADED_PROMOTED,
-    DONE,
-    ERROR,
-    ERROR_FATAL,
-    ERROR_HARD,
-    EXEC_NOT_INSTALLED,
-    FAILED_PROMOTED,
-    INVALID_PARAM,
-    NO_FENCE_DEVICE,
-    NO_SECRETS,
-    NOT_CONFIGURED,
-    NOT_CONNECTED,
-    NOT_INSTALLED,
-    NOT_RUNNING,
-    NOT_SUPPORTED,
-    OK,
-    PENDING,
-    PRIVILEGE,
     RC_MAX,
-    RUNNING_PROMOTED,
-    UNIMPLEMENTED,
     apply_shutdown_lock,
     create_removed_resource,
     find_resource_for_history,
@@ -190,7 +192,7 @@ def _unpack_resource_history(
     if lock_time > 0:
         apply_shutdown_lock(ws, rsc, node, lock_time)
     if operations and all(
-        is_probe(op) and op.status == PENDING and in_flight.is_written_by_quorate(op) for op in operations
+        is_probe(op) and op.status == OP_STATUS_PENDING and in_flight.is_written_by_quorate(op) for op in operations
     ):
         ws.stage_cache.setdefault("doubted", set()).add((node.index, identifier))
         if rsc.removed:
@@ -242,7 +244,7 @@ def _awaits_recovery(ws: WorkingSet, rsc: Resource, node: Node, sorted_operation
     for op in reversed(sorted_operations):
         if not op.interval_ms:
             break
-        if not op.id.endswith("_last_failure_0") or op.rc in (DEGRADED, DEGRADED_PROMOTED):
+        if not op.id.endswith("_last_failure_0") or op.rc in (OCF_DEGRADED, OCF_DEGRADED_PROMOTED):
             healthy_monitors.add((op.task, op.interval_ms))
         elif (op.task, op.interval_ms) not in healthy_monitors:
             is_monitored = any(
@@ -286,9 +288,9 @@ def _is_inactive_probe(rsc: Resource, op: Operation) -> bool:
     stopped, and nothing failed.
     """
     return (
-        op.rc == NOT_RUNNING
-        and op.expected_rc == NOT_RUNNING
-        and op.status == DONE
+        op.rc == OCF_NOT_RUNNING
+        and op.expected_rc == OCF_NOT_RUNNING
+        and op.status == OP_STATUS_COMPLETE
         and op.task == "monitor"
         and op.interval_ms == 0
         and rsc.failure_timeout_ms == 0
@@ -324,18 +326,18 @@ class _HistoryReader:
     def process_entry(self, op: Operation) -> None:
         """Update the resource's role and the required recovery from one entry."""
         ws, rsc, node = self.ws, self.rsc, self.node
-        if op.status == PENDING and in_flight.is_written_by_quorate(op):
+        if op.status == OP_STATUS_PENDING and in_flight.is_written_by_quorate(op):
             self._on_in_flight(op)
             return
         if (
             op.task not in _STATE_CHANGING_TASKS
-            or not DONE - 1 <= op.status <= NO_SECRETS
-            or op.status == CANCELLED
+            or not OP_STATUS_COMPLETE - 1 <= op.status <= OP_STATUS_NO_SECRETS
+            or op.status == OP_STATUS_CANCELLED
             or (not 0 <= op.rc <= RC_MAX)
         ):
             return
         # Check successful entries too: a fail count may remain from an earlier failure.
-        if op.status != EXEC_NOT_INSTALLED:
+        if op.status != OP_STATUS_NOT_INSTALLED:
             op.expired = self._check_expiry(op) and not self.awaits_recovery
         # a masked probe reports that the resource cannot run on the node, which does not count as a failure
         is_masked = not rsc.is_bundled and is_masked_probe(op)
@@ -345,7 +347,7 @@ class _HistoryReader:
             if rsc.role <= Role.STOPPED:
                 rsc.role = Role.UNKNOWN  # It will be probed again.
             return
-        if op.expired and op.expected_rc != op.rc and op.status != PENDING:
+        if op.expired and op.expected_rc != op.rc and op.status != OP_STATUS_PENDING:
             if op.interval_ms == 0:
                 return
             if node.online and not node.unclean:
@@ -356,10 +358,10 @@ class _HistoryReader:
             self._record_failure(op)
             ban_from_node(ws, hard_error_scope(rsc), node, "masked-probe-failure")
             return
-        if op.status == PENDING:
+        if op.status == OP_STATUS_PENDING:
             self._on_pending(op)
             return
-        if op.status == DONE:
+        if op.status == OP_STATUS_COMPLETE:
             self._on_success(op, op.rc)
             return
         settings = operation_settings(ws, rsc, node, op.task, op.interval_ms)
@@ -372,19 +374,19 @@ class _HistoryReader:
             return
         # The cluster never started this resource here, so its failed stop must not get the node fenced.
         if op.task == "stop" and op.xml.get(NEVER_STARTED_ATTRIBUTE) == "true":
-            if rsc.removed or original_rc == NOT_INSTALLED or op.status == EXEC_NOT_INSTALLED:
+            if rsc.removed or original_rc == OCF_NOT_INSTALLED or op.status == OP_STATUS_NOT_INSTALLED:
                 self._count_as_stopped(op)
                 return
             recovery = min(recovery, OnFail.BLOCK)
         elif is_probe(op) and op.xml.get(NEVER_STARTED_ATTRIBUTE) == "true":
             recovery = OnFail.BLOCK  # Its stop has failed before.
-        if op.status == EXEC_NOT_INSTALLED:
+        if op.status == OP_STATUS_NOT_INSTALLED:
             if recovery is OnFail.IGNORE:
                 self.on_fail = OnFail.BAN
             ban_from_node(ws, hard_error_scope(rsc), node, "hard-error")
             self._on_failure(op, recovery, settings.role_after_failure)
             return
-        if op.status == NOT_CONNECTED and node.is_remote_or_guest:
+        if op.status == OP_STATUS_NOT_CONNECTED and node.is_remote_or_guest:
             connection = node.remote_resource
             if connection is not None and connection.managed:
                 connection.mark_failed()
@@ -397,9 +399,9 @@ class _HistoryReader:
             return
         self._on_failure(op, recovery, settings.role_after_failure)
         # A harmless service is configured by each node's own files, so the copies on other nodes are left alone.
-        if op.status == ERROR_HARD or (op.status == ERROR_FATAL and is_free_of_data(ws, rsc)):
+        if op.status == OP_STATUS_ERROR_HARD or (op.status == OP_STATUS_ERROR_FATAL and is_free_of_data(ws, rsc)):
             ban_from_node(ws, hard_error_scope(rsc), node, "hard-error")
-        elif op.status == ERROR_FATAL:
+        elif op.status == OP_STATUS_ERROR_FATAL:
             for target in ws.nodes:
                 ban_from_node(ws, hard_error_scope(rsc), target, "fatal-error")
 
@@ -429,54 +431,58 @@ class _HistoryReader:
     def _remap_result(self, op: Operation, is_masked: bool) -> None:
         """Adjust the entry's return code and execution status according to the expected result."""
         rsc = self.rsc
-        if op.rc in (DEGRADED, DEGRADED_PROMOTED):
-            op.rc = OK if op.rc == DEGRADED else RUNNING_PROMOTED
+        if op.rc in (OCF_DEGRADED, OCF_DEGRADED_PROMOTED):
+            op.rc = OCF_OK if op.rc == OCF_DEGRADED else OCF_PROMOTED
             if not op.expired and (not self.node.shutdown or self.node.online):
                 self._record_failure(op)
         is_probe_result = is_probe(op)
         if is_masked:
-            op.status = DONE
-            op.rc = NOT_RUNNING
-        if op.status in (NO_FENCE_DEVICE, NO_SECRETS):
-            op.status = ERROR_HARD
-        if op.status not in (DONE, ERROR):
+            op.status = OP_STATUS_COMPLETE
+            op.rc = OCF_NOT_RUNNING
+        if op.status in (OP_STATUS_NO_FENCE_DEVICE, OP_STATUS_NO_SECRETS):
+            op.status = OP_STATUS_ERROR_HARD
+        if op.status not in (OP_STATUS_COMPLETE, OP_STATUS_ERROR):
             return
-        op.status = DONE
+        op.status = OP_STATUS_COMPLETE
         if op.expected_rc < 0:
-            op.status = DONE if op.rc == OK or op.rc == NOT_RUNNING and is_probe_result else ERROR
-            if op.rc == NOT_RUNNING and is_probe_result:
-                op.expected_rc = NOT_RUNNING
-            elif op.rc == OK:
-                op.expected_rc = OK
+            op.status = (
+                OP_STATUS_COMPLETE
+                if op.rc == OCF_OK or op.rc == OCF_NOT_RUNNING and is_probe_result
+                else OP_STATUS_ERROR
+            )
+            if op.rc == OCF_NOT_RUNNING and is_probe_result:
+                op.expected_rc = OCF_NOT_RUNNING
+            elif op.rc == OCF_OK:
+                op.expected_rc = OCF_OK
         elif op.expected_rc != op.rc:
-            op.status = ERROR
-        if op.rc == OK:
-            if is_probe_result and op.expected_rc == NOT_RUNNING:
-                op.status = DONE
-        elif op.rc == NOT_RUNNING:
+            op.status = OP_STATUS_ERROR
+        if op.rc == OCF_OK:
+            if is_probe_result and op.expected_rc == OCF_NOT_RUNNING:
+                op.status = OP_STATUS_COMPLETE
+        elif op.rc == OCF_NOT_RUNNING:
             if is_probe_result or op.expected_rc == op.rc or not rsc.managed:
-                op.status = DONE
+                op.status = OP_STATUS_COMPLETE
                 rsc.role = Role.STOPPED
                 self.on_fail = OnFail.IGNORE
                 set_next_role(rsc, Role.UNKNOWN, "not running")
-        elif op.rc == RUNNING_PROMOTED:
+        elif op.rc == OCF_PROMOTED:
             if is_probe_result and op.rc != op.expected_rc:
-                op.status = DONE
+                op.status = OP_STATUS_COMPLETE
             if not op.expired or op.rc == op.expected_rc:
                 rsc.role = Role.PROMOTED
-        elif op.rc == FAILED_PROMOTED:
+        elif op.rc == OCF_FAILED_PROMOTED:
             if not op.expired:
                 rsc.role = Role.PROMOTED
-            op.status = ERROR
-        elif op.rc == NOT_CONFIGURED:
-            op.status = ERROR_FATAL
-        elif op.rc == UNIMPLEMENTED and op.interval_ms > 0:
-            op.status = NOT_SUPPORTED
-        elif op.rc in (UNIMPLEMENTED, NOT_INSTALLED, INVALID_PARAM, PRIVILEGE):
+            op.status = OP_STATUS_ERROR
+        elif op.rc == OCF_NOT_CONFIGURED:
+            op.status = OP_STATUS_ERROR_FATAL
+        elif op.rc == OCF_UNIMPLEMENTED and op.interval_ms > 0:
+            op.status = OP_STATUS_NOT_SUPPORTED
+        elif op.rc in (OCF_UNIMPLEMENTED, OCF_NOT_INSTALLED, OCF_INVALID_PARAMETER, OCF_PERMISSION):
             self._block_if_unrecoverable(op)
-            op.status = ERROR_HARD
-        elif op.status == DONE:
-            op.status = ERROR
+            op.status = OP_STATUS_ERROR_HARD
+        elif op.status == OP_STATUS_COMPLETE:
+            op.status = OP_STATUS_ERROR
 
     def _block_if_unrecoverable(self, op: Operation) -> None:
         if op.expired or op.task != "stop" or can_fence(self.ws, self.node) or can_heal(self.ws, self.rsc):
@@ -521,7 +527,7 @@ class _HistoryReader:
             is_expired
             and op.interval_ms == 0
             and op.task == "monitor"
-            and op.rc in (OK, NOT_RUNNING, RUNNING_PROMOTED, DEGRADED, DEGRADED_PROMOTED)
+            and op.rc in (OCF_OK, OCF_NOT_RUNNING, OCF_PROMOTED, OCF_DEGRADED, OCF_DEGRADED_PROMOTED)
         ):
             is_expired = False
         return is_expired
@@ -581,9 +587,9 @@ class _HistoryReader:
         """Update the role from a result that counts as a success, and clear the earlier failures that it supersedes."""
         rsc = self.rsc
         clears_failures = False
-        if rc == NOT_INSTALLED or (not rsc.is_bundled and is_masked_probe(op)):
+        if rc == OCF_NOT_INSTALLED or (not rsc.is_bundled and is_masked_probe(op)):
             rsc.role = Role.STOPPED
-        elif rc == NOT_RUNNING:
+        elif rc == OCF_NOT_RUNNING:
             clears_failures = True
         elif op.task == "monitor":
             if self.last_failure is not None and self.last_failure.key == op.key:
@@ -620,7 +626,7 @@ class _HistoryReader:
         ws, rsc, node = self.ws, self.rsc, self.node
         self.last_failure = op
         # In an asymmetric cluster, "not installed" is no failure: the resource was not meant to run on that node.
-        if ws.symmetric or op.rc != NOT_INSTALLED:
+        if ws.symmetric or op.rc != OCF_NOT_INSTALLED:
             self._record_failure(op)
         if self.on_fail < recovery:
             self.on_fail = recovery
@@ -636,11 +642,11 @@ class _HistoryReader:
             if recovery is OnFail.BLOCK:
                 rsc.role = Role.PROMOTED
                 set_next_role(rsc, Role.STOPPED, "demote with on-fail=block")
-            elif op.rc == NOT_RUNNING:
+            elif op.rc == OCF_NOT_RUNNING:
                 rsc.role = Role.STOPPED
             else:
                 rsc.role = Role.UNPROMOTED
-        if is_probe(op) and op.rc == NOT_INSTALLED:
+        if is_probe(op) and op.rc == OCF_NOT_INSTALLED:
             rsc.role = Role.STOPPED
         elif rsc.role < Role.STARTED:
             set_active_role(rsc)

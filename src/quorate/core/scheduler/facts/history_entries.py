@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from lxml import etree
 
+from quorate.model.return_codes import OCF_UNKNOWN
 from quorate.model.values import INFINITY
 
 from ..working_set import Node, NodeKind, Operation, Requires, Resource, ResourceVariant, WorkingSet
@@ -23,32 +24,11 @@ if TYPE_CHECKING:
     from lxml import etree
 
 
-# Agent exit codes.
-OK, UNKNOWN_ERROR, INVALID_PARAM, UNIMPLEMENTED, PRIVILEGE, NOT_INSTALLED, NOT_CONFIGURED, NOT_RUNNING = range(8)
-RUNNING_PROMOTED, FAILED_PROMOTED = 8, 9
-DEGRADED, DEGRADED_PROMOTED = 190, 191
-RC_UNKNOWN = 193
 RC_MAX = 255
-_RC_UNKNOWN_TEXT = "193"
+_RC_UNKNOWN_TEXT = str(OCF_UNKNOWN)
 _cached_integer = functools.lru_cache(256)(
     parse_score_integer
 )  # Thousands of entries have the same few intervals, results and states.
-# Execution statuses (the `op-status` attribute).
-(
-    DONE,
-    CANCELLED,
-    TIMEOUT,
-    NOT_SUPPORTED,
-    ERROR,
-    ERROR_HARD,
-    ERROR_FATAL,
-    EXEC_NOT_INSTALLED,
-    NOT_CONNECTED,
-    INVALID,
-    NO_FENCE_DEVICE,
-    NO_SECRETS,
-) = range(12)
-PENDING = -1
 
 
 def parse_transition_key(text: str | None) -> tuple[int, int, int, str] | None:

@@ -7,11 +7,12 @@ migration is "dangling" if the resource still has to be stopped on the source.
 from __future__ import annotations
 
 from quorate.model.cib.holdings import ARRIVING_FROM_ATTRIBUTE, may_be_running
+from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_OK, OCF_UNKNOWN, OP_STATUS_COMPLETE, OP_STATUS_PENDING
 
 from ..working_set import Node, Operation, Resource, Role, WorkingSet
 from .activity import record_running_on
 from .failcounts import parse_score_integer
-from .history_entries import DONE, NOT_RUNNING, OK, PENDING, RC_UNKNOWN, compare_operations, parse_operation
+from .history_entries import compare_operations, parse_operation
 
 
 class MigrationReader:
@@ -44,12 +45,12 @@ class MigrationReader:
         if self._has_acted_after(node_name, op):
             return True
         monitors = [entry for entry in self._history(node_name) if entry.task == "monitor"]
-        if len(monitors) != 1 or monitors[0].rc != NOT_RUNNING or monitors[0].status != DONE:
+        if len(monitors) != 1 or monitors[0].rc != OCF_NOT_RUNNING or monitors[0].status != OP_STATUS_COMPLETE:
             return False
         return compare_operations(monitors[0], op, node_name == op.node.name) > 0
 
     def _is_unknown_on(self, node_name: str) -> bool:
-        return not any(entry.rc != RC_UNKNOWN for entry in self._history(node_name))
+        return not any(entry.rc != OCF_UNKNOWN for entry in self._history(node_name))
 
     def _has_acted_after(self, node_name: str, op: Operation) -> bool:
         """Return whether the node's history has a start, stop or migration that is newer than `op`."""
@@ -112,7 +113,7 @@ class MigrationReader:
             return
         rsc.role = Role.STARTED
         online_target = self._online_node(target)
-        is_pending = arrival is None or parse_score_integer(arrival.xml.get("op-status") or "0") == PENDING
+        is_pending = arrival is None or parse_score_integer(arrival.xml.get("op-status") or "0") == OP_STATUS_PENDING
         if is_pending and online_target is not None and self._is_unknown_on(target):
             return  # The history was cleaned up there, so the target will be probed.
         if online_target is not None and not is_target_newer:
@@ -183,7 +184,7 @@ class MigrationReader:
 
 
 def _if_succeeded(entry: Operation | None) -> Operation | None:
-    return entry if entry is not None and entry.rc == OK and entry.status == DONE else None
+    return entry if entry is not None and entry.rc == OCF_OK and entry.status == OP_STATUS_COMPLETE else None
 
 
 def _is_awaiting_target_report(ws: WorkingSet, identifier: str, op: Operation) -> bool:

@@ -10,8 +10,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from quorate.model.return_codes import OCF_OK, OP_STATUS_PENDING
+
 from ..working_set import Node, OnFail, Operation, Resource, Role, WorkingSet
-from .history_entries import OK, PENDING, sorted_by_time
+from .history_entries import sorted_by_time
 from .in_flight import pending_operations
 
 if TYPE_CHECKING:
@@ -30,9 +32,15 @@ def is_unfinished_lock_start(element: etree._Element, operations: list[Operation
     if f"{element.get('class')}:{element.get('provider')}:{agent_type}" != LOCK_AGENT:
         return False
     changes = [
-        op for op in sorted_by_time(operations) if op.task == "start" or (op.task == "stop" and op.status != PENDING)
+        op
+        for op in sorted_by_time(operations)
+        if op.task == "start" or (op.task == "stop" and op.status != OP_STATUS_PENDING)
     ]
-    return bool(changes) and changes[-1].task == "start" and (changes[-1].status == PENDING or changes[-1].rc != OK)
+    return (
+        bool(changes)
+        and changes[-1].task == "start"
+        and (changes[-1].status == OP_STATUS_PENDING or changes[-1].rc != OCF_OK)
+    )
 
 
 def has_healthy_holder(ws: WorkingSet, rsc: Resource) -> bool:

@@ -27,13 +27,14 @@ from quorate.model.cib.status_marks import (
     RUNNING_ELSEWHERE,
     never_seen_mark,
 )
+from quorate.model.return_codes import OP_STATUS_PENDING
 from quorate.model.sentences import say
 
 from ..working_set import Node, OnFail, Operation, Resource, ResourceVariant, WorkingSet
 from .activity import ban_from_node, hard_error_scope
 from .failcounts import parse_score_integer, strip_instance_number
 from .fencing import fence_node
-from .history_entries import PENDING, find_member, is_probe, primitive_by_name, sorted_by_time
+from .history_entries import find_member, is_probe, primitive_by_name, sorted_by_time
 from .operations import operation_settings
 
 if TYPE_CHECKING:
@@ -60,7 +61,7 @@ class UnseenResource(msgspec.Struct, frozen=True, eq=False):
     @property
     def cannot_stop(self) -> bool:
         """Whether the stop has failed, or is not attempted because a cluster member runs an older quorate version."""
-        is_stopping = any(op.task == "stop" and op.status == PENDING for op in self.operations)
+        is_stopping = any(op.task == "stop" and op.status == OP_STATUS_PENDING for op in self.operations)
         return not is_stopping and (self.has_failed_stop or self.is_suspended)
 
     @property
@@ -83,7 +84,7 @@ class UnseenResource(msgspec.Struct, frozen=True, eq=False):
 
     @property
     def has_pending_operation(self) -> bool:
-        return any(op.status == PENDING for op in self.operations)
+        return any(op.status == OP_STATUS_PENDING for op in self.operations)
 
 
 def unseen_resources_of(ws: WorkingSet) -> list[UnseenResource]:
@@ -97,7 +98,7 @@ def is_unseen(operations: list[Operation]) -> bool:
     `operations` is the resource's complete history on that node.
     """
     is_marked = bool(operations) and all(never_seen_mark(op.xml) is not None for op in operations)
-    return is_marked and not all(is_probe(op) and op.status == PENDING for op in operations)
+    return is_marked and not all(is_probe(op) and op.status == OP_STATUS_PENDING for op in operations)
 
 
 def record_unseen(
@@ -145,7 +146,7 @@ def ban_unseen(ws: WorkingSet, unseen: UnseenResource) -> None:
             ancestor.known_on.setdefault(node.index, node)
             ancestor = ancestor.parent
     for op in unseen.operations:
-        if op.status != PENDING:
+        if op.status != OP_STATUS_PENDING:
             op.failed = True
             rsc.failures.append(op)
             ws.failures.append(op)

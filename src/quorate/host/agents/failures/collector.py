@@ -18,7 +18,7 @@ import msgspec
 from quorate.base import kernel
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.executor.results import ACTIVE_CODES, OCF_DEGRADED, OCF_ERROR, OCF_NOT_RUNNING
+from quorate.core.executor.results import ACTIVE_CODES
 from quorate.host import clock
 from quorate.host.event_loop.optional_parts import OptionalPartGuard, guarded
 from quorate.host.event_loop.timers import Loop, Timer
@@ -30,6 +30,7 @@ from quorate.model.agents.waits import WaitSample
 from quorate.model.cib.file_systems import FILE_SYSTEM_AGENT
 from quorate.model.ids import SECOND
 from quorate.model.masking.masks import mask_known_values, mask_secrets
+from quorate.model.return_codes import OCF_DEGRADED, OCF_ERROR, OCF_NOT_RUNNING
 from quorate.model.sentences import Sentence, say
 from quorate.model.storage.mounts import disk_mounts
 
