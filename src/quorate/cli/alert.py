@@ -1,4 +1,4 @@
-"""`quorate alert`: send an alert through the manager, the node's main daemon.
+"""`quorate alert`: send an alert through the manager.
 
 `quorate answer` and `quorate takeover` also use `send_request` from this module.
 """

@@ -8,8 +8,7 @@ resources. Its `nature` says whether it votes, can veto, or postpones failover. 
 - A vetoing arbiter answers "clear" or "objects".
 - "silent" means that there was no answer.
 
-The current state comes from the local manager, the node's main daemon. Only the DC queries the arbiters, so the output
-is most complete there.
+The current state comes from the local manager. Only the DC queries the arbiters, so the output is most complete there.
 
 The table needs no running cluster. It is generated from quorate.toml by the same functions that make the real
 decisions.

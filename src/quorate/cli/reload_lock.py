@@ -1,7 +1,6 @@
 """Waits until it is safe to restart this node's engine (its membership and messaging process) for `quorate reload`.
 
-It is safe when the cluster is idle and no other node is reloading. The requests go to the local *manager*, the node's
-main daemon.
+It is safe when the cluster is idle and no other node is reloading. The requests go to the local manager.
 
 The nodes take turns by means of a node attribute, the *reload claim*. A node sets its own claim and then reads all
 claims. If it finds a second claim, it withdraws its own and waits. This works because all nodes see attribute changes

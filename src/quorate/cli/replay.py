@@ -2,9 +2,9 @@
 
 For example, `quorate replay --at 03:12:07 -c 'crm_mon -1'` shows what crm_mon would have printed on each node.
 
-The *manager* is a node's main daemon. It is a deterministic state machine: the same input events always produce the
-same *effects* (messages, agent calls, log lines). A recording is split into *segments*, one per file. Each starts with
-a saved state of the manager, from which a `SegmentPlayer` replays the events.
+The manager is a deterministic state machine: the same input events always produce the same *effects* (messages, agent
+calls, log lines). A recording is split into *segments*, one per file. Each starts with a saved state of the manager,
+from which a `SegmentPlayer` replays the events.
 """
 
 from __future__ import annotations

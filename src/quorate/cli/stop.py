@@ -1,6 +1,4 @@
-"""The command `quorate stop`: asks the local manager (the node's main daemon) for a clean shutdown of this node or of
-another node.
-"""
+"""The command `quorate stop`: asks the local manager for a clean shutdown of this node or of another node."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
 """The interface through which the web console's pages, API and metrics reach the cluster.
 
-They do not use the socket of the manager (the node's main daemon) directly. A *staged change* is an uploaded
-configuration that is not committed yet. The *effects* of an action or change are what the cluster would do because of
-it. A `Proof` is the result of a fault simulation.
+They do not use the socket of the manager directly. A *staged change* is an uploaded configuration that is not committed
+yet. The *effects* of an action or change are what the cluster would do because of it. A `Proof` is the result of a
+fault simulation.
 """
 
 from __future__ import annotations

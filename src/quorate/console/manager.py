@@ -1,4 +1,4 @@
-"""Implements the web console's `Cluster` interface by talking to the manager, which is this node's main daemon.
+"""Implements the web console's `Cluster` interface by talking to the manager.
 
 The work itself is done in the packages `live`, `reading` and `actions`. A *staged change* is an uploaded configuration
 that is not committed yet, and a `Proof` is the result of a fault simulation. `Why` explains a resource's

@@ -1,8 +1,8 @@
 """Effects: the actions that the manager's state machines ask their driver to perform, in list order.
 
-The manager is a node's main cluster process, and the driver is the daemon or the simulator that runs it. Every effect
-that takes time is answered by an event of `core/events` with the same key. Only `SubmitEntry` does not go to the
-driver: `core/manager` turns it into traffic for the engine (the membership and messaging process).
+The driver is the daemon or the simulator that runs it. Every effect that takes time is answered by an event of
+`core/events` with the same key. Only `SubmitEntry` does not go to the driver: `core/manager` turns it into traffic for
+the engine (the membership and messaging process).
 
 For example, a state machine returns `RunAgent`, the driver runs the resource agent, and `AgentExited` comes back.
 A *view* is an agreed cluster membership, and its *epoch* is a number that grows with each view.

@@ -1,8 +1,8 @@
 """The events and effects that the state machines of all engines share.
 
-An engine is the process that provides membership and ordered messages to the manager, the node's main cluster process.
-There are two engines: quorate's own heartbeat engine, and one that uses Corosync. Both use these types, as do
-application groups (the process groups that applications can join).
+An engine is the process that provides membership and ordered messages to the manager. There are two engines: quorate's
+own heartbeat engine, and one that uses Corosync. Both use these types, as do application groups (the process groups
+that applications can join).
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
-"""The events that the state machines of the manager (a node's main cluster process) handle. Each comes with `now`
-(BOOTTIME ns) as the second argument of `handle`.
+"""The events that the state machines of the manager handle. Each comes with `now` (BOOTTIME ns) as the second argument
+of `handle`.
 
 Most come from the driver (daemon or simulator), often in answer to an effect of `core/effects`. The others arise inside
 the manager.

@@ -1,4 +1,4 @@
-"""The interface of the state machines (parts) that make up the manager, the node's cluster manager process.
+"""The interface of the state machines (parts) that make up the manager.
 
 Each part receives events through `handle(event, moment)`, and declares the events that it handles and the timers that
 it sets. `moment` holds the time of the event and the cluster's state. `manager/router` lists the parts in the order in

@@ -2,7 +2,7 @@
 
 The format is defined in `model/files/authkey`. The file must belong to root or to the user who runs the engine (the
 membership and messaging process), and no other user may be able to read it. Otherwise it is refused, and the error
-names the command that fixes it. `say` creates a localized message from its code.
+names the command that fixes it.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
 """The paths of a node's sockets and files, derived from its settings and the environment. This module also creates the
 directories and reads quorate.toml.
 
-Each of these processes has a socket: the engine (membership and messaging), the manager (the main cluster daemon), the
-scheduler worker, and the peer RPC service (which relays requests between nodes, and for the web console). The watchdog
-feeder, which keeps the watchdog from resetting the node, uses files in shared memory instead.
+Each of these processes has a socket: the engine (membership and messaging), the manager, the scheduler worker, and the
+peer RPC service (which relays requests between nodes, and for the web console). The watchdog feeder, which keeps the
+watchdog from resetting the node, uses files in shared memory instead.
 
 `QUORATE_CONFIG` overrides the path of the settings file, and `QUORATE_RUN` overrides the run directory.
 """

@@ -5,8 +5,8 @@ make room would not help, because whatever fills /run also takes every page that
 file and renames it into place. Spare files are deleted only to make room for things that a rename cannot create, such
 as a socket (`create_using_reserve`).
 
-Every process of a node may use spare files. The manager (the node's main cluster daemon), or the daemon of a remote
-node, recreates them when there is room again.
+Every process of a node may use spare files. The manager, or the daemon of a remote node, recreates them when there is
+room again.
 """
 
 from __future__ import annotations

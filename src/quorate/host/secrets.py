@@ -3,7 +3,7 @@ mode 0700 for directories and 0600 for files.
 
 `STATE_DIR/secrets/RESOURCE/PARAMETER` holds the value and `PARAMETER.sign` its digest. `PARAMETER.gone` is a tombstone
 for a deleted value. A value's version is stored as the modification time of its file. Each file is written atomically.
-Errors carry localized messages, which `say` creates.
+Errors carry localized messages.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Relays an operator's answer to an alert, such as "fail over now", to the manager (quorate's main daemon).
+"""Relays an operator's answer to an alert, such as "fail over now", to the manager.
 
 The operator clicks a link in the alert, which sends a signed token to a small web server, the receiver
 (`host/alerts/receiver`). The receiver faces the network and has no privileges. So it passes the token to the socket in

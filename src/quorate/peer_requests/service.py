@@ -5,9 +5,9 @@ It is a member of a cluster-wide process group, whose current membership is call
 root on a local socket, executes other nodes' requests in threads, and authenticates the web console's users (the
 package `visitors`).
 
-A restart of the manager (the main daemon) or the engine (the membership layer) drops this process from the group, and
-it then rejoins. It also replicates secret resource parameters. When nodes join, every member sends its secrets to all
-(an *offer*). An action that is there before its secret waits for it (`host/agents/secret_values`).
+A restart of the manager or the engine (the membership layer) drops this process from the group, and it then rejoins. It
+also replicates secret resource parameters. When nodes join, every member sends its secrets to all (an *offer*). An
+action that is there before its secret waits for it (`host/agents/secret_values`).
 """
 
 from __future__ import annotations

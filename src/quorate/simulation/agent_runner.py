@@ -1,8 +1,7 @@
 """Runs the resource agents of one node in the simulator, and starts and stops the services on its simulated machine.
 
 For the invariant checkers, a start or a promotion takes effect when it begins, and a stop or a demotion when it ends.
-Whether an action that is killed has done its work is decided at random. Results go to the node's manager (its simulated
-main daemon) as events.
+Whether an action that is killed has done its work is decided at random. Results go to the node's manager as events.
 """
 
 from __future__ import annotations

@@ -4,9 +4,8 @@ A node promises the others that it will self-fence if it is cut off for too long
 (a renewal) restarts that time. The feeder feeds the watchdog only while the node keeps its promise. Its decisions are
 made by the real code (`PromiseEnforcer` in `core/promises/feeding`).
 
-The manager, the node's main process, instructs the feeder with `FeederTerms`. In them, `binding_promise` is the promise
-on which the other nodes may rely now. `requested` is the promise that the manager will announce once the feeder
-enforces it.
+The manager instructs the feeder with `FeederTerms`. In them, `binding_promise` is the promise on which the other nodes
+may rely now. `requested` is the promise that the manager will announce once the feeder enforces it.
 """
 
 from __future__ import annotations

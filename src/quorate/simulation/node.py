@@ -1,5 +1,4 @@
-"""A simulated node: the manager (the cluster resource manager) and the disk of one machine, driven in the same way as
-the daemon drives them.
+"""A simulated node: the manager and the disk of one machine, driven in the same way as the daemon drives them.
 
 The node passes events (`ev`) to the manager, and executes the effects (`fx`) that the manager returns. It makes no
 cluster decisions itself. Power and processes are modelled in `supervisor`, and `SimulatedAgentRunner` runs the agents.

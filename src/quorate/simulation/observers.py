@@ -1,7 +1,7 @@
 """The base class for observers of a simulated cluster: checkers, the trace, and measurements.
 
 An observer is notified of what really happens, and raises `Violation` if a rule is broken. It never influences the
-nodes. A node's *manager* is its main cluster process.
+nodes.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
 """Simulated remote nodes, as with Pacemaker Remote.
 
-A remote node is a machine that runs `quorate remote`. The manager (the main cluster process) of one member controls it
-over a connection.
+A remote node is a machine that runs `quorate remote`. The manager of one member controls it over a connection.
 
 This module makes no cluster decisions. `SimulatedRemote` drives `core/remotes/node` as the daemon does, with the agents
 of the simulated cluster. `RemoteConnections` carries the messages of both ends, in order and with a delay, as long as

@@ -1,8 +1,7 @@
 """The power and the processes of a simulated node. The processes start, exit and hang as under the real supervisor.
 
-A node has two processes: the engine (membership and messaging) and the manager (the cluster resource manager).
-`SimulatedNode` adds the behaviour of the manager process, and its subclasses in `engines` add the engine. The feeder is
-the process that feeds the watchdog.
+A node has two processes: the engine (membership and messaging) and the manager. `SimulatedNode` adds the behaviour of
+the manager process, and its subclasses in `engines` add the engine. The feeder is the process that feeds the watchdog.
 """
 
 from __future__ import annotations

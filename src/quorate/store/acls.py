@@ -1,5 +1,5 @@
-"""Tracks whether ACLs restrict the members of the group haclient. Only the manager (the cluster resource manager) knows
-that, so the key-value store asks it.
+"""Tracks whether ACLs restrict the members of the group haclient. Only the manager knows that, so the key-value store
+asks it.
 
 The store asks again for each request from such a member, so a change of `enable-acl` takes effect at once. While the
 manager does not answer, its last answer in this boot applies. Claims (named locks) therefore keep working while the

@@ -1,4 +1,4 @@
-"""Connects the two-node replicated key-value store to the manager (the cluster resource manager) of its node.
+"""Connects the two-node replicated key-value store to the manager of its node.
 
 The store may serve from one node alone only when the other node is certain not to serve. So it follows the manager's
 status, to learn whether the other node is off and whether this partition may fail over. "Off" means that a fence device

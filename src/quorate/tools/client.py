@@ -1,4 +1,4 @@
-"""The client connection to the manager, this node's main daemon.
+"""The client connection to the manager.
 
 Requests are blocking, have timeouts, and go over the Unix socket `RUN_DIR/manager.sock`.
 

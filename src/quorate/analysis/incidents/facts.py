@@ -1,8 +1,7 @@
 """Extracts the facts about incidents from one node's recording, for `quorate explain`.
 
 A `Fact` is one relevant event, such as a lost node or a fencing. The recording is a log of all inputs of the node's
-*manager*, the main cluster daemon. It is split into segment files, and each starts with a checkpoint of the manager's
-state.
+manager. It is split into segment files, and each starts with a checkpoint of the manager's state.
 
 The facts come from two kinds of input. The *engine*, which has the role of Corosync, reports link states and
 memberships (*views*). It also delivers the entries of the cluster's replicated log. Every member receives all entries,

@@ -2,8 +2,8 @@
 arbiters and services, and common double faults.
 
 An *arbiter* is a third party, such as a quorum disk, that decides which partition may continue. In a typical double
-fault, a node is lost together with its fence device or with an arbiter. The *manager* is a node's main cluster daemon,
-and the *engine* is its membership and messaging process.
+fault, a node is lost together with its fence device or with an arbiter. The *engine* is its membership and messaging
+process.
 
 The generic faults come from `simulation/faults`. Faults of the user's own networks, devices and hosts are methods of
 the simulated cluster. The texts for the message codes "proving.*" are in `model/words/english/proving`.

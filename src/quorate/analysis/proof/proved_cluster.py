@@ -4,8 +4,8 @@ Besides the nodes, it models the networks, the fence devices, the watchdogs and 
 quorum disk, that vote or veto). It starts from the CIB's status section: the places and roles of the services, the
 nodes that are offline, tickets, failures and node attributes.
 
-Each simulated node runs the real *manager*, quorate's main cluster daemon. `manager.situation` is what that daemon
-knows about the membership (`view`), the DC and quorum. `world` is the simulator's virtual clock and event queue.
+Each simulated node runs the real manager. `manager.situation` is what that daemon knows about the membership (`view`),
+the DC and quorum. `world` is the simulator's virtual clock and event queue.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Performs one run of `quorate prove`: injects a fault into a simulated cluster that has already formed, and watches
 until the cluster has recovered or nothing more will change. The result is a `CaseRun`.
 
-A service *serves* while it is available to clients. A node's *manager* is its main cluster daemon.
+A service *serves* while it is available to clients.
 
 Many runs reach an *idle state*: all services serve again, and the cluster only waits for fenced nodes to boot. To save
 time, what follows each idle state is simulated once and then reused.

@@ -4,8 +4,7 @@ A `Proof` has one `FaultVerdict` (outcome) for each simulated fault. A verdict i
 themselves, or run twice. Grave verdicts come first, with one line per cause, and with the remedy if one was found. The
 longest outage of each kind of fault follows.
 
-`say` builds a localized message from its code, and `in_words` formats it. The texts of "proving.*" are in
-`model/words/english/proving`. `LocalizedText` is such a message or a plain string.
+The texts of "proving.*" are in `model/words/english/proving`. `LocalizedText` is such a message or a plain string.
 """
 
 from __future__ import annotations

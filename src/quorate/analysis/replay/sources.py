@@ -1,8 +1,7 @@
 """Finds the recordings that `quorate replay` and similar commands read, and aligns those of several nodes in time.
 
-A recording is a log of all inputs of a node's *manager*, the main cluster daemon. It is split into files (*segments*),
-and each begins with a checkpoint of the manager's state. A *report* is a directory or an archive of diagnostic data,
-like that of crm_report.
+A recording is a log of all inputs of a node's manager. It is split into files (*segments*), and each begins with a
+checkpoint of the manager's state. A *report* is a directory or an archive of diagnostic data, like that of crm_report.
 
 Recordings can be in a report, in a node's state directory, or in any directory of recording files. A report may come
 from an untrusted source, so an archive is never extracted. It is only read, within size limits.

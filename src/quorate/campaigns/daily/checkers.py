@@ -1,8 +1,7 @@
 """The invariants of `quorate simulate --daily`, checked against what really runs on the simulated machines.
 
-Each checker is an observer of the simulated cluster, and raises `Violation` when its invariant is broken. The manager
-is a node's main daemon. Runs must be reproducible, so a comment notes where a set is never iterated and its order
-cannot matter.
+Each checker is an observer of the simulated cluster, and raises `Violation` when its invariant is broken. Runs must be
+reproducible, so a comment notes where a set is never iterated and its order cannot matter.
 """
 
 from __future__ import annotations

@@ -10,8 +10,7 @@ that they need (see `configuration`). The last two are space-separated names. Fo
 hyphens, is the mutant's name on the command line, so the functions cannot be renamed.
 
 Terms:
-- The *manager* is a node's main daemon, and the *engine* is its membership layer. `quorate reload` replaces both while
-  services keep running.
+- The *engine* is its membership layer. `quorate reload` replaces both while services keep running.
 - An *update* is a rolling update of the nodes' packages. Each node's *updater* process executes its steps.
 - A *drill* is a test failover. A temporary location constraint moves a service from its *home* node to a target (the
   *outbound phase*), and then back (the *return phase*). In a *hard drill*, the home node's power is cut.

@@ -1,5 +1,5 @@
 """Simulation scenarios (`quorate simulate --daily`) for `quorate reload`, which replaces a node's engine (the
-membership layer) and then its manager (the main daemon) while its services keep running.
+membership layer) and then its manager while its services keep running.
 
 The decorators register each function as a scenario. A `SimulatedDay` is one simulated run with its cluster and helpers.
 Each scenario returns a description of what it did, or "" if it could not run.

@@ -2,8 +2,8 @@
 must be healthy at the end.
 
 The `World` holds the virtual time and the event queue. Scenarios run outside that queue, like an administrator who
-types a command, waits for its answer, and then does the next thing, either at once or when the cluster is idle. The
-manager is a node's main daemon, and a node has *departed* if it has left the cluster cleanly.
+types a command, waits for its answer, and then does the next thing, either at once or when the cluster is idle. A node
+has *departed* if it has left the cluster cleanly.
 """
 
 from __future__ import annotations

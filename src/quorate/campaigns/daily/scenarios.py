@@ -10,7 +10,7 @@ fenced that `allow_fencing` has not named, or a service stops during a `non_disr
 
 `day.crm` runs a command and returns its exit code, so a true result means failure. `day.wait` takes a range of
 milliseconds, and `day.wait_idle` waits until the cluster has nothing left to do. A node has *joined* when it is a
-synchronized cluster member. The manager is a node's main daemon, and the engine is its membership layer.
+synchronized cluster member. The engine is its membership layer.
 """
 
 from __future__ import annotations

@@ -3,8 +3,8 @@
 Only the *engine* is tested: the membership and messaging layer on each node, which corresponds to Corosync.
 
 One seed is one run with a few changes in sequence. Each node receives a change after its own delay of up to several
-seconds, so the order varies. The links lose packets. Each engine has a stub in place of its manager (the main daemon),
-which keeps submitting messages. The epoch of the settings is their version number.
+seconds, so the order varies. The links lose packets. Each engine has a stub in place of its manager, which keeps
+submitting messages. The epoch of the settings is their version number.
 
 In addition to the checks of the module `checkers`, a node that is in both the old and the new settings must be in every
 view (agreed membership), and must not lose a submitted message.

@@ -6,7 +6,7 @@ changes by scenario name. Each is made while one node is stopped, lost or online
 tie-breaker or an arbiter.
 
 No fault is injected during the change. So no online node may lose its permission to run resources
-(`rights.may_keep_services`), and no node may self-fence later. A node's manager is its main daemon.
+(`rights.may_keep_services`), and no node may self-fence later.
 """
 
 from __future__ import annotations

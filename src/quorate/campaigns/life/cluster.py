@@ -1,7 +1,7 @@
 """The cluster of the lifecycle simulation (`quorate simulate --life`), with an administrator who adds and removes
 machines, edits files and changes the settings.
 
-A new machine gets the same quorate.toml as the others, and an empty disk. A node's manager is its main daemon.
+A new machine gets the same quorate.toml as the others, and an empty disk.
 """
 
 from __future__ import annotations

@@ -10,9 +10,9 @@ Another kind can *object* to a failover, and a third postpones it. The rules, wi
 - No node fences despite a lasting objection ("fenced-despite-objection"), or while the failover is postponed
   ("not-postponed").
 
-A node's manager is its main daemon. Its `situation` holds what it knows about the cluster, including its view (the
-agreed membership) and its `rights` (its current permissions). A node is *deliberating* while it keeps its resources and
-waits for an arbiter's decision.
+The manager's `situation` holds what it knows about the cluster, including its view (the agreed membership) and its
+`rights` (its current permissions). A node is *deliberating* while it keeps its resources and waits for an arbiter's
+decision.
 """
 
 from __future__ import annotations

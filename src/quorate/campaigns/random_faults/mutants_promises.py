@@ -12,7 +12,7 @@ Each mutant removes one part of a numbered rule of docs/decisions/0500-self-fenc
 `mutants`) describes the bug, and names the faults (`kinds`) and the cluster setups (`recipes`) that expose it. A recipe
 whose name ends in "-lapse" has no fence device.
 
-A node's manager is its main daemon. A lineage is a stretch of the replicated log, comparable to a Raft term.
+A lineage is a stretch of the replicated log, comparable to a Raft term.
 """
 
 from __future__ import annotations

@@ -7,8 +7,8 @@ promises to reset itself within 10 s (`off_ms`) after a majority of the votes la
 process that feeds the watchdog, and so enforces the promise.
 
 A node states its promise to the others, and its `binding_promise` is the one that currently binds it. The feeder's
-`terms` are its instructions from the manager (the node's main daemon). A view is an agreed membership, and the
-*serving* node is the one that runs the services.
+`terms` are its instructions from the manager. A view is an agreed membership, and the *serving* node is the one that
+runs the services.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 Each protocol is implemented and documented by the class of the same name in `node`, `group`, `manager`, `checks`,
 `client` or `run`. The group layer provides membership and ordered messages, and a view is one membership that it
-reports. A manager is a node's main cluster process.
+reports.
 """
 
 from __future__ import annotations

@@ -5,8 +5,8 @@ The *effects* are what the cluster would do because of the action. The user sees
 which is computed from the changed configuration lines and the resulting cluster actions. Actions that the cluster would
 take anyway do not count. If the ETag has changed since the preview, the console action is refused.
 
-The requests go to the manager, the node's main daemon. A configuration change is sent as one patch. The manager applies
-it atomically, or refuses it if the configuration has changed in the meantime.
+The requests go to the manager. A configuration change is sent as one patch. The manager applies it atomically, or
+refuses it if the configuration has changed in the meantime.
 
 `effect_text(level, key)` and `say(code)` look up messages for the user in the message tables.
 """

@@ -1,8 +1,8 @@
 """Dry-runs an action of the web console (standby, move and so on) against a copy of the CIB, so that `plan` can preview
 it.
 
-Each action maps to a `crm` or `crm_resource` command, which runs in this process against a stand-in for the manager,
-the node's main daemon. The result is the changed CIB, the other requests that the command sent, and its warnings.
+Each action maps to a `crm` or `crm_resource` command, which runs in this process against a stand-in for the manager.
+The result is the changed CIB, the other requests that the command sent, and its warnings.
 """
 
 from __future__ import annotations

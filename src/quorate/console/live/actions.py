@@ -1,8 +1,8 @@
 """Executes the web console's actions and staged changes (uploaded configurations) on the live cluster.
 
 An action is first planned against the current state, which gives its *effects*: what the cluster would do because of
-it. If they have the same ETag as the effects that the user previewed, the action is submitted to the manager, the
-node's main daemon. An idempotency key can be used for only one action.
+it. If they have the same ETag as the effects that the user previewed, the action is submitted to the manager. An
+idempotency key can be used for only one action.
 
 A `Principal` is the authenticated sender of a request. If its `incident` is set, it came through the signed link in an
 alert about a lost node, and may only decide on the failover from that node. A `view` holds two copies of the cluster

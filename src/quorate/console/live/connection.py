@@ -1,11 +1,9 @@
-"""The web console's connection to the manager (the node's main daemon), shared by all users.
+"""The web console's connection to the manager, shared by all users.
 
 The connection goes through a local proxy process, which checks each user's credential. It carries any number of
 concurrent requests, and receives a notification of each change in the cluster. It is opened on demand, and reopened
 after it breaks. When it breaks, pending requests fail with `ManagerUnavailable`. The caller can then ask the manager,
 by request id, whether its change was made (see `core/manager/clients/open_requests`).
-
-`say(code)` builds a translatable message for the user, and `in_words` renders it in English.
 """
 
 from __future__ import annotations

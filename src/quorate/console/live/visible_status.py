@@ -1,7 +1,7 @@
 """The cluster status as each user of the web console may see it.
 
-That status is what the manager (the node's main daemon) returns for a query in the user's name. This module caches it,
-and decides which users share a cache.
+That status is what the manager returns for a query in the user's name. This module caches it, and decides which users
+share a cache.
 
 The console also has its *own view*: the whole status without secrets, which it queries in its own name. It needs that
 view to predict the effects of an action for a user who is restricted by ACLs.

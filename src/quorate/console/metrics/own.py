@@ -1,7 +1,7 @@
 """The `quorate_*` metrics of the console's `/metrics` endpoint, which ha_cluster_exporter does not have.
 
-The values come from the status reply of the manager, the node's main daemon. Every sample has a `cluster` label, so
-that alert rules can join the samples of different nodes.
+The values come from the status reply of the manager. Every sample has a `cluster` label, so that alert rules can join
+the samples of different nodes.
 
 An *arbiter* is an external tie-breaker for quorum. The *store* is quorate's replicated key-value store, which programs
 such as Patroni use for leader election.

@@ -1,7 +1,7 @@
 """The web console's route GET /metrics, for Prometheus.
 
-It always responds with whatever is available. A manager (the node's main daemon) that is down, or a collector that
-fails, is reported as a metric and not as an HTTP error.
+It always responds with whatever is available. A manager that is down, or a collector that fails, is reported as a
+metric and not as an HTTP error.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Localizes the web console's pages: messages, times and durations in the browser's language.
 
-A message (`Sentence`) is a code with fields, which a table for each language turns into text. `say` builds one. A
-`Text` holds an English string and, in its field `localized_text`, the `Sentence` that it came from, if any.
+A message (`Sentence`) is a code with fields, which a table for each language turns into text. A `Text` holds an English
+string and, in its field `localized_text`, the `Sentence` that it came from, if any.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """A snapshot of the cluster status as one user may see it. It is the input of the other modules in this package.
 
-It is built from a status reply of the manager, the node's main daemon. The reply contains only what that user may see,
-which is what `crm_mon` would show them.
+It is built from a status reply of the manager. The reply contains only what that user may see, which is what `crm_mon`
+would show them.
 """
 
 from __future__ import annotations

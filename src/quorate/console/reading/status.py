@@ -1,8 +1,8 @@
 """Builds the cluster status that the web console shows: a health summary, nodes, links, arbiters and resources.
 
-The input is a snapshot that holds a status reply of the *manager*, the node's main daemon. The health summary is called
-the *verdict*. It is a ranked list of statements (`VerdictPoint`), such as that a node is lost, each with a reason and a
-next step for the operator. An *arbiter* is a tie-breaker for quorum, which lends its votes as a lease (a *grant*).
+The input is a snapshot that holds a status reply of the manager. The health summary is called the *verdict*. It is a
+ranked list of statements (`VerdictPoint`), such as that a node is lost, each with a reason and a next step for the
+operator. An *arbiter* is a tie-breaker for quorum, which lends its votes as a lease (a *grant*).
 
 A `Sentence` is a localized message, made of a code and fields.
 """

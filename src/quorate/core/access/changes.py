@@ -1,8 +1,8 @@
 """Checks a CIB change on the node that receives it, before any XPath search runs or anything is sent to other nodes.
 
-The manager (the node's main daemon) calls this before it appends the change to the replicated log, and the web console
-calls it for previews. Permissions are checked first. A *restricted* user is one to whom ACLs apply. Such a user is
-rejected at once if they have no write permission at all. Otherwise their change is tried on a copy of the CIB.
+The manager calls this before it appends the change to the replicated log, and the web console calls it for previews.
+Permissions are checked first. A *restricted* user is one to whom ACLs apply. Such a user is rejected at once if they
+have no write permission at all. Otherwise their change is tried on a copy of the CIB.
 
 An XPath is then resolved here, and the log entry names the matches by id (`model/cib/paths`), so that no node has to
 search when it applies the entry. Searches that may be slow are not run in this process, because the node's services

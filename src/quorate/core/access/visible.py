@@ -1,8 +1,7 @@
 """Filters the cluster status for a user whom ACLs restrict, so that it names no node or resource that the user may not
 see.
 
-The manager (the node's main daemon) applies this to its status replies. The web console uses the same helpers to hide
-names in its previews.
+The manager applies this to its status replies. The web console uses the same helpers to hide names in its previews.
 """
 
 from __future__ import annotations

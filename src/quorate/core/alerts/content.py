@@ -4,9 +4,9 @@ Alerts about resource operations and fencing give the alert agent the same value
 variables, named here without the prefix).
 
 quorate has further kinds of alert. They are made from *reports*: log messages, each with a code and fields, of the
-manager (the node's main daemon). `RULES_BY_CODE` lists the reports that become alerts. For example, the report
-"link-down" becomes an alert of the kind "link" with the task "down". The thing that an alert is about, here the link,
-is its *subject*. `alerts/machine.py` remembers the last state of each subject, and alerts only when it changes.
+manager. `RULES_BY_CODE` lists the reports that become alerts. For example, the report "link-down" becomes an alert of
+the kind "link" with the task "down". The thing that an alert is about, here the link, is its *subject*.
+`alerts/machine.py` remembers the last state of each subject, and alerts only when it changes.
 
 `PlannedOutages` suppresses the alerts for the short outage when the *engine*, the membership and messaging process, is
 reloaded.

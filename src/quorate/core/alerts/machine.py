@@ -5,11 +5,11 @@ executing node sends the alert for an operation's result, and the node on which 
 it. The DC of each partition sends alerts about the cluster as a whole. Each node sends alerts about what it observes
 itself (links, its own configuration).
 
-A restart of the *manager*, the node's main cluster process, must neither lose an event nor repeat an old one. For
-example, a restarted manager finds that a node is offline, but must not alert again if it has done so before. Anything
-whose state can be derived again like this (members, links, quorum, fencing) is a *subject*. Subjects have names such as
-`node:NAME`, or `owed:NAME` for a node that still has to be fenced. The last reported state of each subject is stored in
-a journal, and an alert is sent only when the state differs from it.
+A restart of the manager must neither lose an event nor repeat an old one. For example, a restarted manager finds that a
+node is offline, but must not alert again if it has done so before. Anything whose state can be derived again like this
+(members, links, quorum, fencing) is a *subject*. Subjects have names such as `node:NAME`, or `owed:NAME` for a node
+that still has to be fenced. The last reported state of each subject is stored in a journal, and an alert is sent only
+when the state differs from it.
 
 This module does no I/O. Its methods return *effects*, such as "write this record" or "start this alert agent", which
 the caller executes in order. So the alert for an operation's result is on disk before the result is submitted to the

@@ -2,9 +2,8 @@
 lease.
 
 As in SBD, each node has a slot that only it writes, and a mailbox into which other nodes write a poison pill. The disk
-is also an *arbiter*: a third party that gives its votes to one node at a time, as a lease. The *manager* is the node's
-main cluster process, and a *view* is an agreed membership. In message codes, "letter" is a poison pill and "end" means
-to self-fence.
+is also an *arbiter*: a third party that gives its votes to one node at a time, as a lease. A *view* is an agreed
+membership. In message codes, "letter" is a poison pill and "end" means to self-fence.
 
 This module decides when the node writes its slot and reads all slots, how it reacts to a poison pill, whether it counts
 as healthy, and what it logs about its peers. The lease is in `disk_lease` and the on-disk format in `disk_format`. This

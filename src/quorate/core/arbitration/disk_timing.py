@@ -3,8 +3,8 @@ fenced node counts as off.
 
 As in SBD, each node writes heartbeats into its own *slot* on the disk, and reads poison pills from its *mailbox*.
 Message codes call a poison pill a "letter". The disk is also an *arbiter*, which gives its votes to one node at a time
-as a lease. The *manager* is a node's main cluster process. The manager and the disk process each update a *liveness
-timestamp*, and the watchdog is fed only while these are fresh.
+as a lease. The manager and the disk process each update a *liveness timestamp*, and the watchdog is fed only while
+these are fresh.
 
 The calculations are pure functions, used by `quorate disk check` and `quorate doctor`. They determine:
 

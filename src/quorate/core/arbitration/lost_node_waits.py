@@ -4,10 +4,10 @@ The cluster either fences an absent node or, with `stonith-enabled=false`, assum
 one of these waits runs. The exception is the promise expiry, which does not delay a fence device. If several waits run
 at once, the one that ends last applies.
 
-The *manager* is a node's main cluster process, and the *engine* is its messaging layer (quorate's own, or Corosync). A
-*promise* is a node's guarantee to self-fence within a given time. A *stale request* is a fencing request that was
-issued for an earlier boot of the node and is still being executed, so it may power off the new boot. Function names
-call it `late_order` here, and `late_command` in `fencing/race`.
+The *engine* is its messaging layer (quorate's own, or Corosync). A *promise* is a node's guarantee to self-fence within
+a given time. A *stale request* is a fencing request that was issued for an earlier boot of the node and is still being
+executed, so it may power off the new boot. Function names call it `late_order` here, and `late_command` in
+`fencing/race`.
 
 | Wait            | Begins when                                       | Lasts                                       |
 |-----------------|---------------------------------------------------|---------------------------------------------|

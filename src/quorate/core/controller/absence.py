@@ -5,7 +5,7 @@ Fencing every absent node at once would often hit a healthy one that is about to
 cases (`arbitration/lost_node_waits` defines for how long):
 - A node has not been seen yet, and may still be booting (`AbsentNodeWaits`).
 - This partition has only just regained quorum (`AbsentNodeWaits`).
-- A node is up, but its manager, the main cluster process, has exited (`ManagerGrace`).
+- A node is up, but its manager has exited (`ManagerGrace`).
 - A node that left the cluster with its services running is now to be fenced (`RejoinWait`).
 
 A lost node whose fencing is held back is called *spared*.

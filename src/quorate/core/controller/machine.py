@@ -1,10 +1,10 @@
 """The controller of one node. It is idle unless this node is the DC; then it drives the cluster towards its desired
 state.
 
-It is a component of the *manager*, the node's main cluster process, and does no I/O itself. `handle` takes an event and
-returns *effects*: commands such as "run the scheduler" or "set this timer". `_effects.log` submits an entry to the
-replicated log, from which all nodes apply the same entries, and `_effects.report` writes a log message. The event
-`ClusterSituation` brings the current membership and the partition's permissions (`rights`).
+It is a component of the manager, and does no I/O itself. `handle` takes an event and returns *effects*: commands such
+as "run the scheduler" or "set this timer". `_effects.log` submits an entry to the replicated log, from which all nodes
+apply the same entries, and `_effects.report` writes a log message. The event `ClusterSituation` brings the current
+membership and the partition's permissions (`rights`).
 
 This module holds the role of DC and its cycle: run the scheduler, execute the graph, and repeat until nothing is left
 to do. `entry_reactions` decides what a log entry means for that cycle, `run_requests` when the next run is due, and

@@ -1,8 +1,7 @@
 """The inputs (*events*) and outputs (*effects*) of the state machine in `core/corosync/machine`.
 
-That state machine is the *engine*: it uses a Corosync process group (CPG) to give the *manager*, the node's main
-cluster process, an agreed membership and ordered messages. It does no I/O. The *driver*, which connects it to Corosync,
-must do the following:
+That state machine is the *engine*: it uses a Corosync process group (CPG) to give the manager an agreed membership and
+ordered messages. It does no I/O. The *driver*, which connects it to Corosync, must do the following:
 
 * Deliver the events of the process group (`TotemChanged`, `MembersChanged`, `GroupMessageReceived`) in Corosync's
   order, and then `GroupStreamDrained` when no more are waiting.

@@ -1,9 +1,8 @@
 """Provides an agreed membership and ordered messages on top of Corosync, as a state machine without I/O.
 
 Each node runs one *engine* process with this state machine, and all engines join one Corosync process group (CPG). The
-engine serves the *manager*, the node's main cluster process. The manager hands it *submissions* (messages for all
-members), and gets back the delivered messages and *views* (member lists on which the engines have agreed). A *ring* is
-one membership of Corosync itself.
+engine serves the manager. The manager hands it *submissions* (messages for all members), and gets back the delivered
+messages and *views* (member lists on which the engines have agreed). A *ring* is one membership of Corosync itself.
 
 Corosync provides an agreed order of messages and membership changes within a ring. This module adds the following:
 

@@ -1,8 +1,8 @@
 """The packets that quorate's engines (its membership and messaging processes, one per node) exchange through a Corosync
 process group.
 
-A submission is a payload that this node's manager (its main cluster process) wants delivered to all members of the view
-(the agreed membership). `send_queue` splits submissions into pieces.
+A submission is a payload that this node's manager wants delivered to all members of the view (the agreed membership).
+`send_queue` splits submissions into pieces.
 """
 
 from __future__ import annotations

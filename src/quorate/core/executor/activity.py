@@ -1,8 +1,8 @@
 """Tracks which resources may be running on this node, and which ones the node is permitted to start.
 
 The executor records the resources that are known to be active and those whose state is uncertain. It needs this record
-to stop all resources, to decide whether a resource may be restarted in place, and to hand over to the next manager (the
-node's main cluster process) in the same boot. A resource's key is a pair (node, resource id).
+to stop all resources, to decide whether a resource may be restarted in place, and to hand over to the next manager in
+the same boot. A resource's key is a pair (node, resource id).
 
 Two permissions of the partition matter here (`core/quorum`). `may_take_over` lets it start any resource.
 `may_keep_services` only lets it continue to run the resources that it already has. The current permissions arrive in a

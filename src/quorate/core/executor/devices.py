@@ -1,8 +1,7 @@
 """Fence devices as resources of the local executor. Starting one registers it and has its agent check the device.
 
-Registrations are kept only in memory, so after a restart of the manager (the node's main cluster process) a probe finds
-the devices stopped. After a planned replacement of the manager, the new process registers the devices that the previous
-one had.
+Registrations are kept only in memory, so after a restart of the manager a probe finds the devices stopped. After a
+planned replacement of the manager, the new process registers the devices that the previous one had.
 
 Source: Pacemaker Explained, "Fencing": start, stop and monitor of stonith resources.
 """

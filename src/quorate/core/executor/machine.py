@@ -1,8 +1,8 @@
 """The executor of one node: a state machine that runs the actions committed to the cluster log and writes their results
 back to it.
 
-It is a component of the manager, the node's main cluster process. This module accepts each request once, checks that
-this node is still permitted to run it, and passes events and outcomes on:
+It is a component of the manager. This module accepts each request once, checks that this node is still permitted to run
+it, and passes events and outcomes on:
 
 - `job_queues` decides when each action begins, and `result_log` writes its result to the log.
 - `monitors` repeats the recurring monitors.

@@ -1,8 +1,8 @@
 """The events that the application group layer (`machine.GroupLayer`) accepts, and the effects that it returns.
 
 The layer lets local programs (*clients*) join process groups and exchange ordered messages, as Corosync's CPG does. It
-sits between the *engine*, which provides membership and messaging, and the *manager*, the node's main cluster process.
-The daemon or a test creates the events and executes the effects in order.
+sits between the *engine*, which provides membership and messaging, and the manager. The daemon or a test creates the
+events and executes the effects in order.
 """
 
 from __future__ import annotations

@@ -1,10 +1,9 @@
 """Process groups for applications, built on the engine's views and totally ordered messages.
 
 The *engine* is the membership and messaging layer, and a *view* is its agreed list of members. This layer sits between
-the engine and the manager (the node's main cluster process), and passes the manager's traffic through unchanged. Its
-*clients* are the local programs that join groups. It decides each group's views, which client receives which message,
-and how much of the engine's queue clients may use. The engine orders the messages, and the host handles sockets and
-slow readers.
+the engine and the manager, and passes the manager's traffic through unchanged. Its *clients* are the local programs
+that join groups. It decides each group's views, which client receives which message, and how much of the engine's queue
+clients may use. The engine orders the messages, and the host handles sockets and slow readers.
 
 When nodes join or partitions merge, every node sends a *roster*, the list
 of its local group members. The last roster is delivered at the same point of the total order on every node. The view is

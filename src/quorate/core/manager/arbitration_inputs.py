@@ -1,4 +1,4 @@
-"""Connects arbitration (`core/arbitration`) to the rest of the manager, the node's main state machine.
+"""Connects arbitration (`core/arbitration`) to the rest of the manager.
 
 An *arbiter* is something other than a node that helps to decide which partition may continue. It leases a vote (a
 *grant*), objects to a node, or postpones a failover. This module passes facts from the replicated state to arbitration.

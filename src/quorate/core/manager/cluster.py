@@ -1,4 +1,4 @@
-"""The objects that all components (*parts*) of the manager share. The manager is a node's main cluster process.
+"""The objects that all components (*parts*) of the manager share.
 
 `ClusterKnowledge` is the cluster as this node currently knows it. `OutputCollector` gathers what the parts produce
 while they handle one event. This module makes no decisions.

@@ -1,4 +1,4 @@
-"""The subset of the node's settings (quorate.toml) that the manager, the node's main cluster process, needs.
+"""The subset of the node's settings (quorate.toml) that the manager needs.
 
 An arbiter is a tie-breaker that is not a node, and a promise is a node's guarantee to self-fence within a known time.
 """

@@ -2,8 +2,7 @@
 
 A node *promises* to run no services once it has had no answer from a majority of the votes for `off_ms`, so that the
 other nodes can fail over after waiting that long. Each such answer is a *renewal*. An arbiter (an external tie-breaker)
-answers by leasing its votes, which is called a *grant*. The feeder enforces the promise even if the manager, the node's
-main cluster process, hangs.
+answers by leasing its votes, which is called a *grant*. The feeder enforces the promise even if the manager hangs.
 
 The feeder knows nothing about the cluster, so the manager sends it instructions, the *terms*. They say:
 - whether services may be running here;

@@ -1,5 +1,4 @@
-"""Keeps a bug in a non-essential component, such as the alerts, from crashing the *manager*, the node's main cluster
-process.
+"""Keeps a bug in a non-essential component, such as the alerts, from crashing the manager.
 
 An exception normally makes the manager exit. If it is raised in an *optional part*, only that component is disabled.
 This is safe because such a part reads the replicated state, but changes it only through the replicated log. So the

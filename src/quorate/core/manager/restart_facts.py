@@ -1,4 +1,4 @@
-"""Lets a restarted *manager* (a node's main cluster process) continue where the previous one stopped.
+"""Lets a restarted manager continue where the previous one stopped.
 
 Services keep running when the manager crashes or is replaced. Its successor must not forget, for example, that a
 service may be running here, or that a lost node has already been fenced. So the manager saves such "facts" whenever

@@ -1,4 +1,4 @@
-"""Routes events inside the manager, a node's main cluster process.
+"""Routes events inside the manager.
 
 The manager consists of parts, each a state machine. This module lists which parts receive an event, and in which order.
 Each part declares its own events and timers (`core/parts`), so only the order is decided here.

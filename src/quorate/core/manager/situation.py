@@ -2,8 +2,8 @@
 do.
 
 What the partition may do is given by its `rights`: the permissions to keep services, to fence, to change the
-configuration and to take over services. The situation is the summary on which the components of the manager, the node's
-main cluster process, base their decisions.
+configuration and to take over services. The situation is the summary on which the components of the manager base their
+decisions.
 
 Terms:
 - engine: the membership and messaging layer. A view is one membership that it reports.

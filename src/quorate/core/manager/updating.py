@@ -1,4 +1,4 @@
-"""Drives a rolling update (`quorate update`) in the manager, the node's main daemon.
+"""Drives a rolling update (`quorate update`) in the manager.
 
 The DC writes each step of the update to the replicated log, and every member reports it. `core/update` computes the
 steps. This module decides when to ask for the next one.

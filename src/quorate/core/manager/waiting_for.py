@@ -7,11 +7,10 @@ no alert. The waits themselves are decided by quorum, arbitration, fencing and t
 A cluster that starts after a power cut waits for every node (`wait_for_all`), because a node that it has not seen may
 be running services alone. It does not wait for a node that a fence device or an operator has confirmed as off.
 
-An arbiter is a tie-breaker that is not a node. The engine is the membership and messaging process. The manager is a
-node's main cluster process. A promise is a node's guarantee to self-fence within a known time.
+An arbiter is a tie-breaker that is not a node. The engine is the membership and messaging process. A promise is a
+node's guarantee to self-fence within a known time.
 
-`say` builds a localized message from its code. The placeholder `look` holds a hint
-about what to check.
+The placeholder `look` holds a hint about what to check.
 """
 
 from __future__ import annotations

@@ -7,7 +7,7 @@ promise. It counts from the last moment at which a member of this partition coul
 4 of docs/decisions/0500-self-fencing-promises.md).
 
 A view is the agreed membership. `view.nodes` are the nodes whose engine (the membership process) is in it, and
-`view.members` are those whose manager (the main cluster process) is in it too.
+`view.members` are those whose manager is in it too.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """The embedded group communication engine, `heartbeat`, as one state machine without I/O for each node.
 
-The engine does the job of Corosync: membership and totally ordered messages. Its client is the manager, the node's main
-cluster process. The driver is the program that runs the engine and does its I/O. model/engine/group.py defines the
-contract with the manager, and interface.py the duties of the driver.
+The engine does the job of Corosync: membership and totally ordered messages. Its client is the manager. The driver is
+the program that runs the engine and does its I/O. model/engine/group.py defines the contract with the manager, and
+interface.py the duties of the driver.
 
 This module dispatches each event to the engine's parts: the failure detector, the neighbourhood (which node hears
 which), view changes, ordered delivery and the diagnosis of network problems. It also builds the heartbeats, detects

@@ -1,9 +1,9 @@
 """The data structures by which all members of one *view* (agreed member list) deliver messages in the same order.
 
 One member, the *coordinator*, numbers everything that is sent. A message takes this path:
-1. The manager (the node's main cluster process) hands it over as a *submission*, labelled with a number, its *token*,
-   so that it can match the outcome. `SubmissionQueue` packs or splits submissions into *blocks*, which go to the
-   coordinator. So far a block has only a *stream number*, its position among its sender's blocks in this view.
+1. The manager hands it over as a *submission*, labelled with a number, its *token*, so that it can match the outcome.
+   `SubmissionQueue` packs or splits submissions into *blocks*, which go to the coordinator. So far a block has only a
+   *stream number*, its position among its sender's blocks in this view.
 2. On the coordinator, `Sequencer` takes the senders in turn and gives each block its number in the total order. *Bulk*
    blocks have low priority.
 3. On every member, `OrderLog` holds the numbered blocks and finds those that are missing. It keeps a block until it is

@@ -1,7 +1,7 @@
 """Totally ordered delivery of messages across successive views, and the record of which managers take part.
 
-This is part of the engine, the node's messaging layer. Its client is the manager, the node's cluster manager process. A
-view is an agreed member list. core/messaging/rounds.py decides who is in a view and when it changes.
+This is part of the engine, the node's messaging layer. Its client is the manager. A view is an agreed member list.
+core/messaging/rounds.py decides who is in a view and when it changes.
 
 The manager hands over messages (submissions), each labelled with an ID (the field `token`). They are packed or split
 into blocks. A member sends its blocks to the view's coordinator, and resends them until it sees them in the order. The

@@ -1,7 +1,7 @@
 """Collects the output of the engine, the node's messaging layer.
 
 The engine does no I/O itself. It returns *effects*: packets to send, timers to set, and events for its client, the
-manager (the node's main cluster process).
+manager.
 
 The outbox chooses links for packets, paces slow links, and tracks timers. Control packets are sent on every link to a
 peer, except that large ones avoid slow links if there is a fast one. Other packets use the best link.

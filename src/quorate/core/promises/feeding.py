@@ -3,7 +3,7 @@ self-fence when it is cut off.
 
 The *promise* is that the node's services are off within `off_ms` after its last *renewal*, the last time that a
 majority of the votes answered it. The other nodes fail over after that time, so the promise must hold even if the
-manager, the node's main cluster process, hangs. A small separate process, the *feeder*, therefore enforces it.
+manager hangs. A small separate process, the *feeder*, therefore enforces it.
 
 For example, take an `off_ms` of 10 s and a watchdog timeout of 5 s. The feeder stops feeding 5 s after the last
 renewal, so that the watchdog resets the node in time. If a renewal still arrives, feeding resumes. If the node is still

@@ -6,8 +6,6 @@ which partition may act (quorum), how a node is stopped (fencing), or what is st
 An absent node is known to be stopped by exactly one kind of evidence (`StopEvidence`). A decision of an arbiter (an
 external tie-breaker) can be such evidence too. Anything else, and silence in particular, means "unknown", and unknown
 never counts as "stopped".
-
-In the comments below, the *manager* is a node's main cluster process.
 """
 
 from __future__ import annotations

@@ -5,7 +5,7 @@ A readiness check finds out whether a node could start a service. Each node repo
 a kind, the name of the thing that it describes, and a value ("" if the thing is absent).
 
 Each check takes the facts about one service on one node and on the reference node, where the service is known to work.
-It yields a severity and a localized message for each problem. `say` builds such a message from its code.
+It yields a severity and a localized message for each problem.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Recordings of the input of a manager (a node's cluster manager process), for later replay.
+"""Recordings of the input of a manager, for later replay.
 
 A recording contains each event with a digest of its effects and, from time to time, the manager's whole state
 (`checkpoint`).

@@ -1,4 +1,4 @@
-"""Serializes the whole state of the manager, a node's main cluster process, as a *checkpoint*.
+"""Serializes the whole state of the manager as a *checkpoint*.
 
 A recording consists of a checkpoint and the events that followed it. Replaying it reproduces the manager's decisions.
 

@@ -1,8 +1,8 @@
 """Migrates the manager state that an earlier release recorded to the classes of this release.
 
-A recording holds the saved state of a manager (a node's main cluster process), so that its events can be replayed. In
-it, each class is identified by a tag, a fixed name from the module `tags`. A part is one of the manager's state
-machines. After changing a recorded class, do the following:
+A recording holds the saved state of a manager, so that its events can be replayed. In it, each class is identified by a
+tag, a fixed name from the module `tags`. A part is one of the manager's state machines. After changing a recorded
+class, do the following:
 
 | Change | What to do |
 |---|---|

@@ -1,4 +1,4 @@
-"""Encodes and decodes the events in a recording of the manager, a node's main cluster process.
+"""Encodes and decodes the events in a recording of the manager.
 
 Each event is stored with the time at which it was handled and a digest of its *effects*, the outputs that the manager
 returned for it. A replay uses the digest to check that the event has the same effects again.

@@ -9,7 +9,7 @@ the same two steps, and gets the same result:
    node that has rebooted loses its history, so that it is probed again.
 
 Each view gets a number, its *epoch*, which every member records on disk (`promised` in a hello). A member is *synced*
-if it held the state of its previous view; a member whose manager (main cluster process) has just started is not.
+if it held the state of its previous view; a member whose manager has just started is not.
 
 A test such as `plan.rules_version >= entries.PROMISES` enables a newer behaviour only if all members support it. See
 also rules 4, 5, 6 and 8 of the log, in docs/dev/rules.md.

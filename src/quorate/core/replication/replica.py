@@ -1,8 +1,8 @@
 """The base class of a *replica*, a node's copy of the cluster state that the replicated log keeps equal on all members.
 
-The replica is part of the manager, the node's main cluster process. `entry_log` and `machine` extend this class. It
-holds the attributes that they share, and decides whether the configuration may change, which node is DC, and when this
-node must leave the group and resynchronize.
+The replica is part of the manager. `entry_log` and `machine` extend this class. It holds the attributes that they
+share, and decides whether the configuration may change, which node is DC, and when this node must leave the group and
+resynchronize.
 
 A *view* is an agreed membership, and its number is its *epoch*. Each member opens a view with a *hello*, a message that
 describes its state. The member is *synced* once it has the view's starting state on disk, or has reported a problem of

@@ -3,8 +3,8 @@
 The status section is discarded, except for the "holders" (nodes that left the cluster with resources still running),
 the suspended permissions (`overlap_permits`) and the nodes that were confirmed off (`confirmed_nodes`).
 
-This is used by the manager (the node's main cluster process) at startup, by tools that read the configuration while no
-manager runs, and by the configuration history.
+This is used by the manager at startup, by tools that read the configuration while no manager runs, and by the
+configuration history.
 """
 
 from __future__ import annotations

@@ -7,9 +7,8 @@ started it. So the records of that probe and that stop are marked "never seen" i
 (`model/cib/status_marks`). The marks go away when the agent gives a definite result.
 
 This is only safe on a *followed* node: one for which the replicated log has every action since its boot. A node becomes
-followed when its manager (main cluster process) joins for the first time after a boot. It stops being followed when
-something may have acted on it without the log's knowledge, such as another partition of a split cluster or another
-manager process.
+followed when its manager joins for the first time after a boot. It stops being followed when something may have acted
+on it without the log's knowledge, such as another partition of a split cluster or another manager process.
 """
 
 from __future__ import annotations

@@ -1,9 +1,8 @@
 """The states of the nodes and services of a running cluster, and the causes that the CIB status shows.
 
 `summary.summarize_health` builds its summary of the cluster from these. A *point* (`VerdictPoint`) is one statement of
-that summary, and its `next_step` is what the operator should do. `say` builds a localized message (`Sentence`) from its
-code. `reply` is the status reply of the manager (a node's main cluster process), and `ws` is the scheduler's working
-set.
+that summary, and its `next_step` is what the operator should do. `reply` is the status reply of the manager, and `ws`
+is the scheduler's working set.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
 """The facts that `quorate doctor`, the cluster's health check, examines, and a summary of the split-brain protection.
 
 Anything that could not be inspected keeps its default, and causes no finding. A "promise" is a node's guarantee to
-self-fence within a known time. An arbiter is a tie-breaker outside the cluster. The manager is a node's main cluster
-process.
+self-fence within a known time. An arbiter is a tie-breaker outside the cluster.
 """
 
 from __future__ import annotations

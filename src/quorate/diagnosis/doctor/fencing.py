@@ -7,7 +7,7 @@ Only a fence device can then decide between them. A watchdog cannot, because nei
 self-fence.
 
 A *promise* is a node's guarantee to self-fence within a known time, and an *arbiter* is a tie-breaker outside the
-cluster. `say` builds a localized message from its code.
+cluster.
 """
 
 from __future__ import annotations

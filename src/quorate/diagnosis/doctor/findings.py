@@ -2,7 +2,7 @@
 
 A `Finding` is a problem with its remedy, such as a node without a fence device. The *verdict* is the summary of the
 cluster's current state, and a `VerdictPoint` is one statement in it, such as that a service is down. `LocalizedText`
-and `Sentence` are localized messages, and `say` builds one from its code.
+and `Sentence` are localized messages.
 """
 
 from __future__ import annotations

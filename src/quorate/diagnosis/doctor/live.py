@@ -4,8 +4,7 @@ This module reports missing nodes and network paths with their causes, nodes tha
 unhealthy, and problems of each machine.
 
 `points` are the statements of the cluster's health summary, such as that a service is down. A *wait* is something that
-the manager (a node's main cluster process) is waiting for, such as fencing. `say` builds a localized message from its
-code. A node is `in_view` if it is in the current membership.
+the manager is waiting for, such as fencing. A node is `in_view` if it is in the current membership.
 
 Among the codes of network problems, "wire-..." is a symptom and "cause-..." is its diagnosed cause.
 """

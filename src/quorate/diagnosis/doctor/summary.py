@@ -4,12 +4,10 @@ The console, `crm_mon`, the doctor, the API and the metrics all show it. The ord
 node failure would take down, then the rest. The first point is the overall answer, so it must be true on its own. A
 point's `next_step` is what the operator should do next.
 
-The summary is built from the CIB status and from `reply`, the status reply of the manager (a node's main cluster
-process). The age and the first cause of an outage come from the incident record in that reply. Problems that are
-already over are left out.
+The summary is built from the CIB status and from `reply`, the status reply of the manager. The age and the first cause
+of an outage come from the incident record in that reply. Problems that are already over are left out.
 
-`say` builds a localized message (`LocalizedText`, `Sentence`) from its code. The codes passed to `make_point` name
-messages in `quorate.model.words.english.cluster`.
+The codes passed to `make_point` name messages in `quorate.model.words.english.cluster`.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
-"""The ledger: an on-disk list of the agent actions in flight, so that a restarted manager (the node's main cluster
-daemon) can clean up after its predecessor.
+"""The ledger: an on-disk list of the agent actions in flight, so that a restarted manager can clean up after its
+predecessor.
 
 If the manager dies during a `start`, the agent keeps running and could collide with the next manager's actions. So an
 entry is written before each agent is executed, and removed afterwards. A restarted manager kills the process groups of

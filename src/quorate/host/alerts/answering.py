@@ -1,7 +1,6 @@
 """Handles an operator's HTTP answer to an alert that asks a question, such as "Fail over now?".
 
-The answer is a signed token, which this module extracts and passes to the manager (the node's main cluster daemon) for
-validation.
+The answer is a signed token, which this module extracts and passes to the manager for validation.
 
 Both the standalone answer receiver and the web console call `respond`, which decides what a request does and what the
 response says. Each of them only renders the response on its own page.

@@ -1,6 +1,5 @@
 """The answer receiver: a small HTTP server, in its own process, that turns an operator's click on a link in an alert
-into a request to the manager (the node's main cluster daemon). The link carries a signed token with the operator's
-decision.
+into a request to the manager. The link carries a signed token with the operator's decision.
 
 The receiver holds no key, decides nothing and has no privileges. Another daemon of the node (`peer_requests/answers`)
 forwards the token to the manager, and the receiver shows the manager's reply. The module `answering` decides what a

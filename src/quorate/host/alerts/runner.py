@@ -1,4 +1,4 @@
-"""Runs alert agents for the manager (the node's main cluster daemon).
+"""Runs alert agents for the manager.
 
 An agent gets Pacemaker's alert environment and the least privileges. Its process group is killed at the timeout.
 

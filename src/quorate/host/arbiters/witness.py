@@ -2,8 +2,8 @@
 partition may run resources.
 
 The node reports its state to the witness continuously. It also asks the witness for the grant, a lease that lets the
-node's partition run resources. The reported state comes from the manager (the node's main cluster daemon), so a node
-whose manager hangs reports nothing. For the options, see `model/arbiters.KIND_OPTIONS`.
+node's partition run resources. The reported state comes from the manager, so a node whose manager hangs reports
+nothing. For the options, see `model/arbiters.KIND_OPTIONS`.
 
 A response is trusted only if it is complete and matches the request (`Question`). Anything else gives the verdict
 `SILENT` (no answer) with the cause.

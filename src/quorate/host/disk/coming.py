@@ -4,9 +4,8 @@ vote helps to decide which partition may run resources. Each node accesses it th
 A new disk's vote is needed before the settings change that adds it is complete: if a node is lost during the change,
 only the disk can give the remaining nodes quorum. Its disk process must therefore start early.
 
-When the manager (the node's main cluster daemon) queries such a disk and finds no disk process, it records the disk in
-this file. The supervisor (the node's parent process) then starts one, and clears the list once the new settings are in
-effect.
+When the manager queries such a disk and finds no disk process, it records the disk in this file. The supervisor (the
+node's parent process) then starts one, and clears the list once the new settings are in effect.
 """
 
 from __future__ import annotations

@@ -5,7 +5,7 @@ of kind "disk". A node runs one disk process per quorum disk, and only that proc
 
 The process has four jobs. The state machine `DiskNode` (`core/arbitration/disk`) makes the decisions for all of them.
 - It writes the disk heartbeat.
-- It answers requests (`Question`) from the manager, the node's main daemon, on a socket.
+- It answers requests (`Question`) from the manager on a socket.
 - It self-fences the node when it finds a poison pill (`Letter`), whatever the manager does.
 - While the state machine reports that it is healthy, it updates a liveness timestamp in shared memory. The
   watchdog process reads that timestamp, and with it the number of spare disks (`core/arbitration/disk_majority`).

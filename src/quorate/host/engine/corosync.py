@@ -1,6 +1,6 @@
-"""The engine process on top of Corosync. The engine gives the manager (the daemon that runs resources) views
-(membership lists) and ordered messages. This module connects the state machine `CorosyncGroup` (`core/corosync`) to the
-library handles, the timers and the manager's socket.
+"""The engine process on top of Corosync. The engine gives the manager views (membership lists) and ordered messages.
+This module connects the state machine `CorosyncGroup` (`core/corosync`) to the library handles, the timers and the
+manager's socket.
 
 The manager uses the same socket and the same messages as with quorate's built-in alternative to Corosync. This process
 always reads what Corosync has queued for it, because Corosync's memory use would otherwise grow without bound. Messages

@@ -1,10 +1,9 @@
 """The process of quorate's own engine, which replaces Corosync: sockets, encryption and timers around the state machine
 `HeartbeatEngine` (`core/messaging`).
 
-The engine provides heartbeats, views (agreed membership lists) and ordered messages. Its main client is the manager,
-the daemon that runs resources. The manager talks to it over a Unix socket (root or the same user only), using the
-messages of `model/engine/group`. A manager that does not drain its socket, or whose liveness timestamp is too old,
-counts as absent.
+The engine provides heartbeats, views (agreed membership lists) and ordered messages. Its main client is the manager.
+The manager talks to it over a Unix socket (root or the same user only), using the messages of `model/engine/group`. A
+manager that does not drain its socket, or whose liveness timestamp is too old, counts as absent.
 
 The engine must be on time under any load. It has its own epoll loop instead of asyncio, with few objects, no garbage to
 collect and few imports. It runs with real-time scheduling and locked memory, and owns all links and the key.

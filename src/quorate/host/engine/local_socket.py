@@ -2,7 +2,7 @@
 Corosync, serve it from their main loop. It has three kinds of client, and a connection's first message shows which kind
 it is:
 
-- The manager, the daemon that runs resources. Its messages (`model/engine/group`) go to the engine's state machine.
+- The manager. Its messages (`model/engine/group`) go to the engine's state machine.
 - Programs that use application groups (like Corosync's CPG). Their messages go to the group layer (`core/groups`).
 - Operators, whose requests (`model/engine/control`) query or reload the cluster keys.
 

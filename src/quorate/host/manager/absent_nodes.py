@@ -1,5 +1,4 @@
-"""Looks for signs that a node is still alive although it is not in the cluster. It runs in the manager (the node's main
-cluster daemon).
+"""Looks for signs that a node is still alive although it is not in the cluster. It runs in the manager.
 
 Examples are a reply to a ping, or an ICMP error with which the absent node's kernel refuses a heartbeat. Such signs
 hint at what keeps that node from joining. They also let the cluster check an operator's claim that it is powered off.

@@ -1,4 +1,4 @@
-"""Connects the manager (the node's main cluster daemon) to the watchdog feeder, through shared memory.
+"""Connects the manager to the watchdog feeder, through shared memory.
 
 The feeder is the process that feeds the watchdog. A node that runs services needs regular *renewals*, which are
 confirmations from a majority that it is still a member. Without them the feeder stops, so that the node resets before

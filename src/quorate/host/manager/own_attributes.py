@@ -1,5 +1,5 @@
 """Publishes facts about this node as transient node attributes, so that the other nodes can rely on them. It runs in
-the manager (the node's main cluster daemon).
+the manager.
 
 The facts are:
 - The watchdog is not armed.

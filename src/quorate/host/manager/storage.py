@@ -1,5 +1,5 @@
 """Stores the manager's state on disk: numbered copies of the whole CIB (generations), a journal of the changes since
-the latest copy, and the node's promise in the replication protocol. The manager is the node's main cluster daemon.
+the latest copy, and the node's promise in the replication protocol.
 
 The nodes replicate the CIB through a log, as in Raft. An *epoch* corresponds to a Raft term, and a node *promises* to
 accept nothing from an older epoch. A *lineage* is a stretch of the log, numbered after the epoch in which it

@@ -1,8 +1,8 @@
 """Receive SIGTERM and SIGINT together with their sender, which Python's signal handlers do not report.
 
 The signals stay blocked and are read from a descriptor. The supervisor (the node's parent process) forwards such a
-signal to the manager (the main cluster daemon). It uses sigqueue, and puts the original sender's PID into the signal's
-value. Source: signalfd(2), sigqueue(3).
+signal to the manager. It uses sigqueue, and puts the original sender's PID into the signal's value. Source:
+signalfd(2), sigqueue(3).
 """
 
 from __future__ import annotations

@@ -1,6 +1,5 @@
-"""The cluster's side of the connections to remote nodes, as in Pacemaker Remote. It runs in the manager (the node's
-main cluster daemon), whose state machine sends it three commands: `CallRemote` (connect), `ToRemote` (send) and
-`HangUp` (disconnect).
+"""The cluster's side of the connections to remote nodes, as in Pacemaker Remote. It runs in the manager, whose state
+machine sends it three commands: `CallRemote` (connect), `ToRemote` (send) and `HangUp` (disconnect).
 
 Commands that run on a remote node are clients of this manager, like those on its local socket. Their requests arrive as
 `remote.Question`. Only some requests are allowed, because a remote node is not a member (`core/remotes/rights`).

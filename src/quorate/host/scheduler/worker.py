@@ -1,5 +1,5 @@
-"""The scheduler worker: a long-lived process that computes transition graphs for the manager, the node's main cluster
-daemon. It does one run at a time, so that a large run delays nothing else on the node.
+"""The scheduler worker: a long-lived process that computes transition graphs for the manager. It does one run at a
+time, so that a large run delays nothing else on the node.
 
 It listens on `RUN_DIR/scheduler.sock` (same user only) for length-prefixed msgpack messages, and answers each
 `SchedulerJob` with a `SchedulerResult`. Inputs are saved for troubleshooting as `STATE_DIR/pengine/pe-input-N.bz2`, up

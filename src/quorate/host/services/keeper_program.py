@@ -1,5 +1,5 @@
 """The keeper: a wrapper process that runs one resource agent action, such as a start, and records which processes the
-action leaves running. The *manager*, quorate's main daemon, starts it and reads the record.
+action leaves running. The manager starts it and reads the record.
 
 Usage: `python -IBS keeper_program.py GROUP RECORD AGENT ACTION`. The keeper enters the service's cgroup GROUP
 ("" if there is none). Every process that is orphaned while the agent runs becomes the keeper's child

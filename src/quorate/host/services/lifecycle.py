@@ -15,8 +15,8 @@ example, the nginx master is a main process and its workers are not. A service i
 4. After a successful stop, the remaining processes of the service are killed. Other processes that its actions started
    are recorded as *left running*.
 
-This code runs in the *manager*, quorate's main daemon. A *survey* is a snapshot of a service's live processes. The
-module `known` holds the main processes, `exits` watches them, and `clearing` kills what a stop leaves.
+This code runs in the manager. A *survey* is a snapshot of a service's live processes. The module `known` holds the main
+processes, `exits` watches them, and `clearing` kills what a stop leaves.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Liveness timestamps ("stamps") in shared memory, by which a process shows that it is not hung.
 
-For example, the event loop of the *manager* (the main cluster daemon) updates its stamp four times a second. The node's
-other processes read the stamp, and treat the manager as hung if it gets too old. The process that writes disk
-heartbeats and the one that feeds the watchdog (the *feeder*) have stamps too.
+For example, the event loop of the manager updates its stamp four times a second. The node's other processes read the
+stamp, and treat the manager as hung if it gets too old. The process that writes disk heartbeats and the one that feeds
+the watchdog (the *feeder*) have stamps too.
 
 A stamp is a 32-byte file in the run directory that all these processes map. It holds a magic number, the time of the
 last update (CLOCK_BOOTTIME, in ns), the PID, and a 32-bit status that the writer defines. The manager's status is the

@@ -1,5 +1,5 @@
-"""The Unix socket for clients of the manager (the node's main cluster daemon) and of `quorate remote`: access control,
-and limits on request sizes and slow readers. The framing is that of `model/messages/protocol`.
+"""The Unix socket for clients of the manager and of `quorate remote`: access control, and limits on request sizes and
+slow readers. The framing is that of `model/messages/protocol`.
 
 Root, the user who runs the manager, and members of the group haclient may connect. If the socket file's permissions
 were changed to let other users in, they get one reply that refuses them.

@@ -1,5 +1,4 @@
-"""The client with which a node's processes and commands send requests to its manager (the node's main cluster daemon),
-using one connection per request.
+"""The client with which a node's processes and commands send requests to its manager, using one connection per request.
 
 No request is retried here. Commands that must survive a restart of the manager, and make a change exactly once, use
 `tools.client`.

@@ -4,9 +4,9 @@ The updater is a separate systemd unit, because it stops and starts the cluster'
 lock (a logind inhibitor) while `quorate reload` replaces all other processes. It uses the same socket as any command,
 so it works the same on a cluster node and on a remote node. The decisions are made in `core/update/updater`.
 
-A *run* is one rolling update of the cluster. At each step of the run, the updater gets a *task* from the manager
-(quorate's main daemon), such as listing the available updates (a *survey*), installing them or rebooting. It saves its
-progress on disk as an `UpdateJob`, so that it can continue after a reboot.
+A *run* is one rolling update of the cluster. At each step of the run, the updater gets a *task* from the manager, such
+as listing the available updates (a *survey*), installing them or rebooting. It saves its progress on disk as an
+`UpdateJob`, so that it can continue after a reboot.
 
 Exit codes: 0 if it was asked to stop, 1 if its directory cannot be used, 78 for a configuration error.
 """

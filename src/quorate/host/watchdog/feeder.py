@@ -6,8 +6,8 @@ the watchdog, or by resetting the node itself if there is no watchdog.
 
 The node *promises* to have its services off within `off_ms` after a majority last confirmed its membership. Each such
 confirmation is a *renewal*. The feeder reads the renewals from shared memory. It also reads the *terms* (`FeederTerms`)
-there, in which the *manager* (the main cluster daemon) says which promise to keep and whether services are running.
-`PromiseEnforcer` decides from both whether to feed.
+there, in which the manager says which promise to keep and whether services are running. `PromiseEnforcer` decides from
+both whether to feed.
 
 The feeder also stops feeding if a *disk process*, which writes this node's heartbeat to a quorum disk, is unhealthy.
 Several disks count by majority. The feeder has real-time priority and never accesses a disk itself.

@@ -6,8 +6,7 @@ having left the cluster with those services running (docs/decisions/0260), so th
 cannot reach a node that still runs Pacemaker, and must not fence it for that. Startup fencing is therefore paused along
 with resource management (`PAUSE_OPTIONS`).
 
-This module also reports what behaves differently in quorate. Each `BehaviourDifference` has a localized message, which
-`say` builds from its code.
+This module also reports what behaves differently in quorate. Each `BehaviourDifference` has a localized message.
 """
 
 from __future__ import annotations

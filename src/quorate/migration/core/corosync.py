@@ -2,7 +2,7 @@
 
 This module converts the links, the timeouts and the quorum options, and suggests a replacement for a quorum device. The
 module `members` determines the nodes. The module `other_settings` accounts for all other keys. Each
-`BehaviourDifference` has a localized message, which `say` builds from its code.
+`BehaviourDifference` has a localized message.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Keep a node's operation history across `quorate reload`, which replaces the cluster software while the services keep
 running.
 
-A private node attribute marks the node during the reload. The new manager (quorate's main daemon on the node) takes
-over the running resources, so the node's history stays valid. There are three exceptions:
+A private node attribute marks the node during the reload. The new manager takes over the running resources, so the
+node's history stays valid. There are three exceptions:
 
 - Recurring monitors are removed from the history, so that the scheduler starts them again.
 - A resource is probed if the history does not show its state clearly.

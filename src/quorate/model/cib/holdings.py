@@ -1,8 +1,7 @@
 """Determine from a node's operation history which resources may be running there.
 
-The cluster uses this when a node leaves, when its history is cleaned up, and when its manager (quorate's main daemon)
-restarts. In each case it must not forget a resource that may still be running. Two marks in the status section record
-such knowledge:
+The cluster uses this when a node leaves, when its history is cleaned up, and when its manager restarts. In each case it
+must not forget a resource that may still be running. Two marks in the status section record such knowledge:
 
 - A node is a *holder* if it has left the cluster while resources may still run on it, as in maintenance mode.
 - A resource is *sought* on a node if its history there was cleared while it may have been running. It must be probed.

@@ -1,8 +1,8 @@
 """Evaluates XPath searches on the CIB at bounded cost, and turns their results into changes that need no search.
 
-An arbitrary XPath can take very long, and must not stall the manager (quorate's main daemon). The manager therefore
-evaluates only *quick* searches, whose time is linear in the size of the document. A *test* is a condition in an XPath
-predicate, such as `@name='x'`.
+An arbitrary XPath can take very long, and must not stall the manager. The manager therefore evaluates only *quick*
+searches, whose time is linear in the size of the document. A *test* is a condition in an XPath predicate, such as
+`@name='x'`.
 """
 
 from __future__ import annotations

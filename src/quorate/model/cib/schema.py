@@ -1,8 +1,7 @@
 """Validate a CIB or an edit against the schema in `grammar`, and upgrade a CIB to the newest schema.
 
-IDs must be unique, and references must resolve. Every error names the element, ID and line, and gives a remedy; `say`
-builds these localized messages from their codes. The status section is not validated, nor is a document whose
-`validate-with` is "none".
+IDs must be unique, and references must resolve. Every error names the element, ID and line, and gives a remedy. The
+status section is not validated, nor is a document whose `validate-with` is "none".
 """
 
 from __future__ import annotations

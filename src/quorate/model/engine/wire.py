@@ -2,7 +2,7 @@
 
 The packets serve two purposes. Heartbeats and view changes establish the *view*, which is the agreed list of members.
 Within a view, the members send their messages to one of them, the *coordinator*, which numbers the messages and so
-defines their order. The messages come from each node's *manager*, the daemon that runs resources.
+defines their order. The messages come from each node's manager.
 
 Encryption is done in `host/engine/seal`, and the packets are handled in `core/messaging`. An *incarnation* is the
 random ID of one start of an engine, and the *key epoch* is the generation number of the cluster's key.

@@ -1,5 +1,5 @@
 """Find problems in the fencing configuration before fencing is needed. Each finding is one localized message (a
-`Sentence`, which `say` builds from its code) with its remedy.
+`Sentence`) with its remedy.
 
 It reports a node that no device can fence, a level whose device is missing or cannot fence its target, a device for
 nodes that do not exist, and options with invalid values. It does not run agents. Their requirements for parameters are

@@ -3,8 +3,7 @@
 tomllib does not report the line of a key, so lines are found by pattern matching. If the line is not found, the error
 is reported without one.
 
-`say` builds a localized message (a `Sentence`) from its code. `Sentence | str` is such a message or plain text, and `in_words`
-renders either as text.
+`Sentence | str` is such a message or plain text, and `in_words` renders either as text.
 """
 
 from __future__ import annotations

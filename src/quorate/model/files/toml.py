@@ -5,7 +5,7 @@ function `validate` for the conditions between fields. That function yields (pat
 a path such as ("nodes", 0, "address"). quorate.toml uses a table of keys instead of a Struct
 (`model/settings/parser.py`).
 
-A problem or a remedy is a localized message, which `say` builds from its code, or plain text.
+A problem or a remedy is a localized message, or plain text.
 """
 
 from __future__ import annotations

@@ -1,5 +1,4 @@
-"""The permissions for each type of request to the manager (quorate's main daemon), taken from the authorization table
-in `model/access/table`.
+"""The permissions for each type of request to the manager, taken from the authorization table in `model/access/table`.
 
 A *restricted* user is a member of the group haclient to whom ACLs apply. `Share` says how far such a user may use a
 request: for example, not at all, or only for the parts of the CIB that the ACLs make writable.

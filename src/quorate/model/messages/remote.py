@@ -1,5 +1,5 @@
 """The messages between a remote node and its *host* (docs/decisions/0190). The host is the cluster node that serves the
-remote node's connection, and its manager (quorate's main daemon) is the other end.
+remote node's connection, and its manager is the other end.
 
 The remote node sends the first message (`RemoteHello`). The manager begins the session (`Begin`), and the remote node
 accepts it (`Ready`) or refuses (`CallerRefused`). After that, entries of the cluster's replicated log go to the remote

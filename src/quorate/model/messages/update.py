@@ -1,5 +1,5 @@
-"""The request that `quorate update` sends to the manager (quorate's main daemon) to control a rolling update. It is
-part of `model/messages/protocol`.
+"""The request that `quorate update` sends to the manager to control a rolling update. It is part of
+`model/messages/protocol`.
 
 A *run* is one rolling update of the cluster, and a *turn* is one node's part in it.
 """

@@ -4,8 +4,8 @@ The console runs unprivileged and cannot authenticate anyone itself. It sends th
 process (the peer RPC service), together with the credential that it has received. That credential is called the
 `proof`. It is either the word `session` and a cookie, or the word `token` and a token.
 
-A request for the manager (quorate's main daemon) is wrapped in a `ForwardedRequest`, together with the proof. Without a
-proof, the console may send only the few requests that `peer_requests/visitors/console_socket` lists.
+A request for the manager is wrapped in a `ForwardedRequest`, together with the proof. Without a proof, the console may
+send only the few requests that `peer_requests/visitors/console_socket` lists.
 
 There are two kinds of links. A login link has a single-use `code`. The link in an alert lets the person on duty see
 that alert's incident.

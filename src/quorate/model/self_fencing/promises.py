@@ -10,7 +10,6 @@ There are two kinds of voters:
 
 Three processes on each node take part:
 - The *engine* exchanges heartbeats with the other nodes.
-- The *manager* is quorate's main daemon.
 - The *feeder* feeds the watchdog and enforces the promise.
 
 Source: docs/decisions/0500-self-fencing-promises.md.

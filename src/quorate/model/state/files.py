@@ -7,8 +7,8 @@ Each agreed membership has a number, its *epoch*. If that membership may change 
 called a *lineage*, which is comparable to a Raft term. A position in the log consists of a lineage and an index. The
 file `promise` holds the highest epoch that the node has promised to follow, like a Paxos acceptor's promise.
 
-`host/manager/storage` writes the files and handles corruption. `quorate doctor` reads them when the manager (quorate's
-main daemon) is not running. This module does no I/O. A file without a valid checksum is rejected.
+`host/manager/storage` writes the files and handles corruption. `quorate doctor` reads them when the manager is not
+running. This module does no I/O. A file without a valid checksum is rejected.
 """
 
 from __future__ import annotations

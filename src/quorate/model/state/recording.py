@@ -1,5 +1,4 @@
-"""The file format of a recording, which holds the inputs of a node's manager (quorate's main daemon) so that they can
-be replayed.
+"""The file format of a recording, which holds the inputs of a node's manager so that they can be replayed.
 
 A file is one compressed stream, divided into frames with checksums. The first frame is the `RecordingHeader`. Each
 later frame holds about a second of inputs. `host/manager/recorder` writes the files, and `analysis/replay` and

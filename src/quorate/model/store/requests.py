@@ -5,7 +5,7 @@ The store is replicated between two nodes, and has etcd's keys, leases, transact
 may have several requests in flight.
 
 A *claim* is a named lock that only one holder can have at a time. The *generation* is a counter that grows whenever the
-set of in-sync disks changes. The *manager* is quorate's main daemon.
+set of in-sync disks changes.
 """
 
 from __future__ import annotations

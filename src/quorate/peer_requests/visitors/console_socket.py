@@ -1,5 +1,5 @@
-"""The socket for the web console's requests. Each is forwarded to the manager (quorate's main daemon) in the name of an
-authenticated user, or refused.
+"""The socket for the web console's requests. Each is forwarded to the manager in the name of an authenticated user, or
+refused.
 
 This module runs as root, inside the peer RPC service (a helper daemon). The manager lets root act in any user's name,
 so this module must check each user first. The permissions of the socket's directory keep everyone but the console out.

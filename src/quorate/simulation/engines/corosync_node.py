@@ -2,8 +2,7 @@
 Corosync next to it.
 
 This module makes no cluster decisions. The node has three processes instead of two: Corosync (the model in `corosync`),
-the engine that is its client (`CorosyncGroup`, driven as `host/engine/corosync` does), and the manager (the cluster
-resource manager).
+the engine that is its client (`CorosyncGroup`, driven as `host/engine/corosync` does), and the manager.
 
 Each can be killed or stopped separately. A stopped engine receives Corosync's events when it resumes. A stopped
 Corosync blocks the engine at its next call. A killed Corosync is restarted by the supervisor, and the engine connects

@@ -1,8 +1,7 @@
 """Simulated nodes with quorate's own engine (its membership and messaging layer, which replaces Corosync). Each runs
 the real `HeartbeatEngine`, and every packet crosses the simulated network.
 
-The engine's client is the manager, the main process of a node. An incarnation is a number that identifies one run of
-the engine or the manager.
+The engine's client is the manager. An incarnation is a number that identifies one run of the engine or the manager.
 """
 
 from __future__ import annotations

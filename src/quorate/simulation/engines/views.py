@@ -6,7 +6,7 @@ most of the cost of simulating a cluster. Here a view follows directly from the 
 are running.
 
 Terms:
-- engine: the process that provides the group layer on a node. Its client is the manager, the node's main process.
+- engine: the process that provides the group layer on a node. Its client is the manager.
 - ring: a set of engines that can all reach each other. Its coordinator, the node with the lowest id, orders the
   messages.
 - view: an agreed membership. It consists of a ring and the managers that have joined it.

@@ -1,8 +1,8 @@
 """Simulated faults on the nodes themselves: of their machines, their processes, their services and Corosync.
 
-Each node runs a manager (the cluster resource manager), an engine (membership and messaging), and a supervisor that
-restarts them. Each fault lasts for `duration_ns`: `begin` applies it and `end` undoes it. `draw` creates one at random,
-and `fenceable_nodes` names the nodes that the cluster may fence because of it.
+Each node runs a manager, an engine (membership and messaging), and a supervisor that restarts them. Each fault lasts
+for `duration_ns`: `begin` applies it and `end` undoes it. `draw` creates one at random, and `fenceable_nodes` names the
+nodes that the cluster may fence because of it.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The backend for a running cluster. It sends requests to the manager, this node's main daemon."""
+"""The backend for a running cluster. It sends requests to the manager."""
 
 from __future__ import annotations
 

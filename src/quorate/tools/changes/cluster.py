@@ -1,8 +1,8 @@
 """Access to the running cluster for the commands that change or list its settings.
 
-The manager, this node's main daemon, provides the cluster-wide settings (`AgreedSettings`) and accepts changes to them.
-Each node also runs a helper process for requests from other nodes, the *peer RPC service*. Through it, this module asks
-each node whether it could use proposed settings, or tells it to rewrite its quorate.toml.
+The manager provides the cluster-wide settings (`AgreedSettings`) and accepts changes to them. Each node also runs a
+helper process for requests from other nodes, the *peer RPC service*. Through it, this module asks each node whether it
+could use proposed settings, or tells it to rewrite its quorate.toml.
 """
 
 from __future__ import annotations

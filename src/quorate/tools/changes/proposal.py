@@ -1,8 +1,7 @@
 """The procedure that every change of the cluster-wide settings follows.
 
 A command reads the settings that the nodes have agreed on (`AgreedSettings`) and builds the next ones. This module then
-has all nodes check them, shows the difference, asks for confirmation, and proposes them to the manager, this node's
-main daemon.
+has all nodes check them, shows the difference, asks for confirmation, and proposes them to the manager.
 
 Nothing changes before the last step, which is atomic: the manager replies when every member uses the new settings.
 """

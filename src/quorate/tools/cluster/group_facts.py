@@ -1,9 +1,9 @@
 """The data behind quorate's versions of corosync-quorumtool, corosync-cfgtool and corosync-cmapctl.
 
 A node's membership layer, its *engine*, is either quorate's embedded one (`engine = "heartbeat"`) or Corosync. With the
-embedded engine, the data comes from quorate.toml and from the manager, the node's main daemon. With Corosync, or
-without a quorate.toml, Corosync's real command is run instead. This module also presents the data as cmap keys. The
-output formats follow corosync 3.1.7 and are in `pacemaker_commands/corosync_*`.
+embedded engine, the data comes from quorate.toml and from the manager. With Corosync, or without a quorate.toml,
+Corosync's real command is run instead. This module also presents the data as cmap keys. The output formats follow
+corosync 3.1.7 and are in `pacemaker_commands/corosync_*`.
 """
 
 from __future__ import annotations

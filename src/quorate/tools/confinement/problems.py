@@ -1,8 +1,7 @@
 """Finds quorate processes that SELinux or AppArmor does not confine, and accesses that were denied.
 
 `quorate doctor` and `quorate confinement` show these problems, each with the commands that fix it. A *role* is a kind
-of quorate process that has its own SELinux domain or AppArmor profile, such as "console". `say(code)` builds a
-translatable message.
+of quorate process that has its own SELinux domain or AppArmor profile, such as "console".
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Finds the cluster ports that this node's firewall blocks, and the commands that open them.
 
 `quorate doctor` uses this. It evaluates the nftables and iptables rules that are loaded in the kernel, whichever tool
-wrote them. Only root can read these rules. `say` builds a message for the user from its code.
+wrote them. Only root can read these rules.
 """
 
 from __future__ import annotations

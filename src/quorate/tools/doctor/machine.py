@@ -1,8 +1,8 @@
 """The checks of `quorate doctor` on the local machine: NICs, time zone, cgroups, automatic updaters and quorate's
 key-value store.
 
-Each check yields `MachineProblem`s. `localized_message` holds the message, which `say` builds from a message code, and
-`lines` holds shell commands that fix the problem.
+Each check yields `MachineProblem`s. `localized_message` holds the message, and `lines` holds shell commands that fix
+the problem.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Checks this machine's LVM, udev, mdadm and SCSI target configuration for settings that endanger storage sets.
 
 A storage set is a RAID with its volumes that fails over between nodes. A "front" is the device-mapper device
-(`front-*`) through which a volume is exported. These problems matter only if the cluster has storage sets, so `quorate
-doctor` does not show them otherwise. `say` builds a message for the user from its code.
+(`front-*`) through which a volume is exported. These problems matter only if the cluster has storage sets, so
+`quorate doctor` does not show them otherwise.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Reads a node's stored state for `quorate doctor`: the configuration, and how long resource agents took.
 
-This changes nothing, and works while the manager (the node's main daemon) is down. The manager stores the CIB as
-numbered full snapshots, called *generations*, and as *journals* of the changes made after each snapshot.
+This changes nothing, and works while the manager is down. The manager stores the CIB as numbered full snapshots, called
+*generations*, and as *journals* of the changes made after each snapshot.
 """
 
 from __future__ import annotations

@@ -3,8 +3,7 @@ take down.
 
 The lines have two sources:
 
-- Banners are the warnings of the manager (the node's cluster daemon), including what it is waiting for. They arrive in
-  its `StatusReply`.
+- Banners are the warnings of the manager, including what it is waiting for. They arrive in its `StatusReply`.
 - Headlines show the findings of the health check, called *points* (`VerdictPoint`, from `summarize_health`). Each has a
   rank: `OUTAGE` for a current outage, `RISK` for one that the next node failure would cause, and `OTHER` for the rest.
 

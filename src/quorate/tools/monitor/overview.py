@@ -1,6 +1,6 @@
 """The commands `quorate status` and `quorate links`, which show the services, the nodes, the quorum and the links.
 
-All data comes from one reply of the manager (the node's cluster daemon).
+All data comes from one reply of the manager.
 
 Terms in the output:
 - engine: the membership layer, which is either quorate's own or Corosync.

@@ -1,8 +1,8 @@
 """The cluster status as a single value: the unpacked CIB plus the data that the CIB does not hold.
 
-`build_status` takes a CIB and, for a live cluster, the `StatusReply` of the manager (the node's cluster daemon). All
-crm_mon renderers get their data from this module. It makes no scheduling decisions; it only looks up which operations,
-failures, bans and fencing events to show.
+`build_status` takes a CIB and, for a live cluster, the `StatusReply` of the manager. All crm_mon renderers get their
+data from this module. It makes no scheduling decisions; it only looks up which operations, failures, bans and fencing
+events to show.
 """
 
 from __future__ import annotations

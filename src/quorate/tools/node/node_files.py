@@ -1,7 +1,7 @@
 """Helpers through which commands inspect the local node.
 
-They read and write quorate.toml and the cluster key, check whether an address is local, check whether the manager (the
-node's cluster daemon) is running, and wait for nodes to leave the cluster.
+They read and write quorate.toml and the cluster key, check whether an address is local, check whether the manager is
+running, and wait for nodes to leave the cluster.
 """
 
 from __future__ import annotations

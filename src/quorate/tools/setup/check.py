@@ -6,8 +6,7 @@ help to decide quorum) and the web console.
 Each check yields `MachineProblem` objects with these fields:
 - `is_fatal`: the node cannot run.
 - `place`: where the problem is.
-- `localized_message`: the problem and its remedy, as a localizable message. `say(code, ...)` builds one from the
-  message catalog.
+- `localized_message`: the problem and its remedy, as a localizable message.
 - `lines`: the commands that fix the problem.
 - `is_refused`: this user was not permitted to make the check.
 - `code`: the problem's code in `quorate doctor`.

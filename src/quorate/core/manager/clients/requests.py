@@ -11,8 +11,8 @@ The work is done by the other modules of this package:
 
 This module also notifies subscribed clients when the state of the cluster changes.
 
-The *manager* is the node's main state machine. A *view* is an agreed membership, and the *replica* is this node's copy
-of the replicated log. The module `rights` decides what a remote node may request.
+A *view* is an agreed membership, and the *replica* is this node's copy of the replicated log. The module `rights`
+decides what a remote node may request.
 """
 
 from __future__ import annotations

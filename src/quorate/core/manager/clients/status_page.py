@@ -1,11 +1,10 @@
 """Builds the status reply, which holds what this node knows about the cluster, for `crm_mon`, `quorate status` and
 other clients.
 
-A *banner* is a warning at the top of the status. It is a localized message (`Sentence`), which `say` builds from its
-code.
+A *banner* is a warning at the top of the status. It is a localized message (`Sentence`).
 
-The facts come from the components (*parts*) of the manager, the node's main cluster process, and from the *engine*, the
-membership and messaging process.
+The facts come from the components (*parts*) of the manager, and from the *engine*, the membership and messaging
+process.
 """
 
 from __future__ import annotations

@@ -8,7 +8,7 @@ increases with each change. The engine is the membership and messaging layer (qu
 
 In every method, `agreed` is the settings currently in effect, or None if the nodes have not agreed on any. While a
 change is in progress, `agreed.previous_settings` holds the previous settings. `LocalizedText` is the type of a message
-for the user, and `say` builds one from its code.
+for the user.
 """
 
 from __future__ import annotations

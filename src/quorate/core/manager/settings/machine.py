@@ -10,7 +10,7 @@ view change can undo it, and no node counts votes according to the former settin
 
 Terms:
 - engine: the membership and messaging process (quorate's own, or Corosync). A view is one membership that it reports.
-- driver: the program that runs the manager (a node's main cluster process) and does its I/O.
+- driver: the program that runs the manager and does its I/O.
 - situation: the manager's summary of the membership and of what this partition may do (its `rights`).
 - epoch: the version number of the settings. It increases with each change.
 

@@ -1,9 +1,8 @@
 """Delays engine events while all nodes change their engine (the membership and messaging process).
 
 During the change, each node is alone on the new engine for a moment. Alone it may have no quorum, and would stop its
-services. So engine events pass through an `EngineChangeBarrier` on their way to the manager (the node's main cluster
-process). The barrier gives the new views (memberships) to the manager only when all nodes have joined or the deadline
-has passed.
+services. So engine events pass through an `EngineChangeBarrier` on their way to the manager. The barrier gives the new
+views (memberships) to the manager only when all nodes have joined or the deadline has passed.
 
 The events of a running engine are only delayed, as if the manager had read its socket late. Until the deadline, the
 barrier closes again whenever an engine exits, because the nodes may all fall back to the former engine.

@@ -10,10 +10,9 @@ switch at the same moment, and keep the new engine if they all meet on it:
 - A node that fails during the change may come back with the wrong engine. It then searches for the others
   (`EngineSearch`).
 
-The manager (a node's main cluster process) and the services keep running. An engine is slow to start on a busy machine.
-So a node may be without a view (a membership) for `CHANGE_GRACE_NS` after the switch, which is longer than after an
-engine crash. That is enough to try the new engine and return to the former one. No other node takes over its services
-meanwhile:
+The manager and the services keep running. An engine is slow to start on a busy machine. So a node may be without a view
+(a membership) for `CHANGE_GRACE_NS` after the switch, which is longer than after an engine crash. That is enough to try
+the new engine and return to the former one. No other node takes over its services meanwhile:
 - With fencing, nothing starts elsewhere before the node is fenced. The others wait only so that they do not fence a
   healthy node.
 - Without fencing, safety depends on timing. The node begins to stop its services `CHANGE_GRACE_NS` after its own

@@ -1,8 +1,7 @@
 """Limits of Corosync, and errors in corosync.conf or its key file, followed by the remedies.
 
 `model/settings/corosync` creates them when it compares corosync.conf with quorate.toml. In keys and texts, "here" means
-corosync.conf and "there" means quorate.toml. {together_ms} is Corosync's token plus consensus. The manager is quorate's
-main daemon.
+corosync.conf and "there" means quorate.toml. {together_ms} is Corosync's token plus consensus.
 """
 
 from __future__ import annotations

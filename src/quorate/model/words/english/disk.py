@@ -2,7 +2,7 @@
 
 The quorum disk is a shared disk that acts as a tie-breaker (an *arbiter*). Each node writes to its own *slot* on it.
 The disk grants its vote to one node at a time, as a lease. A *term* is a numbered period of the lease with one holder,
-who keeps it by regularly writing a new *claim*. The *manager* is quorate's main daemon.
+who keeps it by regularly writing a new *claim*.
 
 Arbiter answers and fencing results go into the replicated log, so most of these texts are stored and must never change
 (tests/golden/messages/stored.txt). They use some words of their own: a "letter" is a poison pill, a "box" is a node's

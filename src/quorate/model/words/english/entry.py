@@ -1,7 +1,6 @@
 """Texts of the web console: its login pages, the pages that links in alerts open, and its HTTP errors.
 
-An "answer" is an operator's decision, such as "Fail over now", sent through a link in an alert. The manager is
-quorate's main daemon.
+An "answer" is an operator's decision, such as "Fail over now", sent through a link in an alert.
 """
 
 from __future__ import annotations

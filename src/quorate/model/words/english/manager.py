@@ -1,5 +1,5 @@
 """The banners at the top of the cluster status, and the descriptions of what the cluster is waiting for. The manager
-(quorate's main daemon) creates them.
+creates them.
 
 The engine is the membership layer, which is quorate's own or Corosync. An arbiter is a third party, such as a lock
 service, that helps to decide which partition may continue. A defence is a protection against split brain, such as

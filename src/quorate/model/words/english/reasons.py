@@ -1,8 +1,8 @@
 """Exit reasons of actions, causes and results of fencing, and the console's refusals.
 
-The manager is quorate's main daemon. The stored texts use some words of their own: "ended" means killed or stopped,
-"anew" means again, "takeover" means failover, and a "view" is a membership. {why} is usually a nested reason. Format
-specs such as {names:several} or {names:is|are} are explained in `model.words`.
+The stored texts use some words of their own: "ended" means killed or stopped, "anew" means again, "takeover" means
+failover, and a "view" is a membership. {why} is usually a nested reason. Format specs such as {names:several} or
+{names:is|are} are explained in `model.words`.
 
 The messages have no final full stop. The replicated log and the CIB record all but the console's refusals, so these
 texts are stored and must never change (tests/golden/messages/stored.txt).

@@ -1,7 +1,7 @@
 """Reasons why a recording cannot be read, replayed or exported. Each ends a sentence, and "it" is the recording.
 
-A recording holds the inputs (events) of a node's manager, which is quorate's main daemon. It begins with a checkpoint:
-the manager's state, as a pickle.
+A recording holds the inputs (events) of a node's manager. It begins with a checkpoint: the manager's state, as a
+pickle.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The replies of the manager (quorate's main daemon) to requests that it refuses or cannot complete yet.
+"""The replies of the manager to requests that it refuses or cannot complete yet.
 
 Terms:
 - settings: the cluster-wide part of quorate.toml, on which the nodes agree. Their epoch grows with each change.

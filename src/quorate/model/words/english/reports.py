@@ -3,10 +3,9 @@
 Each key is the code of a log entry. A code may have several templates, and `model/words/reports` uses the first one
 whose fields are all present. A template that is only {text} or {what} shows a message that was worded elsewhere.
 
-The manager is quorate's main daemon, and the engine is the membership layer. An epoch is the version number of the
-cluster-wide settings, or of a key. An arbiter is a third party, such as a lock service or a quorum disk, that helps to
-decide which partition may continue. A promise is a node's guarantee to self-fence within a stated time when a majority
-of the votes does not answer it.
+The engine is the membership layer. An epoch is the version number of the cluster-wide settings, or of a key. An arbiter
+is a third party, such as a lock service or a quorum disk, that helps to decide which partition may continue. A promise
+is a node's guarantee to self-fence within a stated time when a majority of the votes does not answer it.
 
 Codes that begin with "wire-" are about faulty heartbeat traffic, and those that begin with "cause-" give the diagnosed
 cause of a link failure. In both, {peer} is the other node.

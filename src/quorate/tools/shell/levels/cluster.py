@@ -3,7 +3,7 @@
 Commands reach other nodes over the cluster's own channel, never over ssh. A stopped node cannot be reached that way, so
 the user is told to start it locally.
 
-The manager is the cluster daemon on a node, and the settings are the contents of quorate.toml.
+The settings are the contents of quorate.toml.
 """
 
 from __future__ import annotations
