@@ -1,7 +1,7 @@
 """Finds the directory from which this process imports quorate.
 
-That is either the installed package or a copy of it, which a package upgrade leaves untouched. `host/process/builds.py` makes
-one such copy per build, with this layout:
+That is either the installed package or a copy of it, which a package upgrade leaves untouched. `host/process/builds.py`
+makes one such copy per build, with this layout:
 
     site-packages/.quorate-builds/ID/quorate/       the package
                                     /quorate/COMMIT the commit that the package was made from (see `_commit`)

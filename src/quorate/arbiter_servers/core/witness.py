@@ -6,7 +6,8 @@ their fence devices. This module is its logic, without I/O. It knows the cluster
 themselves and from their requests.
 
 Terms:
-- grant: the permission for a partition to continue. It is a lease (`arbiter_servers/core/locks`), which expires unless it is extended.
+- grant: the permission for a partition to continue. It is a lease (`arbiter_servers/core/locks`), which expires unless
+  it is extended.
 - holder: a partition's DC, which asks for the grant on behalf of the partition.
 - contest: the choice among the partitions that ask for the grant while nobody holds it.
 
@@ -278,8 +279,8 @@ class Witness:
 # A partition is a DC and the members that it names. The criteria are, in order: more nodes; fewer NICs without carrier
 # (a node whose cables are unplugged is unhealthy); running any resource; the names that sort first. Only recent reports
 # count, because nothing is known about a silent node.
-# Exclusivity is not decided here. The lock (`arbiter_servers/core/locks`) ensures that only one partition gets the grant, whichever is
-# preferred.
+# Exclusivity is not decided here. The lock (`arbiter_servers/core/locks`) ensures that only one partition gets the
+# grant, whichever is preferred.
 
 
 class NodeState(msgspec.Struct, frozen=True, kw_only=True):

@@ -38,7 +38,8 @@ _ZYPPER_SOURCE_SKIPPED = 106
 _ZYPPER_REBOOT, _ZYPPER_RESTART = (
     102,  # zypper's exit code for a successful installation that needs a reboot
     103,  # its exit code after it has updated itself and must run again
-    # Other codes are failures. 106: a source was skipped. 107: a script failed, although the package counts as installed.
+    # Other codes are failures. 106: a source was skipped. 107: a script failed, although the package counts as
+    # installed.
 )
 
 

@@ -1,8 +1,8 @@
 """Builds the web console's values for resources: their states, locations and failures, and the explanation of their
 placement.
 
-`ws` is the scheduler's working set. The state of a resource comes from `quorate.diagnosis.doctor.resource_state`. A short
-string such as "failed-there" is the code of a message in `quorate.model.words.english.cluster`.
+`ws` is the scheduler's working set. The state of a resource comes from `quorate.diagnosis.doctor.resource_state`. A
+short string such as "failed-there" is the code of a message in `quorate.model.words.english.cluster`.
 
 A placement explanation gives each node a *verdict*, which says whether the resource can run there. A *trial* is a
 possible change that would move the resource to another node.

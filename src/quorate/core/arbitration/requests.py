@@ -127,8 +127,8 @@ class RequestSender:
     def _needed_grant_interval_ns(self, arbiter: Arbiter) -> int:
         """Return how often to ask for a grant without which this partition has no quorum.
 
-        What is left of the lease should always outlast a token timeout of silence and the request that it has swallowed.
-        A longer lease would do that too, but would delay a failover.
+        What is left of the lease should always outlast a token timeout of silence and the request that it has
+        swallowed. A longer lease would do that too, but would delay a failover.
         """
         interval_ns = min(arbiter.interval_ms * MILLISECOND, self.renewal_interval_ns or NEVER)
         if not extra_patience_ms(self._arbiter_set.token_ns // MILLISECOND):

@@ -114,8 +114,8 @@ class EntryReactions:
             case entries.PeerLeaseExpired():
                 self._absent_node_waits.on_lapse_entry_done(entry)
                 self._runs.request(f"{entry.node} counts as stopped", ABORT_AT_ONCE)
-            # An arbiter (a quorum tie-breaker) may have lent its votes to the absent nodes in `no_longer_known_stopped`. They may
-            # have started resources, so they count as lost again.
+            # An arbiter (a quorum tie-breaker) may have lent its votes to the absent nodes in
+            # `no_longer_known_stopped`. They may have started resources, so they count as lost again.
             case entries.ArbiterGrant() if entry.no_longer_known_stopped:
                 self._runs.request(
                     f"{' '.join(entry.no_longer_known_stopped)} may have had the grant of {entry.arbiter}",

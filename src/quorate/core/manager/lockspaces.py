@@ -1,4 +1,6 @@
-"""Refuses the requests that would stop Corosync, or change its addresses, while the DLM depends on it (`model/storage/dlm`)."""
+"""Refuses the requests that would stop Corosync, or change its addresses, while the DLM depends on it
+(`model/storage/dlm`).
+"""
 
 from __future__ import annotations
 

@@ -1,9 +1,9 @@
 """The impact of nodes leaving or going into standby: lost quorum, and services that would then run nowhere.
 
 The `objection_to_...` functions use this to refuse a reload or an update of a node that the cluster cannot spare.
-They only summarize what `diagnosis.prediction` predicts. A service that continues elsewhere, or keeps running because it is
-unmanaged, is not lost. Fence devices do not count as services.
-An arbiter is a tie-breaker outside the cluster, and may have votes.
+They only summarize what `diagnosis.prediction` predicts. A service that continues elsewhere, or keeps running because
+it is unmanaged, is not lost. Fence devices do not count as services. An arbiter is a tie-breaker outside the cluster,
+and may have votes.
 """
 
 from __future__ import annotations

@@ -7,7 +7,8 @@ to the number in the option pe-input-series-max. They are written after the answ
 proceed.
 
 Memory is bounded by RLIMIT_AS, and a run that exceeds it fails with an error. The caller enforces the time limit by
-killing the main process. The jobs run in a fork of it, which is replaced when it has been idle (`host/process/recycling`).
+killing the main process. The jobs run in a fork of it, which is replaced when it has been idle
+(`host/process/recycling`).
 """
 
 from __future__ import annotations

@@ -74,7 +74,10 @@ class _CacheEntry(msgspec.Struct):
 
 
 class UserGroupCache:
-    """A cache of the users' groups. `lookup_groups` works like `host/linux/accounts.groups_of`, and is called in a thread."""
+    """A cache of the users' groups.
+
+    `lookup_groups` works like `host/linux/accounts.groups_of`, and is called in a thread.
+    """
 
     def __init__(
         self, lookup_groups: Callable[[str], tuple[str, ...]] = groups_of, now: Callable[[], int] = clock.now

@@ -4,8 +4,8 @@ A session is a signed text in a cookie, so it survives a restart of the process 
 expires, when all sessions of its user are closed (`quorate console close`), or when the user logs out in that browser.
 
 A session is valid on one node only: the signing key is that node's own, and only root can read it. Without TLS, a
-session is also bound to the listening socket (`host/sockets/listening`), because another program could take the port while it
-is free and would then receive the cookie.
+session is also bound to the listening socket (`host/sockets/listening`), because another program could take the port
+while it is free and would then receive the cookie.
 """
 
 from __future__ import annotations

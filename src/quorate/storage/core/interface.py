@@ -5,8 +5,8 @@ nodes (controllers) has one, and the promoted node owns the volume. The owner *l
 peer (the borrower), which forwards its own clients' requests there. During a switchover both nodes *hold* requests,
 that is, queue them in the kernel.
 
-The machine does no I/O. A supervisor process (`storage/volume_export`) feeds it events and executes the instructions that
-it returns (effects). An effect that changes the export or contacts the peer is called a step.
+The machine does no I/O. A supervisor process (`storage/volume_export`) feeds it events and executes the instructions
+that it returns (effects). An effect that changes the export or contacts the peer is called a step.
 """
 
 from __future__ import annotations

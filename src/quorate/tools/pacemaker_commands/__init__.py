@@ -1,8 +1,8 @@
 """Dispatches the Pacemaker-compatible commands by name. `execute` runs one and turns its errors into an exit code.
 
 A command is a module in this package with a function `main(call) -> int`, where `call` is an `Invocation`. Its name is
-listed in `COMPAT_COMMANDS`. Modules are imported on first use; `tools/server/preloaded` imports the most frequently used ones
-in advance.
+listed in `COMPAT_COMMANDS`. Modules are imported on first use; `tools/server/preloaded` imports the most frequently
+used ones in advance.
 
 The crm shell and the reports also run commands. They are in a lower layer and cannot import this package, so `execute`
 is passed to them.

@@ -11,8 +11,8 @@ from ..incidents import IncidentsView
 from ..link_facts import LinkReportsView
 from ..waiting_for import WaitsView
 
-# Log entries that change the status without necessarily changing the CIB version. `FailoverDecisionMade` is an operator's
-# decision on a failover.
+# Log entries that change the status without necessarily changing the CIB version. `FailoverDecisionMade` is an
+# operator's decision on a failover.
 _UNVERSIONED_ENTRIES = (entries.FenceRequest, entries.FenceResult, entries.FailoverDecisionMade)
 
 

@@ -1,7 +1,7 @@
 """Descriptions of the cluster's state, its problems and its incidents, for the status summary and the console.
 
-`diagnosis/doctor` creates most of them. {name} and {names} are resources, and {node} and {nodes} are nodes. {others} are
-further nodes or resources. {runs} is filled with a note such as "All services are running" when that is true.
+`diagnosis/doctor` creates most of them. {name} and {names} are resources, and {node} and {nodes} are nodes. {others}
+are further nodes or resources. {runs} is filled with a note such as "All services are running" when that is true.
 
 A key with "twice" is about a resource that runs on several nodes although it must run on one. An arbiter is a third
 party, such as a lock service, that helps to decide which partition may continue. A promise is a node's guarantee to

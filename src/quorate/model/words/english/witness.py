@@ -1,8 +1,9 @@
 """The witness's reasons for granting or refusing its vote, or a request to power off a node.
 
-The witness (`arbiter_servers/core/witness`) is a tie-breaker service outside the cluster. After a split, it lets one partition
-continue. That permission is called the grant. The witness can also power off a node at another node's request. {holder}
-is the node that holds the grant. In the texts, a "side" is a partition, and to "cut" a node is to power it off.
+The witness (`arbiter_servers/core/witness`) is a tie-breaker service outside the cluster. After a split, it lets one
+partition continue. That permission is called the grant. The witness can also power off a node at another node's
+request. {holder} is the node that holds the grant. In the texts, a "side" is a partition, and to "cut" a node is to
+power it off.
 
 Arbiter answers and fencing results go into the replicated log, so these texts are stored and must never change
 (tests/golden/messages/stored.txt).
