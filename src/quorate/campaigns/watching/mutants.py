@@ -109,7 +109,7 @@ def _skip_retries(operation: str) -> Any:
 
 @bug("a start that fails in a long gap bans all nodes", "interface-restart")
 def all_nodes_banned() -> list[Any]:
-    return [mock.patch.object(gaps, "_OCF_NOT_CONFIGURED", -1)]
+    return [mock.patch.object(gaps, "OCF_NOT_CONFIGURED", -1)]
 
 
 @bug("the ban of a start that failed in a gap stays", "crash-and-failed-start")
