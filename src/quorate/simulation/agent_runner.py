@@ -1,8 +1,7 @@
 """Runs the resource agents of one node in the simulator, and starts and stops the services on its simulated machine.
 
 For the invariant checkers, a start or a promotion takes effect when it begins, and a stop or a demotion when it ends.
-Whether an action that is killed has done its work is decided at random. Results go to the node's manager (its simulated
-main daemon) as events.
+Whether an action that is killed has done its work is decided at random. Results go to the node's manager as events.
 """
 
 from __future__ import annotations
@@ -13,19 +12,12 @@ from typing import Protocol
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.model.ids import MILLISECOND
+from quorate.model.return_codes import OCF_OK, OCF_PROMOTED
 
 from .addresses.lan import Lans, ip_of
 from .ground_truth import RunningAction, RunningService, SimulatedMachine, SimulatedProcess
 from .observers import Observer
-from .services import (
-    OCF_OK,
-    OCF_PROMOTED,
-    AgentFaults,
-    SimulatedAgents,
-    SimulatedResult,
-    apply_notification,
-    node_to_follow,
-)
+from .services import AgentFaults, SimulatedAgents, SimulatedResult, apply_notification, node_to_follow
 from .world import World
 
 MIGRATION_OPERATIONS = frozenset({"migrate_to", "migrate_from"})

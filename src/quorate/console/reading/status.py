@@ -1,8 +1,8 @@
 """Builds the cluster status that the web console shows: a health summary, nodes, links, arbiters and resources.
 
-The input is a snapshot that holds a status reply of the *manager*, the node's main daemon. The health summary is called
-the *verdict*. It is a ranked list of statements (`VerdictPoint`), such as that a node is lost, each with a reason and a
-next step for the operator. An *arbiter* is a tie-breaker for quorum, which lends its votes as a lease (a *grant*).
+The input is a snapshot that holds a status reply of the manager. The health summary is called the *verdict*. It is a
+ranked list of statements (`VerdictPoint`), such as that a node is lost, each with a reason and a next step for the
+operator. An *arbiter* is a tie-breaker for quorum, which lends its votes as a lease (a *grant*).
 
 A `Sentence` is a localized message, made of a code and fields.
 """
@@ -34,6 +34,7 @@ from quorate.model.encoding.blake2 import blake2b
 from quorate.model.masking.masks import HIDDEN, SecretMasker
 from quorate.model.messages import protocol
 from quorate.model.messages.protocol import StatusReply
+from quorate.model.return_codes import OP_STATUS_PENDING
 from quorate.model.sentences import LocalizedText, Sentence
 from quorate.model.state.usage import NodeUsage
 from quorate.model.store.won import WonKeysReport
@@ -192,46 +193,10 @@ def _text(message: LocalizedText, level: Level) -> Text:
     return manager_text(in_words(message), message if isinstance(message, Sentence) else None, level)
 
 
-# The operation history in the status section: the last operation of each kind for each resource and node, with its
-# time.
-
-
-STATE_CHANGING_TASKS = ("start", "stop", "promote", "demote", "migrate_from", "migrate_to")
-OP_STATUS_PENDING = "-1"
-
-
-class PastOperation(msgspec.Struct, frozen=True, kw_only=True):
-    at: int
-    resource: str
-    node: str
-    task: str
-    has_succeeded: bool  # It has completed successfully.
-
-
-def past_operations(ws: WorkingSet) -> Iterator[PastOperation]:
-    for state in ws.cib.iterfind("status/node_state"):
-        for resource in state.iterfind("lrm/lrm_resources/lrm_resource"):
-            if resource.get("class") == "stonith":
-                continue
-            for record in resource.iterchildren("lrm_rsc_op"):
-                at, task = record.get("last-rc-change") or "", record.get("operation") or ""
-                if not at.isdecimal() or at == "0":
-                    continue
-                yield PastOperation(
-                    at=int(at),
-                    resource=resource.get("id") or "",
-                    node=state.get("uname") or "",
-                    task=task,
-                    has_succeeded=task in STATE_CHANGING_TASKS
-                    and record.get("op-status") == "0"
-                    and record.get("rc-code") in ("0", "8"),
-                )
-
-
 def _has_pending_operation(ws: WorkingSet) -> bool:
     """Return whether an operation is pending on any node, not counting the first run of a recurring monitor."""
     return any(
-        record.get("op-status") == OP_STATUS_PENDING and record.get("interval", "0") == "0"
+        record.get("op-status") == str(OP_STATUS_PENDING) and record.get("interval", "0") == "0"
         for record in ws.cib.iterfind("status/node_state/lrm/lrm_resources/lrm_resource/lrm_rsc_op")
     )
 

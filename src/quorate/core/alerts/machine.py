@@ -5,11 +5,11 @@ executing node sends the alert for an operation's result, and the node on which 
 it. The DC of each partition sends alerts about the cluster as a whole. Each node sends alerts about what it observes
 itself (links, its own configuration).
 
-A restart of the *manager*, the node's main cluster process, must neither lose an event nor repeat an old one. For
-example, a restarted manager finds that a node is offline, but must not alert again if it has done so before. Anything
-whose state can be derived again like this (members, links, quorum, fencing) is a *subject*. Subjects have names such as
-`node:NAME`, or `owed:NAME` for a node that still has to be fenced. The last reported state of each subject is stored in
-a journal, and an alert is sent only when the state differs from it.
+A restart of the manager must neither lose an event nor repeat an old one. For example, a restarted manager finds that a
+node is offline, but must not alert again if it has done so before. Anything whose state can be derived again like this
+(members, links, quorum, fencing) is a *subject*. Subjects have names such as `node:NAME`, or `owed:NAME` for a node
+that still has to be fenced. The last reported state of each subject is stored in a journal, and an alert is sent only
+when the state differs from it.
 
 This module does no I/O. Its methods return *effects*, such as "write this record" or "start this alert agent", which
 the caller executes in order. So the alert for an operation's result is on disk before the result is submitted to the
@@ -43,11 +43,12 @@ from quorate.model.cib.private import is_private_on
 from quorate.model.dates.zones import UTC, LocalTime
 from quorate.model.engine import group
 from quorate.model.messages import protocol
+from quorate.model.return_codes import OP_STATUS_CANCELLED, OP_STATUS_COMPLETE
 from quorate.model.state import optional_parts
 from quorate.model.values import parse_digits
 
+from .content import PLANNED_OUTAGE_TIMER as PLANNED_TIMER
 from .content import (
-    OP_STATUS_CANCELLED,
     RULES_BY_CODE,
     AlertRule,
     PlannedOutages,
@@ -57,7 +58,6 @@ from .content import (
     probe_state_after,
     resource_alert_values,
 )
-from .content import PLANNED_OUTAGE_TIMER as PLANNED_TIMER
 from .questions import ESCALATION_TIMER as ASK_TIMER
 from .questions import OpenQuestions
 from .queue import AlertQueue
@@ -233,10 +233,6 @@ class Alerts(ManagerPart):
         self._enqueue(request.kind, {"node": self._node, "task": request.task, "desc": desc}, lanes=lanes)
         return len(lanes), self._finish_event()
 
-    @property
-    def queue_length(self) -> int:
-        return len(self._queue)
-
     def _begin_event(self, now: int, wall: int, state: ReplicatedState) -> None:
         """Note the current time, and read the configured alerts again if they may have changed."""
         self._now, self._wall = now, wall
@@ -382,7 +378,7 @@ class Alerts(ManagerPart):
             return False
         subjects = {task: f"retry:{result.resource}:{result.node}:{task}" for task in ("monitor", "start", "stop")}
         outcome = f"{result.status}:{result.rc}"
-        if result.operation != "stop" and (result.status, result.rc) == (status.COMPLETE, 0):
+        if result.operation != "stop" and (result.status, result.rc) == (OP_STATUS_COMPLETE, 0):
             for subject in subjects.values():
                 self._set_reported(subject, "")
             return False

@@ -3,8 +3,8 @@ fenced node counts as off.
 
 As in SBD, each node writes heartbeats into its own *slot* on the disk, and reads poison pills from its *mailbox*.
 Message codes call a poison pill a "letter". The disk is also an *arbiter*, which gives its votes to one node at a time
-as a lease. The *manager* is a node's main cluster process. The manager and the disk process each update a *liveness
-timestamp*, and the watchdog is fed only while these are fresh.
+as a lease. The manager and the disk process each update a *liveness timestamp*, and the watchdog is fed only while
+these are fresh.
 
 The calculations are pure functions, used by `quorate disk check` and `quorate doctor`. They determine:
 
@@ -103,14 +103,6 @@ def silence_threshold_ms(interval_ms: int) -> int:
 def pill_wait_ms(target_death_ms: int, drift_ppm: int) -> int:
     """Return how long the sender of a poison pill waits, by its own clock, before a silent target counts as off."""
     return drift_adjusted_ms(target_death_ms, drift_ppm) + MARGIN_MS
-
-
-def hang_reset_ms(manager_stall_ms: int, watchdog_ms: int) -> int:
-    """Return the longest time from a hang of a node's manager until the node is off.
-
-    The result is 0 without a watchdog, because the node is then never certainly off.
-    """
-    return manager_stall_ms + STAMP_MS + feed_interval_ms(watchdog_ms) + watchdog_ms if watchdog_ms else 0
 
 
 class TimingProblem(msgspec.Struct, frozen=True, kw_only=True):

@@ -1,10 +1,10 @@
 """The controller of one node. It is idle unless this node is the DC; then it drives the cluster towards its desired
 state.
 
-It is a component of the *manager*, the node's main cluster process, and does no I/O itself. `handle` takes an event and
-returns *effects*: commands such as "run the scheduler" or "set this timer". `_effects.log` submits an entry to the
-replicated log, from which all nodes apply the same entries, and `_effects.report` writes a log message. The event
-`ClusterSituation` brings the current membership and the partition's permissions (`rights`).
+It is a component of the manager, and does no I/O itself. `handle` takes an event and returns *effects*: commands such
+as "run the scheduler" or "set this timer". `_effects.log` submits an entry to the replicated log, from which all nodes
+apply the same entries, and `_effects.report` writes a log message. The event `ClusterSituation` brings the current
+membership and the partition's permissions (`rights`).
 
 This module holds the role of DC and its cycle: run the scheduler, execute the graph, and repeat until nothing is left
 to do. `entry_reactions` decides what a log entry means for that cycle, `run_requests` when the next run is due, and
@@ -29,8 +29,8 @@ from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.node_section import with_true_nodes
 from quorate.core.replication.state import ReplicatedState
-from quorate.model import entries
-from quorate.model.cib import options_at, status
+from quorate.model import entries, return_codes
+from quorate.model.cib import options_at
 from quorate.model.cib.start_requirements import has_harmless_services, has_relaxed_start_requirement
 from quorate.model.graph import Action, Graph, PlacementProblem
 from quorate.model.ids import SECOND
@@ -271,7 +271,7 @@ class Controller(ManagerPart):
         match event.entry:
             case entries.ActionRequest():
                 self._backoff.on_action_request(event.entry, now)
-            case entries.ActionResult(rc=status.RC_REFUSED):
+            case entries.ActionResult(rc=return_codes.OCF_REFUSED):
                 self._backoff.on_refused(event.entry, now)
             case entries.Change() if event.rc == 0 and event.changed:
                 possible_writers = {

@@ -10,9 +10,10 @@ from quorate.core.scheduler.working_set import Node, Resource
 from quorate.model.cib import Cib, status
 from quorate.model.cib.detour import PREFER_ID_PREFIX
 from quorate.model.cib.document import detach
+from quorate.model.cib.trial_edits import ensure_child
 from quorate.model.graph import Action, ActionKind
+from quorate.model.return_codes import OCF_ERROR
 
-OCF_ERR_GENERIC = 1
 _MONITOR_INTERVAL_MS = 60_000  # any interval will do for the monitor that finds a remote node lost
 
 
@@ -32,7 +33,12 @@ def mark_lost(cib: Cib, ws: WorkingSet, node: Node) -> None:
         status.set_node_state(cib, node.name, node.id, in_ccm=False, crmd="offline", join="down", expected="member")
         return
     if node.is_remote:  # A remote node stays off, as a member does. A guest is started again.
-        ban = etree.SubElement(_constraints_of(cib), "rsc_location", id=f"lost-{connection.id}", rsc=connection.id)
+        ban = etree.SubElement(
+            ensure_child(cib.configuration, "constraints"),
+            "rsc_location",
+            id=f"lost-{connection.id}",
+            rsc=connection.id,
+        )
         rule = etree.SubElement(ban, "rule", id=f"lost-{connection.id}-rule", score="-INFINITY")
         etree.SubElement(rule, "expression", id=f"lost-{connection.id}-any", attribute="#uname", operation="defined")
     failed_resource = connection.container or connection
@@ -45,7 +51,7 @@ def mark_lost(cib: Cib, ws: WorkingSet, node: Node) -> None:
             resource=failed_resource.history_id,
         )
         TransitionSimulator(cib.root, ws, lambda _: None, now=ws.now).record_result(
-            host.name, monitor, OCF_ERR_GENERIC, 0, False, ""
+            host.name, monitor, OCF_ERROR, 0, False, ""
         )
 
 
@@ -57,7 +63,7 @@ def mark_down(cib: Cib, node: Node) -> None:
 def add_move(cib: Cib, resource: Resource, node: Node, *, lifts_ban: bool = True) -> None:
     """Change the constraints as `crm resource move` does."""
     name = resource.id.partition(":")[0]
-    constraints = _constraints_of(cib)
+    constraints = ensure_child(cib.configuration, "constraints")
     for location in constraints.findall("rsc_location"):
         id = location.get("id")
         if id == f"{PREFER_ID_PREFIX}{name}" or (lifts_ban and id == f"cli-ban-{name}-on-{node.name}"):
@@ -72,8 +78,3 @@ def add_move(cib: Cib, resource: Resource, node: Node, *, lifts_ban: bool = True
         node=node.name,
         score="INFINITY",
     )
-
-
-def _constraints_of(cib: Cib) -> etree._Element:
-    constraints = cib.configuration.find("constraints")
-    return etree.SubElement(cib.configuration, "constraints") if constraints is None else constraints

@@ -1,6 +1,5 @@
 """The answer receiver: a small HTTP server, in its own process, that turns an operator's click on a link in an alert
-into a request to the manager (the node's main cluster daemon). The link carries a signed token with the operator's
-decision.
+into a request to the manager. The link carries a signed token with the operator's decision.
 
 The receiver holds no key, decides nothing and has no privileges. Another daemon of the node (`peer_requests/answers`)
 forwards the token to the manager, and the receiver shows the manager's reply. The module `answering` decides what a
@@ -40,6 +39,7 @@ from quorate.model.access.confinement import Need
 from quorate.model.access.rules import Role
 from quorate.model.alerts import answers
 from quorate.model.messages import protocol
+from quorate.model.return_codes import EXIT_CONFIGURATION
 from quorate.model.sentences import say
 from quorate.model.words import in_words
 
@@ -129,7 +129,6 @@ def _parse_request_head(head: h11.Request) -> HttpRequest:
 CONNECTIONS_MAX = 128
 READ_BYTES = 4 * 1024
 REQUEST_SECONDS = 10.0
-EXIT_CONFIGURATION = 78
 _INTERNAL_ERROR_MESSAGE = "This receiver has failed. Use the link of another node, or `quorate answer`."
 _HEADERS = {
     "Cache-Control": "no-store",

@@ -5,7 +5,7 @@ of kind "disk". A node runs one disk process per quorum disk, and only that proc
 
 The process has four jobs. The state machine `DiskNode` (`core/arbitration/disk`) makes the decisions for all of them.
 - It writes the disk heartbeat.
-- It answers requests (`Question`) from the manager, the node's main daemon, on a socket.
+- It answers requests (`Question`) from the manager on a socket.
 - It self-fences the node when it finds a poison pill (`Letter`), whatever the manager does.
 - While the state machine reports that it is healthy, it updates a liveness timestamp in shared memory. The
   watchdog process reads that timestamp, and with it the number of spare disks (`core/arbitration/disk_majority`).
@@ -64,13 +64,13 @@ from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Question, Ver
 from quorate.model.encoding.decoding import decoded
 from quorate.model.files import authkey
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.return_codes import EXIT_CONFIGURATION
 from quorate.model.self_fencing.promises import FeederState
 from quorate.model.words import LANGUAGES, table
 
 from . import coming
 from .access import DiskError, DiskThread, QuorumDisk, open_disk
 
-EXIT_CONFIGURATION = 78
 CLIENTS_MAX = QUORUM_DISK.limits[CONNECTIONS].root
 _OPEN_RETRY_NS = SECOND
 _LOCK_RETRY_NS = 100 * MILLISECOND

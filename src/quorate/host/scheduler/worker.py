@@ -1,5 +1,5 @@
-"""The scheduler worker: a long-lived process that computes transition graphs for the manager, the node's main cluster
-daemon. It does one run at a time, so that a large run delays nothing else on the node.
+"""The scheduler worker: a long-lived process that computes transition graphs for the manager. It does one run at a
+time, so that a large run delays nothing else on the node.
 
 It listens on `RUN_DIR/scheduler.sock` (same user only) for length-prefixed msgpack messages, and answers each
 `SchedulerJob` with a `SchedulerResult`. Inputs are saved for troubleshooting as `STATE_DIR/pengine/pe-input-N.bz2`, up
@@ -7,7 +7,8 @@ to the number in the option pe-input-series-max. They are written after the answ
 proceed.
 
 Memory is bounded by RLIMIT_AS, and a run that exceeds it fails with an error. The caller enforces the time limit by
-killing the main process. The jobs run in a fork of it, which is replaced when it has been idle (`host/process/recycling`).
+killing the main process. The jobs run in a fork of it, which is replaced when it has been idle
+(`host/process/recycling`).
 """
 
 from __future__ import annotations

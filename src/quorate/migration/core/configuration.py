@@ -6,8 +6,7 @@ having left the cluster with those services running (docs/decisions/0260), so th
 cannot reach a node that still runs Pacemaker, and must not fence it for that. Startup fencing is therefore paused along
 with resource management (`PAUSE_OPTIONS`).
 
-This module also reports what behaves differently in quorate. Each `BehaviourDifference` has a localized message, which
-`say` builds from its code.
+This module also reports what behaves differently in quorate. Each `BehaviourDifference` has a localized message.
 """
 
 from __future__ import annotations
@@ -38,7 +37,6 @@ from . import BehaviourDifference
 from .members import ImportedNode
 from .old_spellings import convert_fence_actions, spelling_differences
 
-_GENERATED_OPTIONS = ("dc-version", "cluster-infrastructure", "have-watchdog")  # The cluster sets these options itself.
 PAUSE_OPTIONS = {"maintenance-mode": "true", "startup-fencing": "false"}  # In force until all nodes have joined.
 _OFFLINE_STATE = (("in_ccm", "false"), ("crmd", "offline"), ("join", "down"), ("expected", "down"))
 # Transient attributes that belong to Pacemaker's own bookkeeping, or to the history that the probes replace.

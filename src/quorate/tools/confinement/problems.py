@@ -1,8 +1,7 @@
 """Finds quorate processes that SELinux or AppArmor does not confine, and accesses that were denied.
 
 `quorate doctor` and `quorate confinement` show these problems, each with the commands that fix it. A *role* is a kind
-of quorate process that has its own SELinux domain or AppArmor profile, such as "console". `say(code)` builds a
-translatable message.
+of quorate process that has its own SELinux domain or AppArmor profile, such as "console".
 """
 
 from __future__ import annotations
@@ -17,7 +16,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.base import kernel
+from quorate.base import kernel, optional_files
 from quorate.diagnosis.doctor import MachineProblem
 from quorate.model.access import confinement
 from quorate.model.access.confinement import APPARMOR, Need, Unconfined
@@ -43,10 +42,7 @@ class ConfinedProcess(msgspec.Struct, frozen=True, kw_only=True):
 
 def read_text_or_empty(path: str, root: Path = ROOT) -> str:
     """Return the text of a file, or "" if it cannot be read."""
-    try:
-        return (root / path.lstrip("/")).read_text(errors="replace")
-    except OSError:
-        return ""
+    return optional_files.read_text_or_empty(root / path.lstrip("/"))
 
 
 def active_security_module(root: Path = ROOT) -> str:
