@@ -35,7 +35,7 @@ SLOT = {name: number for number, name in enumerate(_SLOT_NUMBERS.split(), 1)}
 SLOT |= {"boot": BOOT, "complete": True, "ending": True, "given_up": False, "holder": HOLDER, "value": HOLDER}
 PILL = {"boot": BOOT, "number": 4, "how": "off", "by": 2, "wall_ms": 5, "cause": "lost"}
 _LOCK_PACKAGES = ("arbiter_servers.lock_service", "third_party.lock_service", "outside", "arbiter")
-_FACTS_MODULES = ("core.manager.restart_facts", "core.manager.memory", "core.node.machine")
+_FACTS_MODULES = ("core.manager.saved_facts", "core.manager.restart_facts", "core.manager.memory", "core.node.machine")
 _CAMPAIGN_PACKAGES = (
     "campaigns.random_faults",
     "simulation.campaigns.random_faults",
@@ -145,7 +145,7 @@ def read_disk(blocks):
 def write_facts():
     """Return the longest restart facts of a simulated node that runs a service and has lost its peer."""
     run_seed = _find([f"{package}.campaign" for package in _CAMPAIGN_PACKAGES], "run_seed")
-    facts_class = _find(_FACTS_MODULES, "_Facts")
+    facts_class = _find(_FACTS_MODULES, "SavedFacts", "_Facts")
     with mock.patch.object(msgspec.msgpack, "encode", wraps=msgspec.msgpack.encode) as encode:
         for seed in (1, 2):
             run_seed(seed, (2,), ("partition", "power-cut"))
@@ -156,7 +156,7 @@ def write_facts():
 
 
 def read_facts(data):
-    return msgspec.msgpack.decode(data, type=_find(_FACTS_MODULES, "_Facts"))
+    return msgspec.msgpack.decode(data, type=_find(_FACTS_MODULES, "SavedFacts", "_Facts"))
 
 
 def write_samples(stores):

@@ -15,22 +15,24 @@ to have exited, the node is expected back and is *spared* from fencing for a whi
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Protocol
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration import lost_node_waits as waits
-from quorate.core.arbitration.machine import Arbitration, ArbitrationFacts, LostNode
+from quorate.core.arbitration.facts import ArbitrationFacts, LostNode
+from quorate.core.arbitration.interface import ArbitrationForConsent, ArbitrationView
+from quorate.core.arbitration.machine import Arbitration
 from quorate.core.arbitration.own_carrier import OwnCarrier
 from quorate.core.effects import ManagerOutput
-from quorate.core.executor import Executor
-from quorate.core.fencing.last_owners import SharedLoadTracker
+from quorate.core.executor.interface import ExecutorForStops
+from quorate.core.fencing.last_owners import LoadTrackerView
 from quorate.core.fencing.race import partition_weight
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import Presence, blocks_failover, stop_evidence
-from quorate.core.quorum.last_man import next_voters, voters_change_entry
 from quorate.core.quorum.rights import ArbiterAnswers, present_votes
 from quorate.core.quorum.stop_timeouts import sequential_stop_ms
-from quorate.core.replication.guard import INTERNAL_CLIENT_NAME
+from quorate.core.replication.interface import ReplicaForArbitration
 from quorate.model import entries
 from quorate.model.cib import effective_option_name
 from quorate.model.cib.handovers import RELOAD_ATTRIBUTE
@@ -38,69 +40,33 @@ from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
 from quorate.model.storage import dlm
 
-from .cluster import ClusterKnowledge
-from .engine_restarts import EngineRestarts
-
-# Last man standing: the electorate (the nodes that vote) shrinks and grows with the membership. `LastManStanding`
-# decides when the DC of a quorate partition logs the next change of the electorate. `core/quorum/last_man` computes
-# that change.
-
-
-VOTERS_TIMER = "arbitration-voters"
-VOTERS_RETRY_NS = 500 * MILLISECOND
-
-
-class LastManStanding:
-    """Tracks how long each voter has been offline, and proposes changes of the electorate on the DC."""
-
-    def __init__(self, cluster: ClusterKnowledge) -> None:
-        self._cluster = cluster
-        self._offline_since: dict[str, int] = {}  # by node name, in ns
-
-    def propose_voter_change(self, now: int) -> list[ManagerOutput]:
-        """Log the next change of the electorate once the previous one is committed.
-
-        Only the DC of a quorate partition does this.
-        """
-        cluster = self._cluster
-        window_ms = cluster.configuration.last_man_standing_ms
-        situation, replica = cluster.situation, cluster.replica
-        if window_ms < 0 or replica is None or not situation.synced:
-            return []
-        present_nodes = (*situation.online, *situation.nodes_in_grace_period)
-        names = tuple(cluster.electorate.votes)
-        self._offline_since = {name: self._offline_since.get(name, now) for name in names if name not in present_nodes}
-        rights = situation.rights
-        if situation.dc != cluster.node or not (rights.quorate and rights.may_write) or rights.is_decision_pending:
-            return []
-        if not replica.is_stable():
-            return [fx.SetTimer(name=VOTERS_TIMER, at=now + VOTERS_RETRY_NS)]
-        offline_ns = {name: now - since for name, since in self._offline_since.items()}
-        window_ns = window_ms * MILLISECOND
-        voter_change = next_voters(cluster.electorate, cluster.state.cib, present_nodes, offline_ns, window_ns)
-        if voter_change is None:
-            deadlines = [since + window_ns for since in self._offline_since.values() if since + window_ns > now]
-            return [fx.SetTimer(name=VOTERS_TIMER, at=min(deadlines))] if deadlines else []
-        if voter_change.former:  # a new change begins; `former` has the voters before it
-            reason = (
-                "nodes have stayed away" if len(voter_change.names) < len(voter_change.former) else "nodes are back"
-            )
-            fields = {"voters": " ".join(voter_change.names), "why": reason}
-            reports: list[ManagerOutput] = [fx.Report(severity="notice", code="electorate-changes", fields=fields)]
-        else:
-            reports = []
-        entry = voters_change_entry(
-            voter_change,
-            node=cluster.node,
-            incarnation=situation.incarnation,
-            at=cluster.wall_time,
-            client=INTERNAL_CLIENT_NAME,
-        )
-        return [*reports, fx.SubmitEntry(entry=entry), fx.SetTimer(name=VOTERS_TIMER, at=now + VOTERS_RETRY_NS)]
-
+from .cluster import ClusterWithLog
+from .engine_restarts import EngineRestarts, EngineRestartsView
+from .last_man_standing import VOTERS_TIMER, LastManStanding
 
 NODE_RETURN_TIMER = "arbitration-return"
 _VOTING_PRESENCES = (Presence.ONLINE, Presence.IN_GRACE_PERIOD)  # the states in which a node's votes count
+
+
+class ArbitrationInputsView(Protocol):
+    """What other parts may read of `ArbitrationInputs`."""
+
+    @property
+    def ring_id(self) -> tuple[int, int]: ...
+    @property
+    def arbitration(self) -> ArbitrationView: ...
+    @property
+    def engine_restarts(self) -> EngineRestartsView: ...
+    def arbiter_verdicts(self, now: int) -> ArbiterAnswers: ...
+    def postponed_nodes(self, now: int) -> tuple[str, ...]: ...
+
+
+class ArbitrationInputsForDeparture(ArbitrationInputsView, Protocol):
+    """A node releases its grants when it leaves."""
+
+    @property
+    def arbitration(self) -> ArbitrationForConsent: ...
+    def release_grants(self, now: int, *, is_serving: bool) -> list[fx.Effect]: ...
 
 
 class ArbitrationInputs(ManagerPart):
@@ -120,7 +86,9 @@ class ArbitrationInputs(ManagerPart):
     )
     TIMERS = ("arbitration-",)
 
-    def __init__(self, cluster: ClusterKnowledge, executor: Executor, load_tracker: SharedLoadTracker) -> None:
+    def __init__(
+        self, cluster: ClusterWithLog[ReplicaForArbitration], executor: ExecutorForStops, load_tracker: LoadTrackerView
+    ) -> None:
         configuration = cluster.configuration
         self._cluster = cluster
         self._executor = executor
@@ -241,7 +209,7 @@ class ArbitrationInputs(ManagerPart):
             tuple(sorted(transitional_nodes))
         )
         lost_at = self.arbitration.lost_at
-        self.arbitration.lost_at = (
+        self.arbitration.delays.lost_at = (
             {} if must_restart_waits else {boot: at for boot, at in lost_at.items() if boot[0] not in view_nodes}
         )
 

@@ -21,31 +21,67 @@ from quorate.core.alerts import content as alerts_content
 from quorate.core.alerts import machine as alerts_machine
 from quorate.core.alerts import questions as alerts_questions
 from quorate.core.alerts import queue as alerts_queue
-from quorate.core.arbitration import arbiter_state, continuity, own_carrier
+from quorate.core.arbitration import answers as arbitration_answers
+from quorate.core.arbitration import (
+    arbiter_set,
+    arbiter_state,
+    continuity,
+    failover_delays,
+    lineages,
+    own_carrier,
+    partition,
+)
+from quorate.core.arbitration import facts as arbitration_facts
 from quorate.core.arbitration import machine as arbitration_machine
-from quorate.core.controller import absence, backoff, firing, scheduler_runs, transition
+from quorate.core.arbitration import requests as arbitration_requests
+from quorate.core.controller import (
+    absence,
+    backoff,
+    current_transition,
+    entry_reactions,
+    firing,
+    run_requests,
+    scheduler_runs,
+    transition,
+)
 from quorate.core.controller import machine as controller_machine
 from quorate.core.controller import requests as controller_requests
-from quorate.core.executor import activity, bursts, early_monitors, results
+from quorate.core.executor import (
+    activity,
+    bursts,
+    early_monitors,
+    job_queues,
+    monitors,
+    own_probes,
+    result_log,
+    results,
+    stop_all,
+)
 from quorate.core.executor import devices as executor_devices
 from quorate.core.executor import gaps as executor_gaps
 from quorate.core.executor import machine as executor_machine
 from quorate.core.executor import onset as executor_onset
 from quorate.core.executor import queue as executor_queue
+from quorate.core.fencing import confirmations as fencing_confirmations
 from quorate.core.fencing import (
     device_times,
     due_requests,
     execution,
     failover_report,
+    host_lists,
+    jobs,
     last_owners,
     observations,
     plan,
     power_evidence,
     race,
     race_times,
+    request_delays,
+    requester,
     turns,
     wall,
 )
+from quorate.core.fencing import expiry as fencing_expiry
 from quorate.core.fencing import machine as fencing_machine
 from quorate.core.fencing import metadata as fencing_metadata
 from quorate.core.fencing.former import turns as former_turns
@@ -60,6 +96,7 @@ from quorate.core.incidents import record as incidents_record
 from quorate.core.manager import (
     arbitration_inputs,
     cluster,
+    cluster_wait,
     configuration,
     degraded_nodes,
     departure,
@@ -70,6 +107,7 @@ from quorate.core.manager import (
     first_cib_merge,
     fork_adoption,
     healing,
+    last_man_standing,
     last_survivor,
     leave_consent,
     link_facts,
@@ -77,14 +115,16 @@ from quorate.core.manager import (
     losses,
     no_view,
     node_elements,
+    node_loads,
+    option_dates,
     optional_parts,
     own_promise,
     promise_records,
     restart_facts,
     safety,
+    saved_facts,
     signs_of_life,
     silences,
-    situation,
     split_risk,
     updating,
     waiting_for,
@@ -97,16 +137,18 @@ from quorate.core.manager.clients import (
     dlm_requests,
     fence_requests,
     liveness_checks,
+    logged_requests,
     open_requests,
     queries,
     status_page,
     ticket_commands,
+    unversioned_changes,
     writes,
 )
 from quorate.core.manager.clients import questions as clients_questions
 from quorate.core.manager.clients import requests as clients_requests
 from quorate.core.manager.clients import waits as clients_waits
-from quorate.core.manager.settings import clients, files, steps, switching
+from quorate.core.manager.settings import clients, engine_search, files, steps, switching
 from quorate.core.manager.settings import machine as settings_machine
 from quorate.core.promises import table as promise_table
 from quorate.core.promises import times as promise_times
@@ -165,7 +207,7 @@ class StructFields:
 CLASSES: dict[str, type] = {
     "absence": absence.AbsentNodeWaits,
     "absent": offline.OfflineRemotePoller,
-    "absent-node-facts": restart_facts._AbsentNode,
+    "absent-node-facts": saved_facts.SavedAbsentNode,
     "ack": entries.Ack,
     "acknowledgements": commits.AckScheduler,
     "action": graph.Action,
@@ -205,12 +247,18 @@ CLASSES: dict[str, type] = {
     "arbiter-line": arbiter_state.ArbiterState,
     "arbiter-option-form": arbiters.OptionFormat,
     "arbiter-question": arbiters.Question,
+    "arbiter-set": arbiter_set.ArbiterSet,
     "arbiter-state": protocol.ArbiterState,
     "arbiter-word": arbiter_state.LoggedVerdict,
     "arbiters-query": protocol.ArbitersQuery,
     "arbitration": arbitration_machine.Arbitration,
-    "arbitration-facts": arbitration_machine.ArbitrationFacts,
+    "arbitration-answers": arbitration_answers.AnswerHandler,
+    "arbitration-delays": failover_delays.FailoverDelays,
+    "arbitration-facts": arbitration_facts.ArbitrationFacts,
     "arbitration-inputs": arbitration_inputs.ArbitrationInputs,
+    "arbitration-lineages": lineages.RequestLineages,
+    "arbitration-partition": partition.Partition,
+    "arbitration-requests": arbitration_requests.RequestSender,
     "ask-arbiter": fx.AskArbiter,
     "asked": ev.Asked,
     "asked-question": alerts_questions.AskedQuestion,
@@ -220,13 +268,13 @@ CLASSES: dict[str, type] = {
     "attribute-update": entries.AttributeUpdate,
     "attribute-value": protocol.AttributeValue,
     "attributes": attributes.AttributeDampener,
-    "awaited": waiting_for.ClusterWait,
+    "awaited": cluster_wait.ClusterWait,
     "awaiting-metadata": results.MetadataWaitQueue,
     "away": offline.OfflineRemote,
     "backoff": backoff.ActionBackoff,
     "begin": remote.Begin,
     "block-device": agents_waits.BlockDevice,
-    "boot-facts": restart_facts._Facts,
+    "boot-facts": saved_facts.SavedFacts,
     "bound-method": BoundMethod,
     "broadcast-link": settings_parts.BroadcastLink,
     "by-node-name": node_names.ByNodeName,
@@ -249,6 +297,7 @@ CLASSES: dict[str, type] = {
     "console-table": settings_parts.ConsoleTable,
     "continuity": continuity.QuorumContinuity,
     "controller": controller_machine.Controller,
+    "current-transition": current_transition.CurrentTransition,
     "delivered": group.MessageDelivered,
     "degraded-nodes": degraded_nodes.DegradedNodeReporter,
     "departure": departure.NodeDeparture,
@@ -273,6 +322,7 @@ CLASSES: dict[str, type] = {
     "engine-status": group.EngineStatus,
     "engine-trial": switching._EngineChange,
     "entry-lost": ev.EntryLost,
+    "entry-reactions": entry_reactions.EntryReactions,
     "envelopes": outbox.MessageCodec,
     "executor": executor_machine.Executor,
     "exit-code": reports.ExitCode,
@@ -283,16 +333,20 @@ CLASSES: dict[str, type] = {
     "feeder-reported": ev.FeederReported,
     "feeder-terms": promises.FeederTerms,
     "fence-asked": protocol.FenceNodeRequest,
+    "fence-confirmations": fencing_confirmations.OperatorConfirmations,
     "fence-confirmed": protocol.ConfirmFencingRequest,
+    "fence-delays": request_delays.RequestDelays,
     "fence-devices": protocol.FenceDevices,
     "fence-execution": execution.FenceExecution,
+    "fence-expiry": fencing_expiry.RequestExpiry,
     "fence-history": protocol.FenceHistoryRequest,
-    "fence-job": execution.FenceJob,
+    "fence-job": jobs.FenceJob,
     "fence-level": plan.FenceLevel,
     "fence-metadata-loads": fencing_metadata.MetadataLoads,
     "fence-race-prediction": protocol.FenceRacePrediction,
     "fence-record": protocol.FenceRecord,
     "fence-request": entries.FenceRequest,
+    "fence-requester": requester.FenceRequester,
     "fence-requests": fence_requests.ClientFenceRequests,
     "fence-result": entries.FenceResult,
     "fence-state": state.FenceState,
@@ -321,6 +375,7 @@ CLASSES: dict[str, type] = {
     "history-cleared": entries.HistoryCleared,
     "holdings": activity.HeldResources,
     "host-check": fencing_devices.HostCheck,
+    "host-lists": host_lists.HostLists,
     "hosts": hosts.RemoteConnections,
     "how": remote.SessionStartKind,
     "identity": replica.ReplicaIdentity,
@@ -350,6 +405,7 @@ CLASSES: dict[str, type] = {
     "incident-tracked-interruption": incidents_availability.TrackedInterruption,
     "incidents-shared": entries.IncidentsShared,
     "instance-alive": notices.LiveInstanceRecord,
+    "job-queues": job_queues.JobQueues,
     "join": group.JoinRequest,
     "keep-alert": fx.JournalAlert,
     "key-state": group.KeyState,
@@ -357,7 +413,7 @@ CLASSES: dict[str, type] = {
     "kill-agent": fx.KillAgent,
     "known-cluster": cluster.ClusterKnowledge,
     "lane": alerts_queue.RecipientLane,
-    "last-man-standing": arbitration_inputs.LastManStanding,
+    "last-man-standing": last_man_standing.LastManStanding,
     "last-owners": last_owners.SharedLoadTracker,
     "last-owners-count": last_owners._LoadCounter,
     "last-owners-step": last_owners._LoadSnapshot,
@@ -379,10 +435,10 @@ CLASSES: dict[str, type] = {
     "local-time": zones.LocalTime,
     "log": fx.SubmitEntry,
     "log-input": log_input.LogInput,
-    "logged": open_requests.LoggedRequests,
+    "logged": logged_requests.LoggedRequests,
     "loss": protocol.NodeLoss,
     "losses": losses.NodeLossHistory,
-    "lost-node": arbitration_machine.LostNode,
+    "lost-node": arbitration_facts.LostNode,
     "manager": manager_machine.Manager,
     "manager-configuration": configuration.ManagerConfiguration,
     "manager-grace": absence.ManagerGrace,
@@ -410,15 +466,16 @@ CLASSES: dict[str, type] = {
     "open-requests": open_requests.OpenRequests,
     "open-settings-request": clients._PendingChange,
     "operation": arbiters.Operation,
-    "option-dates": situation.OptionChangeTimer,
+    "option-dates": option_dates.OptionChangeTimer,
     "options": model_update.UpdateOptions,
     "outbox": outbox.Outbox,
     "optional-parts": optional_parts.OptionalParts,
     "outputs": cluster.OutputCollector,
     "own-carrier": own_carrier.OwnCarrier,
     "own-links": race.LinkFaultTracker,
+    "own-probes": own_probes.OwnProbes,
     "own-promise": own_promise.OwnPromise,
-    "owner-notes": log_input.NodeLoadRecorder,
+    "owner-notes": node_loads.NodeLoadRecorder,
     "parameter-facts": results.ParameterMetadata,
     "part": entries.MessageFragment,
     "peer-lapsed": entries.PeerLeaseExpired,
@@ -464,6 +521,7 @@ CLASSES: dict[str, type] = {
     "reconfigured": group.ReconfigureReply,
     "recorded": remote.Recorded,
     "recurring": executor_queue.RecurringMonitor,
+    "recurring-monitors": monitors.RecurringMonitors,
     "registered-devices": executor_devices.RegisteredDevices,
     "rejoin-wait": absence.RejoinWait,
     "remote": hosts.RemoteConnection,
@@ -482,10 +540,12 @@ CLASSES: dict[str, type] = {
     "resource-queue": executor_queue.ResourceQueue,
     "restart-facts": restart_facts.RestartFacts,
     "restarting-engine": engine_restarts._EngineLossHistory,
+    "result-log": result_log.ResultLog,
     "rights": ev.PartitionRights,
     "run-agent": fx.RunAgent,
     "run-alert": fx.RunAlert,
     "run-fence-agent": fx.RunFenceAgent,
+    "run-requests": run_requests.RunRequests,
     "run-scheduler": fx.RunScheduler,
     "safety": safety.SplitBrainGuard,
     "save-facts": fx.SaveRestartFacts,
@@ -498,7 +558,7 @@ CLASSES: dict[str, type] = {
     "saved": ev.SaveFinished,
     "saving": saving.DiskSaver,
     "scheduled": ev.SchedulerFinished,
-    "search": switching.EngineSearch,
+    "search": engine_search.EngineSearch,
     "secret": secrets.Secret,
     "secrets": remote.Secrets,
     "sentence": sentences.Sentence,
@@ -545,6 +605,7 @@ CLASSES: dict[str, type] = {
     "status-query": protocol.StatusQuery,
     "status-reply": protocol.StatusReply,
     "steps": steps.SettingsSteps,
+    "stop-all": stop_all.StopAll,
     "stop-asked": ev.StopRequested,
     "stop-node": fx.StopNode,
     "stop-signal": entries.StopSignal,
@@ -578,7 +639,7 @@ CLASSES: dict[str, type] = {
     "turn": model_update.NodeUpdateTurn,
     "udp-link": settings_parts.UdpLink,
     "unsaved-state": unsaved.UnsavedState,
-    "unversioned-state": clients_requests.UnversionedChangeDetector,
+    "unversioned-state": unversioned_changes.UnversionedChangeDetector,
     "update-change": messages_update.UpdateChange,
     "update-run": model_update.UpdateRun,
     "update-step": model_update.UpdateStep,
@@ -619,8 +680,10 @@ METHODS: dict[str, Callable[..., object]] = {
     "arbitration-inputs.wall": arbitration_inputs.ArbitrationInputs._wall_seconds,
     "controller.tell-habit": controller_machine.Controller._report_repeating_action,
     "executor.activities": executor_machine.Executor.activating_requests,
-    "executor.log": executor_machine.Executor._log_result,
+    "executor.blocked": executor_machine.Executor._skip_blocked_jobs,
+    "executor.finished": executor_machine.Executor._on_job_finished,
     "executor.new-call": executor_machine.Executor.allocate_call_id,
+    "executor.refusal": executor_machine.Executor._refusal_reason,
     "manager.active": manager_machine.Manager._active_resources,
     "manager.epoch": manager_machine.Manager._epoch,
     "manager.only-tells": manager_machine.Manager._only_reports_slowness,
@@ -632,6 +695,7 @@ METHODS: dict[str, Callable[..., object]] = {
     "manager.serves": manager_machine.Manager._has_services,
     "manager.stop-ms": manager_machine.Manager._stop_ms,
     "promise-records.has-assumed": promise_records.PromiseRecords.has_assumed_promises,
+    "result-log.log": result_log.ResultLog.log_result,
 }
 
 CLASS_TAGS = {cls: tag for tag, cls in CLASSES.items()}
