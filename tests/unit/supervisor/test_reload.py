@@ -80,9 +80,10 @@ STRAY_PLUG = build.cib_xml(
         ("0.1.0", [], [None, CIB], ["acquire", "reload", "release"], ""),
         ("0.1.0", ["--force"], [STRAY_PLUG], ["force_claim", "reload", "release"], "warning: power: "),
         ("0.1.0", ["--force"], [None], ["force_claim", "reload", "release"], "no precondition of the upgrade was"),
+        ("0.1.0", ["--force"], [b"<"], ["force_claim", "reload", "release"], "Not all preconditions"),
         (FULL_VERSION, [], [], ["acquire", "reload", "release"], ""),
     ],
-    ids=["refused", "changed-meanwhile", "late-answer", "forced", "no-answer", "same-version"],
+    ids=["refused", "changed-meanwhile", "late-answer", "forced", "no-answer", "failed-check", "same-version"],
 )
 def test_preconditions_are_checked_before_anything_changes(
     config: Path,

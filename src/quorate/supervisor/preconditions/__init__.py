@@ -33,6 +33,14 @@ class PreconditionCheck:
         """
         if self._running_version == FULL_VERSION or not select_checks(self._running_version):
             return
+        try:
+            self._check(is_forced, is_final)
+        except Exception as error:  # A forced reload is a remedy, which a fault in a check must not prevent.
+            if not is_forced:
+                raise
+            self._report(f"warning: Not all preconditions of the upgrade were checked: {error!r}")
+
+    def _check(self, is_forced: bool, is_final: bool) -> None:
         if (facts := gather_facts(self._settings)) is None:
             if is_final:
                 self._report(
