@@ -96,6 +96,16 @@ _DAILY_COMMANDS = (
     "stonith_admin --query fence-c1",
     "crm --wait configure primitive late ocf:heartbeat:Dummy",
 )
+# A released updater restarts while the package is half unpacked, and may crash once. Its errors count from the end of
+# the installation, and it must then run the same copy of the build as the node.
+_JOURNAL = (
+    "{ journalctl -o with-unit | grep -vF ' quorate-updater.service['; "
+    "journalctl -u quorate-updater --since @$(stat -c %Y /var/lib/dpkg/status); }"
+)
+_SAME_BUILD = """
+copy() { readlink /proc/$(systemctl show -P MainPID $1)/fd/* | grep -o 'quorate-builds/[0-9a-f]*/'; }
+copy quorate | grep -xF "$(copy quorate-updater)"
+"""
 _PYTHON_ERRORS = ("Traceback", "ImportError", "ModuleNotFoundError", "No module named")
 
 
@@ -123,9 +133,12 @@ class Upgrade:
         if gap.unanswered or gap.doubled or actions != [["start"], []]:
             raise Trouble(f"the services were disturbed: {gap}, actions {actions}")
         self._check(FIRST, "! stonith_admin --history '*' | grep c[12]")
+        for node in CONTROLLERS:
+            self._check(node, _SAME_BUILD)
         self._restart_cluster()
         self._check_stored(recorded_at)
-        self._pair.run_on(CONTROLLERS, f"! journalctl | grep -A20 -E '{'|'.join(_PYTHON_ERRORS)}'")
+        for node in CONTROLLERS:
+            self._check(node, f"! {_JOURNAL} | grep -A20 -E '{'|'.join(_PYTHON_ERRORS)}'")
         if self._failed_checks:
             raise Trouble(f"{self._failed_checks} of the checks above")
         return f"{answers} requests, all answered; no service restarted; everything stored opens"
