@@ -80,9 +80,10 @@ STRAY_PLUG = build.cib_xml(
         ("0.1.0", [], [None, CIB], ["acquire", "reload", "release"], ""),
         ("0.1.0", ["--force"], [STRAY_PLUG], ["force_claim", "reload", "release"], "warning: power: "),
         ("0.1.0", ["--force"], [None], ["force_claim", "reload", "release"], "no precondition of the upgrade was"),
+        ("0.1.0", ["--force"], [b"<"], ["force_claim", "reload", "release"], "Not all preconditions"),
         (FULL_VERSION, [], [], ["acquire", "reload", "release"], ""),
     ],
-    ids=["refused", "changed-meanwhile", "late-answer", "forced", "no-answer", "same-version"],
+    ids=["refused", "changed-meanwhile", "late-answer", "forced", "no-answer", "failed-check", "same-version"],
 )
 def test_preconditions_are_checked_before_anything_changes(
     config: Path,
@@ -278,7 +279,7 @@ def test_an_engine_that_does_not_start_leaves_the_former_one_alone(tmp_path: Pat
 
 
 def test_an_engine_stops_only_when_the_next_one_is_ready(tmp_path: Path) -> None:
-    program = "import signal, sys, time\nfrom quorate.host import spare\nsignal.pthread_sigmask(signal.SIG_BLOCK, {spare.START_SIGNAL})\n"
+    program = "import signal, sys, time\nfrom quorate.host.process import spare\nsignal.pthread_sigmask(signal.SIG_BLOCK, {spare.START_SIGNAL})\n"
     program += "if '--wait' in sys.argv: spare.wait_for_go()\ntime.sleep(600)"
     rig = House(tmp_path, [sys.executable, "-c", program])
     try:
