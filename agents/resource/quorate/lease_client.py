@@ -36,17 +36,25 @@ class Service:
                 # Otherwise Python 3.13 rejects certificates made with openssl's defaults.
                 self.context.verify_flags &= ~ssl.VERIFY_X509_STRICT
             except FileNotFoundError:
-                raise Failure(INSTALLED, f"ca_file {configuration.ca_file}: there is no such file on this node") from None
+                raise Failure(
+                    INSTALLED, f"ca_file {configuration.ca_file}: there is no such file on this node"
+                ) from None
             except (OSError, ssl.SSLError) as error:
-                raise Failure(INSTALLED, f"ca_file {configuration.ca_file}: holds no certificate in PEM form ({error})") from None
+                raise Failure(
+                    INSTALLED, f"ca_file {configuration.ca_file}: holds no certificate in PEM form ({error})"
+                ) from None
         if configuration.interface == "json":
             self.owner = self.owner or node_name()
             try:
                 with open(configuration.token_file, "rb") as file:
                     mode = os.fstat(file.fileno()).st_mode
-                    self.token = file.read(1024).decode("utf-8", "replace").strip("\ufeff \t\r\n")  # an editor may leave a byte order mark
+                    self.token = (
+                        file.read(1024).decode("utf-8", "replace").strip("\ufeff \t\r\n")
+                    )  # an editor may leave a byte order mark
             except OSError as error:
-                raise Failure(INSTALLED, f"token_file {configuration.token_file}: cannot be read: {error.strerror}") from None
+                raise Failure(
+                    INSTALLED, f"token_file {configuration.token_file}: cannot be read: {error.strerror}"
+                ) from None
             if mode & 0o077:
                 raise Failure(PERM, f"token_file {configuration.token_file}: others may touch it; chmod 600 it")
             if not self.token or len(self.token.split()) != 1 or not self.token.isascii():

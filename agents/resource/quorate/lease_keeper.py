@@ -140,7 +140,9 @@ class Keeper:
             self.child = subprocess.Popen(
                 ["crm_resource", "--fail", "--resource", self.c.resource, "--node", node_name()],
                 env={**os.environ, "QUORATE_FAIL_REASON": self.reason},
-                stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.DEVNULL,
+                stderr=subprocess.DEVNULL,
             )
         except OSError:
             self.child = None
@@ -152,8 +154,12 @@ class Keeper:
     def write(self):
         try:
             self.state.write(
-                pid=os.getpid(), started=started_at(os.getpid()), is_held=self.phase == "held", asked_at=self.asked_at,
-                token=self.token, reason=self.reason,
+                pid=os.getpid(),
+                started=started_at(os.getpid()),
+                is_held=self.phase == "held",
+                asked_at=self.asked_at,
+                token=self.token,
+                reason=self.reason,
             )
         except OSError as error:
             self.reason = f"{self.state.path}: {error.strerror}"  # the monitor will see that the file is stale

@@ -20,7 +20,12 @@ class Configuration:
             self.port = self.parts.port
         except ValueError:
             raise Failure(CONFIGURED, f"url={self.url!r} is no address") from None
-        if self.parts.scheme not in ("http", "https") or not self.parts.hostname or self.parts.query or self.parts.username:
+        if (
+            self.parts.scheme not in ("http", "https")
+            or not self.parts.hostname
+            or self.parts.query
+            or self.parts.username
+        ):
             raise Failure(CONFIGURED, f"url={self.url!r} is no address: write https://HOST:PORT")
         self.lock = parameter("lock", "default")
         self.interface = self.one_of("interface", ("json", "plain"))
@@ -28,7 +33,9 @@ class Configuration:
         self.client = parameter("client")
         insecure = parameter("insecure", "false").lower() in ("true", "yes", "on", "1")
         if self.interface == "json" and self.parts.scheme == "http" and not insecure:
-            raise Failure(CONFIGURED, f"{self.url} is not https: the token could be read on the way; insecure=true accepts that")
+            raise Failure(
+                CONFIGURED, f"{self.url} is not https: the token could be read on the way; insecure=true accepts that"
+            )
         self.lease_ms = self.number("lease_ms", 8000, 100, 3_600_000)
         self.interval_ms = self.number("interval_ms", 1000, 10, 3_600_000)
         self.timeout_ms = self.number("timeout_ms", 1000, 10, 3_600_000)
@@ -65,14 +72,18 @@ class Configuration:
     def state_path(self):
         directory = os.environ.get("HA_RSCTMP") or "/run/resource-agents"
         os.makedirs(directory, mode=0o755, exist_ok=True)
-        return os.path.join(directory, "quorate-lock-" + "".join(c if c.isalnum() or c in "-_." else "_" for c in self.resource))
+        return os.path.join(
+            directory, "quorate-lock-" + "".join(c if c.isalnum() or c in "-_." else "_" for c in self.resource)
+        )
 
 
 def node_name():
     name = parameter("CRM_meta_on_node")
     if not name:
         try:
-            name = subprocess.run(["crm_node", "-n"], capture_output=True, text=True, timeout=10, check=False).stdout.strip()
+            name = subprocess.run(
+                ["crm_node", "-n"], capture_output=True, text=True, timeout=10, check=False
+            ).stdout.strip()
         except (OSError, subprocess.TimeoutExpired):
             pass
     return name or os.uname().nodename

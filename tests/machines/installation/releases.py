@@ -19,12 +19,12 @@ def build_release_package(commit: str) -> Path:
         return package
     with tempfile.TemporaryDirectory(dir=cache) as directory:
         source = Path(directory)
-        environment = {**os.environ, "PYTHONPATH": f"{source}/src"}
+        environment = {**os.environ, "PYTHONPATH": f"{source}/src:{source}"}
         environment.pop("SOURCE_DATE_EPOCH", None)  # The package's version is the time of its own commit.
         for command in (
             ("git", "clone", "--quiet", "--shared", "--no-checkout", str(TOP), "."),
             ("git", "checkout", "--quiet", commit),
-            (sys.executable, "-m", "packages.debian.build"),
+            (sys.executable, "-Pm", "packages.debian.build"),
         ):
             result = subprocess.run(command, cwd=source, env=environment, capture_output=True, text=True, check=False)
             if result.returncode:

@@ -58,7 +58,7 @@ def test_no_string_names_a_module_of_a_higher_layer() -> None:
         package = relative.parts[0].removesuffix(".py")
         if package in LAYERS:
             violations |= {(str(relative), name) for name in forbidden_names(package, path.read_text())}
-    assert violations == set(ALLOWED), "import downwards, or start a subcommand with quorate.model.python.command"
+    assert violations == set(ALLOWED), "import downwards, or start a subcommand with quorate.model.python"
 
 
 def test_the_search_finds_hidden_imports() -> None:

@@ -117,6 +117,7 @@ __all__ = [
     "peak_memory_by_service",
     "pending_fencings",
     "run_directory_problem",
+    "split_brain_protection",
     "state_of",
     "state_of_node",
     "state_of_remote_node",

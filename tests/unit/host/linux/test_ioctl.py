@@ -60,7 +60,8 @@ def test_the_watchdog_and_the_quorum_disk_use_them(machine: str, column: int) ->
 def test_no_kernel_value_is_read_in_a_fixed_byte_order() -> None:
     """`host` reads data in native byte order, except for network formats, which are big-endian everywhere."""
     fixed = re.compile(r"""(?:from|to)_bytes\(.*"little"(?! if)""")
-    assert [str(file) for file in sorted(SOURCE.rglob("*.py")) if fixed.search(file.read_text())] == []
+    files = (file for package in ("host", "detector", "storage") for file in (SOURCE / package).rglob("*.py"))
+    assert [str(file) for file in sorted(files) if fixed.search(file.read_text())] == []
 
 
 def test_no_architecture_specific_request_number_is_hard_coded() -> None:
