@@ -279,7 +279,8 @@ def test_an_engine_that_does_not_start_leaves_the_former_one_alone(tmp_path: Pat
 
 
 def test_an_engine_stops_only_when_the_next_one_is_ready(tmp_path: Path) -> None:
-    program = "import signal, sys, time\nfrom quorate.host.process import spare\nsignal.pthread_sigmask(signal.SIG_BLOCK, {spare.START_SIGNAL})\n"
+    program = "import signal, sys, time\nfrom quorate.host.process import spare\n"
+    program += "signal.pthread_sigmask(signal.SIG_BLOCK, {spare.START_SIGNAL})\n"
     program += "if '--wait' in sys.argv: spare.wait_for_go()\ntime.sleep(600)"
     rig = House(tmp_path, [sys.executable, "-c", program])
     try:
