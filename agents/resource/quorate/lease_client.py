@@ -22,7 +22,7 @@ class Service:
     """
 
     def __init__(self, configuration):
-        import http.client
+        import http.client  # noqa: F401 - the import must not count against the timeout of the first request
         import ssl
 
         self.c = configuration
