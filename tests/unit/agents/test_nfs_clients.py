@@ -84,7 +84,7 @@ class Server:
 
 
 @pytest.fixture
-def server(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Server:
+def server(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Server]:
     monkeypatch.setattr(sys, "dont_write_bytecode", True)
     loader = SourceFileLoader("nfs_clients", str(AGENT))
     spec = spec_from_loader("nfs_clients", loader)
@@ -93,7 +93,9 @@ def server(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Server:
     loader.exec_module(agent)
     monkeypatch.setenv("HA_RSCTMP", str(tmp_path / "run"))
     monkeypatch.setenv("OCF_RESOURCE_INSTANCE", "clients-md11")
-    return Server(tmp_path, agent, monkeypatch)
+    server = Server(tmp_path, agent, monkeypatch)
+    yield server
+    server.database.close()
 
 
 def test_the_next_server_knows_who_has_a_file_open(server: Server) -> None:

@@ -94,7 +94,7 @@ def test_a_console_that_is_not_ready_is_reported(node: Path, monkeypatch: pytest
     login = house(node)
     remove_socket_id(node)
     assert "it is being started" in opened(node, made=login).stderr
-    (node / "door.sock").unlink()
+    (node / "door.sock").unlink(missing_ok=True)  # From Python 3.13 on, a server deletes its socket.
     done = RUNNER.invoke(console.console, ["open"], standalone_mode=False)
     assert done.return_value != 0 and "under [console]" in done.stderr
     (node / "quorate.toml").write_text(build.settings_toml() + '[console]\nlisten = "127.0.0.1:7480"\n')

@@ -65,7 +65,11 @@ class SqliteStore:
         self._batch_count = 0
         try:
             self._connection = sqlite3.connect(self._path, isolation_level=None, check_same_thread=False, timeout=1)
-            self._open()
+            try:
+                self._open()
+            except BaseException:
+                self._connection.close()
+                raise
         except sqlite3.Error as error:
             raise self._to_store_error(error) from None
 

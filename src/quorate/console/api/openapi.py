@@ -9,6 +9,7 @@ description, because v1 may change only by additions.
 from __future__ import annotations
 
 import copy
+import inspect
 import re
 from collections.abc import Iterable, Sequence
 from typing import Any
@@ -61,6 +62,9 @@ def openapi_document(endpoints: Sequence[Endpoint]) -> Schema:
     _, action_schemas = msgspec.json.schema_components(
         sorted(request_types, key=lambda kind: kind.__name__), ref_template=_REF_TEMPLATE
     )
+    for schema in (*components.values(), *action_schemas.values()):
+        if "description" in schema:  # Python before 3.13 keeps the indentation of docstrings.
+            schema["description"] = inspect.cleandoc(schema["description"]).strip()
     paths: dict[str, Schema] = {}
     for endpoint in endpoints:
         paths.setdefault(API_ROOT + endpoint.path, {})[endpoint.method.lower()] = _operation(

@@ -174,9 +174,9 @@ def test_a_change_is_refused_while_a_node_is_unreachable(desk: Desk, manager: Ma
 
 
 def test_the_fencing_alone_is_changed_while_a_node_is_lost(desk: Desk, manager: Manager) -> None:
-    desk.applied(document("primitive power stonith:fence_dummy params pcmk_host_list=node1\n"), "--force")
+    desk.applied(document("primitive power stonith:fence_laboratory params pcmk_host_list=node1\n"), "--force")
     manager.presence = "lost"
-    repair = "primitive power stonith:fence_dummy params pcmk_host_list=node2\n"
+    repair = "primitive power stonith:fence_laboratory params pcmk_host_list=node2\n"
     assert "repair only its fencing" in desk.refused(document(repair + "property batch-limit=7\n"), code=107)
     desk.applied(document(repair))
 

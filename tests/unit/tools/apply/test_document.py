@@ -71,7 +71,7 @@ def test_a_mistake_is_one_sentence(desk: Desk, right: str, wrong: str, sentence:
         ("<cib/>", "it looks like XML"),
         ("token_ms = 2000\n", "token_ms: a document has all settings or none"),
         ("[resources]\nprune = true\n", "it would remove everything"),
-        ('{"resources": {"crm": "",\n}}', "line 2: it is not valid JSON"),
+        ('{"resources": {"crm":\n"",}}', "line 2: it is not valid JSON"),
         ('{"cluster": "a", "cluster": "b"}', "the key cluster appears twice"),
         ('{"resources": {"crm": "\\n\\nprimitve a Dummy"}}', "resources.crm, line 3:"),
         (WHOLE[:-30], "TOML"),
