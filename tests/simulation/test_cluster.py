@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.campaigns.random_faults.campaign import find_failing_seed, plan_for, run_seed
+from quorate.campaigns.random_faults.campaign import find_failing_seed, plan_for, run_plan, run_seed
 from quorate.campaigns.random_faults.cluster import PlannedCluster
 from quorate.campaigns.random_faults.mutants import MUTANTS
 from quorate.campaigns.random_faults.plan import SeedPlan
@@ -51,6 +51,12 @@ def test_no_violation(seed: int):
 def test_a_mutant_is_caught(name: str):
     outcome = find_failing_seed(name, QUICK_SEEDS, SIZES_BY_MUTANT.get(name, (2, 3, 5)), 1)
     assert outcome is not None, f"{name} escaped: {MUTANTS[name].description}"
+
+
+def test_a_pair_that_boots_partitioned_waits_beyond_the_fencing_delay():
+    outcome = find_failing_seed("no-wait-for-all", QUICK_SEEDS, (2,), 1)
+    assert outcome is not None and outcome.violation.startswith("not-waited")
+    assert run_plan(PlannedCluster(outcome.seed, outcome.plan)).violation == ""
 
 
 def test_a_node_syncs_although_one_path_drops_large_packets():

@@ -17,6 +17,8 @@ import sys
 import time
 from collections.abc import Callable, Sequence
 
+import msgspec
+
 from quorate.campaigns.runner import run_seeds
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.ground_truth import DISK_DELAY_RANGE_NS
@@ -124,6 +126,8 @@ def run_seed(
         plan = plan_for(seed, sizes, kinds, engine=engine, recipes=recipes)
     if not mutant:
         return run_plan(PlannedCluster(seed, plan))
+    if MUTANTS[mutant].needs_calm:
+        plan = msgspec.structs.replace(plan, injects_in_order=True)
     with mutant_applied(mutant):
         return run_plan(PlannedCluster(seed, plan))
 

@@ -44,6 +44,7 @@ class Mutant(msgspec.Struct, frozen=True, kw_only=True):
     fault_kinds: tuple[str, ...] = ()
     recipes: tuple[str, ...] = ()  # split-brain defences to use in turn; empty: none of them
     needs_self_fencing: bool = False  # it is searched for in the runs of `--self-fencing`
+    needs_calm: bool = False  # it shows only after a long wait, so each of its faults happens just once
 
 
 MUTANTS: dict[str, Mutant] = {}
@@ -56,6 +57,7 @@ def mutant(
     recipes: str = "",
     *,
     needs_self_fencing: bool = False,
+    needs_calm: bool = False,
 ) -> Callable[[Callable[[], list[Any]]], Callable[[], list[Any]]]:
     """Return a decorator that registers a mutant. `kinds` and `recipes` are separated by spaces."""
 
@@ -67,6 +69,7 @@ def mutant(
             fault_kinds=tuple(kinds.split()),
             recipes=tuple(recipes.split()),
             needs_self_fencing=needs_self_fencing,
+            needs_calm=needs_calm,
         )
         return make_patches
 
@@ -151,7 +154,12 @@ def always_quorate() -> list[Any]:
     return [mock.patch.object(quorum, "check_quorum", lambda electorate, known: (True, ""))]
 
 
-@mutant("two nodes: a lone node that boots does not wait for its peer", sizes=(2,), kinds="cold-start-parted")
+@mutant(
+    "two nodes: a lone node that boots does not wait for its peer",
+    sizes=(2,),
+    kinds="cold-start-parted",
+    needs_calm=True,
+)
 def no_wait_for_all() -> list[Any]:
     original = quorum.check_quorum
 
