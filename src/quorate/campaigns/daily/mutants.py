@@ -153,13 +153,13 @@ def dates_not_awaited() -> list[Any]:
 
 @mutant("a drill moves the service but never moves it back", "left-drill", "plain")
 def no_way_back() -> list[Any]:
-    """Omit the return phase from the constraint of a drill."""
+    """Make the return phase of a drill empty. A range includes its last second, which is enough for a move."""
     return [
         mock.patch.object(
             drill_scenarios,
             "build_detour_constraint",
             lambda *args, return_at, end_at, **kwargs: build_detour_constraint(
-                *args, return_at=return_at, end_at=return_at, **kwargs
+                *args, return_at=return_at, end_at=return_at - 1, **kwargs
             ),
         )
     ]
