@@ -85,6 +85,8 @@ _CHECK_INTERVAL_NS = 500 * MILLISECOND
 _MANAGER_START_TIMEOUT_NS = 30 * SECOND  # The time limit for a manager that has not written a liveness timestamp yet.
 _OOM_SCORE = -900  # For the processes that have a deadline, so that the OOM killer picks others first.
 _CHILDREN_WITH_DEADLINES = ("corosync", "engine", "manager", "store", "watchdog", "disk-")
+# The node is fenced or reset if one of these is absent for long. So after a restart, they even load in real time.
+_REALTIME_CHILDREN = ("engine", "watchdog", "disk-")
 _ORPHAN_LOCK_WAIT_NS = 100 * MILLISECOND  # Commands take the lock for a moment, to see whether it is free.
 _FORK_RETRY_NS = 250 * MILLISECOND
 _SHUTDOWN_POLL_NS = 20 * MILLISECOND
@@ -525,10 +527,11 @@ class Supervisor:
 
     def _start_child(self, child: ChildProcess) -> None:
         """Start a child. If the system refuses that, try again shortly."""
+        is_urgent = child.restart_at is not None and child.name.startswith(_REALTIME_CHILDREN)
         child.restart_at = None
         child.started_at = clock.now()
         try:
-            self._fork_child(child)
+            self._fork_child(child, is_urgent=is_urgent)
         except OSError as error:
             if not is_shortage(error):
                 raise
@@ -541,7 +544,7 @@ class Supervisor:
         if child.name == "manager" and self._last_stop_signal is not None:
             forward_to_manager(self._last_stop_signal, child.pid)
 
-    def _fork_child(self, child: ChildProcess) -> None:
+    def _fork_child(self, child: ChildProcess, *, is_urgent: bool) -> None:
         sys.stdout.flush()
         sys.stderr.flush()
         if child.name in UNPRIVILEGED_LOGS:
@@ -554,6 +557,8 @@ class Supervisor:
             child.pid = os.fork()
             if not child.pid:
                 parent_end.close()
+                if is_urgent:
+                    realtime.set_realtime_priority(realtime.LOADING_PRIORITY)  # The program reports a refusal later.
                 self._run_child(child, parent, child_end)
             if self._list_children() and child.name not in UNPRIVILEGED_LOGS:
                 with contextlib.suppress(OSError):  # The child then dies with this process.

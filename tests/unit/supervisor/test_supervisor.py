@@ -110,7 +110,11 @@ children = [
     supervisor.ChildProcess("tools", child("tools")),
     supervisor.ChildProcess("watchdog", child("watchdog")),
 ]
+if manager_does == "has a disk":
+    children.append(supervisor.ChildProcess("disk-qd", child("disk"), settings_snapshot="old"))
 def renewed():
+    if (directory / "new-settings").exists():
+        return [supervisor.ChildProcess("disk-qd", child("disk"), settings_snapshot="new")]
     # by another name, once it has started
     if manager_does != "is renamed" or not have_all_started():
         return None
@@ -217,6 +221,26 @@ def test_a_killed_manager_is_back_at_once_and_nothing_else_is_touched(house: Hou
     os.kill(house.pid("manager started"), signal.SIGKILL)
     house.until(lambda: house.count("manager started") == 2)
     assert house.count("engine started") == house.count("tools started") == 1
+
+
+def has_raised_priority(pid: int) -> bool:
+    return os.sched_getparam(pid).sched_priority > 0 or os.getpriority(os.PRIO_PROCESS, pid) == -20
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root may raise a priority")
+@pytest.mark.parametrize(
+    ("name", "is_raised"), [("disk", True), ("watchdog", True), ("engine", True), ("tools", False)]
+)
+def test_a_restarted_real_time_process_does_not_wait_for_a_busy_cpu_while_it_loads(house, name, is_raised):
+    """A settings change restarts the disk processes of all nodes at once, and no watchdog is fed until they are back."""
+    house.start("has a disk")
+    house.until(lambda: house.count(f"{name} started") == 1)
+    if name == "disk":
+        (house.directory / "new-settings").touch()
+    else:
+        os.kill(house.pid(f"{name} started"), signal.SIGKILL)
+    house.until(lambda: house.count(f"{name} started") == 2)
+    assert has_raised_priority(house.pid(f"{name} started")) == is_raised
 
 
 def test_a_clean_shutdown_stops_the_manager_before_the_engine(house: House) -> None:

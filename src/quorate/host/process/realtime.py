@@ -103,6 +103,7 @@ def _mapped_files() -> Iterator[tuple[int, int, str, str]]:
 
 
 PRIORITY = 50
+LOADING_PRIORITY = 1  # It is above all ordinary programs, and delays no heartbeat.
 _STACK_BYTES = 512 * 1024
 _NICE_FALLBACK = -20
 _NICE_RAISED = -10
@@ -111,19 +112,23 @@ _REBOOT_RESTART, _REBOOT_POWER_OFF = 0x01234567, 0x4321FEDC
 _SCHED_RESET_ON_FORK = 0x40000000
 
 
-def become_realtime(priority: int = PRIORITY, warm_up: Callable[[], None] | None = None) -> list[str]:
-    """Switch to round-robin real-time scheduling (or else nice -20), lock the memory, and disable garbage collection.
-
-    `warm_up` exercises the parts of the large libraries that must be locked. Return a message for each step that was
-    refused.
-    """
-    refusals: list[str] = []
+def set_realtime_priority(priority: int) -> list[str]:
+    """Switch to round-robin real-time scheduling, or else to nice -20. Return a message for each refusal."""
     try:
         os.sched_setscheduler(0, os.SCHED_RR | _SCHED_RESET_ON_FORK, os.sched_param(priority))
     except OSError as error:
         remedy = f"allow CAP_SYS_NICE or RLIMIT_RTPRIO {priority}"
-        refusals.append(f"real-time scheduling was refused ({error.strerror}): {remedy}")
-        refusals += _set_nice(_NICE_FALLBACK)
+        return [f"real-time scheduling was refused ({error.strerror}): {remedy}", *_set_nice(_NICE_FALLBACK)]
+    return []
+
+
+def become_realtime(priority: int = PRIORITY, warm_up: Callable[[], None] | None = None) -> list[str]:
+    """Take real-time priority, lock the memory, and disable garbage collection.
+
+    `warm_up` exercises the parts of the large libraries that must be locked. Return a message for each step that was
+    refused.
+    """
+    refusals = set_realtime_priority(priority)
     _thread.stack_size(_STACK_BYTES)  # The stack of each later thread is locked too.
     disable_garbage_collector()
     memory.trim_heap()  # do this first, because locked pages cannot be released
