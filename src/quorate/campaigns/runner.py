@@ -11,6 +11,7 @@ from __future__ import annotations
 import argparse
 import contextlib
 import functools
+import itertools
 import os
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -97,7 +98,9 @@ def find_first_failure(
 
     `run_seed` takes a seed, `scenario_names` (the scenarios to draw from) and `mutant`.
     """
-    for outcome in run_seeds(functools.partial(run_seed, scenario_names=bug.scenarios, mutant=bug), seeds, jobs):
+    run_mutant = functools.partial(run_seed, scenario_names=bug.scenarios, mutant=bug)
+    # The first seed catches most mutants, so it runs before any other is begun.
+    for outcome in itertools.chain(map(run_mutant, seeds[:1]), run_seeds(run_mutant, seeds[1:], jobs, chunk_size=1)):
         if outcome.violation and not run_seed(outcome.seed, scenario_names=bug.scenarios).violation:
             return outcome
     return None
