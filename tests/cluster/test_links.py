@@ -189,7 +189,7 @@ def test_tentative_addresses_and_the_late_address_of_the_metrics_are_waited_for(
         assert "no-link-yet" in shell(lab, "n1", "cat /var/log/start.log")
         STACK.wait_until(
             "the metrics wait",
-            lambda: "what serves metrics" in shell(lab, "n1", "cat /var/log/start.log"),
+            lambda: "the listener for metrics" in shell(lab, "n1", "cat /var/log/start.log"),
             interval_s=0.5,
         )
         lab.run("n1", ["ip", "addr", "add", "10.79.0.1/24", "dev", "eth0"])

@@ -6,6 +6,7 @@ from outside: the configuration history with its authors, PIDs, resident memory 
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import re
@@ -16,6 +17,7 @@ from pathlib import Path
 
 import pytest
 
+from quorate.host.services.processes import read_stat
 from quorate.lab.stacks.quorate import BIN
 
 from .people import ASKING, PeopleCluster
@@ -75,19 +77,30 @@ def answered_in(cluster: PeopleCluster, page: str) -> float:
 
 
 def processes(cluster: PeopleCluster) -> dict[tuple[str, int], str]:
-    """Return the command lines of the cluster's own processes on all nodes, without agents and commands."""
+    """Return the command lines of each node's supervisor and its children.
+
+    Their own forks are left out, because a worker exits after its command or when it is idle. The crash of the tool
+    server's or the scheduler's main worker ends its parent too.
+    """
     commands = {}
     for node in NODES:
-        for pid in cluster.lab.pids(node, "quorate"):
-            words = Path(f"/proc/{pid}/cmdline").read_bytes().replace(b"\0", b" ").decode(errors="replace")
-            if "random_" not in words:
+        parents = {pid: stat.parent_pid for pid in cluster.lab.pids(node, "quorate") if (stat := read_stat(pid))}
+        (engine,) = cluster.lab.pids(node, "quorate.host.engine")
+        supervisor = parents[engine]
+        for pid, parent in parents.items():
+            if supervisor in (pid, parent):
+                words = Path(f"/proc/{pid}/cmdline").read_bytes().replace(b"\0", b" ").decode(errors="replace")
                 commands[node, pid] = words.strip()
     return commands
 
 
 def resident_mb(pid: int) -> int:
-    line = next(line for line in Path(f"/proc/{pid}/status").read_text().splitlines() if line.startswith("VmRSS"))
-    return int(line.split()[1]) // 1024
+    """Return the resident memory of a process or of its largest worker, whichever is greater."""
+    pages = 0
+    for member in (pid, *Path(f"/proc/{pid}/task/{pid}/children").read_text().split()):
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # A worker has just exited.
+            pages = max(pages, int(Path(f"/proc/{member}/statm").read_text().split()[1]))
+    return pages * os.sysconf("SC_PAGE_SIZE") >> 20
 
 
 def test_random_requests_gain_no_privileges(cluster: PeopleCluster) -> None:
