@@ -49,13 +49,13 @@ with StoreConnection(os.environ) as store:
     print(store.ask(requests.Do(transaction)) if is_old else store.send_request(requests.TransactionRequest(transaction)))
 """
 DUMP = """
-import os
+import os, msgspec
 from quorate.model.store import requests
 from quorate.tools.store.client import StoreConnection
 with StoreConnection(os.environ) as store:
     is_old = hasattr(store, "ask")  # the earlier release has other names
     found = store.ask(requests.Read(b"a", b"z")) if is_old else store.send_request(requests.ReadRequest(b"a", b"z"))
-    print(found.revision, found.rows)
+    print(found.revision, msgspec.to_builtins(found.rows, builtin_types=[bytes]))
 """
 
 
