@@ -50,8 +50,9 @@ class Site:
             self.other, ["stonith_admin", "--reboot", self.home]
         )  # a hard drill requires a fence device that has worked before
         self.settle()
-        lab.run(self.other, ["crm", "--wait", "resource", "move", "web", self.home], timeout=300)
-        self.clear()
+        if stack.running_resources(lab, self.other)["server"] != {self.home}:  # It may have failed back by itself.
+            lab.run(self.other, ["crm", "--wait", "resource", "move", "web", self.home], timeout=300)
+            self.clear()
 
     def settle(self) -> None:
         self.stack.wait_until_settled(self.lab, TWO, ["power", *WEB_RESOURCES], timeout=300)
