@@ -3,10 +3,7 @@
 # It has Debian, quorate's package and the stock agents, from this machine's package sources. No container registry is
 # used. `podman import ARCHIVE NAME` turns it into an image.
 set -e
-command -v mmdebstrap >/dev/null && command -v podman >/dev/null || {
-    echo "Packages are missing. Type this, then the same make command again: apt-get install --no-install-recommends podman crun mmdebstrap" >&2
-    exit 1
-}
+sh "$(dirname "$0")/packages.sh" podman
 . /etc/os-release
 mmdebstrap --variant=essential --include=python3,resource-agents,pacemaker-resource-agents,procps --include="$(realpath "$1")" \
     --hook-dir=/usr/share/mmdebstrap/hooks/file-mirror-automount --dpkgopt='path-exclude=/usr/share/doc/*' \

@@ -3,6 +3,7 @@
 # packages.sh managers: ensure that it has the real dnf and zypper, for the tests of `quorate update`.
 # packages.sh ansible: ensure that it has ansible-core.
 # packages.sh machines: ensure that it can build the virtual machines of `make demo-confinement`.
+# packages.sh podman: ensure that it can build and run the containers of `make bundles-podman`.
 # packages.sh qemu: ensure that it can build and run the virtual machines of `make watchdog-drivers`.
 # packages.sh modules: ensure that it has modprobe, with which `make defects` looks for kernel modules.
 # packages.sh keepalived: ensure that it has keepalived, besides what the lab's nodes need.
@@ -129,6 +130,10 @@ elif [ "$engine" = qemu ]; then
     need depmod kmod - - -
     need zstd zstd - - -
     need mkfs.ext4 e2fsprogs - - -
+elif [ "$engine" = podman ]; then
+    need mmdebstrap mmdebstrap - - -
+    need podman podman - - -
+    need crun crun - - -
 elif [ "$engine" = machines ]; then
     need mmdebstrap mmdebstrap - - -
     need mkfs.ext4 e2fsprogs - - -

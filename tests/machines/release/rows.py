@@ -101,7 +101,7 @@ ROWS = (
     Row("peers", Load.LIGHT, 0.5, "newest-peers"),
     Row("other", Load.HEAVY, 3, "differential ONLY=nginx,crash THRESHOLD=1"),
     Row("other", Load.LIGHT, 3, "defects"),
-    Row("other", Load.LIGHT, 4, "drills ROUNDS=4"),
+    Row("other", Load.LIGHT, 14, "drills ROUNDS=4"),
     Row("other", Load.HEAVY, 4, "bundles-podman"),
     Row("other", Load.HEAVY, 3, "arm64"),
     Row("other", Load.ALONE, 4, "truth CLUSTER=web"),
