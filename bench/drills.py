@@ -50,7 +50,8 @@ class Site:
             self.other, ["stonith_admin", "--reboot", self.home]
         )  # a hard drill requires a fence device that has worked before
         self.settle()
-        if stack.running_resources(lab, self.other)["server"] != {self.home}:  # It may have failed back by itself.
+        # A lab node may have rejoined before its fencing is confirmed, and can then get the service again.
+        if stack.running_resources(lab, self.other)["server"] != {self.home}:
             lab.run(self.other, ["crm", "--wait", "resource", "move", "web", self.home], timeout=300)
             self.clear()
 

@@ -15,6 +15,7 @@ from quorate.campaigns.daily.external_writer_scenarios import _movable_resources
 from quorate.campaigns.daily.run import SimulatedDay
 from quorate.core.effects import RunFenceAgent
 from quorate.model.ids import SECOND
+from quorate.model.messages.protocol import FenceNodeRequest
 from quorate.model.state.drills import Drill
 from quorate.simulation import cluster
 from quorate.tools.backends.live import LiveBackend
@@ -119,6 +120,22 @@ def test_nothing_moves_if_the_power_cannot_be_cut(site: Site, monkeypatch: pytes
     result = site.drilled(is_hard=True)
     assert result.outcome == "the device refuses" and result.steps == ()
     assert not site.has_constraint and b"drill-" not in site.backend.query()
+
+
+@pytest.mark.parametrize("after_s", [0, 0.1, 0.5])
+def test_the_service_returns_after_ctrl_c_while_the_power_is_being_cut(site, monkeypatch, after_s):
+    def interrupt_fencing(backend, target, action, timeout_ms):
+        serial, key = site.cluster.new_request("fence")
+        request = FenceNodeRequest(serial=serial, request=key, target=target, action=action)
+        site.cluster.ask(site.target, request, lambda reply: None)
+        site.sleep(after_s)
+        raise KeyboardInterrupt
+
+    site.day.crm(f"resource meta {site.name} set resource-stickiness 200")
+    monkeypatch.setattr(trial.fencing, "fence_node", interrupt_fencing)
+    assert site.drilled(is_hard=True).outcome == trial.STOPPED_BY_USER
+    site.sleep(60)
+    assert site.day.wait_healthy() and site.cluster.owners(site.name) == [site.home] and not site.has_constraint
 
 
 class KilledError(BaseException):

@@ -352,6 +352,7 @@ class DrillRunner:
         origin = self._failover_node or self._current_node() or plan.target
         if plan.is_hard:
             self._report(f"Waiting until {plan.home} is back; {plan.service.id} then moves there")
+            self._wait_for_fencing()
         else:
             self._report(f"{plan.service.id} moves back to {plan.home}")
         self._wait_for_node(lambda node: node == plan.home, f"{plan.home} has not taken {plan.service.id} back")
@@ -362,6 +363,16 @@ class DrillRunner:
             step = self._measure_step("take-over", plan.home, plan.home, plan.failover_ms, left_at or started_at)
         self._backend.change("delete", section="constraints", xml=constraint)
         return step if step.origin != step.target or left_at is not None or step.measured_ms > 0 else None
+
+    def _wait_for_fencing(self) -> None:
+        """Wait for a power cut that has outlasted Ctrl-C. Until it is over, the service only seems to be home."""
+        home, deadline = self._plan.home, _now() + self._plan.time_limit_s
+        while any(
+            fence.target == home and fence.state == "pending" for fence in self._backend.status(cib=False).fences
+        ):
+            if _now() > deadline:
+                raise DrillStoppedError(f"{home} is still being fenced after {self._plan.time_limit_s} s")
+            time.sleep(POLL_SECONDS)
 
     def _measure_step(self, kind: str, origin: str, target: str, predicted_ms: int, started_at: float) -> DrillStep:
         """Wait until the client gets an answer or times out, and return the record of the move that just ended."""
