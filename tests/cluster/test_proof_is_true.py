@@ -92,7 +92,13 @@ class Played:
         """Restore the cluster, clean up its failures, and return the active node."""
         active = str(self.cluster.settle())
         self.cluster.lab.run(active, ["crm_resource", "--cleanup"])
+        self.cluster.stack.wait_until("every link is back", self._are_links_up)
         return active
+
+    def _are_links_up(self) -> bool:
+        return not any(
+            "disconnected" in self.cluster.lab.run(node, ["corosync-cfgtool", "-s"]).stdout for node in NODES
+        )
 
     def holders(self) -> set[str]:
         """Return the nodes that hold the virtual IP. The client cannot tell, because a fault may cut it off too."""

@@ -104,7 +104,7 @@ ROWS = (
     Row("other", Load.LIGHT, 14, "drills ROUNDS=4"),
     Row("other", Load.HEAVY, 4, "bundles-podman"),
     Row("other", Load.HEAVY, 3, "arm64"),
-    Row("other", Load.ALONE, 4, "truth CLUSTER=web"),
+    Row("other", Load.LIGHT, 13, "truth CLUSTER=web"),
     Row("other", Load.ALONE, 3, "predictions CLUSTER=web"),
     Row("other", Load.ALONE, 20, "test-extended"),
     Row("other", Load.CPU, 0.5, "pairs WITH='--seeds 400'"),
