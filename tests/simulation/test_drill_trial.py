@@ -133,7 +133,11 @@ def test_the_service_returns_after_ctrl_c_while_the_power_is_being_cut(site, mon
 
     site.day.crm(f"resource meta {site.name} set resource-stickiness 200")
     monkeypatch.setattr(trial.fencing, "fence_node", interrupt_fencing)
-    assert site.drilled(is_hard=True).outcome == trial.STOPPED_BY_USER
+    result = site.drilled(is_hard=True)
+    assert result.outcome == trial.STOPPED_BY_USER
+    assert [(step.kind, step.origin != site.home, step.target) for step in result.steps] == [
+        ("return", True, site.home)
+    ]
     site.sleep(60)
     assert site.day.wait_healthy() and site.cluster.owners(site.name) == [site.home] and not site.has_constraint
 

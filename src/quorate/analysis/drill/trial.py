@@ -349,13 +349,17 @@ class DrillRunner:
         constraint = self._constraint(None, int(time.time()) - 1)
         self._backend.change("replace", section="constraints", xml=constraint)
         self._remove_marker()
-        origin = self._failover_node or self._current_node() or plan.target
+        earlier_cib = self._backend.cib()
+        origin = self._failover_node or current_node(earlier_cib, int(time.time()), plan.service) or plan.target
         if plan.is_hard:
             self._report(f"Waiting until {plan.home} is back; {plan.service.id} then moves there")
             self._wait_for_fencing()
         else:
             self._report(f"{plan.service.id} moves back to {plan.home}")
         self._wait_for_node(lambda node: node == plan.home, f"{plan.home} has not taken {plan.service.id} back")
+        if plan.is_hard and not self._failover_node:  # It may have failed over after Ctrl-C.
+            self._failover_node = intermediate_node(earlier_cib, self._backend.cib(), plan.service, plan.home) or ""
+            origin = self._failover_node or origin
         left_at = self._left_at
         if self._failover_node or (origin != plan.home and left_at is None):
             step = self._measure_step("return", origin, plan.home, plan.failback_ms, started_at)
@@ -393,10 +397,6 @@ class DrillRunner:
             measured_ms=measured_ms,
             took_ms=took_ms,
         )
-
-    def _current_node(self) -> str | None:
-        cib: Cib = self._backend.cib()
-        return current_node(cib, int(time.time()), self._plan.service)
 
     def _wait_for_node(
         self, is_expected: Callable[[str | None], bool], timeout_message: str, earlier_cib: Cib | None = None
