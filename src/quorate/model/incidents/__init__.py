@@ -269,7 +269,7 @@ class Incident(msgspec.Struct, frozen=True, kw_only=True):
         """Return whether it is a finished move in which nothing went wrong: a switchover, or a return to normal."""
         if self.id:
             # A signal in the midst of a move may come from an agent. Those from PID 1 are `systemctl stop`.
-            has_stray_signal = any(fact.signal is not None and fact.signal.pid != 1 for fact in self.facts[1:])
+            has_stray_signal = any(fact.signal is not None and fact.signal.pid > 1 for fact in self.facts[1:])
             return self.is_planned and self.ended_at is not None and not has_stray_signal
         if self.ended_at is None or any(
             is_problem(fact) or fact.kind is FactKind.NODE_LOST or fact.signal is not None for fact in self.facts
