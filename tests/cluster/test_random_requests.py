@@ -94,13 +94,17 @@ def processes(cluster: PeopleCluster) -> dict[tuple[str, int], str]:
     return commands
 
 
+def read_resident_pages(pid: int) -> int:
+    return int(Path(f"/proc/{pid}/statm").read_text().split()[1])
+
+
 def resident_mb(pid: int) -> int:
-    """Return the resident memory of a process or of its largest worker, whichever is greater."""
-    pages = 0
-    for member in (pid, *Path(f"/proc/{pid}/task/{pid}/children").read_text().split()):
+    """Return the resident memory of a process together with its largest child, which may be its worker."""
+    child_pages = 0
+    for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split():
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # A worker has just exited.
-            pages = max(pages, int(Path(f"/proc/{member}/statm").read_text().split()[1]))
-    return pages * os.sysconf("SC_PAGE_SIZE") >> 20
+            child_pages = max(child_pages, read_resident_pages(int(child)))
+    return (read_resident_pages(pid) + child_pages) * os.sysconf("SC_PAGE_SIZE") >> 20
 
 
 def test_random_requests_gain_no_privileges(cluster: PeopleCluster) -> None:
