@@ -84,8 +84,9 @@ def _execute(site: Site, node: str, line: str) -> Row:
         return Row(subject=line, result=Result.MISS, remark="advice.py does not know how to run it")
     if fencing := re.fullmatch(r"stonith_admin --reboot (\w+)", line):  # the doctor says to type it on another node
         node = site.peer(fencing[1])
+    command = line.replace("quorate set ", "quorate set --yes ")  # A person would confirm this at the terminal.
     for host in site.scenario.nodes if line in _ON_EVERY_NODE else (node,):
-        result = site.run(host, "sh", "-c", line, codes=None)
+        result = site.run(host, "sh", "-c", command, codes=None)
         if result.returncode:
             remark = f"exit code {result.returncode}: {' '.join((result.stderr or result.stdout).split())[-200:]}"
             return Row(subject=line, result=Result.MISS, remark=remark)

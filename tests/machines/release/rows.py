@@ -105,8 +105,8 @@ ROWS = (
     Row("other", Load.HEAVY, 4, "bundles-podman"),
     Row("other", Load.HEAVY, 3, "arm64"),
     Row("other", Load.LIGHT, 13, "truth CLUSTER=web"),
-    Row("other", Load.ALONE, 3, "predictions CLUSTER=web"),
-    Row("other", Load.ALONE, 20, "test-extended"),
+    Row("other", Load.ALONE, 8, "predictions CLUSTER=web"),
+    Row("other", Load.ALONE, 30, "test-extended"),
     Row("other", Load.CPU, 0.5, "pairs WITH='--seeds 400'"),
     Row("other", Load.CPU, 1, "simulate-incidents"),
 )
