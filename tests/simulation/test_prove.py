@@ -150,7 +150,7 @@ MISTAKES = {
     "a policy by which both sides go on": (
         given(cib(devices(3), WEB, count=3, no_quorum_policy="ignore"), settings(3)),
         "db1 and db3 cannot reach each other",
-        FaultOutcome.ALL_DOWN,
+        FaultOutcome.OUTAGE,  # The nodes fence each other in turn, so one of them is always on.
         ("crm configure property no-quorum-policy=stop",),
     ),
     "a clone that waits for all instances of another one": (

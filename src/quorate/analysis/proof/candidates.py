@@ -97,7 +97,7 @@ def candidates_for(verdict: FaultVerdict, inputs: ProofInputs, proof: Proof) -> 
     if verdict.worst_run.stranded_addresses:
         yield from _address_agent_candidates(verdict, cib)
         return
-    if verdict.outcome is FaultOutcome.ALL_DOWN and len(settings.nodes) > 2:
+    if (verdict.outcome is FaultOutcome.ALL_DOWN and len(settings.nodes) > 2) or verdict.worst_run.has_fence_loop:
         yield from _requirement_candidates(verdict, cib)
     if verdict.outcome is FaultOutcome.ALL_DOWN and verdict.worst_run.were_all_nodes_off:
         yield from _fence_race_candidates(cib)

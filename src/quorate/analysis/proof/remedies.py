@@ -215,6 +215,7 @@ def _symptom_key(verdict: FaultVerdict, proof: Proof) -> object:
         verdict.fault_count,
         verdict.outcome,
         run.were_all_nodes_off,
+        run.has_fence_loop,
         run.stranded_addresses,
         run.pending_fence_targets,
         failed_service,
@@ -265,6 +266,7 @@ def is_avoidable(verdict: FaultVerdict, proof: Proof) -> bool:
         or (affects_clone and verdict.kind not in ("network", "nic"))
         or has_slow_monitor
         or fails_back
+        or verdict.worst_run.has_fence_loop
     )
 
 

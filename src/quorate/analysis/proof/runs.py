@@ -149,6 +149,16 @@ class CaseRun(msgspec.Struct, kw_only=True):
     # the periods in which services served and nodes were off; recorded together with the timeline
     spans: tuple[TimelineSpan, ...] = ()
 
+    @property
+    def mutual_fencers(self) -> tuple[str, ...]:
+        """The nodes that have fenced each other, at once or in turn."""
+        return tuple(sorted(name for name, fencer in self.fenced_by.items() if self.fenced_by.get(fencer) == name))
+
+    @property
+    def has_fence_loop(self) -> bool:
+        """Whether more than two nodes were fenced, some of them by their own victims."""
+        return len(self.fenced_by) > 2 and bool(self.mutual_fencers)
+
 
 encode_run = msgspec.msgpack.Encoder().encode
 

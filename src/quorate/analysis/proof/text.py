@@ -322,14 +322,11 @@ def detail_message(verdict: FaultVerdict, proof: Proof, similar_verdicts: Sequen
                 *(say("drbd.writes-lost", name=name, node=node) for name, node in list(run.lost_writes.items())[:2]),
             )
         case FaultOutcome.ALL_DOWN if run.were_all_nodes_off:
-            mutual_fencers = tuple(
-                sorted(name for name, fencer in run.fenced_by.items() if run.fenced_by.get(fencer) == name)
-            )
             if run.wrongly_fenced:
                 return _wrong_node_message(verdict)
             return (
-                say("proving.shooters", nodes=mutual_fencers)  # "... fence each other"
-                if mutual_fencers
+                say("proving.shooters", nodes=run.mutual_fencers)  # "... fence each other"
+                if run.mutual_fencers
                 else _join_messages(fenced_message, say("proving.nobody-left"))
             )
         case FaultOutcome.ALL_DOWN:
