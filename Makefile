@@ -230,7 +230,7 @@ test-long: CHOSEN := -m "long and not extended and not soak"
 test-extended: CHOSEN := -m "long and extended and not soak"
 ## test, test-long and test-extended in one run
 test-all test test-long test-extended: .venv/.ready .venv/.compiled
-	@sh tests/machines/packages.sh --optional
+	@sh tests/machines/packages.sh --optional $(if $(filter test-extended test-all,$@),booth)
 	@env -u PYTHONDONTWRITEBYTECODE $(BIN)/pytest -n $(PARALLEL) --dist loadfile $(CHOSEN) $(WITH) tests
 
 # Rerun the failed tests alone. One that fails only in a parallel run hits a race or a limit, in itself or in quorate.
