@@ -464,7 +464,3 @@ def main(argv: list[str] | None = None) -> int:
     parser.add_argument("--run-dir", default="", help="directory of the sockets, instead of the configuration's")
     options = parser.parse_args(argv)
     return run({**os.environ, "QUORATE_CONFIG": options.config} if options.config else os.environ, options.run_dir)
-
-
-if __name__ == "__main__":
-    sys.exit(main())
