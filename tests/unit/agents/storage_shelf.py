@@ -260,6 +260,8 @@ def agent_modules() -> dict[str, ModuleType]:
         patch.setenv("HA_RSCTMP", place)  # for the compiled modules
         patch.setattr(sys, "dont_write_bytecode", True)
         patch.syspath_prepend(str(AGENT.parent))
+        for name in MODULES:  # Another agent may have loaded one of them, and gets its copy back afterwards.
+            patch.delitem(sys.modules, name, raising=False)
         loader = SourceFileLoader("make_raid", str(AGENT))
         spec = spec_from_loader("make_raid", loader)
         assert spec is not None
