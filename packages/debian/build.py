@@ -11,6 +11,7 @@ import email.utils
 import gzip
 import hashlib
 import os
+import shutil
 import subprocess
 import tempfile
 from pathlib import Path
@@ -59,6 +60,7 @@ def install_documents(root: Path, package: str, version: str) -> None:
     directory = root / "usr/share/doc" / package
     directory.mkdir(parents=True, exist_ok=True)
     (directory / "copyright").write_text(format_copyright(is_bundled=True))
+    shutil.copyfile(TOP / "NOTICE", directory / "NOTICE")
     (directory / "changelog.gz").write_bytes(gzip.compress((TOP / "CHANGELOG.md").read_bytes(), mtime=0))
     (directory / "changelog.Debian.gz").write_bytes(gzip.compress(format_changelog(version).encode(), mtime=0))
 

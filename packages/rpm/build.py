@@ -101,7 +101,8 @@ def pacemaker_provider(root: Path, quorate_root: Path) -> None:
 def install_documents(root: Path, package: str) -> None:
     directory = root / "usr/share/licenses" / package
     directory.mkdir(parents=True)
-    shutil.copyfile(TOP / "LICENSE", directory / "LICENSE")
+    for name in ("LICENSE", "NOTICE"):
+        shutil.copyfile(TOP / name, directory / name)
 
 
 def files_section(root: Path) -> Iterator[str]:

@@ -1,3 +1,6 @@
+# Derived in part from Pacemaker: lib/pacemaker/pcmk_scheduler.c.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later.
+# The quorate project translated it into Python and changed it in 2026 and 2027. See NOTICE.
 """Runs the scheduler's stages in order, from an unpacked CIB (the working set) to a transition graph.
 
 Start reading at `run_scheduler_stages`. The module also fills `VARIANT_METHODS`, the dispatch table for the resource

@@ -1,3 +1,6 @@
+# Derived from Pacemaker: lib/pacemaker/pcmk_output.c.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later.
+# The quorate project translated it into Python and changed it in 2026 and 2027. See NOTICE.
 """Descriptions of what a transition will do: crm_simulate's "Transition Summary", with a line per resource and node,
 and Graphviz graphs.
 

@@ -1,3 +1,7 @@
+# Derived from Pacemaker: lib/pacemaker/pcmk_sched_instances.c, pcmk_sched_group.c, pcmk_sched_clone.c,
+# pcmk_sched_bundle.c.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later.
+# The quorate project translated it into Python and changed it in 2026 and 2027. See NOTICE.
 """The scheduler's actions for collective resources (groups, clones and bundles).
 
 A collective has pseudo-actions that represent the actions of all its members. This module creates them, derives their

@@ -1,3 +1,6 @@
+# Derived from Pacemaker: lib/pacemaker/pcmk_sched_fencing.c.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later.
+# The quorate project translated it into Python and changed it in 2026 and 2027. See NOTICE.
 """Schedules the fencing, unfencing and shutdown of nodes, and orders resource actions around them."""
 
 from __future__ import annotations

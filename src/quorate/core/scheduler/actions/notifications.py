@@ -1,3 +1,6 @@
+# Derived from Pacemaker: lib/pengine/pe_notif.c.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later.
+# The quorate project translated it into Python and changed it in 2026 and 2027. See NOTICE.
 """Clone notifications: the instances of a clone with notify=true are notified before and after an action on any of
 them.
 """

@@ -1,3 +1,6 @@
+# Derived from Pacemaker: lib/pacemaker/pcmk_sched_actions.c.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later.
+# The quorate project translated it into Python and changed it in 2026 and 2027. See NOTICE.
 """Schedules restarts, reloads, cancellations and cleanups for resources whose definition has changed.
 
 It compares the operation history with the configuration to find changed parameters, a changed agent, and removed

@@ -1,3 +1,6 @@
+# Derived from Pacemaker: lib/pacemaker/pcmk_sched_primitive.c, pcmk_sched_migration.c.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later.
+# The quorate project translated it into Python and changed it in 2026 and 2027. See NOTICE.
 """Creates the actions that take a primitive from its current role and node to the assigned ones, role by role or by
 live migration.
 """

@@ -1,3 +1,6 @@
+# Derived in part from Pacemaker: lib/pacemaker/pcmk_sched_probes.c.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later.
+# The quorate project translated it into Python and changed it in 2026 and 2027. See NOTICE.
 """Orders actions after probes, so that nothing is stopped or restarted because of a state that is not known yet.
 
 Some orderings only apply to a CIB that quorate manages (`is_quorate_cib`). A CIB that Pacemaker wrote gets Pacemaker's

@@ -1,3 +1,6 @@
+# Derived from Pacemaker: lib/pacemaker/pcmk_sched_actions.c, pcmk_sched_ordering.c.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later.
+# The quorate project translated it into Python and changed it in 2026 and 2027. See NOTICE.
 """Propagates action flags along ordering relations: a required or unrunnable action changes the actions ordered before
 and after it.
 

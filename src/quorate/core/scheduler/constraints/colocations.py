@@ -1,3 +1,6 @@
+# Derived in part from Pacemaker: lib/pacemaker/pcmk_sched_colocation.c.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later.
+# The quorate project translated it into Python and changed it in 2026 and 2027. See NOTICE.
 """Unpacks colocation constraints, and lists the colocations that apply to a resource.
 
 As in Pacemaker, "this with" colocations have the resource as their dependent, and "with this" colocations have it as

@@ -1,3 +1,6 @@
+# Derived from Pacemaker: lib/pengine/pe_actions.c.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later.
+# The quorate project translated it into Python and changed it in 2026 and 2027. See NOTICE.
 """Creates the scheduler's resource actions with their configured settings, and marks them unrunnable if the node or
 quorum does not allow them.
 

@@ -1,3 +1,6 @@
+# Derived in part from Pacemaker: lib/pacemaker/pcmk_sched_ordering.c.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later.
+# The quorate project translated it into Python and changed it in 2026 and 2027. See NOTICE.
 """Unpacks ordering constraints, and provides the functions with which the rest of the scheduler adds orderings."""
 
 from __future__ import annotations

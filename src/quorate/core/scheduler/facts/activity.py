@@ -1,3 +1,6 @@
+# Derived from Pacemaker: lib/pengine/unpack.c, native.c.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later.
+# The quorate project translated it into Python and changed it in 2026 and 2027. See NOTICE.
 """Applies what the operation histories show: where a resource counts as active, which nodes are banned, and what must
 be stopped or fenced.
 

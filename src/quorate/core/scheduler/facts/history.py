@@ -1,3 +1,6 @@
+# Derived from Pacemaker: lib/pengine/unpack.c.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later.
+# The quorate project translated it into Python and changed it in 2026 and 2027. See NOTICE.
 """Unpacks operation histories: where each resource is active and in which role, what has failed, and what recovery that
 requires.
 

@@ -1,3 +1,6 @@
+# Derived from Pacemaker: lib/pengine/unpack.c, pe_actions.c.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later.
+# The quorate project translated it into Python and changed it in 2026 and 2027. See NOTICE.
 """Parses operation history entries (lrm_rsc_op), sorts them by when they happened, and finds the resource that they
 belong to.
 """

@@ -1,3 +1,6 @@
+# Derived from Pacemaker: lib/pengine/unpack.c.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later.
+# The quorate project translated it into Python and changed it in 2026 and 2027. See NOTICE.
 """Interprets live migrations in the operation histories of both nodes: completed, failed or interrupted.
 
 The "departure" is the migrate_to entry on the source, and the "arrival" is the migrate_from entry on the target. A

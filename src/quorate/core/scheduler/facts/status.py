@@ -1,3 +1,6 @@
+# Derived in part from Pacemaker: lib/pengine/unpack.c.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later.
+# The quorate project translated it into Python and changed it in 2026 and 2027. See NOTICE.
 """Unpacks the status section: tickets, node states, and then each node's history in dependency order.
 
 This determines whether a node is online, offline or unclean. The state of a remote or guest node follows from its

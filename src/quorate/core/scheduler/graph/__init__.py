@@ -1,3 +1,6 @@
+# Derived in part from Pacemaker: lib/pacemaker/pcmk_graph_producer.c.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later.
+# The quorate project translated it into Python and changed it in 2026 and 2027. See NOTICE.
 """Builds the transition graph from the scheduled actions.
 
 This last stage of the scheduler decides which actions go into the graph, which inputs each one waits for, and which

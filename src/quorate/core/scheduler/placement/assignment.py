@@ -1,3 +1,6 @@
+# Derived from Pacemaker: lib/pacemaker/pcmk_sched_primitive.c, pcmk_sched_resource.c.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later.
+# The quorate project translated it into Python and changed it in 2026 and 2027. See NOTICE.
 """Assigns resources to nodes.
 
 `assign_resource` dispatches on the resource's variant. This module implements it for primitives, which go to the node

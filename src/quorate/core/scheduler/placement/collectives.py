@@ -1,3 +1,6 @@
+# Derived from Pacemaker: lib/pacemaker/pcmk_sched_group.c, pcmk_sched_clone.c, pcmk_sched_bundle.c.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later.
+# The quorate project translated it into Python and changed it in 2026 and 2027. See NOTICE.
 """Assigns groups, clones and bundles to nodes, member by member, and applies the colocations that involve them.
 
 The scheduler calls these functions through `VARIANT_METHODS`, its dispatch table by resource variant.

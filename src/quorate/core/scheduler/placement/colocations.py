@@ -1,3 +1,6 @@
+# Derived from Pacemaker: lib/pacemaker/pcmk_sched_colocation.c.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later.
+# The quorate project translated it into Python and changed it in 2026 and 2027. See NOTICE.
 """Applies colocation constraints to node scores and to promotion priorities.
 
 A colocation places its dependent relative to its primary. It works in both directions: the primary's node changes the

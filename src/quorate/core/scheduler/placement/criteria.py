@@ -1,3 +1,6 @@
+# Derived in part from Pacemaker: lib/pacemaker/pcmk_scheduler.c, pcmk_sched_resource.c.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later.
+# The quorate project translated it into Python and changed it in 2026 and 2027. See NOTICE.
 """Scores and bans nodes for each resource before the resources are assigned.
 
 The criteria include location constraints, stickiness, exclusive discovery, shutdown locks and fail counts. `pipeline`

@@ -1,3 +1,6 @@
+# Derived from Pacemaker: lib/pacemaker/pcmk_sched_instances.c.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later.
+# The quorate project translated it into Python and changed it in 2026 and 2027. See NOTICE.
 """Assigns the instances of clones and bundles to nodes.
 
 The module sorts the instances, spreads them within the total and per-node limits, and finds the instance that shares a

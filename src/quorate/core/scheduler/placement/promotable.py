@@ -1,3 +1,6 @@
+# Derived in part from Pacemaker: lib/pacemaker/pcmk_sched_promotable.c.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later.
+# The quorate project translated it into Python and changed it in 2026 and 2027. See NOTICE.
 """Chooses which instances of a promotable clone are promoted.
 
 An instance's promotion priority starts as the promotion score that its agent set on the node (summed over the members

@@ -1,3 +1,6 @@
+# Derived in part from Pacemaker: lib/pengine/pe_actions.c.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later.
+# The quorate project translated it into Python and changed it in 2026 and 2027. See NOTICE.
 """Helpers for the actions in the scheduler's working set (the unpacked CIB): operation keys, lookup, cluster-level
 actions and ordering.
 

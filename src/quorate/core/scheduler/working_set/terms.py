@@ -1,3 +1,6 @@
+# Derived in part from Pacemaker: include/crm/common/action_relation_internal.h.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later.
+# The quorate project translated it into Python and changed it in 2026 and 2027. See NOTICE.
 """The scheduler's enumerations (resource variants, roles and policies) and the flags of actions and orderings."""
 
 from __future__ import annotations
