@@ -27,7 +27,7 @@ EXPRESSIONS = (
 )
 
 
-def _pairs(tag: str, name: str, values: dict[str, object]) -> str:
+def format_pairs(tag: str, name: str, values: dict[str, object]) -> str:
     pairs = "".join(f'<nvpair id="{name}-{key}" name="{key}" value="{value}"/>' for key, value in values.items())
     return f'<{tag} id="{name}">{pairs}</{tag}>' if values else ""
 
@@ -63,8 +63,8 @@ class _Shape:
             f'<operations><op id="{name}-o" name="monitor" interval="10s"/></operations>' if self.chance(0.6) else ""
         )
         return (
-            f'<primitive id="{name}" {AGENT.format(agent)}>{_pairs("meta_attributes", name + "-m", values)}'
-            f"{operations}{_pairs('utilization', name + '-u', dict(room))}</primitive>"
+            f'<primitive id="{name}" {AGENT.format(agent)}>{format_pairs("meta_attributes", name + "-m", values)}'
+            f"{operations}{format_pairs('utilization', name + '-u', dict(room))}</primitive>"
         )
 
     def resource(self, number: int) -> str:
@@ -97,7 +97,7 @@ class _Shape:
                 values["promoted-max"] = 2
         elif kind == "clone" and self.chance(0.25):
             values |= {"globally-unique": "true", "clone-node-max": self.rnd.randint(1, 2)}
-        meta = _pairs("meta_attributes", f"{name}-cm", values)
+        meta = format_pairs("meta_attributes", f"{name}-cm", values)
         if kind == "cloned group":
             members = "".join(self.primitive(f"{name}m{i}", meta=False) for i in range(2))
             return f'<clone id="{name}">{meta}<group id="{name}g">{members}</group></clone>'
@@ -137,7 +137,7 @@ class _Shape:
             self.constraints.append(f'<rsc_order id="d{number}" first="{other}" then="{name}" kind="{kind}"{action}/>')
         if self.chance(0.25):
             score = rnd.choice(("10", "INFINITY", "-20"))
-            role = ' with-rsc-role="Master"' if other in self.promotable and self.chance(0.5) else ""
+            role = ' with-rsc-role="Promoted"' if other in self.promotable and self.chance(0.5) else ""
             self.constraints.append(
                 f'<rsc_colocation id="c{number}" rsc="{name}" with-rsc="{other}" score="{score}"{role}/>'
             )
@@ -184,8 +184,8 @@ def shaped(seed: int, nodes: int) -> etree._Element:
         attributes = {"rack": rnd.randint(1, 3)} if shape.chance(0.6) else {}
         room = {"cpu": rnd.randint(2, 8)} if shape.uses_utilization else {}
         node_text += (
-            f'<node id="{number}" uname="n{number}">{_pairs("instance_attributes", f"n{number}-i", dict(attributes))}'
-            f"{_pairs('utilization', f'n{number}-u', dict(room))}</node>"
+            f'<node id="{number}" uname="n{number}">{format_pairs("instance_attributes", f"n{number}-i", dict(attributes))}'
+            f"{format_pairs('utilization', f'n{number}-u', dict(room))}</node>"
         )
         scores = "".join(
             f'<nvpair id="s{number}-{i}" name="master-r{i}c" value="{rnd.choice((5, 10, 10, 15))}"/>'
@@ -203,7 +203,7 @@ def shaped(seed: int, nodes: int) -> etree._Element:
     quorum = 0 if shape.chance(0.08) else 1
     return etree.fromstring(
         f'<cib validate-with="pacemaker-3.9" crm_feature_set="3.16.1" epoch="1" num_updates="0" admin_epoch="0" have-quorum="{quorum}" '
-        f'dc-uuid="1"><configuration><crm_config>{_pairs("cluster_property_set", "o", options)}</crm_config><nodes>{node_text}</nodes>'
+        f'dc-uuid="1"><configuration><crm_config>{format_pairs("cluster_property_set", "o", options)}</crm_config><nodes>{node_text}</nodes>'
         f"<resources>{resources}</resources><constraints>{''.join(shape.constraints)}</constraints></configuration>"
         f"<status><tickets>{granted}</tickets>{states}</status></cib>"
     )
