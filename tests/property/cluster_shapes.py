@@ -203,7 +203,7 @@ def shaped(seed: int, nodes: int) -> etree._Element:
     quorum = 0 if shape.chance(0.08) else 1
     return etree.fromstring(
         f'<cib validate-with="pacemaker-3.9" crm_feature_set="3.16.1" epoch="1" num_updates="0" admin_epoch="0" have-quorum="{quorum}" '
-        f'dc-uuid="1"><configuration><crm_config>{format_pairs("cluster_property_set", "o", options)}</crm_config><nodes>{node_text}</nodes>'
-        f"<resources>{resources}</resources><constraints>{''.join(shape.constraints)}</constraints></configuration>"
+        f'dc-uuid="1"><configuration><crm_config>{format_pairs("cluster_property_set", "o", options)}</crm_config>'
+        f"<nodes>{node_text}</nodes><resources>{resources}</resources><constraints>{''.join(shape.constraints)}</constraints></configuration>"
         f"<status><tickets>{granted}</tickets>{states}</status></cib>"
     )
