@@ -123,8 +123,8 @@ class RelationUpdater:
         # Actions that a colocation has blocked; their successors may have been checked already.
         self.blocked_actions: list[Action] = []
         self.depth = 0
-        # The number of further updates that may be made, which bounds the run time.
-        self.remaining_updates = 200 * (len(ws.actions) + 100)
+        # The number of further updates that this sweep may make, which bounds its run time.
+        self.remaining_updates = self._updates_max = 200 * (len(ws.actions) + 100)
 
     def queue_member_change(self, action: Action) -> None:
         """Queue a changed member action and its successors for rechecking."""
@@ -133,6 +133,21 @@ class RelationUpdater:
             self.changed_members.append(relation.action)
 
     def run(self, actions: list[Action]) -> None:
+        """Apply the relations until the flags of all actions are stable.
+
+        One sweep is not enough. A collective takes its flags from its members only when they are read, so a change of
+        a member does not reach the collective's successors by itself.
+        """
+        self.sweep(actions)
+        followers = [action for action in actions if _follows_other_collective(action)]
+        states: set[tuple[int, ...]] = set()
+        while followers and (state := tuple(action.flags for action in actions)) not in states:
+            states.add(state)
+            self.sweep(followers)
+
+    def sweep(self, actions: list[Action]) -> None:
+        """Update each of these actions once, and everything that its changes reach."""
+        self.remaining_updates = self._updates_max
         for action in actions:
             if action.before or action.flags & MIN_RUNNABLE:
                 self._propagate(action)
@@ -454,6 +469,16 @@ class RelationUpdater:
             if then.rsc is not None and then.rsc.parent is not None:
                 self.propagate_member_change(then)
         return changed
+
+
+def _follows_other_collective(action: Action) -> bool:
+    """Return whether the action is ordered after a collective to which it does not belong."""
+    top = action.rsc.top_with_bundle if action.rsc is not None else None
+    for relation in action.before:
+        first_rsc = relation.action.rsc
+        if first_rsc is not None and first_rsc.kind is not PRIMITIVE and first_rsc.top_with_bundle is not top:
+            return True
+    return False
 
 
 def _clear_flag(action: Action, flag: int, cause: Action) -> None:
