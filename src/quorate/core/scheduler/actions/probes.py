@@ -18,7 +18,7 @@ from ..facts.fencing import fence_node
 from ..facts.nodes import is_guest_being_probed, is_quorate_cib
 from ..working_set import Discovery, Node, Resource, Role, WorkingSet
 from ..working_set.actions import cluster_action, find_action, op_key
-from ..working_set.parts import VARIANT_METHODS, assigned_nodes, guest_connection_in
+from ..working_set.parts import VARIANT_METHODS, assigned_nodes, guest_connection_in, primitives_below
 from ..working_set.terms import CLONE, IF_ON_SAME_NODE, NESTED_REMOTE_PROBE, OPTIONAL, ORDERED, UNRUNNABLE_FIRST_BLOCKS
 from . import fencing
 from .remote import RemoteConnectionState, connection_state
@@ -221,12 +221,23 @@ def probe_primitive(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
     add_ordering(ws, rsc, None, action, top, op_key(top.id, "start"), None, flags)
     # The usual chain is probe, start, promote. If no start is needed, the promotion must wait for the probe directly.
     if top.promotable and is_quorate_cib(ws):
-        promote_flags = ORDERED if action.runnable else ORDERED | UNRUNNABLE_FIRST_BLOCKS
-        add_ordering(ws, rsc, None, action, top, op_key(top.id, "promote"), None, promote_flags)
+        add_ordering(ws, rsc, None, action, top, op_key(top.id, "promote"), None, ORDERED)
+        # A promotion that stands is not blocked, because that would stop everything that is ordered after it.
+        for part in () if action.runnable else _list_unpromoted(top):
+            promote_key = op_key(part.id, "promote")
+            add_ordering(ws, rsc, None, action, part, promote_key, None, ORDERED | UNRUNNABLE_FIRST_BLOCKS)
     # A reload for changed parameters must wait for the probe too. If there is one, it exists by now.
     if "reload-agent" in top.actions_by_task:
         add_ordering(ws, rsc, None, action, top, op_key(top.id, "reload-agent"), None, ORDERED)
     return True
+
+
+def _list_unpromoted(rsc: Resource) -> list[Resource]:
+    """Return the largest parts of a resource in which no healthy promoted primitive stays on its node."""
+    promoted = (part for part in primitives_below(rsc) if part.role is Role.PROMOTED and not part.failed)
+    if not any(part.running_on == [part.assigned_node] for part in promoted):
+        return [rsc]
+    return [part for child in rsc.children for part in _list_unpromoted(child)]
 
 
 def _is_any_running(rsc: Resource) -> bool:

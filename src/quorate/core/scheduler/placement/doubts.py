@@ -25,10 +25,12 @@ from quorate.model.sentences import say
 from ..facts.activity import ban_from_node, hard_error_scope
 from ..facts.failcounts import strip_instance_number
 from ..facts.fencing import can_fence, fence_node
+from ..facts.nodes import is_quorate_cib
 from ..facts.operations import operation_settings
 from ..facts.unseen import REPROBES_BEFORE_FENCING, UnseenResource, active_nodes_of, unseen_resources_of
-from ..working_set import Node, OnFail, QuorumPolicy, Resource, WorkingSet
+from ..working_set import Node, OnFail, QuorumPolicy, Resource, Role, WorkingSet
 from ..working_set.exclusive import has_instance_limit, is_exclusive
+from ..working_set.parts import primitives_below
 from ..working_set.terms import HoldLevel
 
 IN_DOUBT_BAN_REASON = "in-doubt-elsewhere"
@@ -56,7 +58,24 @@ def tightened_holds(ws: WorkingSet, graph: Graph) -> HoldsByOperation:
             new_holds[rsc.id, hold_kind] = HoldLevel(
                 min(ws.holds.get((rsc.id, hold_kind), HoldLevel.NONE) + 1, HoldLevel.BLOCKED_EVERYWHERE)
             )
+    for clone in ws.resources:
+        if clone.promotable and is_quorate_cib(ws) and _is_promotion_premature(clone):
+            new_holds[clone.id, "promote"] = HoldLevel.CURRENT_NODE_ONLY
     return new_holds
+
+
+def _is_promotion_premature(clone: Resource) -> bool:
+    """Return whether a clone that has a promoted instance is to get another, while a joining node cannot be probed.
+
+    The new promotion is blocked. Without a hold, the old instance would still be demoted, or its dependents moved.
+    """
+    parts = list(primitives_below(clone))
+    monitors = (action for part in parts for action in part.actions_by_task.get("monitor", ()))
+    return (
+        any(part.role is Role.PROMOTED for part in parts)
+        and any(part.role < part.next_role == Role.PROMOTED for part in parts)
+        and any(action.node is not None and action.node.pending and action.key.endswith("_0") for action in monitors)
+    )
 
 
 def apply_holds_and_fence(ws: WorkingSet) -> None:
@@ -76,7 +95,7 @@ def is_promotion_held(ws: WorkingSet, clone: Resource, *, is_promoted: bool) -> 
     holds = (
         hold
         for (name, hold_kind), hold in ws.holds.items()
-        if hold_kind == "promote" and ws.resource_by_id[name].enclosing_clone is clone
+        if hold_kind == "promote" and ws.resource_by_id[name].top is clone
     )
     return max(holds, default=HoldLevel.NONE) >= (
         HoldLevel.BLOCKED_EVERYWHERE if is_promoted else HoldLevel.CURRENT_NODE_ONLY

@@ -1,0 +1,44 @@
+"""A node that joins cannot be probed yet. That delays a new promotion, and stops nothing."""
+
+import pytest
+
+from tests.build import clone, primitive
+from tests.unit.core.scheduler.stepping_helpers import SteppedCluster, on_top_of
+
+pytestmark = pytest.mark.parametrize(
+    "database", [primitive("db"), f'<group id="stack">{primitive("db")}</group>'], ids=["primitive", "group"]
+)
+
+
+def with_joining_replica(database, promoted_max=1):
+    resources = clone("ms", database, promotable="true", promoted_max=promoted_max) + primitive("front")
+    cluster = SteppedCluster(resources, on_top_of("ms", "front", "promote", "Promoted"))
+    cluster.set_on_node("n1", "master-db", 10)
+    assert "front start n1" in cluster.run()
+    cluster.remove("node_state[@uname='n3']/lrm")
+    cluster.find("node_state[@uname='n3']").set("join", "pending")
+    return cluster
+
+
+def test_the_dependents_of_a_promoted_instance_keep_running(database):
+    assert with_joining_replica(database).run() == []
+
+
+@pytest.mark.parametrize("promoted_max", [1, 2])
+def test_a_planned_promotion_waits_for_the_probe_and_nothing_stops_meanwhile(database, promoted_max):
+    cluster = with_joining_replica(database, promoted_max)
+    cluster.set_on_node("n2", "master-db", 100)
+    assert cluster.run() == []
+    cluster.find("node_state[@uname='n3']").set("join", "member")
+    plan = cluster.plan()
+    assert plan.waits(plan.get("db_promote_0", "n2"), plan.get("db:2_monitor_0", "n3"))
+
+
+def test_a_failover_waits_for_the_probe(database):
+    cluster = with_joining_replica(database)
+    cluster.set_on_node("n2", "master-db", 5)
+    cluster.set_on_node("n1", "standby", "on")
+    assert cluster.run() == ["front stop n1", "db demote n1", "db stop n1"]
+    assert cluster.run() == []
+    cluster.find("node_state[@uname='n3']").set("join", "member")
+    assert cluster.run()[-2:] == ["db promote n2", "front start n2"]
