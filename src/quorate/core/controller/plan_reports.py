@@ -112,7 +112,7 @@ def _list_steps(nodes_by_operation: Mapping[str, list[str]]) -> Iterator[tuple[s
     places = {operation: _format_names(sorted(nodes)) for operation, nodes in nodes_by_operation.items()}
     for arrival, verb in (("migrate_from", "migrate"), ("start", "move")):
         if "stop" in places and arrival in places:
-            if places["stop"] == places[arrival]:
+            if arrival == "start" and places["stop"] == places[arrival]:
                 del places["stop"]
                 yield "restart", f" on {places.pop(arrival)}"
             elif set(nodes_by_operation["stop"]).isdisjoint(nodes_by_operation[arrival]):

@@ -74,8 +74,9 @@ def schedule(
     return avoid_failed_disks(lambda disk_bans: _plan_in_passes(lambda: prepare(disk_bans)))
 
 
-def _plan_in_passes(prepare: Callable[[], WorkingSet]) -> Schedule:
+def _plan_in_passes(prepare: Callable[[], WorkingSet], counts_guests_as_arrived: bool = False) -> Schedule:
     """Plan until no pass asks for another. `prepare` returns a new working set for each."""
+    from .actions.begun_migrations import are_migrations_continued
     from .actions.in_flight import lasting_starts_and_promotions
     from .graph.futility import futile_placements
     from .pipeline import run_scheduler_stages
@@ -98,7 +99,7 @@ def _plan_in_passes(prepare: Callable[[], WorkingSet]) -> Schedule:
 
     def plan(bans: CloneBans, in_flight_keys: frozenset[OperationKey], holds: HoldsByOperation) -> Schedule:
         ws = prepare()
-        ws.futile_bans, ws.holds = bans, holds
+        ws.futile_bans, ws.holds, ws.counts_guests_as_arrived = bans, holds, counts_guests_as_arrived
         # in-flight starts and promotions that this pass treats as not done yet (see `actions/in_flight`)
         ws.stage_cache["lasting"] = in_flight_keys
         return run_scheduler_stages(ws)
@@ -117,7 +118,10 @@ def _plan_in_passes(prepare: Callable[[], WorkingSet]) -> Schedule:
     # yet. Actions that depend on them then wait for their results.
     if in_flight := lasting_starts_and_promotions(result.working_set):
         result = plan_with_holds(bans, in_flight)
-    return result
+    assert result.working_set is not None
+    if counts_guests_as_arrived or are_migrations_continued(result.working_set):
+        return result
+    return _plan_in_passes(prepare, counts_guests_as_arrived=True)
 
 
 def schedule_bytes(data: bytes, now: int) -> Schedule:

@@ -14,6 +14,7 @@ import msgspec
 from quorate.model.graph import Graph
 
 from .actions import in_flight
+from .actions.begun_migrations import schedule_remaining_steps
 from .actions.collectives import (
     bundle_flags,
     clone_flags,
@@ -51,6 +52,7 @@ from .constraints.structure import (
 )
 from .constraints.tickets import unpack_ticket
 from .facts import configuration
+from .facts.begun_migrations import count_as_arrived, find_begun_migrations
 from .facts.fencing import fence_action
 from .facts.overlaps import keep_assigned_copies, keep_preferred_copies, resolve_overlaps
 from .graph import build_graph
@@ -108,6 +110,9 @@ class Schedule(msgspec.Struct, kw_only=True):
 
 def run_scheduler_stages(ws: WorkingSet) -> Schedule:
     """Apply the constraints, assign the resources, schedule and order the actions, and build the graph."""
+    ws.begun_migrations = find_begun_migrations(ws)
+    if ws.counts_guests_as_arrived:
+        count_as_arrived(ws)
     resolve_overlaps(ws)
     _create_early_actions(ws)
     ws.can_create_actions = True
@@ -137,6 +142,8 @@ def run_scheduler_stages(ws: WorkingSet) -> Schedule:
         mark_healing_actions(ws)
     apply_orderings(ws)
     schedule_surplus_stops(ws)
+    if ws.counts_guests_as_arrived:
+        schedule_remaining_steps(ws)
     in_flight.adopt_in_flight(ws)
     graph = in_flight.mark_adopted(ws, build_graph(ws))
     return Schedule(

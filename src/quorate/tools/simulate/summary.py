@@ -56,6 +56,11 @@ def fencing_messages(ws: WorkingSet) -> list[Sentence]:
 def resource_changes(ws: WorkingSet) -> list[SummaryLine]:
     """Return the summary lines of all resources that the transition changes."""
     changes: list[SummaryLine] = []
+    for migration in ws.begun_migrations.values():
+        if ws.assumed_arrival(migration.rsc) is not None:
+            arrival = _find_action(migration.rsc, migration.target, "migrate_from")
+            if _is_runnable(arrival):
+                _add_line(changes, "Migrate", migration.rsc, migration.source, migration.target, arrival, None)
     for rsc in ws.resources:
         _collect_changes(rsc, changes)
     return changes

@@ -139,7 +139,7 @@ def test_a_guest_that_was_there_before_is_on_its_way_there_again(rc: int) -> Non
     for node in ("n1", "n2"):
         ban = {"id": f"ban-{node}", "rsc": "vm", "node": node, "score": "-INFINITY"}
         etree.SubElement(cluster.state.cib.root.find("configuration/constraints"), "rsc_location", ban)
-    assert {("stop", "n1"), ("stop", "n2"), ("start", "n3")} <= cluster.tasks()
+    assert {("stop", "n1"), ("stop", "n2"), ("start" if rc else "migrate_from", "n3")} <= cluster.tasks()
 
 
 def test_a_guest_that_cannot_be_stopped_where_it_went_is_a_reason_to_fence() -> None:
@@ -172,10 +172,7 @@ def test_a_probe_that_began_before_the_guest_was_sent_says_nothing_of_its_arriva
     assert possibly_active_resources(cluster.state.cib, "n2") == ("vm",)
     assert "start" not in {operation for operation, _ in cluster.tasks()} and ("monitor", "n2") in cluster.tasks()
     cluster.did("monitor", "n2", target=7)
-    assert {
-        ("stop", "n1"),
-        ("stop", "n2"),
-    } <= cluster.tasks()  # nobody completes the migration, so the guest is stopped on both nodes and started again
+    assert cluster.tasks() == {("migrate_from", "n2"), ("stop", "n1")}
 
 
 def test_a_refused_migration_moves_nothing() -> None:

@@ -20,6 +20,7 @@ import msgspec
 from quorate.core.scheduler.facts.in_flight import UNDOING_TASKS, OperationKey, PendingOperation, pending_operations
 
 from ..constraints.new_actions import demote_action
+from ..facts.activity import remove_from_node
 from ..working_set import Action, Node, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.actions import find_actions, op_key, order_actions
 from ..working_set.terms import COMPLETION_PSEUDO_ACTIONS, OPTIONAL, ORDERED, PSEUDO, RUNNABLE
@@ -64,7 +65,7 @@ def revert_in_flight(ws: WorkingSet) -> None:
                 rsc.role = Role.UNPROMOTED
             else:
                 rsc.role, rsc.start_pending = Role.STOPPED, False
-                _remove_from_node(rsc, node)
+                remove_from_node(rsc, node)
         elif pending.op.task == "demote" and rsc.managed and node in rsc.running_on:
             demote_action(ws, rsc, node, False)
 
@@ -86,20 +87,6 @@ def _mark_awaited(ws: WorkingSet, rsc: Resource, task: str) -> None:
 def is_unmanaged_action_in_flight(ws: WorkingSet, rsc: Resource, task: str) -> bool:
     """Return whether this action of an unmanaged resource is in flight."""
     return (rsc.id, task) in ws.stage_cache.get("awaited", ())
-
-
-def _remove_from_node(rsc: Resource, node: Node) -> None:
-    """Record that the resource is not running on the node. Do the same for each parent that has no other member there."""
-    rsc.running_on.remove(node)
-    node.running_resources.remove(rsc)
-    ancestor = rsc.parent
-    while (
-        ancestor is not None
-        and node in ancestor.running_on
-        and not any(node in child.running_on for child in ancestor.children)
-    ):
-        ancestor.running_on.remove(node)
-        ancestor = ancestor.parent
 
 
 def is_in_flight(ws: WorkingSet, rsc: Resource, task: str) -> bool:

@@ -70,6 +70,10 @@ def _check_resource(
     is_active = node in rsc.running_on
     if _check_agent_change(ws, rsc, node, agent, is_active):
         schedule_cleanup(ws, rsc, node, False)
+    if (migration := ws.assumed_arrival(rsc)) is not None:
+        if node is migration.source:  # The target's history is older than the guest.
+            _check_migrating_guest(ws, rsc, node, sorted_by_time(entries))
+        return
     if not is_active:
         return
     operations = sorted_by_time(entries)
@@ -96,6 +100,21 @@ def _check_resource(
                 and fail_count(ws, node, rsc, FailCountFlags.EFFECTIVE).count
             ):
                 schedule_clear_fail_count(ws, rsc, node, "action definition changed")
+
+
+def _check_migrating_guest(ws: WorkingSet, rsc: Resource, source: Node, operations: list[Operation]) -> None:
+    """Restart a guest that has left with outdated parameters. As in any move, a reload is dropped."""
+    start, _ = last_start_and_stop_positions(op.xml for op in operations)
+    if start < 0 or (op := operations[start]).interval_ms:
+        return
+    change = compare_digests(ws, rsc, source, op.xml, op.task, 0)
+    can_reload = op.xml.get("op-restart-digest") is not None
+    if (
+        change is DigestMatch.RESTART_PARAMETER_CHANGED
+        or change is DigestMatch.ANY_PARAMETER_CHANGED
+        and not can_reload
+    ):
+        _force_restart(ws, rsc, source, op)
 
 
 def run_deferred_parameter_checks(ws: WorkingSet) -> None:

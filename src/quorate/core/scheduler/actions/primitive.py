@@ -254,7 +254,7 @@ def _stop_dangling_migration(ws: WorkingSet, rsc: Resource, node: Node) -> None:
         schedule_cleanup(ws, rsc, node, False)
 
 
-def _set_migration_meta(action: Action, source: Node, target: Node) -> None:
+def set_migration_meta(action: Action, source: Node, target: Node) -> None:
     action.meta["migrate_source"] = source.name
     action.meta["migrate_target"] = target.name
 
@@ -281,7 +281,7 @@ def _create_migration(ws: WorkingSet, rsc: Resource, source: Node) -> None:
     order_tasks(ws, rsc, "migrate_from", rsc, "stop", migration_order_flags)
     order_tasks(ws, rsc, "migrate_from", rsc, "start", migration_order_flags | IF_FIRST_UNMIGRATABLE)
     if migrate_to is not None:
-        _set_migration_meta(migrate_to, source, target)
+        set_migration_meta(migrate_to, source, target)
         if not rsc.is_remote_connection:
             migrate_to.meta["record-pending"] = "true"
-    _set_migration_meta(migrate_from, source, target)
+    set_migration_meta(migrate_from, source, target)

@@ -235,7 +235,7 @@ def record_running_on(ws: WorkingSet, rsc: Resource, node: Node, failed: bool = 
             ancestor.running_on.append(node)
             ancestor = ancestor.parent
         return
-    if rsc.kind is ResourceVariant.PRIMITIVE and len(rsc.running_on) > 1 and _is_multiply_active(rsc):
+    if rsc.kind is ResourceVariant.PRIMITIVE and len(rsc.running_on) > 1 and _is_multiply_active(ws, rsc):
         _recover_multiply_active(ws, rsc)
     while ancestor is not None and node not in ancestor.running_on:
         ancestor.running_on.append(node)
@@ -244,12 +244,29 @@ def record_running_on(ws: WorkingSet, rsc: Resource, node: Node, failed: bool = 
         ancestor = ancestor.parent
 
 
-def _is_multiply_active(rsc: Resource) -> bool:
+def remove_from_node(rsc: Resource, node: Node) -> None:
+    """Record that the resource is not running on the node. Do the same for each parent that has no other member there."""
+    rsc.running_on.remove(node)
+    node.running_resources.remove(rsc)
+    ancestor = rsc.parent
+    while (
+        ancestor is not None
+        and node in ancestor.running_on
+        and not any(node in child.running_on for child in ancestor.children)
+    ):
+        ancestor.running_on.remove(node)
+        ancestor = ancestor.parent
+
+
+def _is_multiply_active(ws: WorkingSet, rsc: Resource) -> bool:
     """Return whether the resource is active on several nodes. A lost node only counts if the resource requires fencing.
 
-    The copies of a harmless resource do not count, because `overlaps` chooses one of them.
+    The copies of a harmless resource do not count, because `overlaps` chooses one of them. Nor do the two ends of a
+    live migration.
     """
     nodes = rsc.running_on
+    if set(nodes) == {rsc.partial_migration_source, rsc.partial_migration_target} and is_quorate_cib(ws):
+        return False
     if rsc.is_harmless and all(node.online and not node.unclean for node in nodes):
         return False
     if rsc.requires < Requires.FENCING:

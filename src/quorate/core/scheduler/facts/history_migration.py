@@ -16,6 +16,7 @@ from ..working_set import Node, Operation, Resource, Role, WorkingSet
 from .activity import record_running_on
 from .failcounts import parse_score_integer
 from .history_entries import compare_operations, parse_operation
+from .in_flight import is_written_by_quorate
 
 
 class MigrationReader:
@@ -55,12 +56,16 @@ class MigrationReader:
     def _is_unknown_on(self, node_name: str) -> bool:
         return not any(entry.rc != OCF_UNKNOWN for entry in self._history(node_name))
 
-    def _has_acted_after(self, node_name: str, op: Operation) -> bool:
-        """Return whether the node's history has a start, stop or migration that is newer than `op`."""
+    def _has_acted_after(self, node_name: str, op: Operation, *, skips_pending_stop: bool = False) -> bool:
+        """Return whether the node's history has a start, stop or migration that is newer than `op`.
+
+        With `skips_pending_stop`, a stop in flight does not count, because it is the last step of the migration.
+        """
         is_same_node = node_name == op.node.name
         return any(
             entry.task in ("start", "stop", "migrate_to", "migrate_from")
             and entry.xml is not op.xml
+            and not (skips_pending_stop and _is_stop_in_flight(entry))
             and compare_operations(entry, op, is_same_node) > 0
             for entry in self._history(node_name)
         )
@@ -101,8 +106,8 @@ class MigrationReader:
         if endpoints is None:
             return
         source, target = endpoints
-        is_source_newer = self._has_acted_after(source, op)
         arrival = self._arrival(op, source, target)
+        is_source_newer = self._has_acted_after(source, op, skips_pending_stop=_if_succeeded(arrival) is not None)
         if arrival is not None and is_source_newer:
             return
         is_target_newer = self._has_newer_state(target, op, arrival)
@@ -184,6 +189,10 @@ class MigrationReader:
         node = self._online_node(node_name)
         if node is not None:
             record_running_on(self.ws, self.rsc, node)
+
+
+def _is_stop_in_flight(entry: Operation) -> bool:
+    return entry.task == "stop" and entry.status == OP_STATUS_PENDING and is_written_by_quorate(entry)
 
 
 def _if_succeeded(entry: Operation | None) -> Operation | None:

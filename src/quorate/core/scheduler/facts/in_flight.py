@@ -63,6 +63,8 @@ def record_pending(ws: WorkingSet, rsc: Resource, node: Node, op: Operation) -> 
     pending_operations(ws).append(PendingOperation(rsc, node, op))
     if op.task in ("monitor", "migrate_to", "migrate_from"):
         return False  # The state is unknown, or follows from the other history entries.
+    if op.task == "stop" and node in rsc.dangling_migration_nodes and rsc.role is Role.STOPPED:
+        return False  # The guest has left this node, and the stop only cleans up.
     if op.task in ("promote", "demote"):
         rsc.role = Role.PROMOTED
     elif op.task == "stop" or rsc.role < Role.STARTED:

@@ -414,6 +414,21 @@ class Resource(msgspec.Struct, eq=False):
         return f"<Resource {self.id}>"
 
 
+class BegunMigration(msgspec.Struct, frozen=True, eq=False):
+    """A live migration that has begun and not finished."""
+
+    rsc: Resource
+    source: Node
+    target: Node
+    next_task: str  # The first step that has not finished. It may be in flight.
+
+    @property
+    def remaining_steps(self) -> list[tuple[str, Node]]:
+        """The task and the node of each step that has not finished, in order."""
+        nodes = {"migrate_to": self.source, "migrate_from": self.target, "stop": self.source}
+        return list(nodes.items())[list(nodes).index(self.next_task) :]
+
+
 class Message(msgspec.Struct, kw_only=True):
     """A diagnostic for the user about the scheduler's input."""
 
@@ -523,6 +538,14 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
     # The starts and promotions that are withheld because the resource's state on another node is in doubt. The key is
     # (resource ID, "start" or "promote"). See `placement/doubts`.
     holds: Mapping[tuple[str, str], HoldLevel] = msgspec.field(default_factory=dict)
+    # The migrations that must finish first, by resource ID. See `facts/begun_migrations`.
+    begun_migrations: dict[str, BegunMigration] = msgspec.field(default_factory=dict)
+    counts_guests_as_arrived: bool = False  # This pass plans as if those migrations had finished.
+
+    def assumed_arrival(self, rsc: Resource) -> BegunMigration | None:
+        """Return the resource's migration if the resource counts as running on a target that has yet to receive it."""
+        migration = self.begun_migrations.get(rsc.id) if self.counts_guests_as_arrived else None
+        return migration if migration is not None and migration.next_task != "stop" else None
 
     def request_recheck(self, recheck_time: int | None) -> None:
         """Request another scheduler run at the given wall-clock second, when the result may change. The earliest future

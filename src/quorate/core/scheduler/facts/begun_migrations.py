@@ -1,0 +1,73 @@
+"""Finds the live migrations that have begun and can still finish, and counts their guests as arrived.
+
+A migration lasts from the request of `migrate_to` until the stop on the source has finished, and cannot be turned
+around. `actions/begun_migrations` schedules its remaining steps. Pacemaker restarts the guest if a new plan prefers
+another node (decision 0950).
+"""
+
+from __future__ import annotations
+
+from ..working_set import BegunMigration, Node, QuorumPolicy, Resource, WorkingSet
+from .activity import record_running_on, remove_from_node
+from .in_flight import pending_operations
+from .nodes import is_quorate_cib
+
+
+def find_begun_migrations(ws: WorkingSet) -> dict[str, BegunMigration]:
+    """Return the migrations of healthy guests between healthy nodes, by resource ID.
+
+    The connection to a remote node is no guest: it moves at once, and the node's actions are routed by its state.
+    """
+    if not is_quorate_cib(ws) or not (ws.has_quorum or ws.quorum_policy is QuorumPolicy.IGNORE):
+        return {}
+    migrations = {rsc.id: migration for rsc in ws.all_resources if (migration := _read_departed(rsc))}
+    for pending in pending_operations(ws):
+        target = ws.node_by_name.get(pending.op.xml.get("migrate_target") or "")
+        if pending.op.task == "migrate_to" and target is not None and pending.rsc.running_on == [pending.node]:
+            migrations[pending.rsc.id] = BegunMigration(pending.rsc, pending.node, target, "migrate_to")
+    for pending in pending_operations(ws):
+        migration = migrations.get(pending.rsc.id)
+        if migration is not None and pending.op.task != "monitor":
+            if (pending.op.task, pending.node) != migration.remaining_steps[0]:
+                del migrations[pending.rsc.id]  # An earlier plan has given the migration up.
+    return {name: migration for name, migration in migrations.items() if _can_finish(migration)}
+
+
+def count_as_arrived(ws: WorkingSet) -> None:
+    """Let the guests of `ws.begun_migrations` run on their targets only, so that they hold what they need there."""
+    for migration in ws.begun_migrations.values():
+        rsc = migration.rsc
+        rsc.partial_migration_source = rsc.partial_migration_target = None
+        if migration.source in rsc.dangling_migration_nodes:
+            rsc.dangling_migration_nodes.remove(migration.source)
+        if migration.source in rsc.running_on:
+            remove_from_node(rsc, migration.source)
+        record_running_on(ws, rsc, migration.target)
+
+
+def _read_departed(rsc: Resource) -> BegunMigration | None:
+    """Return the resource's migration if `migrate_to` has succeeded, and a later step is still due."""
+    source, target = rsc.partial_migration_source, rsc.partial_migration_target
+    if source is not None and target is not None and set(rsc.running_on) == {source, target}:
+        return BegunMigration(rsc, source, target, "migrate_from")
+    sources = rsc.dangling_migration_nodes
+    if len(sources) == len(rsc.running_on) == 1 and sources != rsc.running_on:
+        return BegunMigration(rsc, sources[0], rsc.running_on[0], "stop")
+    return None
+
+
+def _can_finish(migration: BegunMigration) -> bool:
+    rsc = migration.rsc
+    if not rsc.managed or rsc.failed or rsc.removed or rsc.is_remote_connection:
+        return False
+    return all(_is_healthy(node) and node.index in rsc.known_on for node in (migration.source, migration.target))
+
+
+def _is_healthy(node: Node) -> bool:
+    if not node.online or node.unclean or node.pending or node.maintenance:
+        return False
+    connection = node.remote_resource
+    if connection is None:
+        return True
+    hosts = connection.running_on
+    return not connection.failed and len(hosts) == 1 and hosts[0].online and not hosts[0].unclean

@@ -1,0 +1,134 @@
+"""A begun live migration is finished first, whichever of its steps a new plan interrupts."""
+
+import pytest
+
+from quorate.core.scheduler import schedule
+from quorate.tools.simulate.summary import resource_changes
+from tests.build import NOW, attribute_set, clone, meta, parameters, primitive
+from tests.unit.core.scheduler.stepping_helpers import SteppedCluster, location, on_top_of
+
+STEPS = ["vm migrate_to n1", "vm migrate_from n2", "vm stop n1"]
+MOMENTS = [f"{edge} {step}" for step in STEPS for edge in ("begin", "end")][:-1]
+WAY_BACK = ["vm migrate_to n2", "vm migrate_from n1", "vm stop n2"]
+MOVE = "rsc_location[@id='vm-n2-500']"
+STORAGE = clone("images-clone", primitive("images"), interleave="true")
+
+pytestmark = pytest.mark.parametrize("moment", MOMENTS)
+
+
+def guest(name="vm", inside="", **values):
+    return primitive(name, meta(name, allow_migrate="true", **values) + inside)
+
+
+def settled(resources, constraints=""):
+    cluster = SteppedCluster(resources, constraints + location("vm", "n1", 10))
+    cluster.run()
+    return cluster
+
+
+def migrate(cluster, moment):
+    """Move the guest from n1 to n2 up to that moment, and return the steps that remain."""
+    cluster.add("constraints", location("vm", "n2", 500))
+    calls = cluster.run(until=moment)
+    return [step for step in STEPS if step not in calls]
+
+
+@pytest.mark.parametrize("policy", ["stop_start", "stop_only", "block"])
+def test_a_new_plan_without_a_change_only_finishes_it(moment, policy):
+    cluster = settled(guest(multiple_active=policy))
+    remaining = migrate(cluster, moment)
+    assert cluster.run() == remaining
+    assert cluster.run() == []
+
+
+@pytest.mark.parametrize("stickiness, way_back", [(100, []), (0, WAY_BACK)])
+def test_a_cleared_move_ends_as_if_it_was_cleared_after_the_arrival(moment, stickiness, way_back):
+    cluster = settled(guest(resource_stickiness=stickiness))
+    remaining = migrate(cluster, moment)
+    cluster.remove(MOVE)
+    summary = resource_changes(schedule(cluster.state.cib.root, NOW).working_set)
+    moves = ["n1 -> n2"] * (len(remaining) > 1) + ["n2 -> n1"] * bool(way_back)
+    assert [(line.verb, line.details) for line in summary] == [("Migrate", move) for move in moves]
+    assert cluster.run() == remaining + way_back
+    assert cluster.run() == []
+
+
+@pytest.mark.parametrize("top", ["vm", "guests"])
+@pytest.mark.parametrize("drained, way_back", [("n1", []), ("n2", WAY_BACK)])
+def test_the_storage_at_either_end_stops_last(moment, drained, way_back, top):
+    vm = guest(resource_stickiness=100)
+    cluster = settled(
+        STORAGE + (vm if top == "vm" else f'<group id="guests">{vm}</group>'), on_top_of("images-clone", top)
+    )
+    remaining = migrate(cluster, moment)
+    cluster.remove(MOVE)
+    cluster.set_on_node(drained, "standby", "on")
+    assert cluster.run() == [*remaining, *way_back, f"images stop {drained}"]
+
+
+def test_a_dependent_starts_after_the_arrival(moment):
+    cluster = settled(primitive("app") + guest(resource_stickiness=100), on_top_of("vm", "app"))
+    remaining = migrate(cluster, moment)
+    cluster.remove(MOVE)
+    assert cluster.run() == [*remaining, "app start n2"]
+
+
+def test_no_guest_of_a_group_is_restarted(moment):
+    cluster = settled(f'<group id="guests">{guest()}{guest("second")}</group>')
+    migrate(cluster, moment)
+    cluster.add("constraints", location("vm", "n3", 900))
+    calls = cluster.run()
+    assert "second migrate_from n3" in calls and not [call for call in calls if " start " in call]
+    assert cluster.run() == []
+
+
+def test_another_service_on_the_same_storage_does_not_wait(moment):
+    constraints = on_top_of("images-clone", "vm") + on_top_of("images-clone", "web")
+    cluster = settled(STORAGE + guest() + primitive("web", meta("web", target_role="Stopped")), constraints)
+    migrate(cluster, moment)
+    cluster.remove(MOVE)
+    cluster.remove("meta_attributes[@id='web-meta']")
+    plan = cluster.plan()
+    assert not plan.waits(plan.get("web_start_0"), plan.get("vm_stop_0", "n1"))
+
+
+@pytest.mark.parametrize("node", ["n1", "n2"])
+def test_the_guest_uses_capacity_at_both_ends(moment, node):
+    def size(name):
+        return attribute_set("utilization", f"{name}-size", {"memory": 4})
+
+    cluster = SteppedCluster(guest(inside=size("vm")), location("vm", "n1", 10), placement_strategy="utilization")
+    for name in ("n1", "n2", "n3"):
+        cluster.set_on_node(name, "memory", 4, "utilization")
+    cluster.run()
+    migrate(cluster, moment)
+    cluster.add("constraints", location("vm", "n3", 900))
+    cluster.add("resources", primitive("big", size("big")))
+    cluster.add("constraints", location("big", node, 900))
+    plan = cluster.plan()
+    assert plan.waits(plan.get("big_start_0", node), plan.get("vm_stop_0", node))
+
+
+def test_a_guest_that_must_stop_is_stopped_at_both_ends(moment):
+    cluster = settled(STORAGE + guest(), on_top_of("images-clone", "vm"))
+    migrate(cluster, moment)
+    cluster.add("clone", meta("off", target_role="Stopped"))
+    assert cluster.plan().find("vm_migrate_from_0") is None
+    assert cluster.run()[-5:-3] == ["vm stop n2", "vm stop n1"]
+    assert cluster.run() == []
+
+
+def test_a_parameter_that_changes_meanwhile_takes_effect(moment):
+    cluster = settled(guest(resource_stickiness=100))
+    migrate(cluster, moment)
+    cluster.remove(MOVE)
+    cluster.add("primitive", parameters("vm", config="new"))
+    assert cluster.run()[-3:] == ["vm stop n2", "vm stop n1", "vm start n2"]
+
+
+def test_a_probe_of_the_target_with_former_parameters_restarts_nothing(moment):
+    cluster = settled(guest())
+    cluster.add("primitive", parameters("vm", config="new"))
+    cluster.run()
+    remaining = migrate(cluster, moment)
+    assert cluster.run() == remaining
