@@ -1,0 +1,71 @@
+"""Judges a transition graph by the documented meaning of the configuration (docs/dev/plan-checker.md).
+
+The checker shares no decision code with the scheduler. `verdict` lists the rules, their exceptions and what cannot be
+judged. The predicates that take a `State` let the simulator apply the same rules to what really runs.
+"""
+
+from __future__ import annotations
+
+from quorate.model.cib.document import Element
+from quorate.model.graph import Graph
+
+from .causes import check_causes
+from .cluster import Cluster
+from .configuration import Configuration, active_dependents, read_configuration, rival_instances, unmet_needs
+from .constraints import Dependency
+from .dependents import check_dependents
+from .exclusion import check_exclusion
+from .graph_xml import parse_graph
+from .needs import check_needs
+from .orderings import check_orderings
+from .placement import find_ban
+from .plan import Plan
+from .progress import check_progress
+from .resources import Resource
+from .state import Instance, Phase, Role, State
+from .verdict import Exemption, Rule, Unjudged, Verdict, Violation
+
+__all__ = [
+    "Cluster",
+    "Configuration",
+    "Dependency",
+    "Exemption",
+    "Instance",
+    "Phase",
+    "Resource",
+    "Role",
+    "Rule",
+    "State",
+    "Unjudged",
+    "Verdict",
+    "Violation",
+    "active_dependents",
+    "check_plan",
+    "check_settled",
+    "find_ban",
+    "parse_graph",
+    "read_configuration",
+    "rival_instances",
+    "unmet_needs",
+]
+
+
+def check_plan(cib: Element, now: int, graph: Graph) -> Verdict:
+    """Judge the plan for a CIB at the wall-clock second `now`, in every order that it allows."""
+    plan, verdict = Plan(Cluster(cib, now), graph), Verdict()
+    if invalid_count := plan.cluster.configuration.constraints.invalid_count:
+        verdict.unjudged[Unjudged.INVALID_CONSTRAINT] = invalid_count
+    check_needs(plan, verdict)
+    check_orderings(plan, verdict)
+    check_dependents(plan, verdict)
+    check_exclusion(plan, verdict)
+    check_causes(plan, verdict)
+    check_progress(plan, plan.final_state, verdict)
+    return verdict
+
+
+def check_settled(cib: Element, now: int, state: State | None = None) -> Verdict:
+    """Judge a cluster that plans nothing more. `state` is what really runs, by default what the CIB says."""
+    plan, verdict = Plan(Cluster(cib, now), Graph(synapses=())), Verdict()
+    check_progress(plan, plan.final_state if state is None else state, verdict)
+    return verdict

@@ -1,0 +1,192 @@
+"""The fourth rule: nothing healthy is stopped or fenced without a cause.
+
+A cause may be another action of the plan, such as the stop of a provider. That action needs a cause of its own.
+"""
+
+from __future__ import annotations
+
+from quorate.model.cib.digests import operation_digest, restart_digest
+
+from .cluster import Cluster, Presence
+from .configuration import rival_instances, unmet_needs
+from .placement import broken_colocations, find_ban, is_discouraged, missing_tickets
+from .plan import Plan, Span
+from .preferences import judge_preference
+from .state import ROLE_LEFT_BY, Instance, Role
+from .verdict import Finding, Rule, Unjudged, Verdict
+
+
+def check_causes(plan: Plan, verdict: Verdict) -> None:
+    for span in plan.all_spans():
+        if any(ROLE_LEFT_BY.get(step.operation) is span.role and not step.is_in_flight for step in span.closers):
+            verdict.record(Rule.CAUSE, span.instance, _judge_interruption(plan, span))
+    for step in plan.find_steps("", "fence"):
+        has_cause = has_fencing_cause(plan.cluster, step.instance.node) or _has_doomed_carrier(plan, step.instance.node)
+        verdict.record(Rule.CAUSE, step.instance, None if has_cause else "is fenced without a cause")
+    for step in plan.find_steps("", "do_shutdown"):
+        is_requested = plan.cluster.nodes[step.instance.node].has_flag("shutdown")
+        verdict.record(Rule.CAUSE, step.instance, None if is_requested else "is shut down without a request")
+
+
+def _judge_interruption(plan: Plan, span: Span) -> Finding:
+    cluster, instance, role = plan.cluster, span.instance, span.role
+    resource = cluster.resources.get(instance.resource)
+    if resource is None or _needs_recovery(plan, span) or _is_node_interrupted(plan, instance):
+        return None
+    if role is Role.PROMOTED and plan.find_steps(resource.id, "stop", node=instance.node):
+        return None  # The stop is judged instead.
+    if finding := _judge_migration(plan, span):
+        return finding
+    if any(other.origin == instance.node and (other.opener is None) for other in plan.spans[resource.id, role]):
+        return None  # This stop completes a migration.
+    if _is_provider_interrupted(plan, instance, role) or _must_leave(plan, instance, role):
+        return None
+    if instance.node not in plan.final_state.active_nodes(resource.id, role):
+        return judge_preference(plan, instance, role)
+    if resource.is_implicit and resource.is_in_bundle:
+        return Unjudged.BUNDLE
+    return f"is {'restarted' if role is Role.STARTED else 'demoted and promoted again'} without a cause"
+
+
+def _needs_recovery(plan: Plan, span: Span) -> bool:
+    """Return whether the instance has failed, is active too often, or runs with an outdated definition."""
+    cluster, instance = plan.cluster, span.instance
+    resource, migration = cluster.resources[instance.resource], cluster.migrations.get(instance.resource)
+    ends = [instance] if migration is None else [instance, migration.source, migration.target]
+    for end in ends:
+        history = cluster.histories.get(end)
+        if plan.is_doomed(end.node) or cluster.nodes[end.node].presence is Presence.OFFLINE:
+            return True
+        if history is not None and (history.failure is not None or has_changed_definition(cluster, end)):
+            return True
+        if history is not None and history.pending is not None and not history.pending.is_in_flight:
+            return True  # Pacemaker has given up waiting for the result.
+    if any(
+        rival not in ends for rival in rival_instances(cluster.configuration, plan.initial_state, instance, span.role)
+    ):
+        return True
+    return any(
+        node.container == resource.id and has_fencing_cause(cluster, node.name) for node in cluster.nodes.values()
+    )
+
+
+def has_changed_definition(cluster: Cluster, instance: Instance) -> bool:
+    """Return whether the agent, or a parameter that cannot be reloaded, differs from what the instance was started with."""
+    resource, history = cluster.resources[instance.resource], cluster.histories[instance]
+    definition = resource.definition
+    if resource.is_implicit or (history.role is None and history.pending is None):
+        return False
+    agent = {"class": definition.agent_class, "provider": definition.provider, "type": definition.agent_type}
+    if any(value is not None and history.xml.get(name, value) != value for name, value in agent.items()):
+        return True
+    parameters = definition.parameters_for(cluster.nodes[instance.node].attributes)
+    for record in reversed(history.records):
+        if record.interval_ms:
+            continue
+        op = definition.find_operation(record.operation)
+        values = parameters if op is None else parameters | definition.operation_parameters(op, record.operation)
+        if record.xml.get("op-digest") not in (None, operation_digest(values)):
+            names = record.xml.get("op-force-restart", "").split()
+            if record.xml.get("op-restart-digest") != restart_digest(values, names):
+                return True
+        if record.operation in ("start", "migrate_from"):
+            break
+    return False
+
+
+def _is_node_interrupted(plan: Plan, instance: Instance) -> bool:
+    """Return whether the node is unfenced again, or loses its connection or container."""
+    node = plan.cluster.nodes[instance.node]
+    if plan.find_steps("", "unfence", node=node.name):
+        return True
+    if plan.cluster.resources[instance.resource].is_connection and plan.is_doomed(instance.resource):
+        return True
+    return node.is_remote and any(_is_interrupted(plan, id, Role.STARTED, None) for id in (node.name, node.container))
+
+
+def _is_interrupted(plan: Plan, resource: str, role: Role, node: str | None) -> bool:
+    return any(
+        span.closers or span.completer is not None or not span.is_working
+        for span in plan.spans[resource, role]
+        if node in (None, span.instance.node)
+    )
+
+
+def _is_provider_interrupted(plan: Plan, instance: Instance, role: Role) -> bool:
+    """Return whether something that the instance is ordered after is missing, or changes in this plan."""
+    configuration = plan.cluster.configuration
+    for need in configuration.needs[instance.resource]:
+        node = instance.node if need.is_local else None
+        if need.role is role and any(_is_interrupted(plan, id, need.provider_role, node) for id in need.providers):
+            return True
+    return any(need.is_lasting for need in unmet_needs(configuration, plan.initial_state, instance, role))
+
+
+def _must_leave(plan: Plan, instance: Instance, role: Role) -> bool:
+    cluster, state = plan.cluster, plan.final_state
+    if instance.node in state.active_nodes(instance.resource, role):
+        return False
+    return bool(
+        find_ban(cluster, instance, role)
+        or is_discouraged(cluster, instance, role)
+        or broken_colocations(cluster, state, instance, role)
+    )
+
+
+def _judge_migration(plan: Plan, span: Span) -> Finding:
+    """A wish to run elsewhere is no cause to reboot a healthy resource that can migrate, or is migrating already."""
+    cluster, id = plan.cluster, span.instance.resource
+    resource, starts = cluster.resources[id], plan.find_steps(id, "start")
+    if not resource.is_migratable or resource.clone or not starts or span.opener is not None:
+        return None
+    for need in cluster.configuration.needs[id]:
+        for provider in need.providers:
+            spans = plan.spans[provider, need.provider_role]
+            if not cluster.resources[provider].clone or need.provider_role is Role.PROMOTED:
+                if _is_interrupted(plan, provider, need.provider_role, None):
+                    return None
+            elif not all(other.is_working for other in spans) or len({other.instance for other in spans}) < len(spans):
+                return None  # An instance of the clone is recovered or restarted.
+    if unmet_needs(cluster.configuration, plan.initial_state, span.instance, Role.STARTED):
+        return None
+    if id in cluster.migrations:
+        return "is stopped and started again although its live migration is healthy"
+    if starts[0].instance != span.instance:
+        return f"is stopped and started on {starts[0].instance.node} although it can migrate live"
+    return None
+
+
+def has_fencing_cause(cluster: Cluster, name: str) -> bool:
+    """Return whether the node is lost, or a request, a failure or a lost ticket calls for its fencing."""
+    node = cluster.nodes[name]
+    if not cluster.options.stonith_enabled and not node.container:
+        return False
+    if node.presence is Presence.LOST or node.has_flag("terminate"):
+        return True
+    if node.presence is Presence.JOINING and node.state is not None:
+        joined_at, timeout_ms = node.state.get("in_ccm", ""), cluster.options.node_pending_timeout_ms
+        if joined_at.isdecimal() and 0 < timeout_ms <= (cluster.now - int(joined_at)) * 1000:
+            return True
+    if not cluster.has_quorum and cluster.options.effective_no_quorum_policy == "suicide":
+        return True
+    for instance, history in cluster.histories.items():
+        if node.is_remote and instance.resource in (name, node.container) and history.failure is not None:
+            return True
+        if instance.node != name:
+            continue
+        if any(failure.on_fail in ("fence", "restart-container") for failure in history.failures):
+            return True
+        if history.failure is not None and history.failure.record.operation == "stop" and not history.failure.on_fail:
+            return True
+        tickets = [] if history.role is None else missing_tickets(cluster, instance.resource, history.role)
+        if any(ticket.get("loss-policy") == "fence" for ticket in tickets):
+            return True
+    return False
+
+
+def _has_doomed_carrier(plan: Plan, name: str) -> bool:
+    """Return whether a guest goes down with its host, or a remote node's connection does and cannot be recovered."""
+    node = plan.cluster.nodes[name]
+    if not node.is_remote or not any(map(plan.is_doomed, plan.cluster.active_nodes(node.container or name))):
+        return False
+    return bool(node.container) or not plan.final_state.ready_nodes(name, Role.STARTED)

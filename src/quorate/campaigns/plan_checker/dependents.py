@@ -1,0 +1,41 @@
+"""The second rule: nothing stops while a mandatory dependent runs or arrives there."""
+
+from __future__ import annotations
+
+from .configuration import active_dependents
+from .placement import is_frozen
+from .plan import During, Plan, Step
+from .state import ROLE_LEFT_BY, Instance, Role
+from .verdict import Exemption, Finding, Rule, Verdict
+
+
+def check_dependents(plan: Plan, verdict: Verdict) -> None:
+    for span in plan.all_spans():
+        # A start counts too: a dependent that has outlived its provider must be restarted after it.
+        for step in filter(None, (span.opener, *span.closers)):
+            if step.is_in_flight or step.operation in ("fence", "migrate_to"):
+                continue
+            dependents = active_dependents(plan.cluster.configuration, During(plan, step), span.instance, span.role)
+            for finding in [_judge_dependent(plan, step, dependent) for dependent in dependents] or [None]:
+                verdict.record(Rule.DEPENDENTS, span.instance, finding)
+            if step.operation in ROLE_LEFT_BY and span.instance.resource in plan.cluster.nodes and span.is_working:
+                verdict.record(Rule.DEPENDENTS, span.instance, _judge_disconnection(plan, step))
+
+
+def _judge_dependent(plan: Plan, step: Step, dependent: Instance) -> Finding:
+    if is_frozen(plan.cluster, dependent):
+        return Exemption.UNMANAGED_DEPENDENT
+    if plan.is_doomed(dependent.node) and not plan.cluster.resources[dependent.resource].needs_fencing:
+        return Exemption.NO_FENCING_REQUIRED
+    return f"can {step.operation} while {dependent}, which needs it, is active"
+
+
+def _judge_disconnection(plan: Plan, step: Step) -> Finding:
+    """Everything on a remote or guest node depends on the connection to it."""
+    node = plan.cluster.nodes[step.instance.resource]
+    if not node.is_remote or During(plan, step).ready_nodes(node.name, Role.STARTED):
+        return None
+    for span in plan.all_spans():
+        if span.instance.node == node.name and plan.may_overlap(span, step) and not plan.is_doomed(node.name):
+            return _judge_dependent(plan, step, span.instance)
+    return None

@@ -1,0 +1,111 @@
+"""The first rule: nothing starts or is promoted before what it needs, or where it may not run."""
+
+from __future__ import annotations
+
+from .capacity import capacity_of, demand_of
+from .cluster import Presence
+from .configuration import unmet_needs
+from .placement import broken_colocations, find_ban, is_unmanaged
+from .plan import CHANGING_OPERATIONS, During, Plan, Span, Step
+from .precedence import peak_weight
+from .state import Instance, Role
+from .verdict import Finding, Rule, Verdict
+
+
+def check_needs(plan: Plan, verdict: Verdict) -> None:
+    for span in plan.all_spans():
+        if (step := span.opener) is not None and not step.is_in_flight:
+            finding = (
+                _judge_place(plan, span)
+                or _judge_providers(plan, span, step)
+                or _judge_unfencing(plan, span, step)
+                or _judge_capacity(plan, span, step)
+            )
+            verdict.record(Rule.NEEDS, span.instance, finding)
+    for step in plan.steps:
+        if step.operation in CHANGING_OPERATIONS and not step.is_in_flight:
+            verdict.record(Rule.NEEDS, step.instance, _judge_executor(plan, step) or _judge_life_cycle(plan, step))
+
+
+def _judge_place(plan: Plan, span: Span) -> Finding:
+    if ban := find_ban(plan.cluster, span.instance, span.role):
+        return f"is {span.role} although {ban}"
+    for colocation in broken_colocations(plan.cluster, plan.final_state, span.instance, span.role):
+        return f"is {span.role} against the colocation with {colocation.primaries[0]} ({colocation.source})"
+    return None
+
+
+def _judge_providers(plan: Plan, span: Span, step: Step) -> Finding:
+    for need in unmet_needs(plan.cluster.configuration, During(plan, step), span.instance, span.role):
+        return f"can be {span.role} while {' or '.join(need.providers)} is not {need.provider_role} ({need.source})"
+    return None
+
+
+def _judge_unfencing(plan: Plan, span: Span, step: Step) -> Finding:
+    resource = plan.cluster.resources[span.instance.resource]
+    if resource.needs_fencing and resource.meta.get("requires") != "fencing":
+        unfencings = plan.find_steps("", "unfence", node=span.instance.node)
+        if not all(plan.is_before(unfencing, step) for unfencing in unfencings):
+            return f"can be {span.role} before its node is unfenced"
+    return None
+
+
+def _judge_capacity(plan: Plan, span: Span, step: Step) -> Finding:
+    cluster, node = plan.cluster, span.instance.node
+    demand = demand_of(cluster, span.instance.resource)
+    if span.role is not Role.STARTED or not demand:
+        return None
+    spans = [
+        other
+        for other in plan.all_spans()
+        if other.instance.node == node and other.role is Role.STARTED and plan.may_overlap(other, step)
+    ]
+    capacity = capacity_of(cluster, node)
+    for name in demand:
+        weights = [demand_of(cluster, other.instance.resource)[name] for other in spans]
+        if sum(weights) > capacity[name]:
+            peak = peak_weight(weights, lambda first, then: plan.ends_before(spans[first], spans[then].opener))
+            if peak > capacity[name]:
+                return f"can raise the node's use of {name} to {peak}, above its capacity of {capacity[name]}"
+    return None
+
+
+def _judge_executor(plan: Plan, step: Step) -> Finding:
+    """Judge whether the node can execute the step, and may."""
+    node = plan.cluster.nodes[step.instance.node]
+    if is_unmanaged(plan.cluster, step.instance):
+        return f"gets a {step.operation} although it is not managed"
+    if node.is_remote:
+        if not During(plan, step).ready_nodes(node.name, Role.STARTED):
+            return f"can get a {step.operation} while the node is not connected"
+    elif node.presence is not Presence.ONLINE:
+        return f"gets a {step.operation} although the node is {node.presence.value}"
+    elif not all(plan.is_before(step, end) for end in plan.find_steps("", "fence", "do_shutdown", node=node.name)):
+        return f"can get a {step.operation} after the node is shut down or fenced"
+    return None
+
+
+def _judge_life_cycle(plan: Plan, step: Step) -> Finding:
+    """Judge whether the instance itself is in a state that allows the step."""
+    (resource, node), operation = step.instance, step.operation
+    for other in plan.find_steps(resource, *sorted(CHANGING_OPERATIONS - {operation}), node=node):
+        if not plan.is_before(other, step) and not plan.is_before(step, other):
+            return f"gets a {' and a '.join(sorted((operation, other.operation)))} in no fixed order"
+    if operation in ("promote", "migrate_to") and node not in During(plan, step).ready_nodes(resource, Role.STARTED):
+        return f"can get a {operation} while it does not run"
+    spans = plan.spans_of(step.instance, Role.STARTED)
+    history = plan.cluster.histories.get(step.instance)
+    if operation == "start" and any(span.completer is step and span.opener is not step for span in spans):
+        if history is None or (history.pending is None and (history.failure is None or history.has_failed)):
+            return "is started again without a stop"
+    if operation == "migrate_from":
+        if not any(span.origin and (span.opener is None or plan.is_before(span.opener, step)) for span in spans):
+            return "can get a migrate_from before a migrate_to has ended"
+    if operation == "stop":
+        if any(span.is_working and step in span.closers for span in plan.spans_of(step.instance, Role.PROMOTED)):
+            return "is stopped without a demotion"
+        for arrival in plan.spans[resource, Role.STARTED]:
+            completer = arrival.completer
+            if arrival.origin == node and completer is not None and not plan.is_before(completer, step):
+                return f"can be stopped before it has arrived as {Instance(resource, arrival.instance.node)}"
+    return None

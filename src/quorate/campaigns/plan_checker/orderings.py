@@ -1,0 +1,27 @@
+"""The part of the first two rules that applies to every kind of order: two planned actions keep their sequence."""
+
+from __future__ import annotations
+
+from itertools import product
+
+from .constraints import Ordering
+from .plan import Plan, Step
+from .state import ROLE_TAKEN_BY
+from .verdict import Finding, Rule, Verdict
+
+
+def check_orderings(plan: Plan, verdict: Verdict) -> None:
+    for ordering in plan.cluster.configuration.constraints.orderings:
+        firsts = [step for id in ordering.first for step in plan.find_steps(id, ordering.first_operation)]
+        thens = [step for id in ordering.then for step in plan.find_steps(id, ordering.then_operation)]
+        rule = Rule.NEEDS if ordering.then_operation in ROLE_TAKEN_BY else Rule.DEPENDENTS
+        for first, then in product(firsts, thens):
+            is_related = first.instance.node == then.instance.node or not ordering.is_local
+            if is_related and first is not then and not then.is_in_flight and first not in plan.external_steps:
+                verdict.record(rule, then.instance, _judge_pair(plan, ordering, first, then))
+
+
+def _judge_pair(plan: Plan, ordering: Ordering, first: Step, then: Step) -> Finding:
+    if plan.is_before(first, then) or (ordering.kind == "Serialize" and plan.is_before(then, first)):
+        return None
+    return f"can {then.operation} before the {first.operation} of {first.instance} has ended ({ordering.source})"

@@ -1,0 +1,291 @@
+"""Answers where a resource may run: by the options, node states, locations, tickets, failures and colocations.
+
+Source: Pacemaker Explained, "Resource Constraints", "Resource Operations" and "Utilization and Placement Strategy".
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import reduce
+
+from quorate.model.cib.document import Element
+from quorate.model.cib.healing import placement_mark
+from quorate.model.cib.shutdown_locks import LOCK_ATTRIBUTE
+from quorate.model.return_codes import OCF_NOT_CONFIGURED
+from quorate.model.rules import evaluate_rule, rule_score
+from quorate.model.state.failed_disks import MOUNTS_ATTRIBUTE
+from quorate.model.values import INFINITY, add_scores, is_true, parse_integer, parse_score
+
+from .cluster import Cluster, Node, Presence
+from .constraints import UNPROMOTED, Colocation, Reference, base_role, parse_role
+from .history import may_have_expired
+from .resources import Resource, read_number
+from .state import Instance, Role, State, View
+
+
+def find_ban(cluster: Cluster, instance: Instance, role: Role) -> str:
+    """Return why the instance may not have the role, whatever else runs, or "" if it may."""
+    resource, node = cluster.resources.get(instance.resource), cluster.nodes[instance.node]
+    if resource is None:
+        return "it is not configured"
+    return (
+        _find_node_ban(cluster, node)
+        or _find_resource_ban(cluster, resource, role)
+        or _find_quorum_ban(cluster, resource, role)
+        or _find_location_ban(cluster, resource, node, role)
+        or _find_failure_ban(cluster, resource, node)
+    )
+
+
+def _find_node_ban(cluster: Cluster, node: Node) -> str:
+    if not node.is_remote and node.presence in (Presence.OFFLINE, Presence.LOST):
+        return f"the node is {node.presence.value}"
+    if node.has_flag("standby") or node.name == cluster.drained_node:
+        return "the node is in standby"
+    if node.xml is not None and node.xml.get("type") == "ping":
+        return "the node only votes"
+    return "the node shuts down" if node.has_flag("shutdown") else ""
+
+
+def _find_resource_ban(cluster: Cluster, resource: Resource, role: Role) -> str:
+    target_role = parse_role(resource.meta.get("target-role"))
+    if cluster.options.stop_all_resources or target_role == "stopped":
+        return "it is disabled"
+    if not resource.limit(role) or not resource.node_max or (role is Role.PROMOTED and target_role == UNPROMOTED):
+        return f"no instance may be {role}"
+    for constraint in missing_tickets(cluster, resource.id, role):
+        policy = constraint.get("loss-policy", "stop")
+        is_spared = policy == "freeze" or (policy == "demote" and role is Role.STARTED and resource.promoted_max > 0)
+        if not (is_spared and cluster.active_nodes(resource.id)):
+            return f"the ticket {constraint.get('ticket')} is not granted"
+    return ""
+
+
+def _find_quorum_ban(cluster: Cluster, resource: Resource, role: Role) -> str:
+    if cluster.has_quorum or not resource.needs_quorum:
+        return ""
+    policy = cluster.options.no_quorum_policy
+    is_spared = policy == "freeze" or (policy == "demote" and role is Role.STARTED and resource.promoted_max > 0)
+    return "" if is_spared and cluster.active_nodes(resource.id) else "the partition has no quorum"
+
+
+def _find_location_ban(cluster: Cluster, resource: Resource, node: Node, role: Role) -> str:
+    connection = cluster.resources.get(node.name) if node.container else None
+    if resource.bundle_nodes or (connection is not None and connection.is_in_bundle):
+        return "" if node.name in resource.bundle_nodes else "a bundle's nodes run only its own primitive"
+    if node.is_remote and (resource.is_connection or resource.is_fence_device):
+        return "it needs a cluster node"
+    if min(location_score(cluster, resource, node, held) for held in {Role.STARTED, role}) <= -INFINITY:
+        return "a location constraint bans it"
+    if health_score(cluster, resource, node) <= -INFINITY and MOUNTS_ATTRIBUTE not in node.attributes:
+        return "the node is unhealthy"
+    members = [cluster.resources[id] for id in cluster.configuration.group_members.get(resource.id, (resource.id,))]
+    if not cluster.options.symmetric_cluster and not resource.container:
+        if not any(any(matching_locations(cluster, member, node)) for member in members):
+            return "no location constraint allows it in this opt-in cluster"
+    if is_discovery_exclusive(cluster, resource) and "exclusive" not in discovery_modes(cluster, resource, node):
+        return "it is limited to other nodes by `resource-discovery`"
+    return ""
+
+
+def _find_failure_ban(cluster: Cluster, resource: Resource, node: Node) -> str:
+    if resource.is_implicit or resource.is_harmless:
+        return ""
+    history = cluster.histories.get(Instance(resource.id, node.name))
+    for failure in () if history is None else history.failures:
+        if failure.record.is_hard_error and not failure.may_be_void and failure.on_fail != "ignore":
+            return "it has failed there with a hard error"
+    failed_at = max(_failure_values(resource, node, "last-failure-"), default=cluster.now)
+    if _has_reached_threshold(resource, node) and not may_have_expired(resource, failed_at, cluster.now):
+        return "it has reached its migration threshold"
+    return ""
+
+
+def _failure_values(resource: Resource, node: Node, prefix: str) -> Iterator[int]:
+    for name, value in node.attributes.items():
+        if name.startswith(prefix):
+            id = name.removeprefix(prefix).partition("#")[0]
+            if resource.id in (id, id.partition(":")[0]):
+                yield parse_integer(value) or parse_score(value) or 0
+
+
+def _has_reached_threshold(resource: Resource, node: Node) -> bool:
+    threshold = read_number(resource.meta, "migration-threshold", INFINITY)
+    return 0 < threshold <= sum(_failure_values(resource, node, "fail-count-"))
+
+
+def is_discouraged(cluster: Cluster, instance: Instance, role: Role) -> bool:
+    """Return whether the scheduler may keep the instance out of the role, although it need not.
+
+    For example, a negative score excludes a node unless another score outweighs it.
+    """
+    resource, node = cluster.resources[instance.resource], cluster.nodes[instance.node]
+    if node.presence is Presence.JOINING or node.name in cluster.failed_standby_nodes:
+        return True
+    if any(parse_role(part.meta.get("target-role")) == "stopped" for part in resource.definition.lineage):
+        return True
+    if missing_tickets(cluster, resource.id, role) or placement_mark(node.attributes, resource.id) is not None:
+        return True
+    for id in cluster.configuration.group_members.get(resource.id, resource.siblings):
+        member = cluster.resources[id]
+        score = location_score(cluster, member, node, role) + health_score(cluster, member, node)
+        if score < 0 or _has_reached_threshold(member, node) or _has_lasting_failure(cluster, member, node):
+            return True
+    return False
+
+
+def _has_lasting_failure(cluster: Cluster, resource: Resource, node: Node) -> bool:
+    return any(
+        failure.record.rc == OCF_NOT_CONFIGURED
+        or failure.on_fail == "stop"
+        or (name == node.name and failure.record.is_hard_error)
+        for name, history in cluster.histories_of(resource.id).items()
+        for failure in history.failures
+    )
+
+
+def is_unmanaged(cluster: Cluster, instance: Instance) -> bool:
+    """Return whether the administrator has told the cluster to leave the instance alone."""
+    if cluster.options.maintenance_mode or cluster.nodes[instance.node].has_flag("maintenance"):
+        return True
+    resource = cluster.resources.get(instance.resource)
+    if resource is None:
+        return not cluster.options.stop_orphan_resources
+    return not is_true(resource.meta.get("is-managed"), True) or is_true(resource.meta.get("maintenance"))
+
+
+def is_frozen(cluster: Cluster, instance: Instance) -> bool:
+    """Return whether the instance is unmanaged, or blocked until an administrator acts."""
+    resource = cluster.resources.get(instance.resource)
+    if is_unmanaged(cluster, instance):
+        return True
+    for node, history in cluster.histories_of(instance.resource).items():
+        if node != instance.node and resource is not None and resource.is_anonymous:
+            continue
+        if history.role is not None and cluster.nodes[node].has_flag("maintenance"):
+            return True
+        if (failure := history.failure) is not None:
+            is_stuck = failure.record.operation == "stop" and not cluster.options.stonith_enabled
+            if is_stuck or failure.on_fail == "block":
+                return True
+    if resource is None:
+        return False
+    if resource.meta.get("multiple-active") == "block":
+        members = cluster.configuration.group_members.get(resource.id, (resource.id,))
+        if any(len(cluster.active_nodes(id)) > resource.active_max for id in members):
+            return True
+    return any(ticket.get("loss-policy") == "freeze" for ticket in missing_tickets(cluster, resource.id, Role.PROMOTED))
+
+
+def is_shutdown_locked(cluster: Cluster, resource: str) -> bool:
+    """Return whether the resource may be waiting for the return of a node that was shut down."""
+    if not cluster.options.shutdown_lock:
+        return False
+    locks = cluster.cib.iterfind(f"status/node_state/lrm/lrm_resources/lrm_resource[@{LOCK_ATTRIBUTE}]")
+    is_leaving = any(cluster.nodes[node].has_flag("shutdown") for node in cluster.active_nodes(resource))
+    return is_leaving or any(lock.get("id") == resource for lock in locks)
+
+
+def missing_tickets(cluster: Cluster, resource: str, role: Role) -> list[Element]:
+    """Return the resource's ticket constraints for the role whose ticket is revoked or in standby."""
+    constraints = []
+    for reference in cluster.configuration.constraints.tickets.get(resource, ()):
+        ticket = cluster.tickets.get(reference.xml.get("ticket", ""))
+        is_held = ticket is not None and is_true(ticket.get("granted")) and not is_true(ticket.get("standby"))
+        if not is_held and base_role(reference.role) in (Role.STARTED, role):
+            constraints.append(reference.xml)
+    return constraints
+
+
+def matching_locations(cluster: Cluster, resource: Resource, node: Node) -> Iterator[tuple[Reference, int]]:
+    """Yield each location constraint that applies to the resource on the node, with its score."""
+    for reference in cluster.configuration.constraints.locations.get(resource.id, ()):
+        if reference.xml.get("node") == node.name:
+            yield reference, parse_score(reference.xml.get("score")) or 0
+        for rule in cluster.configuration.resolver.children(reference.xml, "rule"):
+            context = resource.definition.rule_input(node.attributes)
+            context.pattern_match, context.meta_attributes = reference.match, resource.meta
+            context.parameters = resource.definition.parameters_for(node.attributes)
+            if evaluate_rule(rule, context):
+                yield reference, rule_score(rule, context) or 0
+
+
+def location_score(cluster: Cluster, resource: Resource, node: Node, role: Role) -> int:
+    locations = matching_locations(cluster, resource, node)
+    return reduce(add_scores, (score for reference, score in locations if base_role(reference.role) is role), 0)
+
+
+def discovery_modes(cluster: Cluster, resource: Resource, node: Node) -> set[str | None]:
+    return {reference.xml.get("resource-discovery") for reference, _ in matching_locations(cluster, resource, node)}
+
+
+def is_discovery_exclusive(cluster: Cluster, resource: Resource) -> bool:
+    references = cluster.configuration.constraints.locations.get(resource.id, ())
+    return any(reference.xml.get("resource-discovery") == "exclusive" for reference in references)
+
+
+def health_score(cluster: Cluster, resource: Resource, node: Node) -> int:
+    options = cluster.options
+    strategy = options.node_health_strategy
+    if strategy in ("none", "custom") or is_true(resource.meta.get("allow-unhealthy-nodes")):
+        return 0
+    base, colours = 0, {"red": -INFINITY, "yellow": -INFINITY if strategy == "only-green" else 0}
+    if strategy == "progressive":
+        base = options.node_health_base
+        colours = {
+            "red": options.node_health_red,
+            "yellow": options.node_health_yellow,
+            "green": options.node_health_green,
+        }
+    values = (value.lower() for name, value in node.attributes.items() if name.startswith("#health"))
+    return reduce(add_scores, (colours.get(value, parse_score(value) or 0) for value in values), base)
+
+
+def promotion_score(cluster: Cluster, view: View, instance: Instance) -> int | None:
+    """Return the score that the agents of the instance or its group have set, or None if there is none."""
+    resource = cluster.resources[instance.resource]
+    uses_host = resource.meta.get("container-attribute-target") == "host"
+    attributes = (host_of(cluster, view, instance) if uses_host else cluster.nodes[instance.node]).attributes
+    scores = []
+    for id in cluster.configuration.group_members.get(resource.id, (resource.id,)):
+        history = cluster.histories.get(Instance(id, instance.node))
+        names = (id if history is None else history.xml.get("id"), id, id.partition(":")[0])
+        if text := next(filter(None, (attributes.get(f"master-{name}") for name in names)), None):
+            scores.append(parse_score(text) or 0)
+    return reduce(add_scores, scores) if scores else None
+
+
+def host_of(cluster: Cluster, view: View, instance: Instance) -> Node:
+    """Return the instance's node, or inside a bundle the node that runs its container."""
+    node = cluster.nodes[instance.node]
+    hosts = view.active_nodes(node.container, Role.STARTED) if cluster.resources[instance.resource].bundle_nodes else []
+    return cluster.nodes[hosts[0]] if hosts else node
+
+
+def nodes_in_role(state: State, resource: str, role: str) -> list[str]:
+    excluded = state.active_nodes(resource, Role.PROMOTED) if role == UNPROMOTED else []
+    return [node for node in state.active_nodes(resource, base_role(role)) if node not in excluded]
+
+
+def is_satisfied(cluster: Cluster, state: State, colocation: Colocation, node: str) -> bool:
+    """Return whether a dependent on this node is where the colocation wants it."""
+    value = host_of(cluster, state, Instance(colocation.dependent, node)).attributes.get(colocation.attribute)
+    is_together = any(
+        host_of(cluster, state, Instance(primary, primary_node)).attributes.get(colocation.attribute) == value
+        for primary in colocation.primaries
+        for primary_node in nodes_in_role(state, primary, colocation.primary_role)
+    )
+    return is_together == (colocation.score > 0)
+
+
+def broken_colocations(cluster: Cluster, state: State, instance: Instance, role: Role) -> list[Colocation]:
+    """Return the mandatory colocations that forbid the instance to have the role in this state."""
+    is_promoted = instance.node in state.active_nodes(instance.resource, Role.PROMOTED)
+    return [
+        colocation
+        for colocation in cluster.configuration.colocations[instance.resource]
+        if colocation.is_mandatory
+        and base_role(colocation.role) is role
+        and not (colocation.role == UNPROMOTED and is_promoted)
+        and not is_satisfied(cluster, state, colocation, instance.node)
+    ]

@@ -1,0 +1,155 @@
+"""The fifth rule: what can run does run in the end, and what may not run does not.
+
+A resource can run if it could be added to the final state without moving anything else.
+"""
+
+from __future__ import annotations
+
+from .capacity import has_room
+from .causes import has_fencing_cause
+from .cluster import Cluster, Presence
+from .configuration import reachable_ids, rival_instances, unmet_needs
+from .placement import (
+    broken_colocations,
+    find_ban,
+    is_discouraged,
+    is_frozen,
+    is_satisfied,
+    is_shutdown_locked,
+    nodes_in_role,
+    promotion_score,
+)
+from .plan import Plan
+from .resources import Resource
+from .state import Instance, Phase, Role, State
+from .verdict import Exemption, Finding, Rule, Unjudged, Verdict
+
+
+def check_progress(plan: Plan, state: State, verdict: Verdict) -> None:
+    """Judge the state in which the plan ends."""
+    cluster = plan.cluster
+    is_waiting = _is_waiting(plan)
+
+    def record(instance: Instance, finding: Finding) -> None:
+        verdict.record(Rule.PROGRESS, instance, Unjudged.NEXT_PLAN if finding and is_waiting else finding)
+
+    for step in plan.stuck_steps:
+        verdict.record(Rule.PROGRESS, step.instance, f"has a {step.operation} that can never begin")
+    for node in cluster.nodes.values():
+        if node.presence is Presence.LOST and not node.is_remote:
+            verdict.record(Rule.PROGRESS, Instance("", node.name), _judge_lost_node(plan, node.name))
+    for instance in state.phases:
+        record(instance, _judge_remaining(plan, state, instance))
+    for resource in cluster.resources.values():
+        for role in resource.roles:
+            record(*_judge_missing(plan, state, resource, role))
+
+
+def _is_waiting(plan: Plan) -> bool:
+    """Return whether the cluster waits for something that this plan does not bring about."""
+    cluster = plan.cluster
+    for node in cluster.nodes.values():
+        if node.presence is Presence.JOINING:
+            return True
+        if has_fencing_cause(cluster, node.name) and not plan.find_steps("", "fence", node=node.name):
+            return True
+    return bool(plan.external_steps)
+
+
+def _judge_lost_node(plan: Plan, node: str) -> Finding:
+    cluster = plan.cluster
+    has_device = cluster.options.have_watchdog or any(
+        resource.is_fence_device for resource in cluster.resources.values()
+    )
+    if plan.find_steps("", "fence", node=node) or not (
+        has_device and cluster.options.stonith_enabled and cluster.has_quorum
+    ):
+        return None
+    return "is lost, but is not fenced"
+
+
+def _judge_remaining(plan: Plan, state: State, instance: Instance) -> Finding:
+    cluster = plan.cluster
+    problem = _find_reason_to_stop(cluster, state, instance)
+    if not problem or is_frozen(cluster, instance):
+        return None
+    if instance.resource in cluster.migrations:
+        return Unjudged.NEXT_PLAN
+    ids = reachable_ids(
+        [instance.resource], lambda id: (need.dependent for need in cluster.configuration.dependents[id])
+    )
+    if any(is_frozen(cluster, other) for other in state.phases if other.resource in ids or other.node in ids):
+        return Exemption.STOP_IS_BLOCKED
+    return problem
+
+
+def _find_reason_to_stop(cluster: Cluster, state: State, instance: Instance) -> str:
+    if state.phases[instance] is Phase.FAILED:
+        return "has failed, and is not recovered"
+    for role in Role:
+        if instance.node not in state.active_nodes(instance.resource, role):
+            continue
+        if ban := find_ban(cluster, instance, role):
+            return f"stays {role} although {ban}"
+        for rival in rival_instances(cluster.configuration, state, instance, role):
+            return f"stays {role} beside {rival}, above the limit"
+        for colocation in broken_colocations(cluster, state, instance, role):
+            return f"stays {role} against the colocation {colocation.source}"
+        for need in unmet_needs(cluster.configuration, state, instance, role):
+            if need.is_lasting:
+                return (
+                    f"stays {role} although {' or '.join(need.providers)} is not {need.provider_role} ({need.source})"
+                )
+    return ""
+
+
+def _judge_missing(plan: Plan, state: State, resource: Resource, role: Role) -> tuple[Instance, Finding]:
+    """Look for a node where the resource could have the role as well."""
+    cluster = plan.cluster
+    doubt = None
+    active_nodes = state.active_nodes(resource.id, role)
+    for node in cluster.nodes if len(active_nodes) < resource.limit(role) else ():
+        instance = Instance(resource.id, node)
+        if node not in active_nodes and _is_available(plan, state, node) and _can_take(cluster, state, instance, role):
+            doubt = _find_doubt(plan, state, instance, role)
+            if doubt is None:
+                return instance, f"could be {role}, but is not"
+    return Instance(resource.id, ""), doubt
+
+
+def _is_available(plan: Plan, state: State, name: str) -> bool:
+    node = plan.cluster.nodes[name]
+    if node.is_remote:
+        return bool(state.ready_nodes(name, Role.STARTED))
+    return node.presence is Presence.ONLINE and not plan.is_doomed(name)
+
+
+def _can_take(cluster: Cluster, state: State, instance: Instance, role: Role) -> bool:
+    configuration = cluster.configuration
+    if role is Role.PROMOTED:
+        if state.phases.get(instance) is not Phase.STARTED or (promotion_score(cluster, state, instance) or 0) <= 0:
+            return False
+    return not (
+        (cluster.resources[instance.resource].needs_quorum and not cluster.has_quorum)
+        or unmet_needs(configuration, state, instance, role)
+        or rival_instances(configuration, state, instance, role)
+        or find_ban(cluster, instance, role)
+        or broken_colocations(cluster, state, instance, role)
+        or is_discouraged(cluster, instance, role)
+        or is_frozen(cluster, instance)
+        or is_shutdown_locked(cluster, instance.resource)
+        or not has_room(cluster, state, instance.node, [instance.resource])
+    )
+
+
+def _find_doubt(plan: Plan, state: State, instance: Instance, role: Role) -> Unjudged | None:
+    cluster, configuration = plan.cluster, plan.cluster.configuration
+    if not has_room(cluster, state, instance.node, configuration.colocated_ids(instance.resource)):
+        return Unjudged.CAPACITY
+    for colocation in configuration.colocations[instance.resource]:
+        if colocation.score < 0 and not is_satisfied(cluster, state, colocation, instance.node):
+            return Unjudged.SCORES
+    for colocation in configuration.followers[instance.resource]:
+        if colocation.score < 0 and instance.node in nodes_in_role(state, colocation.dependent, colocation.role):
+            return Unjudged.SCORES
+    return None

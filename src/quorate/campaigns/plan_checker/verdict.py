@@ -1,0 +1,81 @@
+"""The result of a check, with the complete lists of the rules, their exceptions, and what cannot be judged."""
+
+from __future__ import annotations
+
+import enum
+from collections import Counter
+
+import msgspec
+
+from .state import Instance
+
+
+class Rule(enum.Enum):
+    """What must hold in every order that a plan allows."""
+
+    NEEDS = "Nothing starts or is promoted before what it needs, or where it may not run."
+    DEPENDENTS = "Nothing stops while a mandatory dependent runs or arrives there."
+    EXCLUSIVE = "Nothing exclusive is active twice, and a lost node runs its services until it is fenced."
+    CAUSE = "Nothing healthy is stopped or fenced without a cause."
+    PROGRESS = "What can run does run in the end, and what may not run does not."
+
+
+class Exemption(enum.Enum):
+    """An exception to a rule. The value is its reason."""
+
+    NO_FENCING_REQUIRED = "By `requires` or `overlap`, or as a fence device, the resource does not wait for fencing."
+    UNMANAGED_DEPENDENT = "The cluster may not stop the dependent, and does not give up the rest of its work for it."
+    CONNECTION_RECOVERY = "The services of a remote node keep running while only the connection to it is replaced."
+    MIGRATES_TOO = "Two ordered resources both migrate live, so neither is interrupted."
+    STOP_IS_BLOCKED = "The instance cannot stop before a dependent that the cluster may not or cannot stop."
+
+
+class Unjudged(enum.Enum):
+    """A question that the checker cannot answer. The value says why."""
+
+    INVALID_CONSTRAINT = "A constraint names something that does not exist, or has no documented meaning."
+    SCORES = "The documentation does not say how the scores of colocated resources add up."
+    CAPACITY = "The documentation does not say which resource yields when a node's capacity is short."
+    UNCLEAR_HISTORY = "The history can be read in two ways, as with a failure that may have expired."
+    NEXT_PLAN = "The outcome depends on a probe, a join, a connection, a fencing or an operation that has not ended."
+    BUNDLE = "The parameters of a bundle's implicit resources are not documented."
+    CYCLE = "The constraints form a cycle, which has no documented meaning."
+
+
+class Violation(msgspec.Struct, frozen=True):
+    """A broken rule. `resource` is empty if it concerns a whole node."""
+
+    rule: Rule
+    resource: str
+    node: str
+    message: str
+
+    def __str__(self) -> str:
+        return f"{self.rule.name}: {self.message}"
+
+
+class Verdict(msgspec.Struct):
+    """The violations, and how many questions were answered, answered by an exception, or left open."""
+
+    violations: list[Violation] = []
+    judged: Counter[Rule] = msgspec.field(default_factory=Counter)
+    exceptions: Counter[Exemption] = msgspec.field(default_factory=Counter)
+    unjudged: Counter[Unjudged] = msgspec.field(default_factory=Counter)
+
+    def record(self, rule: Rule, instance: Instance, finding: Finding) -> None:
+        """Record the answer to one question."""
+        if isinstance(finding, Unjudged):
+            self.unjudged[finding] += 1
+            return
+        self.judged[rule] += 1
+        if isinstance(finding, Exemption):
+            self.exceptions[finding] += 1
+        elif finding is not None:
+            subject = instance if instance.resource else instance.node
+            violation = Violation(rule, instance.resource, instance.node, f"{subject} {finding}.")
+            if violation not in self.violations:
+                self.violations.append(violation)
+
+
+# None means that the rule holds. A text is a violation, worded to follow the name of the instance.
+Finding = str | Exemption | Unjudged | None
