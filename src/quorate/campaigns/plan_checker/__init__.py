@@ -61,11 +61,26 @@ def check_plan(cib: Element, now: int, graph: Graph) -> Verdict:
     check_exclusion(plan, verdict)
     check_causes(plan, verdict)
     check_progress(plan, plan.final_state, verdict)
-    return verdict
+    return _set_aside_undocumented(plan.cluster, verdict)
 
 
 def check_settled(cib: Element, now: int, state: State | None = None) -> Verdict:
     """Judge a cluster that plans nothing more. `state` is what really runs, by default what the CIB says."""
     plan, verdict = Plan(Cluster(cib, now), Graph(synapses=())), Verdict()
     check_progress(plan, plan.final_state if state is None else state, verdict)
+    return _set_aside_undocumented(plan.cluster, verdict)
+
+
+def _set_aside_undocumented(cluster: Cluster, verdict: Verdict) -> Verdict:
+    """Count the findings about resources that the meta attribute `container` ties together as not judged."""
+    ids = {
+        id
+        for resource in cluster.resources.values()
+        if (container := resource.meta.get("container"))
+        for id in (resource.id, container)
+    }
+    for violation in [violation for violation in verdict.violations if violation.resource in ids]:
+        verdict.violations.remove(violation)
+        verdict.judged[violation.rule] -= 1
+        verdict.unjudged[Unjudged.CONTAINER_META] += 1
     return verdict

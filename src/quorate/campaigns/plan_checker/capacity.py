@@ -14,7 +14,12 @@ from .state import State
 def demand_of(cluster: Cluster, resource_id: str) -> Counter[str]:
     """Return the utilization of a resource, which is empty unless the placement strategy considers it."""
     resource = cluster.resources.get(resource_id)
-    if cluster.options.placement_strategy == "default" or resource is None or resource.is_implicit:
+    if (
+        cluster.options.placement_strategy == "default"
+        or resource is None
+        or resource.is_implicit
+        or resource.is_in_bundle
+    ):
         return Counter()
     return _parse_amounts(resource.definition.own_values("utilization"))
 

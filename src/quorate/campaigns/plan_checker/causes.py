@@ -6,14 +6,15 @@ A cause may be another action of the plan, such as the stop of a provider. That 
 from __future__ import annotations
 
 from quorate.model.cib.digests import operation_digest, restart_digest
+from quorate.model.values import INFINITY
 
 from .cluster import Cluster, Presence
 from .configuration import rival_instances, unmet_needs
-from .placement import broken_colocations, find_ban, is_discouraged, missing_tickets
+from .placement import broken_colocations, find_ban, is_discouraged, is_frozen, is_multiply_active, missing_tickets
 from .plan import Plan, Span
 from .preferences import judge_preference
 from .state import ROLE_LEFT_BY, Instance, Role
-from .verdict import Finding, Rule, Unjudged, Verdict
+from .verdict import Exemption, Finding, Rule, Unjudged, Verdict
 
 
 def check_causes(plan: Plan, verdict: Verdict) -> None:
@@ -35,16 +36,18 @@ def _judge_interruption(plan: Plan, span: Span) -> Finding:
         return None
     if role is Role.PROMOTED and plan.find_steps(resource.id, "stop", node=instance.node):
         return None  # The stop is judged instead.
+    if instance in cluster.duplicates:
+        return Unjudged.UNCLEAR_HISTORY
     if finding := _judge_migration(plan, span):
         return finding
-    if any(other.origin == instance.node and (other.opener is None) for other in plan.spans[resource.id, role]):
+    if any(other.origin is span and other.opener is None for other in plan.spans[resource.id, role]):
         return None  # This stop completes a migration.
     if _is_provider_interrupted(plan, instance, role) or _must_leave(plan, instance, role):
         return None
-    if instance.node not in plan.final_state.active_nodes(resource.id, role):
-        return judge_preference(plan, instance, role)
     if resource.is_implicit and resource.is_in_bundle:
         return Unjudged.BUNDLE
+    if instance.node not in plan.final_state.active_nodes(resource.id, role):
+        return judge_preference(plan, instance, role)
     return f"is {'restarted' if role is Role.STARTED else 'demoted and promoted again'} without a cause"
 
 
@@ -65,7 +68,12 @@ def _needs_recovery(plan: Plan, span: Span) -> bool:
         rival not in ends for rival in rival_instances(cluster.configuration, plan.initial_state, instance, span.role)
     ):
         return True
-    return any(
+    if migration is not None and (arrival := cluster.histories.get(migration.target)) is not None:
+        if (migration.has_arrived and arrival.role is None) or any(
+            failure.record.operation == "migrate_from" for failure in arrival.failures
+        ):
+            return True
+    return is_multiply_active(cluster, resource) or any(
         node.container == resource.id and has_fencing_cause(cluster, node.name) for node in cluster.nodes.values()
     )
 
@@ -87,7 +95,7 @@ def has_changed_definition(cluster: Cluster, instance: Instance) -> bool:
         values = parameters if op is None else parameters | definition.operation_parameters(op, record.operation)
         if record.xml.get("op-digest") not in (None, operation_digest(values)):
             names = record.xml.get("op-force-restart", "").split()
-            if record.xml.get("op-restart-digest") != restart_digest(values, names):
+            if values != parameters or record.xml.get("op-restart-digest") != restart_digest(values, names):
                 return True
         if record.operation in ("start", "migrate_from"):
             break
@@ -126,6 +134,12 @@ def _must_leave(plan: Plan, instance: Instance, role: Role) -> bool:
     cluster, state = plan.cluster, plan.final_state
     if instance.node in state.active_nodes(instance.resource, role):
         return False
+    for colocation in cluster.configuration.colocations[instance.resource]:
+        for primary in (Instance(id, instance.node) for id in colocation.primaries if colocation.score >= INFINITY):
+            if is_frozen(cluster, primary) and (
+                find_ban(cluster, primary, Role.STARTED) or cluster.has_failure(primary)
+            ):
+                return True  # The primary stays only because the cluster may not touch it.
     return bool(
         find_ban(cluster, instance, role)
         or is_discouraged(cluster, instance, role)
@@ -151,6 +165,9 @@ def _judge_migration(plan: Plan, span: Span) -> Finding:
         return None
     if id in cluster.migrations:
         return "is stopped and started again although its live migration is healthy"
+    for provider in (provider for need in cluster.configuration.needs[id] for provider in need.providers):
+        if plan.find_steps(provider, "stop") and plan.find_steps(provider, "start"):
+            return Exemption.PROVIDER_MOVES
     if starts[0].instance != span.instance:
         return f"is stopped and started on {starts[0].instance.node} although it can migrate live"
     return None
@@ -187,6 +204,8 @@ def has_fencing_cause(cluster: Cluster, name: str) -> bool:
 def _has_doomed_carrier(plan: Plan, name: str) -> bool:
     """Return whether a guest goes down with its host, or a remote node's connection does and cannot be recovered."""
     node = plan.cluster.nodes[name]
+    if node.container and not plan.cluster.active_nodes(node.container):
+        return True
     if not node.is_remote or not any(map(plan.is_doomed, plan.cluster.active_nodes(node.container or name))):
         return False
     return bool(node.container) or not plan.final_state.ready_nodes(name, Role.STARTED)

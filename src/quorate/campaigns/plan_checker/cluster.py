@@ -69,7 +69,7 @@ class Cluster:
         self.duplicates: set[Instance] = set()  # Old histories can show an anonymous clone twice on one node.
         for node in sorted(self.nodes.values(), key=lambda node: (node.is_remote, bool(node.container))):
             node.presence = self._remote_presence(node) if node.is_remote else self._member_presence(node)
-            if node.presence is not Presence.OFFLINE:
+            if node.presence is not Presence.OFFLINE or node.has_flag("maintenance"):
                 self._read_histories(node)
         self.migrations = {
             instance.resource: migration
@@ -89,6 +89,11 @@ class Cluster:
     def active_nodes(self, resource: str) -> list[str]:
         return [node for node, history in self.histories_of(resource).items() if history.role is not None]
 
+    def has_failure(self, instance: Instance) -> bool:
+        """Return whether the instance may have a failure that it has not recovered from."""
+        history = self.histories.get(instance)
+        return history is not None and history.failure is not None
+
     def is_lost(self, node: str) -> bool:
         return self.nodes[node].presence is Presence.LOST
 
@@ -96,7 +101,10 @@ class Cluster:
         entries = {entry.get("uname", ""): entry for entry in self.cib.iterfind("configuration/nodes/node")}
         states = {state.get("uname", ""): state for state in self.cib.iterfind("status/node_state")}
         containers = {id: resource.container for id, resource in self.resources.items() if resource.is_connection}
-        remote_names = [*containers, *(name for name, state in states.items() if is_true(state.get("remote_node")))]
+        remote_names = [*containers]
+        remote_names += [
+            name for name, state in states.items() if name not in entries or is_true(state.get("remote_node"))
+        ]
         nodes = {}
         for name in dict.fromkeys((*entries, *remote_names)):
             entry, container = entries.get(name), containers.get(name, "")
@@ -130,9 +138,11 @@ class Cluster:
             return Presence.LOST
         if state.get("expected") == "member" and not node.has_flag("shutdown"):
             return unexpected
-        if any(history.role is not None for _, history in self._parse_histories(node)):
+        is_in_maintenance = node.has_flag("maintenance") or self.options.maintenance_mode
+        if not is_in_maintenance and any(history.role is not None for _, history in self._parse_histories(node)):
             return unexpected
-        return Presence.JOINING if is_member and not node.has_flag("shutdown") else Presence.OFFLINE
+        is_awaited = is_member and self.options.stonith_enabled and not node.has_flag("shutdown")
+        return Presence.JOINING if is_awaited else Presence.OFFLINE
 
     def _remote_presence(self, node: Node) -> Presence:
         """A remote node is as present as its connection, and a guest node also depends on its container."""
@@ -175,13 +185,14 @@ class Cluster:
             return None
         arrival = self.histories.get(target)
         report = None if arrival is None or ARRIVING_FROM_ATTRIBUTE in arrival.xml.attrib else arrival.last_change
-        has_arrived = (
-            report is not None
-            and not departure.is_pending
-            and not (report.is_pending and report.operation == "migrate_from")
-            and (report.operation == "migrate_from" or report.time > departure.time or is_stopping)
-        )
-        return Migration(source, target, has_arrived)
+        if arrival is None or report is None or departure.is_pending:
+            return Migration(source, target, has_arrived=False)
+        if report.operation == "migrate_from":
+            return Migration(source, target, has_arrived=not report.is_pending)
+        # Call IDs cannot be compared between nodes, so only the times show which record is newer.
+        is_newer = report.time > max(record.time for record in history.records)
+        has_failed = any(failure.record.operation == "migrate_from" for failure in arrival.failures)
+        return Migration(source, target, has_arrived=is_newer or is_stopping or has_failed)
 
 
 def _is_set(text: str | None) -> bool:

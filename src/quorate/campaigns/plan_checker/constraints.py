@@ -219,15 +219,19 @@ class Constraints:
                 self.orderings.append(
                     Ordering(
                         source=source,
-                        first=earlier.ids(earlier_role),
+                        first=earlier.service_ids(),
                         first_operation=earlier_action,
-                        then=later.ids(later_role),
+                        then=later.service_ids(),
                         then_operation=later_action,
                         kind=kind,
                         is_local=is_local,
                     )
                 )
-            if kind == "Mandatory" and earlier_action in ROLE_TAKEN_BY and later_action in ROLE_TAKEN_BY:
+            if (
+                kind not in ("Optional", "Serialize")
+                and earlier_action in ROLE_TAKEN_BY
+                and later_action in ROLE_TAKEN_BY
+            ):
                 self.dependencies += [
                     Dependency(
                         source=source,
@@ -239,12 +243,15 @@ class Constraints:
                         is_local=is_local and providers != (earlier.inner,) and id != later.inner,
                         is_lasting=is_symmetrical,
                     )
-                    for id, providers in product(later.ids(later_role), _provider_sets(choice, earlier_role))
+                    for id, providers in product(later.service_ids(), _provider_sets(choice, earlier_role))
                 ]
 
     def _read_colocation(self, constraint: Element) -> None:
         sets = self._read_sets(constraint) or [self._read_side(constraint, name) for name in ("rsc", "with-rsc")]
         score = parse_score(constraint.get("score")) or 0
+        if all(constraint.get(name) in self._inventory.aliases for name in ("rsc", "with-rsc")):
+            self.invalid_count += 1  # Only one side may be a template or tag.
+            return
         for side in sets:
             own_score = parse_score(side.score, score) or 0
             pairs = pairwise(side.subjects) if own_score > 0 else combinations(side.subjects, 2)
@@ -262,6 +269,8 @@ class Constraints:
         self, constraint: Element, score: int, dependent: tuple[Subject, str], primary: tuple[Subject, str]
     ) -> None:
         (follower, role), (leader, primary_role) = dependent, primary
+        if not any(self._inventory.resources[id].promoted_max for id in leader.service_ids()):
+            primary_role = Role.STARTED  # A role means something only for a promotable clone.
         self.colocations += [
             Colocation(
                 source=constraint.get("id", ""),

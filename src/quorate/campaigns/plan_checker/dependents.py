@@ -16,13 +16,21 @@ def check_dependents(plan: Plan, verdict: Verdict) -> None:
             if step.is_in_flight or step.operation in ("fence", "migrate_to"):
                 continue
             dependents = active_dependents(plan.cluster.configuration, During(plan, step), span.instance, span.role)
+            if step is span.opener:
+                dependents = [other for other in dependents if _is_untouched(plan, other)]
             for finding in [_judge_dependent(plan, step, dependent) for dependent in dependents] or [None]:
                 verdict.record(Rule.DEPENDENTS, span.instance, finding)
             if step.operation in ROLE_LEFT_BY and span.instance.resource in plan.cluster.nodes and span.is_working:
                 verdict.record(Rule.DEPENDENTS, span.instance, _judge_disconnection(plan, step))
 
 
+def _is_untouched(plan: Plan, instance: Instance) -> bool:
+    return not any(span.closers for role in Role for span in plan.spans_of(instance, role))
+
+
 def _judge_dependent(plan: Plan, step: Step, dependent: Instance) -> Finding:
+    if plan.is_doomed(dependent.node) and plan.cluster.nodes[dependent.node].container == step.instance.resource:
+        return None  # This stop is how the guest node is fenced.
     if is_frozen(plan.cluster, dependent):
         return Exemption.UNMANAGED_DEPENDENT
     if plan.is_doomed(dependent.node) and not plan.cluster.resources[dependent.resource].needs_fencing:

@@ -33,7 +33,7 @@ def _judge_limits(plan: Plan, resource: Resource, span: Span, step: Step) -> Fin
         other
         for id in resource.siblings
         for other in plan.spans[id, span.role]
-        if other.instance not in (span.instance, (resource.id, span.origin)) and plan.may_overlap(other, step)
+        if other.instance != span.instance and other is not span.origin and plan.may_overlap(other, step)
     ]
     in_cluster = [other for other in others if span.role is Role.PROMOTED or other.instance.resource == resource.id]
     on_node = [other for other in others if other.instance.node == span.instance.node]
@@ -41,6 +41,8 @@ def _judge_limits(plan: Plan, resource: Resource, span: Span, step: Step) -> Fin
     for rivals, limit in ((on_node, node_limit), (in_cluster, resource.limit(span.role))):
         if rivals and _can_reach(plan, rivals, limit):
             survivors = [rival for rival in rivals if not plan.is_doomed(rival.instance.node)]
+            if resource.is_connection and not survivors:
+                return Exemption.CONNECTION_RECOVERY
             if not resource.needs_fencing and not _can_reach(plan, survivors, limit):
                 return Exemption.NO_FENCING_REQUIRED
             names = ", ".join(str(rival.instance) for rival in rivals)
@@ -53,7 +55,7 @@ def _can_reach(plan: Plan, spans: list[Span], limit: int) -> bool:
 
     def is_before(first: int, then: int) -> bool:
         earlier, later = spans[first], spans[then]
-        return plan.ends_before(earlier, later.opener) or earlier.instance == (later.instance.resource, later.origin)
+        return plan.ends_before(earlier, later.opener) or earlier is later.origin
 
     return len(spans) >= limit and peak_weight([1] * len(spans), is_before) >= limit
 
@@ -72,6 +74,8 @@ def _judge_unknown_nodes(plan: Plan, resource: Resource, span: Span, step: Step)
         )
         if any(plan.is_before(answer, step) for answer in answers):
             continue
+        if span.origin:
+            return Exemption.MIGRATION_ADDS_NO_COPY
         if not plan.is_doomed(node.name):
             if cluster.options.enable_startup_probes:
                 return f"can be {span.role} before it has been probed on {node.name}"
@@ -85,8 +89,7 @@ def _is_discoverable(cluster: Cluster, resource: Resource, node: Node) -> bool:
     if node.presence is Presence.OFFLINE or node.container or resource.container or resource.bundle_nodes:
         return False
     if node.is_remote:
-        needs_member = resource.is_connection or resource.is_fence_device or "remote-node" in resource.meta
-        if needs_member or not is_true(node.attributes.get("resource-discovery-enabled"), True):
+        if resource.needs_cluster_node or not is_true(node.attributes.get("resource-discovery-enabled"), True):
             return False
     modes = discovery_modes(cluster, resource, node)
     return "exclusive" in modes if is_discovery_exclusive(cluster, resource) else "never" not in modes

@@ -55,15 +55,17 @@ class Record(msgspec.Struct, frozen=True):
 
     @property
     def is_hard_error(self) -> bool:
+        if self.interval_ms and self.rc == codes.OCF_UNIMPLEMENTED:
+            return False
         return self.rc in _HARD_RCS or self.status == codes.OP_STATUS_NOT_INSTALLED
 
     @property
     def is_failure(self) -> bool:
         if self.status not in (codes.OP_STATUS_COMPLETE, codes.OP_STATUS_ERROR):
             return not self.is_pending
-        if self.operation != "monitor":
-            return self.rc != codes.OCF_OK
         expected_rc = expected_rc_of(self.xml.get("transition-key", ""))
+        if self.operation != "monitor":
+            return self.rc not in (codes.OCF_OK, expected_rc)
         return self.rc not in _ROLE_BY_RC if self.is_probe or expected_rc is None else self.rc != expected_rc
 
 
@@ -97,7 +99,7 @@ def read_history(element: Element, resource: Resource | None, now: int) -> Histo
     records = [
         record
         for record in map(_read_record, element.iterchildren("lrm_rsc_op"))
-        if record.status != codes.OP_STATUS_CANCELLED and record.operation in ("monitor", *_ROLE_AFTER)
+        if record.status != codes.OP_STATUS_CANCELLED and record.operation in ("monitor", "asyncmon", *_ROLE_AFTER)
     ]
     records.sort(key=lambda record: (record.call < 0 and record.is_pending, record.call, record.time))
     history = History(element, records)
@@ -156,8 +158,8 @@ def _apply_pending(history: History, record: Record) -> None:
 
 
 def _apply_success(history: History, record: Record) -> None:
-    if record.operation != "monitor":
-        history.role = _ROLE_AFTER[record.operation]
+    if record.operation in _ROLE_AFTER:
+        history.role = None if record.rc == codes.OCF_NOT_RUNNING else _ROLE_AFTER[record.operation]
     elif record.is_probe or history.role is None or record.rc == codes.OCF_PROMOTED:
         history.role = _ROLE_BY_RC.get(record.rc, history.role)
     if history.failure is None:
@@ -178,5 +180,7 @@ def _apply_failure(history: History, failure: Failure) -> None:
         history.role = Role.PROMOTED
     elif history.role is None or record.operation in ("demote", "stop"):
         history.role = Role.STARTED
-    if failure.on_fail != "ignore":
+    if failure.on_fail == "ignore":
+        history.role = _ROLE_AFTER.get(record.operation, history.role)
+    else:
         history.failure = failure

@@ -8,7 +8,7 @@ from .configuration import unmet_needs
 from .placement import broken_colocations, find_ban, is_unmanaged
 from .plan import CHANGING_OPERATIONS, During, Plan, Span, Step
 from .precedence import peak_weight
-from .state import Instance, Role
+from .state import Role
 from .verdict import Finding, Rule, Verdict
 
 
@@ -104,8 +104,7 @@ def _judge_life_cycle(plan: Plan, step: Step) -> Finding:
     if operation == "stop":
         if any(span.is_working and step in span.closers for span in plan.spans_of(step.instance, Role.PROMOTED)):
             return "is stopped without a demotion"
-        for arrival in plan.spans[resource, Role.STARTED]:
-            completer = arrival.completer
-            if arrival.origin == node and completer is not None and not plan.is_before(completer, step):
-                return f"can be stopped before it has arrived as {Instance(resource, arrival.instance.node)}"
+        arrival = plan.find_arrival(step)
+        if arrival is not None and arrival.completer is not None and not plan.is_before(arrival.completer, step):
+            return f"can be stopped before it has arrived on {arrival.instance.node}"
     return None

@@ -7,7 +7,7 @@ from itertools import product
 from .constraints import Ordering
 from .plan import Plan, Step
 from .state import ROLE_TAKEN_BY
-from .verdict import Finding, Rule, Verdict
+from .verdict import Exemption, Finding, Rule, Verdict
 
 
 def check_orderings(plan: Plan, verdict: Verdict) -> None:
@@ -24,4 +24,6 @@ def check_orderings(plan: Plan, verdict: Verdict) -> None:
 def _judge_pair(plan: Plan, ordering: Ordering, first: Step, then: Step) -> Finding:
     if plan.is_before(first, then) or (ordering.kind == "Serialize" and plan.is_before(then, first)):
         return None
+    if ordering.kind == "Optional" and plan.find_arrival(first) is not None:
+        return Exemption.OPTIONAL_ORDER_OF_MIGRATION
     return f"can {then.operation} before the {first.operation} of {first.instance} has ended ({ordering.source})"

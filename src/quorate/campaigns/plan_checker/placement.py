@@ -73,7 +73,7 @@ def _find_location_ban(cluster: Cluster, resource: Resource, node: Node, role: R
     connection = cluster.resources.get(node.name) if node.container else None
     if resource.bundle_nodes or (connection is not None and connection.is_in_bundle):
         return "" if node.name in resource.bundle_nodes else "a bundle's nodes run only its own primitive"
-    if node.is_remote and (resource.is_connection or resource.is_fence_device):
+    if node.is_remote and resource.needs_cluster_node:
         return "it needs a cluster node"
     if min(location_score(cluster, resource, node, held) for held in {Role.STARTED, role}) <= -INFINITY:
         return "a location constraint bans it"
@@ -93,7 +93,9 @@ def _find_failure_ban(cluster: Cluster, resource: Resource, node: Node) -> str:
         return ""
     history = cluster.histories.get(Instance(resource.id, node.name))
     for failure in () if history is None else history.failures:
-        if failure.record.is_hard_error and not failure.may_be_void and failure.on_fail != "ignore":
+        if failure.on_fail == "ignore":
+            return ""
+        if failure.record.is_hard_error and not failure.may_be_void:
             return "it has failed there with a hard error"
     failed_at = max(_failure_values(resource, node, "last-failure-"), default=cluster.now)
     if _has_reached_threshold(resource, node) and not may_have_expired(resource, failed_at, cluster.now):
@@ -126,7 +128,12 @@ def is_discouraged(cluster: Cluster, instance: Instance, role: Role) -> bool:
         return True
     if missing_tickets(cluster, resource.id, role) or placement_mark(node.attributes, resource.id) is not None:
         return True
-    for id in cluster.configuration.group_members.get(resource.id, resource.siblings):
+    if any(ticket.get("loss-policy") != "demote" for ticket in missing_tickets(cluster, resource.id, Role.PROMOTED)):
+        return True
+    if resource.meta.get("multiple-active") == "stop_only" and is_multiply_active(cluster, resource):
+        return True
+    connections = [guest.name for guest in cluster.nodes.values() if guest.container == resource.id]
+    for id in (*cluster.configuration.group_members.get(resource.id, resource.siblings), *connections):
         member = cluster.resources[id]
         score = location_score(cluster, member, node, role) + health_score(cluster, member, node)
         if score < 0 or _has_reached_threshold(member, node) or _has_lasting_failure(cluster, member, node):
@@ -170,11 +177,17 @@ def is_frozen(cluster: Cluster, instance: Instance) -> bool:
                 return True
     if resource is None:
         return False
-    if resource.meta.get("multiple-active") == "block":
-        members = cluster.configuration.group_members.get(resource.id, (resource.id,))
-        if any(len(cluster.active_nodes(id)) > resource.active_max for id in members):
-            return True
+    if resource.meta.get("multiple-active") == "block" and is_multiply_active(cluster, resource):
+        return True
     return any(ticket.get("loss-policy") == "freeze" for ticket in missing_tickets(cluster, resource.id, Role.PROMOTED))
+
+
+def is_multiply_active(cluster: Cluster, resource: Resource) -> bool:
+    """Return whether `multiple-active` applies: the resource or a member of its group was found on several nodes."""
+    members = cluster.configuration.group_members.get(resource.id, (resource.id,))
+    return not resource.is_anonymous and any(
+        len(cluster.active_nodes(id)) > 1 + (id in cluster.migrations) for id in members
+    )
 
 
 def is_shutdown_locked(cluster: Cluster, resource: str) -> bool:

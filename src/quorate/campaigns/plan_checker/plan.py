@@ -40,7 +40,7 @@ class Span(msgspec.Struct, eq=False):
     completer: Step | None = None  # The instance is ready after it. Only in a migration is it not the opener.
     closers: list[Step] = []  # Each of these ends the span.
     is_working: bool = True  # It is false if the instance has failed, is lost, or does not finish arriving.
-    origin: str = ""  # The node that the instance migrates from.
+    origin: Span | None = None  # The span that this one continues by a live migration.
 
 
 class Plan:
@@ -102,6 +102,11 @@ class Plan:
         is_ready = span.is_working and (span.completer is None or self.is_before(span.completer, step))
         return is_ready and all(self.is_before(step, closer) for closer in span.closers)
 
+    def find_arrival(self, stop: Step) -> Span | None:
+        """Return the span on the target, if this stop is on the source of a migration."""
+        spans = self.spans[stop.instance.resource, Role.STARTED]
+        return next((span for span in spans if span.origin is not None and stop in span.origin.closers), None)
+
     def is_doomed(self, node: str) -> bool:
         """Return whether the node is lost or is going to be fenced."""
         return self.cluster.is_lost(node) or bool(self.find_steps("", "fence", node=node))
@@ -148,7 +153,7 @@ class Plan:
             if span is None and not migration.has_arrived and is_reachable:
                 span = self._open_span(migration.target, Role.STARTED, None)
             if span is not None:
-                span.origin = migration.source.node
+                span.origin = self._find_open_span(migration.source, Role.STARTED)
 
     def _find_open_span(self, instance: Instance, role: Role) -> Span | None:
         return next((span for span in self.spans_of(instance, role) if not span.closers), None)
@@ -165,8 +170,11 @@ class Plan:
         if operation in ("start", "promote", "migrate_from"):
             span = self._open_span(instance, ROLE_TAKEN_BY.get(operation, Role.STARTED), step)
             span.completer, span.is_working = step, True
+            if operation == "start":
+                span.origin = None
         elif operation == "migrate_to" and step.target in self.cluster.nodes:
-            self._open_span(Instance(instance.resource, step.target), Role.STARTED, step).origin = instance.node
+            arrival = self._open_span(Instance(instance.resource, step.target), Role.STARTED, step)
+            arrival.origin = self._find_open_span(instance, Role.STARTED)
         elif operation in ROLE_LEFT_BY:
             for role in (Role.PROMOTED, ROLE_LEFT_BY[operation]):
                 if (open_span := self._find_open_span(instance, role)) is not None:

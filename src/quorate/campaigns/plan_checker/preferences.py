@@ -8,6 +8,7 @@ from __future__ import annotations
 from quorate.model.cib.update_marks import preferred_nodes
 
 from .capacity import has_room
+from .constraints import UNPROMOTED
 from .placement import (
     find_ban,
     health_score,
@@ -82,7 +83,11 @@ def _has_unsatisfied_colocation(plan: Plan, ids: list[str]) -> bool:
         not is_satisfied(plan.cluster, state, colocation, node)
         for id in ids
         for colocation in plan.cluster.configuration.colocations[id]
-        for state in ([plan.initial_state] if colocation.is_mandatory else [plan.initial_state, plan.final_state])
+        for state in (
+            [plan.initial_state]
+            if colocation.is_mandatory and colocation.role != UNPROMOTED
+            else [plan.initial_state, plan.final_state]
+        )
         for node in nodes_in_role(plan.initial_state, id, colocation.role)
     )
 

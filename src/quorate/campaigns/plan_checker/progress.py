@@ -75,12 +75,14 @@ def _judge_remaining(plan: Plan, state: State, instance: Instance) -> Finding:
         return None
     if instance.resource in cluster.migrations:
         return Unjudged.NEXT_PLAN
+    return Exemption.BLOCKED_BY_DEPENDENT if _has_frozen_dependent(cluster, state, instance) else problem
+
+
+def _has_frozen_dependent(cluster: Cluster, state: State, instance: Instance) -> bool:
     ids = reachable_ids(
         [instance.resource], lambda id: (need.dependent for need in cluster.configuration.dependents[id])
     )
-    if any(is_frozen(cluster, other) for other in state.phases if other.resource in ids or other.node in ids):
-        return Exemption.STOP_IS_BLOCKED
-    return problem
+    return any(is_frozen(cluster, other) for other in state.phases if other.resource in ids[1:] or other.node in ids)
 
 
 def _find_reason_to_stop(cluster: Cluster, state: State, instance: Instance) -> str:
@@ -142,8 +144,22 @@ def _can_take(cluster: Cluster, state: State, instance: Instance, role: Role) ->
     )
 
 
-def _find_doubt(plan: Plan, state: State, instance: Instance, role: Role) -> Unjudged | None:
+def _find_doubt(plan: Plan, state: State, instance: Instance, role: Role) -> Finding:
+    """Return what may keep the instance out of a role that nothing forbids."""
     cluster, configuration = plan.cluster, plan.cluster.configuration
+    resource = cluster.resources[instance.resource]
+    if _has_frozen_dependent(cluster, state, instance):
+        return Exemption.BLOCKED_BY_DEPENDENT
+    if instance in cluster.duplicates:
+        return Unjudged.UNCLEAR_HISTORY
+    if resource.is_implicit and resource.is_in_bundle:
+        return Unjudged.BUNDLE
+    if resource.is_connection and any(history.failures for history in cluster.histories_of(resource.id).values()):
+        return Unjudged.NEXT_PLAN
+    ids = {resource.id, *(id for need in configuration.needs[resource.id] for id in need.providers)}
+    ids.update(id for colocation in configuration.colocations[resource.id] for id in colocation.primaries)
+    if any(cluster.has_failure(other) and is_frozen(cluster, other) for other in state.phases if other.resource in ids):
+        return Unjudged.UNCLEAR_HISTORY
     if not has_room(cluster, state, instance.node, configuration.colocated_ids(instance.resource)):
         return Unjudged.CAPACITY
     for colocation in configuration.colocations[instance.resource]:

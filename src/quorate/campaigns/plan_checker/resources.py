@@ -11,7 +11,7 @@ import msgspec
 
 from quorate.model.cib import bundles
 from quorate.model.cib.overlap import overlap_declarations
-from quorate.model.cib.resolved import META, ResolvedResource, Resolver, guest_node_name
+from quorate.model.cib.resolved import ResolvedResource, Resolver, guest_node_name
 from quorate.model.values import is_true, parse_score
 
 from .state import Role
@@ -55,6 +55,10 @@ class Resource(msgspec.Struct, frozen=True, kw_only=True):
         return not self.is_implicit and is_true(self.meta.get("allow-migrate"), self.is_connection)
 
     @property
+    def needs_cluster_node(self) -> bool:
+        return self.is_connection or self.is_fence_device or "remote-node" in self.meta
+
+    @property
     def needs_quorum(self) -> bool:
         return not self.is_harmless and self.meta.get("requires") != "nothing"
 
@@ -89,6 +93,10 @@ class Subject(msgspec.Struct, frozen=True, kw_only=True):
 
     def ids(self, role: Role = Role.STARTED) -> tuple[str, ...]:
         return tuple(id for siblings in self.members_in(role) for id in siblings)
+
+    def service_ids(self) -> tuple[str, ...]:
+        """Return what an order holds back. A bundle's containers may start early, but not the service inside."""
+        return (self.inner,) if self.inner else self.ids()
 
 
 class Chain(msgspec.Struct, frozen=True):
@@ -142,7 +150,7 @@ class Inventory:
             self._add(child, clone)
             members += self.subjects[child.id].members
         if tag == "group":
-            options = definition.own_values(META)
+            options = definition.meta
             is_ordered, is_colocated = is_true(options.get("ordered"), True), is_true(options.get("collocated"), True)
             self.chains += [Chain(definition.id, ids, is_ordered, is_colocated) for ids in zip(*members, strict=True)]
         meta = {} if clone is None else clone.meta
@@ -156,7 +164,7 @@ class Inventory:
     def _add_primitive(self, definition: ResolvedResource, clone: ResolvedResource | None) -> tuple[str, ...]:
         meta = {} if clone is None else clone.meta
         count = 1 if clone is None else read_number(meta, "clone-max", self._node_count)
-        is_unique = clone is not None and clone.is_globally_unique
+        is_unique = clone is not None and clone.is_globally_unique and self._has_parameters(clone)
         ids = tuple(f"{definition.id}:{number}" for number in range(count)) if is_unique else (definition.id,)
         for id in ids:
             self.resources[id] = Resource(
@@ -177,6 +185,11 @@ class Inventory:
             self._add_guest_connection(guest, definition.id, definition)
         return ids
 
+    def _has_parameters(self, clone: ResolvedResource) -> bool:
+        """Return whether all agents take parameters, without which the instances cannot differ."""
+        primitives = map(self._resolver.resource, clone.xml.iter("primitive"))
+        return all(primitive.agent_class not in ("lsb", "systemd", "service", "upstart") for primitive in primitives)
+
     def _add_guest_connection(self, node: str, container: str, owner: ResolvedResource) -> None:
         self.resources[node] = Resource(
             id=node, definition=owner, is_implicit=True, siblings=(node,), is_connection=True, container=container
@@ -190,6 +203,8 @@ class Inventory:
             return
         promoted_max = bundles.promoted_max(bundle.xml)
         count = parse_score(runtime.get("replicas")) or promoted_max or 1
+        if not promoted_max and is_true(bundle.meta.get("promotable")):
+            promoted_max = read_number(bundle.meta, "promoted-max", 1)
         containers = tuple(f"{bundle.id}-{runtime.tag}-{number}" for number in range(count))
         addresses = _bundle_address_ids(bundle, count)
         node_max = parse_score(runtime.get("replicas-per-host")) or 1
@@ -214,7 +229,10 @@ class Inventory:
                 bundle_nodes=tuple(bundles.nodes_of(bundle.xml)),
             )
         self.subjects[bundle.id] = Subject(
-            members=(containers,), inner=inner, is_clone=True, is_interleaved=is_true(bundle.meta.get("interleave"))
+            members=(containers,),
+            inner=inner,
+            is_clone=True,
+            is_interleaved=is_true(bundle.meta.get("interleave"), True),
         )
 
 

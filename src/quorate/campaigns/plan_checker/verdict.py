@@ -25,9 +25,19 @@ class Exemption(enum.Enum):
 
     NO_FENCING_REQUIRED = "By `requires` or `overlap`, or as a fence device, the resource does not wait for fencing."
     UNMANAGED_DEPENDENT = "The cluster may not stop the dependent, and does not give up the rest of its work for it."
-    CONNECTION_RECOVERY = "The services of a remote node keep running while only the connection to it is replaced."
-    MIGRATES_TOO = "Two ordered resources both migrate live, so neither is interrupted."
-    STOP_IS_BLOCKED = "The instance cannot stop before a dependent that the cluster may not or cannot stop."
+    CONNECTION_RECOVERY = (
+        "A remote node accepts one connection, so a new one need not wait for the fencing of the old host."
+    )
+    BLOCKED_BY_DEPENDENT = (
+        "A stop or start would have to interrupt a dependent that the cluster may not or cannot stop."
+    )
+    MIGRATION_ADDS_NO_COPY = (
+        "A live migration moves the one known copy, so it need not wait for news from a third node."
+    )
+    OPTIONAL_ORDER_OF_MIGRATION = "As documented, an optional order does not wait for the stop that ends a migration."
+    PROVIDER_MOVES = (
+        "A clone that the guest needs stops on its source and starts on its target, so it is never on both."
+    )
 
 
 class Unjudged(enum.Enum):
@@ -38,8 +48,8 @@ class Unjudged(enum.Enum):
     CAPACITY = "The documentation does not say which resource yields when a node's capacity is short."
     UNCLEAR_HISTORY = "The history can be read in two ways, as with a failure that may have expired."
     NEXT_PLAN = "The outcome depends on a probe, a join, a connection, a fencing or an operation that has not ended."
-    BUNDLE = "The parameters of a bundle's implicit resources are not documented."
-    CYCLE = "The constraints form a cycle, which has no documented meaning."
+    BUNDLE = "The parameters and constraints of a bundle's implicit resources are not documented."
+    CONTAINER_META = "The meta attribute `container` is not documented."
 
 
 class Violation(msgspec.Struct, frozen=True):
