@@ -55,6 +55,10 @@ def check_plan(cib: Element, now: int, graph: Graph) -> Verdict:
     plan, verdict = Plan(Cluster(cib, now), graph), Verdict()
     if invalid_count := plan.cluster.configuration.constraints.invalid_count:
         verdict.unjudged[Unjudged.INVALID_CONSTRAINT] = invalid_count
+    for step in plan.stuck_steps:
+        verdict.record(Rule.PROGRESS, step.instance, f"has a {step.operation} that can never begin")
+    if plan.stuck_steps:
+        return verdict  # The graph has a cycle or a missing input, so it has no order to judge.
     check_needs(plan, verdict)
     check_orderings(plan, verdict)
     check_dependents(plan, verdict)

@@ -14,14 +14,15 @@ from .state import State
 def demand_of(cluster: Cluster, resource_id: str) -> Counter[str]:
     """Return the utilization of a resource, which is empty unless the placement strategy considers it."""
     resource = cluster.resources.get(resource_id)
-    if (
-        cluster.options.placement_strategy == "default"
-        or resource is None
-        or resource.is_implicit
-        or resource.is_in_bundle
-    ):
+    if cluster.options.placement_strategy == "default" or resource is None or resource.bundle_nodes:
         return Counter()
-    return _parse_amounts(resource.definition.own_values("utilization"))
+    definition = resource.definition
+    if resource.is_implicit:  # A bundle's container uses on its host what the primitive inside declares.
+        inner = definition.xml.find("primitive")
+        if inner is None or not any(node.container == resource_id for node in cluster.nodes.values()):
+            return Counter()
+        definition = cluster.configuration.resolver.resource(inner)
+    return _parse_amounts(definition.own_values("utilization"))
 
 
 def capacity_of(cluster: Cluster, node_name: str) -> Counter[str]:

@@ -9,8 +9,8 @@ from quorate.model.cib.digests import operation_digest, restart_digest
 from quorate.model.values import INFINITY
 
 from .cluster import Cluster, Presence
-from .configuration import rival_instances, unmet_needs
-from .placement import broken_colocations, find_ban, is_discouraged, is_frozen, is_multiply_active, missing_tickets
+from .configuration import reachable_ids, rival_instances, unmet_needs
+from .placement import broken_colocations, find_ban, is_discouraged, is_multiply_active, missing_tickets
 from .plan import Plan, Span
 from .preferences import judge_preference
 from .state import ROLE_LEFT_BY, Instance, Role
@@ -134,16 +134,30 @@ def _must_leave(plan: Plan, instance: Instance, role: Role) -> bool:
     cluster, state = plan.cluster, plan.final_state
     if instance.node in state.active_nodes(instance.resource, role):
         return False
-    for colocation in cluster.configuration.colocations[instance.resource]:
-        for primary in (Instance(id, instance.node) for id in colocation.primaries if colocation.score >= INFINITY):
-            if is_frozen(cluster, primary) and (
-                find_ban(cluster, primary, Role.STARTED) or cluster.has_failure(primary)
-            ):
-                return True  # The primary stays only because the cluster may not touch it.
+    if _follows_stranded_primary(plan, instance):
+        return True
     return bool(
         find_ban(cluster, instance, role)
         or is_discouraged(cluster, instance, role)
         or broken_colocations(cluster, state, instance, role)
+    )
+
+
+def _follows_stranded_primary(plan: Plan, instance: Instance) -> bool:
+    """Return whether the instance must run with something that should leave the node too, but is blocked."""
+    cluster = plan.cluster
+
+    def primaries(id: str) -> list[str]:
+        colocations = cluster.configuration.colocations[id]
+        return [
+            primary for colocation in colocations if colocation.score >= INFINITY for primary in colocation.primaries
+        ]
+
+    return any(
+        find_ban(cluster, span.instance, Role.STARTED) or cluster.has_failure(span.instance)
+        for id in reachable_ids(primaries(instance.resource), primaries)
+        for span in plan.spans_of(Instance(id, instance.node), Role.STARTED)
+        if span.opener is None and not span.closers
     )
 
 

@@ -35,6 +35,8 @@ def _judge_dependent(plan: Plan, step: Step, dependent: Instance) -> Finding:
         return Exemption.UNMANAGED_DEPENDENT
     if plan.is_doomed(dependent.node) and not plan.cluster.resources[dependent.resource].needs_fencing:
         return Exemption.NO_FENCING_REQUIRED
+    if plan.cluster.is_lost(dependent.node) and not plan.cluster.has_quorum:
+        return Exemption.STOP_WITHOUT_QUORUM
     return f"can {step.operation} while {dependent}, which needs it, is active"
 
 

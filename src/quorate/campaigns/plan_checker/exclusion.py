@@ -63,6 +63,9 @@ def _can_reach(plan: Plan, spans: list[Span], limit: int) -> bool:
 def _judge_unknown_nodes(plan: Plan, resource: Resource, span: Span, step: Step) -> Finding:
     """A node without a history may run the resource, until it has been probed or fenced."""
     cluster = plan.cluster
+    exemption = None
+    holders = plan.initial_state.active_nodes(resource.id, span.role)
+    is_recovery = span.instance.node in holders if resource.is_anonymous else bool(holders)
     for node in cluster.nodes.values():
         history = cluster.histories.get(Instance(resource.id, node.name))
         if (history is not None and history.is_known) or not _is_discoverable(cluster, resource, node):
@@ -75,13 +78,16 @@ def _judge_unknown_nodes(plan: Plan, resource: Resource, span: Span, step: Step)
         if any(plan.is_before(answer, step) for answer in answers):
             continue
         if span.origin:
-            return Exemption.MIGRATION_ADDS_NO_COPY
-        if not plan.is_doomed(node.name):
-            if cluster.options.enable_startup_probes:
-                return f"can be {span.role} before it has been probed on {node.name}"
-        elif resource.needs_fencing:
-            return f"can be {span.role} before {node.name}, which may run it, is fenced"
-    return None
+            exemption = Exemption.MIGRATION_ADDS_NO_COPY
+        elif plan.is_doomed(node.name):
+            if resource.needs_fencing:
+                return f"can be {span.role} before {node.name}, which may run it, is fenced"
+            exemption = Exemption.NO_FENCING_REQUIRED
+        elif node.presence is Presence.JOINING and is_recovery:
+            exemption = Exemption.RECOVERY_DURING_JOIN
+        elif cluster.options.enable_startup_probes:
+            return f"can be {span.role} before it has been probed on {node.name}"
+    return exemption
 
 
 def _is_discoverable(cluster: Cluster, resource: Resource, node: Node) -> bool:

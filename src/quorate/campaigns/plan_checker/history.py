@@ -65,7 +65,7 @@ class Record(msgspec.Struct, frozen=True):
             return not self.is_pending
         expected_rc = expected_rc_of(self.xml.get("transition-key", ""))
         if self.operation != "monitor":
-            return self.rc not in (codes.OCF_OK, expected_rc)
+            return self.rc != codes.OCF_OK and not self.rc == expected_rc == codes.OCF_NOT_RUNNING
         return self.rc not in _ROLE_BY_RC if self.is_probe or expected_rc is None else self.rc != expected_rc
 
 

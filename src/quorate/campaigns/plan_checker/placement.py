@@ -89,8 +89,8 @@ def _find_location_ban(cluster: Cluster, resource: Resource, node: Node, role: R
 
 
 def _find_failure_ban(cluster: Cluster, resource: Resource, node: Node) -> str:
-    if resource.is_implicit or resource.is_harmless:
-        return ""
+    if resource.is_implicit or resource.is_harmless or (resource.is_fence_device and cluster.is_live):
+        return ""  # These are tried again (docs/decisions/0631 and 0720), or have no options of their own.
     history = cluster.histories.get(Instance(resource.id, node.name))
     for failure in () if history is None else history.failures:
         if failure.on_fail == "ignore":

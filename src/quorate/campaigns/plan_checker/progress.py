@@ -33,8 +33,6 @@ def check_progress(plan: Plan, state: State, verdict: Verdict) -> None:
     def record(instance: Instance, finding: Finding) -> None:
         verdict.record(Rule.PROGRESS, instance, Unjudged.NEXT_PLAN if finding and is_waiting else finding)
 
-    for step in plan.stuck_steps:
-        verdict.record(Rule.PROGRESS, step.instance, f"has a {step.operation} that can never begin")
     for node in cluster.nodes.values():
         if node.presence is Presence.LOST and not node.is_remote:
             verdict.record(Rule.PROGRESS, Instance("", node.name), _judge_lost_node(plan, node.name))

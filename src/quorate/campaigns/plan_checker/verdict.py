@@ -24,6 +24,7 @@ class Exemption(enum.Enum):
     """An exception to a rule. The value is its reason."""
 
     NO_FENCING_REQUIRED = "By `requires` or `overlap`, or as a fence device, the resource does not wait for fencing."
+    STOP_WITHOUT_QUORUM = "A partition without quorum must stop, and cannot fence the dependent's node first."
     UNMANAGED_DEPENDENT = "The cluster may not stop the dependent, and does not give up the rest of its work for it."
     CONNECTION_RECOVERY = (
         "A remote node accepts one connection, so a new one need not wait for the fencing of the old host."
@@ -34,6 +35,7 @@ class Exemption(enum.Enum):
     MIGRATION_ADDS_NO_COPY = (
         "A live migration moves the one known copy, so it need not wait for news from a third node."
     )
+    RECOVERY_DURING_JOIN = "A restart or move adds no copy, so it does not wait for a node that cannot be probed yet."
     OPTIONAL_ORDER_OF_MIGRATION = "As documented, an optional order does not wait for the stop that ends a migration."
     PROVIDER_MOVES = (
         "A clone that the guest needs stops on its source and starts on its target, so it is never on both."
