@@ -109,24 +109,29 @@ def _is_node_interrupted(plan: Plan, instance: Instance) -> bool:
         return True
     if plan.cluster.resources[instance.resource].is_connection and plan.is_doomed(instance.resource):
         return True
-    return node.is_remote and any(_is_interrupted(plan, id, Role.STARTED, None) for id in (node.name, node.container))
+    return node.is_remote and any(_is_interrupted(plan, id, Role.STARTED) for id in (node.name, node.container))
 
 
-def _is_interrupted(plan: Plan, resource: str, role: Role, node: str | None) -> bool:
-    return any(
-        span.closers or span.completer is not None or not span.is_working
-        for span in plan.spans[resource, role]
-        if node in (None, span.instance.node)
-    )
+def _is_interrupted(plan: Plan, resource: str, role: Role) -> bool:
+    return not all(span.is_steady for span in plan.spans[resource, role])
 
 
 def _is_provider_interrupted(plan: Plan, instance: Instance, role: Role) -> bool:
     """Return whether something that the instance is ordered after is missing, or changes in this plan."""
     configuration = plan.cluster.configuration
+    is_cloned = bool(configuration.resources[instance.resource].clone)
     for need in configuration.needs[instance.resource]:
-        node = instance.node if need.is_local else None
-        if need.role is role and any(_is_interrupted(plan, id, need.provider_role, node) for id in need.providers):
-            return True
+        spans = [
+            span
+            for id in need.providers
+            for span in plan.spans[id, need.provider_role]
+            if span.instance.node == instance.node or not need.is_local
+        ]
+        changed_nodes = [span.instance.node for span in spans if not span.is_steady]
+        if need.role is role and changed_nodes:
+            # A clone that is not interleaved follows every instance. Others can do without those on other nodes.
+            if is_cloned or instance.node in changed_nodes or len(spans) - len(changed_nodes) < need.minimum:
+                return True
     return any(need.is_lasting for need in unmet_needs(configuration, plan.initial_state, instance, role))
 
 
@@ -171,7 +176,7 @@ def _judge_migration(plan: Plan, span: Span) -> Finding:
         for provider in need.providers:
             spans = plan.spans[provider, need.provider_role]
             if not cluster.resources[provider].clone or need.provider_role is Role.PROMOTED:
-                if _is_interrupted(plan, provider, need.provider_role, None):
+                if _is_interrupted(plan, provider, need.provider_role):
                     return None
             elif not all(other.is_working for other in spans) or len({other.instance for other in spans}) < len(spans):
                 return None  # An instance of the clone is recovered or restarted.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from .configuration import active_dependents
-from .placement import is_frozen
+from .placement import is_unmanaged
 from .plan import During, Plan, Step
 from .state import ROLE_LEFT_BY, Instance, Role
 from .verdict import Exemption, Finding, Rule, Verdict
@@ -31,13 +31,24 @@ def _is_untouched(plan: Plan, instance: Instance) -> bool:
 def _judge_dependent(plan: Plan, step: Step, dependent: Instance) -> Finding:
     if plan.is_doomed(dependent.node) and plan.cluster.nodes[dependent.node].container == step.instance.resource:
         return None  # This stop is how the guest node is fenced.
-    if is_frozen(plan.cluster, dependent):
+    if is_unmanaged(plan.cluster, dependent):
         return Exemption.UNMANAGED_DEPENDENT
     if plan.is_doomed(dependent.node) and not plan.cluster.resources[dependent.resource].needs_fencing:
         return Exemption.NO_FENCING_REQUIRED
     if plan.cluster.is_lost(dependent.node) and not plan.cluster.has_quorum:
         return Exemption.STOP_WITHOUT_QUORUM
+    if step.operation in ("promote", "demote") and _is_bystander_of_promotion(plan, step.instance.resource, dependent):
+        return Exemption.PROMOTION_MOVES_ELSEWHERE
     return f"can {step.operation} while {dependent}, which needs it, is active"
+
+
+def _is_bystander_of_promotion(plan: Plan, provider: str, dependent: Instance) -> bool:
+    """Return whether the plan ends with a promoted provider, and the role never touches the dependent's node."""
+    spans = [span for id in plan.cluster.resources[provider].siblings for span in plan.spans[id, Role.PROMOTED]]
+    is_restored = any(span.is_working and not span.closers for span in spans)
+    return (
+        is_restored and _is_untouched(plan, dependent) and all(span.instance.node != dependent.node for span in spans)
+    )
 
 
 def _judge_disconnection(plan: Plan, step: Step) -> Finding:

@@ -42,6 +42,11 @@ class Span(msgspec.Struct, eq=False):
     is_working: bool = True  # It is false if the instance has failed, is lost, or does not finish arriving.
     origin: Span | None = None  # The span that this one continues by a live migration.
 
+    @property
+    def is_steady(self) -> bool:
+        """Whether the instance is ready from before the plan until after it."""
+        return self.is_working and self.completer is None and not self.closers
+
 
 class Plan:
     """A graph, applied to the state of a cluster."""

@@ -216,6 +216,7 @@ class Inventory:
         self.chains += [Chain(bundle.id, pair) for pair in zip(addresses, containers, strict=False)]
         for container, node in bundles.containers_of(bundle.xml).items():
             self._add_guest_connection(node, container, bundle)
+            self._node_count += 1
         inner = ""
         if (element := bundle.xml.find("primitive")) is not None:
             inner = element.get("id", "")

@@ -25,7 +25,8 @@ class Exemption(enum.Enum):
 
     NO_FENCING_REQUIRED = "By `requires` or `overlap`, or as a fence device, the resource does not wait for fencing."
     STOP_WITHOUT_QUORUM = "A partition without quorum must stop, and cannot fence the dependent's node first."
-    UNMANAGED_DEPENDENT = "The cluster may not stop the dependent, and does not give up the rest of its work for it."
+    PROMOTION_MOVES_ELSEWHERE = "As in Pacemaker, a dependent on a third node keeps running while the promotion moves."
+    UNMANAGED_DEPENDENT = "The administrator has taken the dependent out of management, and answers for it."
     CONNECTION_RECOVERY = (
         "A remote node accepts one connection, so a new one need not wait for the fencing of the old host."
     )
