@@ -131,8 +131,10 @@ def _configuration(nodes: list[str], primitives: list[str]) -> str:
         f'<operations><op id="{name}-monitor" name="monitor" interval="10s" timeout="20s"/></operations></primitive>'
         for name in primitives
     )
+    stack = '<nvpair id="stack" name="cluster-infrastructure" value="corosync"/>'  # The DC would add it otherwise.
+    options = _OPTION.format("").replace("</cluster_property_set>", f"{stack}</cluster_property_set>")
     return (
-        f"<configuration><crm_config>{_OPTION.format('')}</crm_config><nodes>{members}</nodes><resources>"
+        f"<configuration><crm_config>{options}</crm_config><nodes>{members}</nodes><resources>"
         '<primitive id="power" class="stonith" type="fence_sim"><instance_attributes id="power-parameters">'
         f'<nvpair id="power-hosts" name="pcmk_host_list" value="{" ".join(nodes)}"/></instance_attributes></primitive>'
         f"{resources}</resources><constraints/></configuration>"

@@ -25,7 +25,7 @@ def test_every_configuration_of_the_corpus_can_be_imported() -> None:
             ImportedNode(name=name, id=n, former_id=str(n), votes=1, addresses={})
             for n, name in enumerate(names, start=1)
         ]
-        first_cib = build_first_cib(cib, members, cluster="shop", version="1", engine="heartbeat")
+        first_cib = build_first_cib(cib, members, cluster="shop", version="1")
         assert options_at(first_cib, 0).maintenance_mode, path.name
         assert active_nodes_by_resource(first_cib) == {
             resource: kept for resource, nodes in active_nodes_by_resource(cib).items() if (kept := nodes & set(names))

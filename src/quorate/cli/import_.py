@@ -257,9 +257,7 @@ def plan_import(
         if errors:
             raise MigrationError(say("migration.corosync-unfit", problem=errors[0].localized_message))
     cib = convert_sbd_configuration(source.cib, conversion.settings, [disk.arbiter for disk in sbd_disks])
-    initial_cib = build_first_cib(
-        cib, conversion.members, cluster=conversion.settings.cluster, version=__version__, engine=engine
-    )
+    initial_cib = build_first_cib(cib, conversion.members, cluster=conversion.settings.cluster, version=__version__)
     needs_key = _needs_key(conversion.settings, sbd_disks)
     key = steps.derive_key_file_text(corosync_config, conversion.settings.cluster) if needs_key else None
     differences = [

@@ -262,7 +262,7 @@ def _build_cib(settings: Settings, conversion: Conversion) -> Cib:
     # As in a new cluster, a service with data that is added later must not run without split-brain protection.
     if len(members) == 2:
         empty_cib.configuration.findall("crm_config/cluster_property_set")[0].extend(two_node_refusal_element())
-    cib = build_first_cib(empty_cib, members, cluster=settings.cluster, version=__version__, engine=settings.engine)
+    cib = build_first_cib(empty_cib, members, cluster=settings.cluster, version=__version__)
     apply(cib, set_pair(cib, cluster_options_location(), FAILOVER_TIME, AUTO))  # As in a new cluster.
     add_conversion(cib, conversion)
     return cib

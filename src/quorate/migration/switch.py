@@ -101,7 +101,6 @@ def _copy_configuration(settings: Settings, cib: Cib, boot_id: str) -> None:
         members,
         cluster=settings.cluster,
         version=__version__,
-        engine=settings.engine,
     )
     carry_over_attributes(initial_cib, cib, next(node for node in members if node.name == settings.node), boot_id)
     write_state(settings, cib, initial_cib)

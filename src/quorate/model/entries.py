@@ -106,8 +106,10 @@ PATIENCE = 17  # Waits no longer grow with multiples of the token, and a member 
 INCIDENTS = 18  # The members exchange their incident records.
 HEALING = 19  # Harmless services recover by themselves, and may be changed provisionally while a node is lost.
 CONFIRMED_RIVALS = 20  # A minority that is told that a member is off probes the remote nodes again.
+STACK_NAME = 21  # The DC keeps `cluster-infrastructure` at `corosync`.
+NODE_CORES = 21  # The status section records the CPU cores of each node.
 # The newest rule version that this release supports. Each shared setting has a rule version too.
-RULES = max(CONFIRMED_RIVALS, *(key.rules for key in SHARED_KEYS.values()))
+RULES = max(STACK_NAME, *(key.rules for key in SHARED_KEYS.values()))
 
 
 # A node that was taken for off in a view which no majority had stored: (term, node, digest of the view's members).
@@ -181,6 +183,7 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     unstored_expiries: tuple[UnstoredExpiry, ...] | msgspec.UnsetType = msgspec.UNSET
     # Its configuration and lineages (zlib), if the last changes are provisional (`core/replication/provisional`).
     provisional_cib: bytes | msgspec.UnsetType = msgspec.UNSET
+    cores: int | msgspec.UnsetType = msgspec.UNSET  # The CPU cores that its agents may use.
 
 
 class Snapshot(msgspec.Struct, frozen=True, kw_only=True, tag="snapshot"):

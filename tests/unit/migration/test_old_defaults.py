@@ -56,7 +56,7 @@ def test_a_default_at_its_new_place_counts():
 
 
 def test_an_import_moves_them_to_their_new_section():
-    imported = build_first_cib(document(), MEMBERS, cluster="web", version="1", engine="heartbeat")
+    imported = build_first_cib(document(), MEMBERS, cluster="web", version="1")
     assert written(imported) == MEANT
     assert imported.configuration.find("crm_config//nvpair[@name='is_managed_default']") is None
     consequences = {

@@ -166,14 +166,12 @@ def test_what_cannot_be_imported_is_reported() -> None:
         "node n4: is in the configuration only",
     ):
         assert expected in notes
-    first = build_first_cib(cib, MEMBERS, cluster="shop", version="1", engine="heartbeat")
+    first = build_first_cib(cib, MEMBERS, cluster="shop", version="1")
     assert [node.get("uname") for node in first.configuration.iterfind("nodes/node")] == ["n1", "n2"]
     assert active_nodes_by_resource(first) == {"web": {"n1"}}
 
 
 @pytest.mark.parametrize("former", [{}, {"failover_time": "auto"}])
 def test_an_imported_cluster_keeps_its_time_for_a_clean_stop(former: dict[str, str]) -> None:
-    first = build_first_cib(
-        running(("web", "n1"), count=2, **former), MEMBERS, cluster="shop", version="1", engine="heartbeat"
-    )
+    first = build_first_cib(running(("web", "n1"), count=2, **former), MEMBERS, cluster="shop", version="1")
     assert options_at(first, 0).failover_time_ms == "clean-stop"

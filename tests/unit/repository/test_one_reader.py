@@ -31,7 +31,7 @@ FILES_BY_REASON = {
         tools/explain/changes.py tools/pacemaker_commands/cibsecret.py tools/shell/configuration.py
         tools/shell/insertion.py tools/shell/levels/configure_changes.py tools/shell/levels/resource_tracing.py
         tools/shell/removal.py
-        tools/shell/structure.py storage/commands/renaming.py core/manager/watchdog_option.py
+        tools/shell/structure.py storage/commands/renaming.py core/manager/own_options.py
         console/reading/inherited.py migration/keepalived/director.py
     """,
     "shows, masks or checks what is written": """

@@ -6,6 +6,7 @@ from lxml import etree
 
 from quorate.core.replication.guard import two_node_refusal_element
 from quorate.model.cib import Cib
+from quorate.model.cib.options import STACK, STACK_OPTION
 from quorate.model.self_fencing.promises import AUTO
 
 from .configuration import ManagerConfiguration
@@ -23,9 +24,7 @@ def initial_cib(configuration: ManagerConfiguration) -> Cib:
         ("have-watchdog", "false"),
         # The commit is left out, so that all builds of a release begin with the same CIB.
         ("dc-version", f"quorate-{configuration.version.partition('+')[0]}"),
-        # quorate's own membership layer is called "heartbeat" internally, but Pacemaker's tools would take that name
-        # for the old Heartbeat stack.
-        ("cluster-infrastructure", "quorate" if configuration.engine == "heartbeat" else configuration.engine),
+        (STACK_OPTION, STACK),
         # `auto` gives fast failover, and is set only in new clusters. Upgraded, imported and restored configurations do
         # not have the option. Their nodes keep the slower default, which allows a clean stop before self-fencing.
         (

@@ -29,7 +29,7 @@ from quorate.model.sentences import Sentence, say
 from .cluster import ClusterView
 from .cluster_wait import format_with_commas
 from .configuration import ManagerConfiguration
-from .watchdog_option import watchdog_option_xml
+from .own_options import stack_option_xml, watchdog_option_xml
 
 MAX_SERVICES_SHOWN = 5  # the most service names that the banner lists
 
@@ -55,7 +55,7 @@ class SplitBrainGuardView(Protocol):
 
 
 class SplitBrainGuard(ConfigurationUpkeep):
-    """Keeps the options that tell the scheduler how the cluster is protected, and builds the banner if it is not."""
+    """Keeps the options that describe the stack and its protection, and builds the banner if it has none."""
 
     name = INTERNAL_CLIENT_NAME
 
@@ -65,9 +65,11 @@ class SplitBrainGuard(ConfigurationUpkeep):
 
     def _corrections(self) -> list[ManagerOutput]:
         cluster = self._cluster
-        if cluster.configuration.watchdog_ms and (xml := watchdog_option_xml(cluster)):
-            return [self._change("modify", "crm_config", xml), *self._correct_refusal()]
-        return self._correct_refusal()
+        updates = (
+            watchdog_option_xml(cluster) if cluster.configuration.watchdog_ms else None,
+            stack_option_xml(cluster),
+        )
+        return [*(self._change("modify", "crm_config", xml) for xml in updates if xml), *self._correct_refusal()]
 
     def _correct_refusal(self) -> list[ManagerOutput]:
         cluster = self._cluster

@@ -19,6 +19,7 @@ from quorate.model.cib.document import Element
 from quorate.model.cib.holdings import HOLDING_ATTRIBUTE, UNKNOWN_BOOT, possibly_active_resources
 from quorate.model.cib.nvpairs import cluster_options_location, set_pair
 from quorate.model.cib.old_defaults import NEW_LOCATION_BY_OLD_DEFAULT, old_default_move_operations
+from quorate.model.cib.options import STACK, STACK_OPTION
 from quorate.model.cib.pitfalls import ambiguous_dates, is_clustermon_with_agent
 from quorate.model.cib.remotes import remote_and_guest_names
 from quorate.model.cib.status import ensure_node_state, find_node_state, set_attribute, transient_attributes
@@ -43,9 +44,7 @@ _OFFLINE_STATE = (("in_ccm", "false"), ("crmd", "offline"), ("join", "down"), ("
 _OLD_STACK_ATTRIBUTE = lazy_pattern(r"(?:shutdown|terminate|probe_complete)$|fail-count-|last-failure-|#(?!health)")
 
 
-def build_first_cib(
-    pacemaker_cib: Cib, members: Sequence[ImportedNode], *, cluster: str, version: str, engine: str
-) -> Cib:
+def build_first_cib(pacemaker_cib: Cib, members: Sequence[ImportedNode], *, cluster: str, version: str) -> Cib:
     """Return the cluster's first CIB, based on Pacemaker's. `pacemaker_cib` is not modified."""
     cib = pacemaker_cib.copy()
     for operation in old_default_move_operations(cib):
@@ -60,7 +59,7 @@ def build_first_cib(
             **PAUSE_OPTIONS,
             "have-watchdog": "false",  # until all nodes have joined, because a node without quorum would be reset
             "dc-version": f"quorate-{version}",
-            "cluster-infrastructure": "quorate" if engine == "heartbeat" else engine,
+            STACK_OPTION: STACK,
             "cluster-name": cluster,
         },
     )

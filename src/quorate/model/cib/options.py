@@ -7,6 +7,9 @@ from quorate.model.options import CLUSTER_OPTIONS_BY_NAME, ClusterOptions, Parse
 
 from .document import Cib
 
+# Agents such as SAPHana look for their peers only on a stack whose name they know, so both engines give this one.
+STACK_OPTION, STACK = "cluster-infrastructure", "corosync"
+
 
 def options_at(cib: Cib, now: int, zone: Zone = UTC) -> ClusterOptions:
     """Return the cluster options at the wall-clock second `now`.

@@ -7,6 +7,7 @@ from __future__ import annotations
 import msgspec
 
 from quorate.core.scheduler.working_set import Node, Resource, ResourceVariant, Role
+from quorate.model.cib.options import STACK
 from quorate.model.values import is_true
 
 from .resources import bundle_parts, is_disabled
@@ -43,9 +44,7 @@ def summarize_cluster(status: ClusterStatus) -> ClusterSummary:
     for rsc in ws.resources:
         counts.add(rsc)
     return ClusterSummary(
-        stack=(status.reply.engine if status.reply is not None else "")
-        or ws.options.cluster_infrastructure
-        or "unknown",
+        stack=STACK if is_live else ws.options.cluster_infrastructure or "unknown",
         pacemaker_running=is_live,
         dc=dc,
         dc_version=_dc_version(status),

@@ -15,9 +15,9 @@ from .. import completions, failover_time
 from ..agents import agent_spec_of
 from ..language.kinds import RESOURCE_TAGS, ConfigObject, Element, assign_ids, ids_in_use, unique_id
 from ..language.lexer import LanguageError
+from ..own_options import keep_own_options
 from ..session import Session
 from ..structure import did_you_mean, erase, erase_nodes, find_object, require_object
-from ..watchdog_option import keep_watchdog_option
 from . import Command
 
 _OPERATION_ATTRIBUTES = (
@@ -150,7 +150,7 @@ def _erase(session: Session, args: list[str]) -> int:
         return 1
     # every new cluster starts with `failover-time=auto`, so `erase` keeps that option
     was_auto = failover_time.has_auto_failover_time(session.staged.cib)
-    with session.staged.transaction(), keep_watchdog_option(session):
+    with session.staged.transaction(), keep_own_options(session):
         (erase_nodes if args else erase)(session.staged.configuration)
         if was_auto:
             failover_time.restore_auto_failover_time(session.staged.cib)

@@ -37,9 +37,9 @@ from ..language.kinds import (
 from ..language.lexer import LanguageError, check_line_count, logical_lines, normalize_typography, split_line
 from ..language.parse import keyword_of, parse, parse_xml, parsed_object_kind
 from ..language.resources import bare_id
+from ..own_options import keep_own_options
 from ..session import Session, decode_text
 from ..structure import MERGED_KEYWORDS, detach, did_you_mean, ensure_section, erase
-from ..watchdog_option import keep_watchdog_option
 from . import Command
 
 LOAD_METHODS = ("replace", "update", "push")
@@ -290,7 +290,7 @@ def load(session: Session, method: str, text: str, *, xml: bool) -> None:
     """Load `text` into the staged configuration, completely or not at all."""
     # every new cluster starts with `failover-time=auto`, so a file that omits the option may not mean to remove it
     was_auto = failover_time.has_auto_failover_time(session.staged.cib)
-    with session.staged.transaction(), keep_watchdog_option(session):
+    with session.staged.transaction(), keep_own_options(session):
         file_options = stage_xml(session, text, method) if xml else _stage_text(session, text, method)
         if was_auto:
             failover_time.reconcile_after_load(session, file_options, is_update=method == "update")

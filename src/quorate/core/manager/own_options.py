@@ -1,0 +1,47 @@
+"""Decides when the cluster itself sets `have-watchdog` and `cluster-infrastructure`."""
+
+from __future__ import annotations
+
+from lxml import etree
+
+from quorate.core.promises.choice import counts_on_watchdogs
+from quorate.model import entries
+from quorate.model.cib import Cib
+from quorate.model.cib.options import STACK, STACK_OPTION, literal_option_values
+
+from .cluster import ClusterView
+
+_DEFAULT_SET_ID = "cib-bootstrap-options"
+
+
+def stack_option_xml(cluster: ClusterView) -> bytes | None:
+    """Return the change of `crm_config` that corrects `cluster-infrastructure`, or None if none is due."""
+    cib, replica = cluster.state.cib, cluster.replica
+    if cluster.options.cluster_infrastructure == STACK or set(literal_option_values(cib, STACK_OPTION)) == {STACK}:
+        return None
+    is_upgraded = replica is not None and not replica.members_older_than(entries.STACK_NAME)
+    return _option_xml(cib, STACK_OPTION, STACK) if is_upgraded else None
+
+
+def watchdog_option_xml(cluster: ClusterView) -> bytes | None:
+    """Return the change of `crm_config` that tells the scheduler about the watchdogs, or None if none is needed."""
+    cib = cluster.state.cib
+    if cluster.options.have_watchdog or not counts_on_watchdogs(
+        cib, cluster.options, cluster.timing, cluster.electorate.names
+    ):
+        return None
+    return _option_xml(cib, "have-watchdog", "true")
+
+
+def _option_xml(cib: Cib, name: str, value: str) -> bytes:
+    """Return the change that sets an option wherever it is written, or else in the default set."""
+    places = [
+        (property_set.get("id", ""), pair.get("id", ""))
+        for property_set in cib.configuration.iterfind("crm_config/cluster_property_set")
+        for pair in property_set.iterfind(f"nvpair[@name='{name}']")
+    ]
+    section = etree.Element("crm_config")
+    for set_id, pair_id in places or [(_DEFAULT_SET_ID, f"{_DEFAULT_SET_ID}-{name}")]:
+        property_set = etree.SubElement(section, "cluster_property_set", {"id": set_id})
+        etree.SubElement(property_set, "nvpair", {"id": pair_id, "name": name, "value": value})
+    return etree.tostring(section)
