@@ -5,6 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
+from quorate.core.controller.slots import ActionSlots
 from quorate.core.controller.transition import INFINITY, InFlightAction, Transition
 from quorate.model.graph import Action, ActionKind, Graph, Synapse
 
@@ -33,7 +34,7 @@ def graphs(draw: st.DrawFn) -> Graph:
 @given(graphs(), st.data())
 def test_order_limits_and_end(graph: Graph, data: st.DataObject) -> None:
     node_limit = data.draw(st.integers(1, 3))
-    transition = Transition(graph, 1, "uuid", node_limit)
+    transition = Transition(graph, 1, "uuid", ActionSlots(configured_limit=node_limit))
     inputs = {synapse.actions[0].id: synapse for synapse in graph.synapses}
     confirmed: set[int] = set()
     started: set[int] = set()
@@ -100,7 +101,7 @@ def test_a_refused_action_is_offered_again(graph: Graph) -> None:
 
 
 @given(st.integers(1, 12), st.integers(1, 3), st.booleans())
-def test_waiting_starts_go_before_the_monitors_of_started_resources(count: int, limit: int, is_batch: bool) -> None:
+def test_monitors_do_not_queue_behind_waiting_starts(count: int, limit: int, is_batch: bool) -> None:
     synapses = []
     for number in range(0, 2 * count, 2):
         start = Action(id=number, kind=ActionKind.RESOURCE, operation="start", key=f"k{number}", node="n1")
@@ -117,14 +118,17 @@ def test_waiting_starts_go_before_the_monitors_of_started_resources(count: int, 
             Synapse(id=monitor.id, actions=(monitor,), inputs=(start.id,), priority=0),
         ]
     graph = Graph(synapses=tuple(synapses), batch_limit=limit if is_batch else 0)
-    transition = Transition(graph, 1, "uuid", 64 if is_batch else limit)
+    transition = Transition(graph, 1, "uuid", ActionSlots(configured_limit=0 if is_batch else limit))
     operations = []
     for _ in range(2 * count):
         for action in transition.fire(lambda action: True):
             operations.append(action.operation)
             transition.begin(InFlightAction(action=action, key=transition.key(action)))
-        transition.confirm(next(iter(transition.in_flight_actions.values())).action)
-    assert operations == ["start"] * count + ["monitor"] * count
+        running = [flight.action for flight in transition.in_flight_actions.values()]
+        running_starts = sum(action.operation == "start" for action in running)
+        assert operations.count("monitor") == operations.count("start") - running_starts
+        assert is_batch or running_starts == limit or operations.count("start") == count
+        transition.confirm(running[0])
     assert transition.is_over
 
 
@@ -162,5 +166,10 @@ def test_the_migration_limit_protects_the_target_too_and_zero_is_no_limit() -> N
 def test_a_start_waits_for_its_own_probe_on_a_joining_node_and_for_no_other(is_batch: bool) -> None:
     probes = [synapse_of(number, "monitor", "n2") for number in (1, 2, 3)]
     synapses = (synapse_of(5, "monitor", "n2", 4, interval="10000"), *probes, synapse_of(4, "start", "n2", 3))
-    transition = Transition(Graph(synapses=synapses, batch_limit=int(is_batch)), 1, "uuid", 64 if is_batch else 1)
-    assert run_in_rounds(transition) == [[3], [4], [1], [2], [5]]
+    transition = Transition(
+        Graph(synapses=synapses, batch_limit=int(is_batch)),
+        1,
+        "uuid",
+        ActionSlots(configured_limit=0 if is_batch else 1),
+    )
+    assert run_in_rounds(transition) == [[3], [4], [1, 5], [2]]

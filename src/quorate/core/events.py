@@ -335,6 +335,7 @@ class ClusterSituation(msgspec.Struct, frozen=True, kw_only=True):
     needed_leaving_nodes: tuple[str, ...] = ()
     # Quorum ends when they leave. The services are stopped before that, while the promises are still renewed.
     is_quorum_ending: bool = False
+    cores: tuple[tuple[str, int], ...] = ()  # (member, its CPU cores), for those that have stated them
 
 
 class RemoteHeard(msgspec.Struct, frozen=True, kw_only=True):

@@ -14,6 +14,7 @@ from collections.abc import Callable, Collection, Iterable
 from functools import partial
 
 from lxml import etree
+from msgspec.structs import replace
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
@@ -23,6 +24,7 @@ from quorate.diagnosis.doctor.dependencies import device_dependencies
 from quorate.diagnosis.doctor.facts import planned_promises
 from quorate.model.arbiters import Nature, Verdict
 from quorate.model.cib import Cib, options_at
+from quorate.model.cib.cores import recorded_cores
 from quorate.model.cib.overlap import has_only_harmless_services
 from quorate.model.cib.private import without_private_attributes
 from quorate.model.cib.remotes import remote_nodes
@@ -32,7 +34,7 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.model.settings import SerialLink, Settings
 from quorate.simulation.addresses.lan import network_of
-from quorate.simulation.cluster import SimulatedCluster
+from quorate.simulation.cluster import SimulatedCluster, manager_configurations
 from quorate.simulation.containers import add_containers
 from quorate.simulation.faults.lans import LanCut, NicDown
 from quorate.simulation.faults.nodes import ServiceDies, StopProcess
@@ -92,7 +94,9 @@ class SimulatedUserCluster(SimulatedCluster):
         cls, world: World, settings: Settings, cib: Cib, recorded_durations: MeasuredDurations | None = None
     ) -> SimulatedUserCluster:
         """Create the cluster from the settings and a CIB with its status. Neither is modified."""
-        cluster = cls.from_settings(world, settings, initial_cib(cib, settings))
+        cores = recorded_cores(cib)
+        managers = [replace(manager, cores=cores.get(manager.node, 0)) for manager in manager_configurations(settings)]
+        cluster = cls(world, managers, initial_cib(cib, settings), [link.name for link in settings.links])
         cluster.prepare(settings, cib, recorded_durations)
         return cluster
 

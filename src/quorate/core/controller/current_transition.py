@@ -11,12 +11,17 @@ from __future__ import annotations
 import hashlib
 
 from quorate.core import effects as fx
+from quorate.core import events as ev
+from quorate.model.cib import Cib
 from quorate.model.graph import Graph
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.options import ClusterOptions
 
 from . import plan_reports
-from .transition import Transition, node_action_limit
+from .slots import ActionSlots
+from .transition import Transition
+from .urgency import find_urgent_actions
+from .waves import Wave, assign_waves
 
 ABORT_WAIT_NS = 250 * MILLISECOND  # an abort waits this long for operations in flight; most finish by then
 ABORT_WAIT_PROBES_NS = 5 * SECOND  # the same wait if probes are in flight
@@ -35,11 +40,23 @@ class CurrentTransition:
         # since when an aborted transition has waited for operations in flight, in ns; 0 if not aborted
         self._aborted_at = 0
         self._abort_deadline = 0  # the end of that wait, in ns
+        self._waves: dict[str, Wave] = {}  # by resource; between two transitions, only the unfinished ones
+        self._quiet_epoch: int | None = None  # the configuration's epoch at the last plan; None after a failure
 
-    def begin(self, graph: Graph, options: ClusterOptions) -> Transition:
+    def begin(self, graph: Graph, options: ClusterOptions, situation: ev.ClusterSituation, cib: Cib) -> Transition:
         self.count += 1
-        self.transition = Transition(graph, self.count, self.uuid(), node_action_limit(options))
+        is_planned, self._quiet_epoch = self._quiet_epoch not in (None, cib.version.epoch), cib.version.epoch
+        waves = assign_waves(graph, self.count, self._waves, cib, is_planned=is_planned)
+        self._waves = dict(waves)
+        slots = ActionSlots(configured_limit=options.node_action_limit, cores=dict(situation.cores), waves=waves)
+        urgent_ids = find_urgent_actions(graph, situation.rights, cib, waves)
+        self.transition = Transition(graph, self.count, self.uuid(), slots, urgent_ids)
         return self.transition
+
+    def on_resource_failed(self, resource: str) -> None:
+        """Let the next plan treat the resource as a new recovery, even if it is queued for something else."""
+        self._waves.pop(resource, None)
+        self._quiet_epoch = None
 
     def confirm_action_by_key(self, key: str) -> bool:
         """Confirm the action whose log entry has been applied. Return whether the transition had an action with this
@@ -67,8 +84,7 @@ class CurrentTransition:
         return now < until
 
     def end(self) -> None:
-        transition, self.transition = self.transition, None
-        self._aborted_at = self._abort_deadline = 0
+        transition = self._drop()
         if transition is None or not transition.graph.synapses:
             return
         self._effects.report(
@@ -83,8 +99,16 @@ class CurrentTransition:
 
     def forget(self) -> None:
         """Drop the transition without a report, because this node is no longer DC."""
-        self.transition = None
+        self._drop()
+        self._quiet_epoch = None
+
+    def _drop(self) -> Transition | None:
+        transition, self.transition = self.transition, None
         self._aborted_at = self._abort_deadline = 0
+        if transition is not None:
+            unfinished = transition.unfinished_resources()
+            self._waves = {resource: wave for resource, wave in self._waves.items() if resource in unfinished}
+        return transition
 
     def uuid(self) -> str:
         """Return the transition UUID of this manager process, so that the transition keys of two processes never

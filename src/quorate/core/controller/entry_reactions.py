@@ -159,6 +159,8 @@ class EntryReactions:
         transition = self._current.transition
         expected_rc = status.expected_rc_of(entry.key) or 0
         is_expected = entry.status == OP_STATUS_COMPLETE and status.effective_rc(entry.rc) == expected_rc
+        if not is_expected and entry.status != OP_STATUS_CANCELLED:
+            self._current.on_resource_failed(entry.resource)
         in_flight_action = transition.in_flight_action_for(entry.key) if transition is not None else None
         if in_flight_action is None or transition is None:
             if transition is not None:

@@ -463,7 +463,7 @@ class Controller(ManagerPart):
     def _begin_transition(self, graph: Graph, input_name: str, now: int, state: ReplicatedState) -> None:
         situation = self.situation
         assert situation is not None
-        transition = self._current.begin(graph, self.options(state))
+        transition = self._current.begin(graph, self.options(state), situation, state.cib)
         is_graph_current = self._dispatcher.begin_transition(
             transition, situation, state, frozenset(self._runs.completed_keys)
         )

@@ -19,10 +19,11 @@ from collections.abc import Callable, Iterator, Mapping
 import msgspec
 
 from quorate.core.executor.activity import DEACTIVATING_OPERATIONS
-from quorate.core.executor.job_queues import PARALLEL_AGENTS_MAX
 from quorate.model.entries import ActionRequest
 from quorate.model.graph import Action, ActionKind, Graph
-from quorate.model.options import ClusterOptions
+
+from .slots import ActionSlots, Claim, Pool
+from .waves import Wave
 
 INFINITY = 1_000_000
 MIGRATION_OPERATIONS = ("migrate_to", "migrate_from")
@@ -52,7 +53,14 @@ class Transition:
     `fire` yields the actions one by one. The caller executes them, and closes each with `confirm` or `fail`.
     """
 
-    def __init__(self, graph: Graph, action_id: int, uuid: str, node_limit: int = PARALLEL_AGENTS_MAX) -> None:
+    def __init__(
+        self,
+        graph: Graph,
+        action_id: int,
+        uuid: str,
+        slots: ActionSlots | None = None,
+        urgent_ids: frozenset[int] = frozenset(),
+    ) -> None:
         self.graph = graph
         self.number = action_id
         self.uuid = uuid
@@ -78,16 +86,15 @@ class Transition:
                     self._unconfirmed_by_executor[executor_of(action)] = (
                         self._unconfirmed_by_executor.get(executor_of(action), 0) + 1
                     )
-        self._node_limit = node_limit
-        # number in flight, by (executor, whether the operation stops something)
-        self._load: dict[tuple[str, bool], int] = {}
-        # heaps of actions that wait for a free slot, by the same key
-        self._waiting_for_slot: dict[tuple[str, bool], list[_HeapEntry]] = {}
+        self._slots = slots or ActionSlots()
+        self._urgent_ids = urgent_ids  # see `urgency`
+        # heaps of actions that wait for a free slot
+        self._waiting_for_slot: dict[tuple[Pool, Wave | None], list[_HeapEntry]] = {}
         self._missing_inputs: list[int] = []  # unconfirmed inputs, by synapse
         self._dependents: dict[int, list[int]] = {}
         self._ready: list[_HeapEntry] = []  # heap: highest priority, then lowest rank
-        # a second such heap for pseudo-actions, to which no limit applies
-        self._ready_pseudo: list[_HeapEntry] = []
+        # a second such heap for the actions to which `batch-limit` does not apply
+        self._ready_exempt: list[_HeapEntry] = []
         self._unfired_count = sum(len(synapse.actions) for synapse in graph.synapses)
         for index, synapse in enumerate(graph.synapses):
             inputs = sorted({action_id for action_id in synapse.inputs if action_id in self._synapse_of})
@@ -159,8 +166,7 @@ class Transition:
 
     def has_unfinished_move(self) -> bool:
         """Return whether a stop or a demotion is unfinished, or an action other than a monitor that follows one."""
-        heaps = (self._ready, self._ready_pseudo, *self._waiting_for_slot.values())
-        open_ids = {*self.in_flight_actions, *(entry[2] for heap in heaps for entry in heap)}
+        open_ids = self._open_ids()
         queue = [
             index
             for index, synapse in enumerate(self.graph.synapses)
@@ -176,6 +182,16 @@ class Transition:
                 visited.update(successors)
                 queue += successors
         return False
+
+    def unfinished_resources(self) -> set[str | None]:
+        """Return the resources with an action other than a monitor that has not ended."""
+        open_ids = self._open_ids()
+        return {
+            action.resource
+            for synapse, missing_count in zip(self.graph.synapses, self._missing_inputs, strict=True)
+            for action in synapse.actions
+            if (missing_count or action.id in open_ids) and action.operation != "monitor"
+        }
 
     def fencing_targets(self) -> tuple[tuple[str, str], ...]:
         """Return (node, action) for every fencing action in the graph."""
@@ -207,8 +223,9 @@ class Transition:
     def adopt(self, in_flight_action: InFlightAction) -> None:
         """Track an action that is already in flight, without waiting for its inputs. Call this before the first `fire`."""
         self._adopted_action_ids.add(in_flight_action.action.id)
-        self._ready = [entry for entry in self._ready if entry[3].id != in_flight_action.action.id]
-        heapq.heapify(self._ready)
+        for heap in (self._ready, self._ready_exempt):
+            heap[:] = [entry for entry in heap if entry[3].id != in_flight_action.action.id]
+            heapq.heapify(heap)
         self._unfired_count -= 1
         self.begin(in_flight_action)
 
@@ -218,8 +235,7 @@ class Transition:
             self.external_operations[key] = request
             if request.operation != "notify":
                 self._external_by_resource[request.node, request.resource] = request
-            load_key = request.executor, request.operation in DEACTIVATING_OPERATIONS
-            self._load[load_key] = self._load.get(load_key, 0) + 1
+            self._slots.take(self._slots.claim_of_request(request))
 
     def remove_external(self, key: str) -> ActionRequest | None:
         """Stop tracking an external operation and return its request, or None if there is none with this key."""
@@ -227,7 +243,7 @@ class Transition:
         if request is not None:
             if self._external_by_resource.get((request.node, request.resource)) is request:
                 del self._external_by_resource[request.node, request.resource]
-            self._release_slot((request.executor, request.operation in DEACTIVATING_OPERATIONS))
+            self._release_slot(self._slots.claim_of_request(request))
         return request
 
     def abort(self, priority: int, reason: str) -> None:
@@ -243,22 +259,25 @@ class Transition:
         in the next call.
         """
         refused_entries: list[_HeapEntry] = []
-        while self._ready_pseudo or self._ready:
-            if self._ready_pseudo and (not self._ready or self._ready_pseudo[0] < self._ready[0]):
-                heap = self._ready_pseudo
+        while self._ready_exempt or self._ready:
+            if self._ready_exempt and (not self._ready or self._ready_exempt[0] < self._ready[0]):
+                heap = self._ready_exempt
             elif self._ready and not self._is_at_batch_limit():
                 heap = self._ready
-            elif self._ready_pseudo:
-                heap = self._ready_pseudo
+            elif self._ready_exempt:
+                heap = self._ready_exempt
             else:
                 break
             entry = heapq.heappop(heap)
             priority, action = -entry[0], entry[3]
+            claim = self._claim(action)
             if priority < self.abort_priority or not self._may_migrate(action) or not may_fire(action):
                 refused_entries.append(entry)
+                if claim and priority >= self.abort_priority and self._slots.has_room(claim):
+                    self._offer_slot(claim[0])  # The slot may have been offered to this action alone.
                 continue
-            if action.kind is ActionKind.RESOURCE and self._load.get(_load_key(action), 0) >= self._node_limit:
-                heapq.heappush(self._waiting_for_slot.setdefault(_load_key(action), []), entry)
+            if claim and not self._slots.has_room(claim):
+                heapq.heappush(self._waiting_for_slot.setdefault((claim[0], self._slots.wave_of(claim)), []), entry)
                 continue
             self._unfired_count -= 1
             yield action
@@ -268,7 +287,8 @@ class Transition:
     def begin(self, in_flight_action: InFlightAction) -> None:
         self.in_flight_actions[in_flight_action.action.id] = in_flight_action
         self._action_id_by_key[in_flight_action.key] = in_flight_action.action.id
-        self._load[_load_key(in_flight_action.action)] = self._load.get(_load_key(in_flight_action.action), 0) + 1
+        if claim := self._claim(in_flight_action.action):
+            self._slots.take(claim)
 
     def confirm(self, action: Action) -> None:
         """Record that the action had its expected result, so that the actions that depend on it may start."""
@@ -303,12 +323,33 @@ class Transition:
         in_flight_action = self.in_flight_actions.pop(action.id, None)
         if in_flight_action is not None:
             self._action_id_by_key.pop(in_flight_action.key, None)
-            self._release_slot(_load_key(action))
+            if claim := self._claim(action):
+                self._release_slot(claim)
 
-    def _release_slot(self, load_key: tuple[str, bool]) -> None:
-        self._load[load_key] -= 1
-        if parked := self._waiting_for_slot.get(load_key):
-            self._push(heapq.heappop(parked))
+    def _open_ids(self) -> set[int]:
+        """Return the IDs of the actions that are ready or in flight."""
+        heaps = (self._ready, self._ready_exempt, *self._waiting_for_slot.values())
+        return {*self.in_flight_actions, *(entry[2] for heap in heaps for entry in heap)}
+
+    def _claim(self, action: Action) -> Claim | None:
+        if action.kind is not ActionKind.RESOURCE:
+            return None
+        return self._slots.claim_of_action(
+            action,
+            executor_of(action),
+            is_recurring=_is_recurring_monitor(action),
+            is_urgent=action.id in self._urgent_ids,
+        )
+
+    def _release_slot(self, claim: Claim) -> None:
+        self._slots.release(claim)
+        self._offer_slot(claim[0])
+
+    def _offer_slot(self, pool: Pool) -> None:
+        """Let the first waiting action of each wave try again."""
+        for (awaited_pool, _), heap in self._waiting_for_slot.items():
+            if heap and awaited_pool == pool:
+                self._push(heapq.heappop(heap))
 
     def _make_ready(self, index: int) -> None:
         """Queue a synapse's actions by their priority, then by `_tier`, and then in the graph's order."""
@@ -326,15 +367,18 @@ class Transition:
         """
         if _is_recurring_monitor(action):
             return 2
-        limit = min(self._node_limit, max(0, self.graph.batch_limit) or self._node_limit)
+        node_limit = self._slots.limit(executor_of(action))
+        limit = min(node_limit, max(0, self.graph.batch_limit) or node_limit)
         is_node_busy = self._unconfirmed_by_executor.get(executor_of(action), 0) > limit
         return int(is_node_busy and _is_probe(action) and action.id not in self._dependents)
 
     def _has_fireable(self) -> bool:
-        return any(-heap[0][0] >= self.abort_priority for heap in (self._ready_pseudo, self._ready) if heap)
+        return any(-heap[0][0] >= self.abort_priority for heap in (self._ready_exempt, self._ready) if heap)
 
     def _push(self, entry: _HeapEntry) -> None:
-        heapq.heappush(self._ready_pseudo if entry[3].kind is ActionKind.PSEUDO else self._ready, entry)
+        action = entry[3]
+        is_exempt = action.kind is ActionKind.PSEUDO or action.id in self._urgent_ids or _is_recurring_monitor(action)
+        heapq.heappush(self._ready_exempt if is_exempt else self._ready, entry)
 
     def _is_at_batch_limit(self) -> bool:
         limit = self.graph.batch_limit
@@ -345,6 +389,7 @@ class Transition:
             self.graph.migration_limit <= 0
             or action.operation not in MIGRATION_OPERATIONS
             or action.kind is ActionKind.PSEUDO
+            or action.id in self._urgent_ids
         ):
             return True
         migrations = [
@@ -392,10 +437,6 @@ def _is_probe(action: Action) -> bool:
     return is_one_shot_monitor and "CRM_meta_asked_again" not in action.attributes
 
 
-def _load_key(action: Action) -> tuple[str, bool]:
-    return executor_of(action), action.operation in DEACTIVATING_OPERATIONS
-
-
 def executor_of(action: Action) -> str:
     """Return the action's executor: the cluster node that runs it. For a remote node, that is the connection host."""
     return action.router_node or action.node or ""
@@ -419,8 +460,3 @@ def parse_int(text: str | None, default: int) -> int:
         return int(text) if text else default
     except ValueError:
         return default
-
-
-def node_action_limit(options: ClusterOptions) -> int:
-    """Return how many actions may run at once on one node: node-action-limit, capped at the executor's own limit."""
-    return min(max(0, options.node_action_limit), PARALLEL_AGENTS_MAX) or PARALLEL_AGENTS_MAX

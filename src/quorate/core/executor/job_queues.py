@@ -11,10 +11,10 @@ from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_OK
 from quorate.model.sentences import Sentence
 
 from . import devices, results
-from .activity import ACTIVATING_OPERATIONS, DEACTIVATING_OPERATIONS, ResourceActivity
+from .activity import ACTIVATING_OPERATIONS, ResourceActivity
 from .queue import AgentJob, RecurringMonitor, ResourceKey, ResourceQueue
 
-PARALLEL_AGENTS_MAX = 64  # concurrent agents; actions that stop or demote are not counted
+PARALLEL_AGENTS_MAX = 64  # concurrent monitors and probes; the DC limits all other actions (`controller/slots`)
 TIMER_PREFIX = "executor-"
 
 
@@ -95,7 +95,7 @@ class JobQueues:
                 self.timers[timer_name] = (resource_queue.resource_key, None)
                 self._effects.set_timer(timer_name, job.not_before)
                 return
-            is_limited = job.request.operation not in DEACTIVATING_OPERATIONS
+            is_limited = job.request.operation == "monitor" or job.request.interval_ms > 0
             if is_limited and len(self._limited_runs) >= PARALLEL_AGENTS_MAX:
                 self._waiting_queues[resource_queue.resource_key] = None
                 return

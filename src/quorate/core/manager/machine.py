@@ -404,6 +404,7 @@ class Manager:
             feature_set=configuration.feature_set,
             settings_digest=configuration.settings_digest,
             nodes=_node_ids(configuration),
+            cores=configuration.cores,
         )
         replica = ReplicationMachine(
             # `promised_epoch` is the highest epoch (membership number) that this node has agreed to take part in

@@ -97,6 +97,11 @@ def current_situation(
         has_exclusive_fencing=granted_rights.quorate
         and not electorate.allows_dual_quorum
         and granted_rights.policy != "ignore",
+        cores=tuple(
+            (name, hello.cores)
+            for name, hello in sorted(replica.hellos.items())
+            if isinstance(hello.cores, int) and hello.cores > 0
+        ),
         needed_leaving_nodes=leaving_nodes,
         is_quorum_ending=bool(leaving_nodes)
         and policy == "stop"

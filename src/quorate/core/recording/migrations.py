@@ -22,6 +22,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from quorate.core.controller.slots import ActionSlots
 from quorate.core.manager import Manager
 
 # The tags of classes, events and methods that no longer exist. A replay skips a retired event. A value of a retired
@@ -41,7 +42,21 @@ REMOVED_ATTRIBUTES: dict[str, tuple[str, ...]] = {
     "promise-records": ("_leaving_members",),
     "situation": ("unrivalled",),
     "split-risk-reporter": ("_fencer",),
+    "transition": ("_load", "_node_limit"),
 }
+
+
+def _recount_slots(transition: Any, manager: Manager) -> object:
+    """Return the slots of a transition that only counted its actions, and let those that wait queue again."""
+    transition._slots = ActionSlots(configured_limit=manager.controller.options(manager.state).node_action_limit)
+    transition.add_external(dict(transition.external_operations))
+    for in_flight_action in list(transition.in_flight_actions.values()):
+        transition.begin(in_flight_action)
+    while transition._waiting_for_slot:
+        for entry in transition._waiting_for_slot.popitem()[1]:
+            transition._push(entry)
+    return transition._slots
+
 
 # Attributes that an earlier release did not have, by the tag of their class. The function gets the restored object and its manager.
 ADDED_ATTRIBUTES: dict[str, dict[str, Callable[[Any, Manager], object]]] = {
@@ -58,6 +73,7 @@ ADDED_ATTRIBUTES: dict[str, dict[str, Callable[[Any, Manager], object]]] = {
         "stored_epoch": lambda replica, manager: replica.promised_epoch,
     },
     "saving": {"may_have_survivor_mark": lambda saver, manager: bool(saver.lone_starts or saver.survivor_write_key)},
+    "transition": {"_urgent_ids": lambda transition, manager: frozenset[int](), "_slots": _recount_slots},
 }
 
 # Renamed attributes and fields, by the tag of their class, as {former name: present name}. The former names are those
@@ -319,7 +335,8 @@ RENAMED_ATTRIBUTES: dict[str, dict[str, str]] = {
     "transition": {
         "_adopted": "_adopted_action_ids", "_by_key": "_action_id_by_key", "_changed_role": "_role_changes",
         "_missing": "_missing_inputs", "_occupied": "_external_by_resource", "_open_on": "_unconfirmed_by_executor",
-        "_parked": "_waiting_for_slot", "_points": "_ready_pseudo", "_unfired": "_unfired_count",
+        "_parked": "_waiting_for_slot", "_points": "_ready_exempt", "_ready_pseudo": "_ready_exempt",
+        "_unfired": "_unfired_count",
         "beside": "external_operations", "confirmed": "confirmed_count", "external": "external_operations",
         "failed": "failed_count", "flights": "in_flight_actions",
     },

@@ -42,7 +42,9 @@ from quorate.core.controller import (
     firing,
     run_requests,
     scheduler_runs,
+    slots,
     transition,
+    waves,
 )
 from quorate.core.controller import machine as controller_machine
 from quorate.core.controller import requests as controller_requests
@@ -216,7 +218,9 @@ CLASSES: dict[str, type] = {
     "action-outcome": remote.ActionOutcome,
     "action-request": entries.ActionRequest,
     "action-result": entries.ActionResult,
+    "action-slots": slots.ActionSlots,
     "action-timeouts": controller_requests.ActionTimeouts,
+    "action-wave": waves.Wave,
     "activity": activity.ResourceActivity,
     "agent-exited": ev.AgentExited,
     "agent-facts": fencing_devices.AgentCapabilities,

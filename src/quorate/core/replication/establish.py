@@ -26,6 +26,7 @@ from quorate.core.quorum.conditions import Presence, stop_evidence
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.confirmed_nodes import read_confirmed_nodes, write_confirmed_nodes
+from quorate.model.cib.cores import record_cores
 from quorate.model.cib.handovers import hand_over_history, is_reloading
 from quorate.model.cib.holdings import reset_history_for_probing
 from quorate.model.cib.migrations import probe_unconfirmed_arrivals
@@ -445,6 +446,8 @@ def _admit_member(
     record.presence = Presence.JOINING
     write_node_state(state, hello.node)
     set_followed_since_boot(state.cib, hello.node, is_followed)
+    if plan.rules_version >= entries.NODE_CORES and isinstance(hello.cores, int):
+        record_cores(state.cib, hello.node, hello.cores)
 
 
 def _void_obsolete_fencings(

@@ -274,6 +274,7 @@ class ReplicationMachine(EntryLog):
             lineage_ceiling=self.presentable_lineage if self.own_disk_problem else msgspec.UNSET,
             unstored_expiries=self.unstored_expiries or msgspec.UNSET,
             provisional_cib=provisional.build_offer(self.state),
+            cores=self.identity.cores or msgspec.UNSET,
             **self._hello_settings_fields(),
         )
         self._send(hello)

@@ -62,6 +62,7 @@ class ReplicaIdentity(msgspec.Struct, frozen=True, kw_only=True):
     feature_set: str
     settings_digest: str
     nodes: tuple[tuple[str, int], ...]  # The name and id of every configured node, in configuration order.
+    cores: int = 0
 
 
 class Replica:

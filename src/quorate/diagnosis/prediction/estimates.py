@@ -7,6 +7,10 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from quorate.core.controller.slots import ActionSlots
+from quorate.core.controller.waves import assign_waves
+from quorate.model.cib.cores import recorded_cores
+
 from .events import PlannedEvent
 from .predictor import predict_with_transitions
 from .results import Fate, Prediction, ServiceImpact
@@ -48,7 +52,12 @@ def estimate_outages(
     end_ms: dict[tuple[str, str], int] = {}
     for transition in transitions:
         assert transition.working_set is not None
-        timetable, offset_ms = Timetable(transition.graph, durations), max(end_ms.values(), default=0)
+        slots = ActionSlots(
+            configured_limit=transition.working_set.options.node_action_limit,
+            cores=recorded_cores(state.cib),
+            waves=assign_waves(transition.graph, 0, {}, state.cib, is_planned=not lost_node),
+        )
+        timetable, offset_ms = Timetable(transition.graph, durations, slots), max(end_ms.values(), default=0)
         bundle_by_container = {
             replica.container.id: resource.id
             for resource in transition.working_set.resources

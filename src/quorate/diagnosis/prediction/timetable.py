@@ -1,5 +1,5 @@
 """Estimates when each resource action of a transition would start and finish, if every action starts as early as its
-orderings allow.
+orderings and the limits on parallel actions allow.
 
 Durations are the execution times that the status section last recorded on the nodes. An action without a record takes
 `DEFAULT_ACTION_MS`, but a stop no longer than the start, and a demotion no longer than the promotion.
@@ -7,8 +7,11 @@ Durations are the execution times that the status section last recorded on the n
 
 from __future__ import annotations
 
+import heapq
 from collections.abc import Collection, Mapping
 
+from quorate.core.controller.slots import ActionSlots
+from quorate.core.controller.transition import InFlightAction, Transition
 from quorate.model.cib.document import Element
 from quorate.model.graph import Action, ActionKind, Graph
 from quorate.model.values import parse_digits
@@ -26,23 +29,24 @@ class Timetable:
     All instances of an anonymous clone share one resource name.
     """
 
-    def __init__(self, graph: Graph, durations: RecordedDurations) -> None:
+    def __init__(self, graph: Graph, durations: RecordedDurations, slots: ActionSlots | None = None) -> None:
         self._timed_operations: list[tuple[str, str, int, int]] = []  # resource, operation, start time, end time
-        end_ms: dict[int, int] = {}
-        waiting_synapses = list(graph.synapses)
-        while ready_synapses := [
-            synapse for synapse in waiting_synapses if all(input_id in end_ms for input_id in synapse.inputs)
-        ]:  # synapses in a dependency loop never become ready
-            for synapse in ready_synapses:
-                start_ms = max((end_ms[input_id] for input_id in synapse.inputs), default=0)
-                for action in synapse.actions:
-                    end_ms[action.id] = start_ms + _duration_ms(action, durations)
-                    if (
-                        action.resource is not None and action.kind is ActionKind.RESOURCE
-                    ):  # pseudo-actions, such as a group's start, are left out
-                        self._timed_operations.append((action.resource, action.operation, start_ms, end_ms[action.id]))
-            finished_ids = {synapse.id for synapse in ready_synapses}
-            waiting_synapses = [synapse for synapse in waiting_synapses if synapse.id not in finished_ids]
+        transition, now_ms = Transition(graph, 0, "", slots), 0
+        running: list[tuple[int, int, Action]] = []  # a heap of end time, ID and action
+        while True:
+            for action in transition.fire(lambda _: True):
+                if action.kind is ActionKind.PSEUDO and action.operation != "stonith":
+                    transition.confirm(action)
+                    continue
+                end_ms = now_ms + _duration_ms(action, durations)
+                transition.begin(InFlightAction(action=action, key=transition.key(action)))
+                heapq.heappush(running, (end_ms, action.id, action))
+                if action.resource is not None and action.kind is ActionKind.RESOURCE:
+                    self._timed_operations.append((action.resource, action.operation, now_ms, end_ms))
+            if not running:
+                break
+            now_ms, _, action = heapq.heappop(running)
+            transition.confirm(action)
 
     def first_start_times(self, operations: Collection[str]) -> dict[str, int]:
         """Return, for each resource, the time at which the first of its `operations` starts."""

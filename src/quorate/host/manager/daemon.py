@@ -18,6 +18,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import gc
+import os
 import sys
 from pathlib import Path
 
@@ -52,7 +53,7 @@ from .storage import StateStorage, StorageError
 
 
 def manager_configuration(local_settings: settings.Settings) -> ManagerConfiguration:
-    return ManagerConfiguration.from_settings(local_settings, FULL_VERSION)
+    return ManagerConfiguration.from_settings(local_settings, FULL_VERSION, cores=len(os.sched_getaffinity(0)))
 
 
 async def serve(state_machine: StateMachine, local_settings: settings.Settings, paths: places.Places, log: Log) -> int:

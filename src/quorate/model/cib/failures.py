@@ -17,7 +17,7 @@ from quorate.model.words import in_words
 
 from .document import Cib, Element
 from .holdings import NEVER_STARTED_ATTRIBUTE, numeric_attribute
-from .status import find_node_state, is_failed_result
+from .status import find_history, find_node_state, is_failed_result
 from .status_marks import exit_reason
 
 _REASON_CHARACTERS_MAX = 240
@@ -68,6 +68,18 @@ def describe_failure(cib: Cib, node: str, resource: str = "") -> LocalizedText:
         return ""
     *_, name, record = max(failures, key=lambda failure: failure[:3])
     return _failure_message(name, record)
+
+
+def is_failing(cib: Cib, node: str, resource: str) -> bool:
+    """Return whether the resource has failed on the node, and has not been started there since."""
+    history = find_history(cib, node, resource)
+    records = [] if history is None else history.findall("lrm_rsc_op")
+    starts = (record for record in records if record.get("operation") == "start")
+    start_call_id = max((numeric_attribute(record, "call-id") for record in starts), default=0)
+    # A result that the DC has written for a silent node has no call ID.
+    return any(
+        _has_failed(record) and not 0 < numeric_attribute(record, "call-id") < start_call_id for record in records
+    )
 
 
 def _has_failed(record: Element) -> bool:

@@ -26,7 +26,7 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         kind=_STRING,
         default=None,
         generated=True,
-        summary="Name of the membership and messaging layer in use",
+        summary="Name of the cluster stack that agents see: corosync with either engine",
     ),
     Option(
         name="cluster-name",
@@ -219,7 +219,8 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         default="0",
         minimum=0,
         summary="How many actions may run at once on a node",
-        description="0 means 64, which is also the highest limit. Stop and demote actions are counted separately.",
+        description="0 means two for each of the node's CPU cores, plus up to two for recoveries. Another value has no "
+        "such reserve, and counts stops and demotions separately. The highest limit is 64.",
     ),
     Option(
         name="transition-delay",
