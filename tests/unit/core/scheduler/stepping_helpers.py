@@ -85,6 +85,10 @@ class SteppedCluster:
         assert until is None, self.calls
         return self.calls
 
+    def fail(self, key, node):
+        """Request this action of the next plan, and let it fail."""
+        self._finish(self._request(self.plan().get(key, node)), rc=1)
+
     def _request(self, action):
         self.count += 1
         expected_rc = action.attributes.get("CRM_meta_op_target_rc", "0")
@@ -92,12 +96,12 @@ class SteppedCluster:
         apply_entry(self.state, request, RULES)
         return request
 
-    def _finish(self, request):
+    def _finish(self, request, rc=None):
         self.count += 1
         result = ActionResult(
             **{name: getattr(request, name) for name in REQUEST_FIELDS},
             **{name: request.meta.get(name) for name in ("migrate_source", "migrate_target")},
-            rc=request.target_rc,
+            rc=request.target_rc if rc is None else rc,
             status=0,
             call_id=self.count,
             reason="",

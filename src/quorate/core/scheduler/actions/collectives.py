@@ -20,7 +20,14 @@ from ..placement import assignment
 from ..placement.instances import assign_all_to_no_node, find_compatible_instance
 from ..working_set import Action, Node, Resource, WorkingSet
 from ..working_set.actions import find_action, op_key, order_actions, split_key
-from ..working_set.parts import VARIANT_METHODS, containers_of, instances_of, is_interleaved, resource_in_container
+from ..working_set.parts import (
+    VARIANT_METHODS,
+    assigned_nodes,
+    containers_of,
+    instances_of,
+    is_interleaved,
+    resource_in_container,
+)
 from ..working_set.terms import (
     BUNDLE,
     CLONE,
@@ -76,6 +83,12 @@ def _announced_task(action: Action) -> str:
     return split_key(action.key)[1].rpartition("_")[2]
 
 
+def _find_member_action(member: Resource, task: str, node: Node | None) -> Action | None:
+    """Return the member's action on the node, or on any. The start of a member that has no node is on none."""
+    action = find_action(member, None, task, node)
+    return None if action is None or (node is not None and action.node is None) else action
+
+
 def group_flags(group_rsc: Resource, action: Action, node: Node | None) -> int:
     """Return the flags of a group's action as its members' actions determine them. The action itself may become
     required or unrunnable.
@@ -83,7 +96,7 @@ def group_flags(group_rsc: Resource, action: Action, node: Node | None) -> int:
     flags = OPTIONAL | RUNNABLE | PSEUDO
     task = _member_task(action)
     for member in group_rsc.children:
-        member_action = find_action(member, None, task, node)
+        member_action = _find_member_action(member, task, node)
         if member_action is not None:
             member_flags = (
                 member_action.flags if member.kind is PRIMITIVE else action_flags(member, member_action, node)
@@ -108,7 +121,7 @@ def _collective_flags(instances: list[Resource], action: Action, node: Node | No
     task = _member_task(action) if not instances or instances[0].kind is PRIMITIVE else _announced_task(action)
     any_runnable = False
     for instance in instances:
-        instance_action = find_action(instance, None, task, node if instance.kind is PRIMITIVE else None)
+        instance_action = _find_member_action(instance, task, node if instance.kind is PRIMITIVE else None)
         if instance_action is None:
             continue
         instance_flags = (
@@ -236,7 +249,10 @@ def bundle_flags(bundle: Resource, action: Action, node: Node | None) -> int:
         _member_task(action) in ("promote", "demote") or action.task in ("notify", "notified")
     ):
         return _collective_flags(bundle_info.child.children, action, node)
-    return _collective_flags(containers_of(bundle), action, node)
+    containers = containers_of(bundle)
+    if not any(node is container.assigned_node or node in container.running_on for container in containers):
+        node = None  # A dependent without a replica beside it relies on all of them.
+    return _collective_flags(containers, action, node)
 
 
 # Interleaved ordering of two clones: each instance waits only for the other clone's instance on the same node.
@@ -340,6 +356,7 @@ def _unassign_if_mandatory(
         return False
     ws = updater.ws
     was_assigned = _is_assigned_anywhere(instance)
+    ws.unsupported_instances += [(instance, node) for node in assigned_nodes(instance)]
     if instance.kind is PRIMITIVE:
         if instance.assigned_node is None and not instance.provisional:
             return False

@@ -12,8 +12,10 @@ import msgspec
 from quorate.model.values import INFINITY, parse_digits
 
 from ..constraints.new_actions import new_action
+from ..facts.nodes import is_quorate_cib
 from ..working_set import Action, Node, Resource, Role, WorkingSet
 from ..working_set.actions import find_action, notify_key, order_actions
+from ..working_set.parts import primitives_below
 from ..working_set.terms import FIRST_IMPLIES_THEN, OPTIONAL, ORDERED, PSEUDO, RUNNABLE
 from . import in_flight
 
@@ -133,12 +135,20 @@ def create_notifications(ws: WorkingSet, clone: Resource) -> None:
         clone_info.promote_notifier,
         clone_info.demote_notifier,
     ):
-        if notifier is not None:
+        if notifier is not None and not (notifier.task == "stop" and _has_only_blocked_stops(ws, clone)):
             if in_flight.is_in_flight_on_all_instances(ws, clone, notifier.task):
                 notifier.pre = None
             _collect_instance_states(ws, clone, True, notifier)
             _set_notify_meta(ws, clone, notifier)
             _create_notify_actions(ws, clone, notifier)
+
+
+def _has_only_blocked_stops(ws: WorkingSet, clone: Resource) -> bool:
+    """Return whether instances should stop and none can, as on a lost node that may not be fenced."""
+    stops = [
+        stop for rsc in primitives_below(clone) for stop in rsc.actions_by_task.get("stop", ()) if not stop.optional
+    ]
+    return bool(stops) and not any(stop.runnable for stop in stops) and is_quorate_cib(ws)
 
 
 _STATE_BY_ROLE = {

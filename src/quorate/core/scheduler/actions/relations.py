@@ -10,11 +10,13 @@ As in Pacemaker, an ordering says that its `first` action comes before its `then
 from __future__ import annotations
 
 from ..constraints.new_actions import new_action
+from ..facts.nodes import is_quorate_cib
 from ..working_set import Action, Ordering, Resource, Role, WorkingSet
 from ..working_set.actions import find_actions, is_simple_key_of, op_key, order_actions, split_resource_key
 from ..working_set.parts import current_role
 from ..working_set.terms import DANGLING_MIGRATION_STOP, FIRST_IMPLIES_THEN, RUNNABLE
 from .probe_orders import order_probes
+from .providers import block_stops_beneath_blocked, settle_migrations_over_clones
 from .updating import RelationUpdater, block_colocation_dependents
 
 
@@ -27,7 +29,11 @@ def apply_orderings(ws: WorkingSet) -> None:
         if not action.flags & RUNNABLE:
             block_colocation_dependents(ws, action, updater)
     order_probes(ws)
+    if is_quorate_cib(ws):
+        block_stops_beneath_blocked(ws)
     updater.run(ws.actions[::-1])
+    while is_quorate_cib(ws) and settle_migrations_over_clones(ws):
+        updater.run(ws.actions[::-1])
 
 
 def _actions_by_task(rsc: Resource, key: str) -> list[Action]:

@@ -14,6 +14,7 @@ from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.values import INFINITY
 
 from ..facts.fencing import fence_action
+from ..facts.nodes import is_quorate_cib
 from ..working_set import Action, Node, Requires, Resource, Role, WorkingSet
 from ..working_set.actions import cluster_action, op_key
 from ..working_set.parts import VARIANT_METHODS, guest_connection_in, is_colocated, is_ordered
@@ -51,6 +52,8 @@ def add_primitive_constraints(ws: WorkingSet, rsc: Resource) -> None:
     if rsc.top.promotable or rsc.role > Role.UNPROMOTED:
         order_tasks(ws, rsc, "demote", rsc, "stop", PROMOTED_THEN_IMPLIES_FIRST)
         order_tasks(ws, rsc, "start", rsc, "promote", UNRUNNABLE_FIRST_BLOCKS)
+        if rsc.role is Role.PROMOTED and is_quorate_cib(ws):  # A restart that an ordering causes ends promoted too.
+            order_tasks(ws, rsc, "demote", rsc, "promote", FIRST_IMPLIES_THEN)
     order_tasks(ws, rsc, "lrm_delete", rsc, "monitor", IF_ON_SAME_NODE | THEN_CANCELS_FIRST)
     needs_unfencing = not rsc.is_fencing_device and ws.enable_unfencing and rsc.requires is Requires.UNFENCING
     if needs_unfencing:

@@ -2,7 +2,7 @@
 
 A migration lasts from the request of `migrate_to` until the stop on the source has finished, and cannot be turned
 around. `actions/begun_migrations` schedules its remaining steps. Pacemaker restarts the guest if a new plan prefers
-another node (decision 0950).
+another node (decision 0952).
 """
 
 from __future__ import annotations

@@ -14,9 +14,10 @@ from quorate.model.graph import ActionKind, Graph
 from quorate.model.values import INFINITY
 
 from ..constraints.colocations import with_this_colocations
+from ..facts.nodes import is_quorate_cib
 from ..working_set import Action, Resource, ResourceVariant, WorkingSet
 from ..working_set.parts import is_active_now
-from ..working_set.terms import OPTIONAL, RUNNABLE
+from ..working_set.terms import CLONE, OPTIONAL, RUNNABLE
 
 CloneBans = tuple[tuple[str, str], ...]  # (clone ID, node name) pairs
 
@@ -26,6 +27,8 @@ def futile_placements(ws: WorkingSet, graph: Graph) -> CloneBans:
 
     An instance that waits for quorum, for fencing or for its own recovery is not stuck, because that wait can end.
     """
+    if unsupported_bans := _ban_unsupported(ws):
+        return unsupported_bans
     if not ws.has_quorum or ws.fence_actions:
         return ()
     bans: list[tuple[str, str]] = []
@@ -48,6 +51,19 @@ def futile_placements(ws: WorkingSet, graph: Graph) -> CloneBans:
             for colocation in with_this_colocations(rsc)
         )
     return tuple(bans) if harms_dependent or (bans and count_restarts(graph)) else ()
+
+
+def _ban_unsupported(ws: WorkingSet) -> CloneBans:
+    """Return bans for the instances that lack their interleaved counterpart, if placement has relied on one of them.
+
+    It has if something is colocated with the clone, if an instance is to be promoted, or if another node is left over.
+    """
+    places = [(rsc.top, node) for rsc, node in ws.unsupported_instances if rsc.top_with_bundle.kind is CLONE]
+    if not is_quorate_cib(ws) or not any(
+        clone.promotable or len(clone.children) < len(ws.nodes) or with_this_colocations(clone) for clone, _ in places
+    ):
+        return ()
+    return tuple(sorted({(clone.id, node.name) for clone, node in places} - set(ws.futile_bans)))
 
 
 def count_restarts(graph: Graph) -> int:

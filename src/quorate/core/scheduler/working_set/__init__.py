@@ -535,6 +535,8 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
     # (clone, node) pairs. The clone is banned from the node, because an instance there would wait forever for its
     # start. See `graph/futility`.
     futile_bans: tuple[tuple[str, str], ...] = ()
+    # The instances that have lost their node after placement, because an interleaved clone has no instance there.
+    unsupported_instances: list[tuple[Resource, Node]] = msgspec.field(default_factory=list)
     # The starts and promotions that are withheld because the resource's state on another node is in doubt. The key is
     # (resource ID, "start" or "promote"). See `placement/doubts`.
     holds: Mapping[tuple[str, str], HoldLevel] = msgspec.field(default_factory=dict)

@@ -1,0 +1,92 @@
+"""Keeps a running resource from losing what it is ordered after, where the propagation of flags would allow that.
+
+A *provider* is the `first` resource of a mandatory ordering. These rules apply only to a cluster that runs quorate
+(decision 0951).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ..working_set import Action, Resource, WorkingSet
+from ..working_set.parts import primitives_below
+from ..working_set.terms import CLONE, INTERMEDIATE_STOP, MIGRATABLE, THEN_IMPLIES_FIRST, UNRUNNABLE_FIRST_BLOCKS
+
+
+def block_stops_beneath_blocked(ws: WorkingSet) -> None:
+    """Block the stops of all direct and indirect providers of a resource that a failure has blocked.
+
+    Of a clone, only the instance on the same node is held. Nothing is held after the loss of quorum or of a ticket,
+    because another node is about to take over.
+    """
+    if not ws.has_quorum or any(not ticket.granted or ticket.standby for ticket in ws.tickets.values()):
+        return
+    stops = [
+        stop
+        for rsc in ws.all_resources
+        if rsc.blocked and rsc.failed
+        for stop in rsc.actions_by_task.get("stop", ())
+        if stop.node is not None and stop.node.online and not stop.node.unclean
+    ]
+    for stop in stops:  # The list grows during the loop.
+        assert stop.rsc is not None
+        for provider_stop in _list_provider_stops(stop):
+            if provider_stop.runnable and not provider_stop.pseudo:
+                provider_stop.block(f"unrunnable {stop.rsc.id} stop")
+                stops.append(provider_stop)
+
+
+def settle_migrations_over_clones(ws: WorkingSet) -> bool:
+    """Resolve each migration whose provider is a clone that both stops and starts. Return whether one was called off.
+
+    The clone stops after the migration and starts before it, which is a cycle. If no instance starts on the target,
+    the migration need not wait. Otherwise the guest is stopped and started.
+    """
+    is_any_called_off = False
+    for start in ws.actions:
+        if start.task != "start" or not start.flags & MIGRATABLE or start.rsc is None:
+            continue
+        for clone in _list_provider_clones(start.rsc):
+            clone_starts = _list_required(clone, "start")
+            if not clone_starts or not _list_required(clone, "stop"):
+                continue
+            if any(clone_start.node is start.node for clone_start in clone_starts):
+                start.flags &= ~MIGRATABLE
+                is_any_called_off = True
+            for departure in start.rsc.actions_by_task.get("migrate_to", ()):
+                for relation in departure.before:
+                    if relation.action.rsc is clone and relation.action.task not in ("stop", "stopped"):
+                        relation.flags = 0
+    return is_any_called_off
+
+
+def _list_lineage_actions(rsc: Resource | None, task: str) -> Iterator[Action]:
+    """Yield the actions with this task of the resource, and of the collectives that contain it."""
+    while rsc is not None:
+        yield from rsc.actions_by_task.get(task, ())
+        rsc = rsc.parent
+
+
+def _list_provider_stops(stop: Action) -> Iterator[Action]:
+    for own_stop in _list_lineage_actions(stop.rsc, "stop"):
+        for relation in own_stop.after:
+            then = relation.action
+            if then.task != "stop" or then.rsc is None or not relation.flags & (THEN_IMPLIES_FIRST | INTERMEDIATE_STOP):
+                continue
+            for provider in primitives_below(then.rsc):
+                stops = provider.actions_by_task.get("stop", ())
+                yield from (other for other in stops if provider.top.kind is not CLONE or other.node is stop.node)
+
+
+def _list_provider_clones(rsc: Resource) -> Iterator[Resource]:
+    for start in _list_lineage_actions(rsc, "start"):
+        for relation in start.before:
+            first = relation.action.rsc
+            if first is not None and first.kind is CLONE and first is not rsc.top:
+                if relation.flags & UNRUNNABLE_FIRST_BLOCKS:
+                    yield first
+
+
+def _list_required(clone: Resource, task: str) -> list[Action]:
+    actions = (action for rsc in primitives_below(clone) for action in rsc.actions_by_task.get(task, ()))
+    return [action for action in actions if action.runnable and not action.optional]

@@ -1,0 +1,91 @@
+"""A service neither loses what it is ordered after, nor restarts because of an instance that it does not use."""
+
+import pytest
+
+from tests.build import clone, device, meta, parameters, primitive
+from tests.unit.core.scheduler.stepping_helpers import SteppedCluster, location, on_top_of
+
+GUEST = primitive("vm", meta("vm", allow_migrate="true"))
+
+
+def layer(name, *, is_group=False, **values):
+    inside = f'<group id="{name}-group">{primitive(name)}</group>' if is_group else primitive(name)
+    return clone(f"{name}-clone", inside, interleave="true", **values)
+
+
+def order(first, then):
+    return f'<rsc_order id="{then}-after-{first}" first="{first}" then="{then}"/>'
+
+
+def on_node(calls, node):
+    return [call.removesuffix(f" {node}") for call in calls if call.endswith(node)]
+
+
+def test_a_promoted_instance_restarts_with_its_dependents_and_is_promoted_again():
+    constraints = order("disk-clone", "db-clone") + on_top_of("db-clone", "app", "promote", "Promoted")
+    cluster = SteppedCluster(layer("disk") + layer("db", promotable="true") + primitive("app"), constraints)
+    cluster.set_on_node("n1", "master-db", 10)
+    cluster.run()
+    cluster.add("primitive[@id='disk']", parameters("disk", mode="new"))
+    down, up = ["app stop", "db demote", "db stop", "disk stop"], ["disk start", "db start", "db promote", "app start"]
+    assert on_node(cluster.run(), "n1") == down + up
+
+
+def test_a_service_leaves_a_node_where_its_clone_has_lost_an_interleaved_provider():
+    constraints = order("locks-clone", "fs-clone") + on_top_of("fs-clone", "app") + location("app", "n2", 50)
+    cluster = SteppedCluster(layer("locks") + layer("fs") + primitive("app"), constraints)
+    cluster.run()
+    cluster.add("constraints", location("locks-clone", "n2", "-INFINITY"))
+    calls = cluster.run()
+    assert on_node(calls, "n2") == ["app stop", "fs stop", "locks stop"] and "app start n1" in calls
+    assert cluster.run() == []
+
+
+@pytest.mark.parametrize("is_group", [False, True])
+def test_one_node_leaves_and_another_returns_without_a_restart_on_the_third(is_group):
+    constraints = order("locks-clone", "fs-clone") + on_top_of("fs-clone", "app") + location("app", "n3", 50)
+    cluster = SteppedCluster(
+        layer("locks", is_group=True) + layer("fs", is_group=is_group) + primitive("app"), constraints
+    )
+    for node in ("n1", "n2"):
+        cluster.set_on_node(node, "standby", "on")
+    cluster.run()
+    cluster.remove("instance_attributes[@id='n2-standby']")
+    assert cluster.run() == ["locks start n2", "fs start n2"]
+
+
+def test_a_guest_is_stopped_and_started_if_its_storage_restarts_on_the_target():
+    cluster = SteppedCluster(layer("fs") + GUEST, on_top_of("fs-clone", "vm"))
+    cluster.run()
+    cluster.add("constraints", location("vm", "n2", 500))
+    cluster.add("primitive[@id='fs']", parameters("fs", mode="new"))
+    calls = cluster.run()
+    assert (calls[0], calls[-1], len(calls)) == ("vm stop n1", "vm start n2", 8)
+
+
+def test_a_guest_migrates_if_its_storage_restarts_on_another_node():
+    cluster = SteppedCluster(layer("fs") + GUEST, on_top_of("fs-clone", "vm"))
+    cluster.run()
+    cluster.add("constraints", location("vm", "n2", 500))
+    cluster.find("node_state[@uname='n3']//lrm_rsc_op[@operation='start']").set("op-digest", "former")
+    assert cluster.run() == ["vm migrate_to n1", "vm migrate_from n2", "vm stop n1", "fs stop n3", "fs start n3"]
+
+
+@pytest.mark.parametrize("has_quorum", [True, False])
+def test_only_a_lost_quorum_stops_the_layers_beneath_a_service_that_failed_to_stop(has_quorum):
+    constraints = on_top_of("locks-clone", "fs-clone") + on_top_of("fs-clone", "app")
+    cluster = SteppedCluster(layer("locks") + layer("fs") + primitive("app"), constraints)
+    cluster.run()
+    cluster.set_on_node("n1", "standby", "on")
+    cluster.fail("app_stop_0", "n1")
+    cluster.state.cib.root.set("have-quorum", str(int(has_quorum)))
+    assert on_node(cluster.run(), "n1") == ([] if has_quorum else ["fs stop", "locks stop"])
+
+
+def test_no_instance_is_told_that_a_lost_one_has_stopped_before_its_fencing():
+    resources = device("power") + layer("fs", notify="true")
+    cluster = SteppedCluster(resources, stonith_enabled="true", no_quorum_policy="freeze")
+    cluster.run()
+    cluster.find("node_state[@uname='n3']").attrib.update({"in_ccm": "false", "crmd": "offline", "join": "down"})
+    cluster.state.cib.root.set("have-quorum", "0")
+    assert cluster.run() == []
