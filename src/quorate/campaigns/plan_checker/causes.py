@@ -6,6 +6,7 @@ A cause may be another action of the plan, such as the stop of a provider. That 
 from __future__ import annotations
 
 from quorate.model.cib.digests import operation_digest, restart_digest
+from quorate.model.cib.status_marks import RETRY_COUNT_ATTRIBUTE
 from quorate.model.values import INFINITY
 
 from .cluster import Cluster, Presence
@@ -214,6 +215,8 @@ def has_fencing_cause(cluster: Cluster, name: str) -> bool:
             return True
         if history.failure is not None and history.failure.record.operation == "stop" and not history.failure.on_fail:
             return True
+        if history.is_in_doubt and any(RETRY_COUNT_ATTRIBUTE in record.xml.attrib for record in history.records):
+            return True  # The stop has failed, and probes have replaced its record.
         tickets = [] if history.role is None else missing_tickets(cluster, instance.resource, history.role)
         if any(ticket.get("loss-policy") == "fence" for ticket in tickets):
             return True

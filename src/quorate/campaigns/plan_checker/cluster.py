@@ -10,7 +10,7 @@ import enum
 import msgspec
 
 from quorate.model.cib.document import Element
-from quorate.model.cib.holdings import ARRIVING_FROM_ATTRIBUTE, HOLDING_ATTRIBUTE
+from quorate.model.cib.holdings import ARRIVING_FROM_ATTRIBUTE, HOLDING_ATTRIBUTE, RETURN_AWAITED_ATTRIBUTE
 from quorate.model.cib.resolved import Resolver, builtin_node_attributes
 from quorate.model.cib.update_marks import drained_node
 from quorate.model.values import is_true
@@ -43,6 +43,18 @@ class Node(msgspec.Struct, kw_only=True):
     def has_flag(self, name: str) -> bool:
         return _is_set(self.attributes.get(name))
 
+    @property
+    def is_holding(self) -> bool:
+        """Whether it left the cluster in order, and still runs exactly what its history shows."""
+        return self.presence is Presence.LOST and self.state is not None and HOLDING_ATTRIBUTE in self.state.attrib
+
+    @property
+    def is_awaited(self) -> bool:
+        """Whether it is joining, or the DC gives it time to return."""
+        return self.presence is Presence.JOINING or (
+            self.state is not None and RETURN_AWAITED_ATTRIBUTE in self.state.attrib
+        )
+
 
 class Migration(msgspec.Struct, frozen=True):
     """A live migration whose source has not been stopped yet."""
@@ -62,6 +74,7 @@ class Cluster:
         self.resolver = Resolver(cib, now)
         self.is_live = (self.options.dc_version or "").startswith("quorate-")
         self.has_quorum = is_true(cib.get("have-quorum")) or self.options.no_quorum_policy == "ignore"
+        self.has_fence_device = any(resource.is_fence_device for resource in self.resources.values())
         self.drained_node = drained_node(cib)
         self.tickets = {ticket.get("id", ""): ticket for ticket in cib.iterfind("status/tickets/ticket_state")}
         self.nodes = self._read_nodes()

@@ -92,7 +92,13 @@ def _judge_unknown_nodes(plan: Plan, resource: Resource, span: Span, step: Step)
 
 def _is_discoverable(cluster: Cluster, resource: Resource, node: Node) -> bool:
     """Return whether the cluster has to find out if the resource runs on the node."""
-    if node.presence is Presence.OFFLINE or node.container or resource.container or resource.bundle_nodes:
+    if (
+        node.presence is Presence.OFFLINE
+        or node.is_holding
+        or node.container
+        or resource.container
+        or resource.bundle_nodes
+    ):
         return False
     if node.is_remote:
         if resource.needs_cluster_node or not is_true(node.attributes.get("resource-discovery-enabled"), True):

@@ -90,6 +90,11 @@ class History(msgspec.Struct):
     last_change: Record | None = None  # The newest operation other than a recurring monitor.
 
     @property
+    def is_in_doubt(self) -> bool:
+        """Whether the agent has only failed since the node's boot (docs/decisions/0260-what-a-node-left-holds.md)."""
+        return any(never_seen_mark(record.xml) is not None for record in self.records)
+
+    @property
     def has_failed(self) -> bool:
         return self.failure is not None and not self.failure.may_be_void
 
@@ -101,7 +106,16 @@ def read_history(element: Element, resource: Resource | None, now: int) -> Histo
         for record in map(_read_record, element.iterchildren("lrm_rsc_op"))
         if record.status != codes.OP_STATUS_CANCELLED and record.operation in ("monitor", "asyncmon", *_ROLE_AFTER)
     ]
-    records.sort(key=lambda record: (record.call < 0 and record.is_pending, record.call, record.time))
+    # A record without a call ID is pending, or was written in place of a result that never came.
+    newest_time = max((record.time for record in records), default=0)
+    records.sort(
+        key=lambda record: (
+            record.call < 0 and (record.is_pending or record.time == newest_time),
+            record.is_pending and record.call < 0,
+            record.call,
+            record.time,
+        )
+    )
     history = History(element, records)
     for record in records:
         if not record.interval_ms:

@@ -9,7 +9,7 @@ from .placement import broken_colocations, find_ban, is_unmanaged
 from .plan import CHANGING_OPERATIONS, During, Plan, Span, Step
 from .precedence import peak_weight
 from .state import Role
-from .verdict import Finding, Rule, Verdict
+from .verdict import Finding, Rule, Unjudged, Verdict
 
 
 def check_needs(plan: Plan, verdict: Verdict) -> None:
@@ -31,6 +31,8 @@ def _judge_place(plan: Plan, span: Span) -> Finding:
     if ban := find_ban(plan.cluster, span.instance, span.role):
         return f"is {span.role} although {ban}"
     for colocation in broken_colocations(plan.cluster, plan.final_state, span.instance, span.role):
+        if any(step.instance.resource in colocation.primaries for step in plan.external_steps):
+            return Unjudged.NEXT_PLAN
         return f"is {span.role} against the colocation with {colocation.primaries[0]} ({colocation.source})"
     return None
 

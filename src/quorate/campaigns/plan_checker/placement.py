@@ -132,6 +132,8 @@ def is_discouraged(cluster: Cluster, instance: Instance, role: Role) -> bool:
         return True
     if resource.meta.get("multiple-active") == "stop_only" and is_multiply_active(cluster, resource):
         return True
+    if resource.is_connection and cluster.nodes[resource.id].has_flag("shutdown"):
+        return True
     connections = [guest.name for guest in cluster.nodes.values() if guest.container == resource.id]
     for id in (*cluster.configuration.group_members.get(resource.id, resource.siblings), *connections):
         member = cluster.resources[id]
@@ -213,7 +215,7 @@ def missing_tickets(cluster: Cluster, resource: str, role: Role) -> list[Element
 def matching_locations(cluster: Cluster, resource: Resource, node: Node) -> Iterator[tuple[Reference, int]]:
     """Yield each location constraint that applies to the resource on the node, with its score."""
     for reference in cluster.configuration.constraints.locations.get(resource.id, ()):
-        if reference.xml.get("node") == node.name:
+        if reference.xml.get("node", "").lower() == node.name.lower():
             yield reference, parse_score(reference.xml.get("score")) or 0
         for rule in cluster.configuration.resolver.children(reference.xml, "rule"):
             context = resource.definition.rule_input(node.attributes)

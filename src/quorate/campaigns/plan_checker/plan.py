@@ -12,9 +12,10 @@ from collections import defaultdict
 import msgspec
 
 from quorate.model.graph import Action, ActionKind, Graph
+from quorate.model.return_codes import OCF_NOT_RUNNING
 
 from .cluster import Cluster, Presence
-from .placement import is_frozen
+from .placement import is_frozen, is_unmanaged
 from .precedence import Precedence
 from .state import ROLE_LEFT_BY, ROLE_TAKEN_BY, Instance, Phase, Role, State
 
@@ -145,6 +146,12 @@ class Plan:
         for instance, history in cluster.histories.items():
             is_lost = cluster.is_lost(instance.node)
             held = history.role
+            if (
+                history.failure is not None
+                and history.failure.record.rc == OCF_NOT_RUNNING
+                and is_unmanaged(cluster, instance)
+            ):
+                continue  # It was stopped by hand, and the cluster does not clean up after it.
             if is_lost and history.pending is not None:
                 held = ROLE_TAKEN_BY.get(history.pending.operation, held)
             for role in Role if held is Role.PROMOTED else filter(None, [held]):

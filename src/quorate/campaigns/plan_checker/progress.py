@@ -5,7 +5,7 @@ A resource can run if it could be added to the final state without moving anythi
 
 from __future__ import annotations
 
-from .capacity import has_room
+from .capacity import demand_of, has_room
 from .causes import has_fencing_cause
 from .cluster import Cluster, Presence
 from .configuration import reachable_ids, rival_instances, unmet_needs
@@ -47,23 +47,28 @@ def _is_waiting(plan: Plan) -> bool:
     """Return whether the cluster waits for something that this plan does not bring about."""
     cluster = plan.cluster
     for node in cluster.nodes.values():
-        if node.presence is Presence.JOINING:
+        if node.is_awaited:
             return True
         if has_fencing_cause(cluster, node.name) and not plan.find_steps("", "fence", node=node.name):
             return True
-    return bool(plan.external_steps)
+    return bool(plan.external_steps) or any(history.is_in_doubt for history in cluster.histories.values())
 
 
 def _judge_lost_node(plan: Plan, node: str) -> Finding:
     cluster = plan.cluster
-    has_device = cluster.options.have_watchdog or any(
-        resource.is_fence_device for resource in cluster.resources.values()
+    if not (cluster.has_fence_device and cluster.options.stonith_enabled and cluster.has_quorum):
+        return None
+    remaining = [instance for instance in plan.final_state.phases if instance.node == node]
+    is_spared = (
+        cluster.nodes[node].is_holding
+        or cluster.nodes[node].has_flag("maintenance")
+        or cluster.options.maintenance_mode
     )
-    if plan.find_steps("", "fence", node=node) or not (
-        has_device and cluster.options.stonith_enabled and cluster.has_quorum
+    if plan.find_steps("", "fence", node=node) or (
+        is_spared and all(is_frozen(cluster, instance) for instance in remaining)
     ):
         return None
-    return "is lost, but is not fenced"
+    return Unjudged.NEXT_PLAN if cluster.nodes[node].is_awaited else "is lost, but is not fenced"
 
 
 def _judge_remaining(plan: Plan, state: State, instance: Instance) -> Finding:
@@ -131,6 +136,7 @@ def _can_take(cluster: Cluster, state: State, instance: Instance, role: Role) ->
             return False
     return not (
         (cluster.resources[instance.resource].needs_quorum and not cluster.has_quorum)
+        or (cluster.resources[instance.resource].needs_fencing and _lacks_protection(cluster))
         or unmet_needs(configuration, state, instance, role)
         or rival_instances(configuration, state, instance, role)
         or find_ban(cluster, instance, role)
@@ -140,6 +146,14 @@ def _can_take(cluster: Cluster, state: State, instance: Instance, role: Role) ->
         or is_shutdown_locked(cluster, instance.resource)
         or not has_room(cluster, state, instance.node, [instance.resource])
     )
+
+
+def _lacks_protection(cluster: Cluster) -> bool:
+    """Return whether the cluster refuses to start services, because it could not fence a node."""
+    options = cluster.options
+    if options.stonith_enabled:
+        return not cluster.has_fence_device and not options.have_watchdog
+    return options.two_nodes_without_defence == "refused"
 
 
 def _find_doubt(plan: Plan, state: State, instance: Instance, role: Role) -> Finding:
@@ -158,7 +172,12 @@ def _find_doubt(plan: Plan, state: State, instance: Instance, role: Role) -> Fin
     ids.update(id for colocation in configuration.colocations[resource.id] for id in colocation.primaries)
     if any(cluster.has_failure(other) and is_frozen(cluster, other) for other in state.phases if other.resource in ids):
         return Unjudged.UNCLEAR_HISTORY
-    if not has_room(cluster, state, instance.node, configuration.colocated_ids(instance.resource)):
+    competitors = (
+        [id for id in cluster.resources if not state.active_nodes(id, Role.STARTED)]
+        if demand_of(cluster, resource.id)
+        else []
+    )
+    if not has_room(cluster, state, instance.node, [*configuration.colocated_ids(resource.id), *competitors]):
         return Unjudged.CAPACITY
     for colocation in configuration.colocations[instance.resource]:
         if colocation.score < 0 and not is_satisfied(cluster, state, colocation, instance.node):
