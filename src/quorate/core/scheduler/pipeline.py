@@ -135,6 +135,7 @@ def run_scheduler_stages(ws: WorkingSet) -> Schedule:
     # them. `adopt_in_flight` then links them to the new actions, so that they are not executed twice.
     in_flight.revert_in_flight(ws)
     schedule_actions(ws)
+    in_flight.stop_on_targets_of_doomed_migrations(ws)
     order_connection_actions(ws)
     schedule_fencing_and_shutdowns(ws)
     if ws.overlaps.harmless_ids:

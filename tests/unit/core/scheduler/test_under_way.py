@@ -213,3 +213,13 @@ def test_a_resource_migrating_from_a_lost_node_is_stopped_at_its_target() -> Non
     )
     plan = Plan(begun(root, ("a", "migrate_to", "n1"), migrate_source="n1", migrate_target="n2"))
     assert plan.waits(plan.get("a_start_0", "n3"), plan.get("a_stop_0", "n2"))
+
+
+def test_a_guest_is_stopped_on_its_target_after_a_failure_has_got_its_source_fenced() -> None:
+    status = {1: history("a", ("start", 0, 0)) + history("b", ("stop", 0, 1)), 2: ABSENT[2], 3: ABSENT[3]}
+    resources = primitive("a") + primitive("b") + '<primitive id="power" class="stonith" type="fence_dummy"/>'
+    root = live_cib(resources, options={"fencing-enabled": "true"}, status=status)
+    plan = Plan(begun(root, ("a", "migrate_to", "n1"), migrate_source="n1", migrate_target="n2"))
+    (fencing,) = (action for action in plan.actions if action.operation == "stonith")
+    assert plan.waits(plan.get("a_stop_0", "n2"), fencing)
+    assert plan.waits(plan.get("a_start_0"), plan.get("a_stop_0", "n2"))

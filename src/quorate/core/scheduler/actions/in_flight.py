@@ -19,8 +19,9 @@ import msgspec
 
 from quorate.core.scheduler.facts.in_flight import UNDOING_TASKS, OperationKey, PendingOperation, pending_operations
 
-from ..constraints.new_actions import demote_action
+from ..constraints.new_actions import demote_action, stop_action
 from ..facts.activity import remove_from_node
+from ..facts.fencing import fence_action
 from ..working_set import Action, Node, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.actions import find_actions, op_key, order_actions
 from ..working_set.terms import COMPLETION_PSEUDO_ACTIONS, OPTIONAL, ORDERED, PSEUDO, RUNNABLE
@@ -87,6 +88,20 @@ def _mark_awaited(ws: WorkingSet, rsc: Resource, task: str) -> None:
 def is_unmanaged_action_in_flight(ws: WorkingSet, rsc: Resource, task: str) -> bool:
     """Return whether this action of an unmanaged resource is in flight."""
     return (rsc.id, task) in ws.stage_cache.get("awaited", ())
+
+
+def stop_on_targets_of_doomed_migrations(ws: WorkingSet) -> None:
+    """Stop a guest on its target once the member that is sending it has been fenced, because it may have arrived.
+
+    The history covers a source that is lost. That a member must be fenced can turn out at any later stage.
+    """
+    for pending in pending_operations(ws):
+        source, target = pending.node, ws.node_by_name.get(pending.op.xml.get("migrate_target") or "")
+        if pending.op.task != "migrate_to" or not (source.online and source.unclean):
+            continue
+        if target is not None and target.online and not target.unclean:
+            stop = stop_action(ws, pending.rsc, target, False)
+            order_actions(fence_action(ws, source, None, True, None), stop, ORDERED)
 
 
 def is_in_flight(ws: WorkingSet, rsc: Resource, task: str) -> bool:
