@@ -20,38 +20,7 @@ from lxml import etree
 from quorate.model.agents import parse_metadata
 
 AGENTS = Path(__file__).parents[2] / "agents" / "fence"
-
-# The metadata schema of fence-agents (its metadata.rng).
-SCHEMA = """
-<element name="resource-agent" xmlns="http://relaxng.org/ns/structure/1.0" datatypeLibrary="http://www.w3.org/2001/XMLSchema-datatypes">
-  <attribute name="name"/><attribute name="shortdesc"/>
-  <element name="longdesc"><text/></element><element name="vendor-url"><text/></element>
-  <element name="parameters"><oneOrMore><element name="parameter">
-    <attribute name="name"/>
-    <attribute name="unique"><choice><value>0</value><value>1</value></choice></attribute>
-    <attribute name="required"><choice><value>0</value><value>1</value></choice></attribute>
-    <element name="getopt"><attribute name="mixed"/></element>
-    <element name="content">
-      <choice>
-        <attribute name="type"><choice>
-          <value>boolean</value><value>string</value><value>second</value><value>integer</value>
-        </choice></attribute>
-        <group>
-          <attribute name="type"><value>select</value></attribute>
-          <zeroOrMore><element name="option"><attribute name="value"/></element></zeroOrMore>
-        </group>
-      </choice>
-      <optional><attribute name="default"/></optional>
-    </element>
-    <oneOrMore><element name="shortdesc"><attribute name="lang"/><text/></element></oneOrMore>
-  </element></oneOrMore></element>
-  <element name="actions"><oneOrMore><element name="action">
-    <attribute name="name"/>
-    <optional><attribute name="on_target"/></optional>
-    <optional><attribute name="automatic"><choice><value>0</value><value>1</value></choice></attribute></optional>
-  </element></oneOrMore></element>
-</element>
-"""
+SCHEMA = Path("/usr/share/cluster/relaxng/metadata.rng")  # installed by fence-agents
 
 
 class Device:
@@ -283,10 +252,14 @@ def test_a_refusal_is_one_line_and_quiet_suppresses_it(device: Device) -> None:
     assert device.call("-q", "--bogus").stderr == ""
 
 
+@pytest.mark.skipif(not SCHEMA.exists(), reason="fence-agents is not installed")
 def test_metadata_is_valid_by_the_schema_of_fence_agents(device: Device) -> None:
+    schema = etree.RelaxNG(etree.parse(SCHEMA))
+    assert schema.validate(etree.fromstring(device.call("-o", "metadata").stdout.encode())), schema.error_log
+
+
+def test_metadata_is_the_same_for_both_kinds_of_call_and_has_the_usual_parameters(device: Device) -> None:
     xml = device.call("-o", "metadata").stdout
     assert xml == device.call(text="action=metadata\n").stdout
-    schema = etree.RelaxNG(etree.fromstring(SCHEMA))
-    assert schema.validate(etree.fromstring(xml.encode())), schema.error_log
     metadata = parse_metadata(xml.encode(), device.name)
     assert {"action", "port", "delay"} <= {parameter.name for parameter in metadata.parameters}
