@@ -1,5 +1,5 @@
 # Completion of cibsecret for fish
-complete -c cibsecret -s C -d 'Dont read or write the CIB'
-complete -c cibsecret -l version -d 'Display software version and exit'
-complete -c cibsecret -s V -l verbose -d 'Increase debug output (may be specified multiple times)'
-complete -c cibsecret -l help -d 'Show help options'
+complete -c cibsecret -s C -d 'Touch only the nodes files, for example before the resource exists'
+complete -c cibsecret -s V -l verbose -d 'Accepted and ignored'
+complete -c cibsecret -l version -d 'Print which Pacemaker release this command stands in for'
+complete -c cibsecret -l help -d 'Print all options, with examples'

@@ -1,7 +1,7 @@
 # Completion of corosync-cfgtool for fish
-complete -c corosync-cfgtool -s i -d 'Accepted for -s, as the real command does.'
-complete -c corosync-cfgtool -s s -d 'Displays the status of the current links on this node.'
-complete -c corosync-cfgtool -s n -d 'Displays the status of the connected nodes and their links.'
-complete -c corosync-cfgtool -s b -d 'Displays the brief status of the current links on this node when used with -s.'
-complete -c corosync-cfgtool -s a -d 'Display the IP address(es) of a node'
-complete -c corosync-cfgtool -s h -d 'Print basic usage.'
+complete -c corosync-cfgtool -s s -d 'Print each link of this node, and which peers answer on it'
+complete -c corosync-cfgtool -s n -d 'Print each reachable peer, with the addresses, state and MTU of its links'
+complete -c corosync-cfgtool -s a -r -d 'Print on one line where the links of node number ID end its addresses or devices'
+complete -c corosync-cfgtool -s b -d 'Shorten -s to one character per node 3 is connected, 1 is not, and n is this node'
+complete -c corosync-cfgtool -s i -r -d 'Accepted and ignored'
+complete -c corosync-cfgtool -s h -l help -d 'Print all options, with examples'

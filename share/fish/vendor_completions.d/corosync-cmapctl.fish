@@ -1,5 +1,6 @@
 # Completion of corosync-cmapctl for fish
-complete -c corosync-cmapctl -s m -d 'select map to use icmap (default) or stats (the state of the links)'
-complete -c corosync-cmapctl -s b -d 'See the usage, -b'
-complete -c corosync-cmapctl -s g -d 'See the usage, -g'
-complete -c corosync-cmapctl -s q -d 'See the usage, -q'
+complete -c corosync-cmapctl -s g -d 'Take each KEY as a full name'
+complete -c corosync-cmapctl -s m -r -d 'Look among the settings (icmap, the default) or the states of the links (stats)'
+complete -c corosync-cmapctl -s q -d 'Make -g print bare values, for scripts'
+complete -c corosync-cmapctl -s b -d 'Accepted and ignored'
+complete -c corosync-cmapctl -s h -l help -d 'Print all options, with examples'

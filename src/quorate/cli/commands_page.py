@@ -8,11 +8,14 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
+from quorate.tools.command_line.options import format_examples
+
 from .main import COMMAND_GROUPS
 from .man_pages import all_command_docs
 
 _FIRST_HEADING = "## quorate\n"
 _NEXT_HEADING = "## Exit codes\n"
+_EXAMPLES_NOTE = "The examples assume the nodes `n1`, `n2` and `n3`, and a resource `web`."
 _TABLE_HEAD = ("| Command | Purpose |", "|---|---|")
 
 
@@ -28,12 +31,9 @@ def format_command_list() -> str:
             choices = f" [{', '.join(subcommands[name])}]" if name in subcommands else ""
             lines.append(f"| `{program.name} {name}{choices}` | {summary} |")
         lines.append("")
-    names_by_purpose: dict[str, list[str]] = {}
+    lines += ["## Pacemaker's and Corosync's commands", "", _EXAMPLES_NOTE]
     for name, doc in docs.items():
-        sentence = doc.summary.partition("\n")[0].removeprefix(f"{name} - ").partition(". ")[0].rstrip(".")
-        names_by_purpose.setdefault(f"{sentence[0].upper()}{sentence[1:]}.", []).append(f"`{name}`")
-    lines += ["## Pacemaker's and Corosync's commands", "", *_TABLE_HEAD]
-    lines += [f"| {', '.join(names)} | {purpose} |" for purpose, names in names_by_purpose.items()]
+        lines += ["", f"`{name}`: {doc.summary}.", "", "```sh", format_examples(doc.examples), "```"]
     return "\n".join(lines) + "\n\n"
 
 

@@ -2,8 +2,8 @@
 
 `python -m quorate.cli.man_pages DIRECTORY` writes them below DIRECTORY as they are installed (`share/` in the
 checkout). The sources are the option tables of the Pacemaker-compatible commands (`OptionTable`), the levels and
-commands of the crm shell (`shell/levels`), and the subcommands of `quorate`. The Corosync-compatible commands have no
-table, so their options are parsed from their usage text.
+commands of the crm shell (`shell/levels`), and the subcommands of `quorate`. crm and the Corosync-compatible
+commands have their own parsers, so their tables (`HELP`) only describe the options.
 """
 
 from __future__ import annotations
@@ -15,21 +15,16 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.model.text.patterns import lazy_pattern
-from quorate.tools.command_line.options import CommandOption, OptionTable
+from quorate.tools.command_line.options import CommandOption, Example, OptionTable, format_examples
 from quorate.tools.invocation import COMPAT_COMMANDS
 from quorate.tools.pacemaker_commands import command_module
 from quorate.tools.shell import levels
+from quorate.tools.shell import main as shell
 
 from . import completion_scripts, other_man_pages, roff
 from .main import SUBCOMMANDS, quorate
 
 MAN_SECTION = 8
-_SHORT_OPTION_LINE = lazy_pattern(
-    r"^\s+-(\w)(?:, --([\w-]+))?(?:[ =]([A-Z]+|<[^>]+>))?(?:\s{2,}|\t| (?=select))(\S.*)$"
-)
-_BRACKETED_FLAGS = lazy_pattern(r"\[-(\w+)[\] ]")
-_LONG_OPTION_LINE = lazy_pattern(r"^\s+--([\w-]+)(?:[ =]([A-Z]+))?\s{2,}(\S.*)$")
 _NAME_KINDS = {"RESOURCE": "resources", "CLONE": "resources", "NODE": "nodes"}  # by placeholder or option name
 _LEVELS_WITH_NAMES = ("resource", "node", "maintenance")
 _BASH_ARGUMENT_PLACE = (
@@ -41,7 +36,6 @@ _BASH_OPTION_PLACE = (  # bash splits `--node=n1` into three words.
     "    [[ $place == = ]] && place=${COMP_WORDS[COMP_CWORD - 2]}",
     "    [[ $cur == = ]] && cur=",
 )
-HELP_OPTION = CommandOption(names=("?", "help"), help_text="Show help options", group="Help Options")
 ENVIRONMENT = (
     ("CIB_file", "a file with a configuration to work on instead of the cluster"),
     ("CIB_shadow", "name of a shadow configuration to work on"),
@@ -59,6 +53,8 @@ class CommandDoc(msgspec.Struct, frozen=True, kw_only=True):
     subcommands: dict[str, str]  # first-level subcommands: name -> summary
     nested_subcommands: dict[str, dict[str, str]]  # second-level subcommands: first-level name -> name -> summary
     command_paragraphs: tuple[tuple[str, str], ...] = ()  # paragraphs of the COMMANDS section, as (heading, text)
+    description: str = ""
+    examples: tuple[Example, ...] = ()
     notes: str = ""
     argument_usages: dict[str, str] = {}  # the arguments of second-level subcommands, by "LEVEL COMMAND"
 
@@ -68,48 +64,30 @@ def all_command_docs() -> list[CommandDoc]:
     return sorted([*(_command_doc(name) for name in COMPAT_COMMANDS), _quorate_doc()], key=lambda page: page.name)
 
 
+def help_table(name: str) -> OptionTable:
+    """Return the table that a compatible command prints for --help."""
+    module = shell if name == "crm" else command_module(name)
+    table: OptionTable = getattr(module, "TABLE", None) or module.HELP
+    return table
+
+
 def _command_doc(name: str) -> CommandDoc:
-    if name == "crm":
-        return _crm_doc()
-    module = command_module(name)
-    table = getattr(module, "TABLE", None)
-    if isinstance(table, OptionTable):
-        visible_options = tuple(option for option in table.options if not option.hidden)
-        return CommandDoc(
-            name=name,
-            summary=table.summary,
-            usage=table.usage,
-            options=(*visible_options, HELP_OPTION),
-            subcommands={},
-            nested_subcommands={},
-            notes=table.notes,
-        )
-    return CommandDoc(
+    table = help_table(name)
+    page = CommandDoc(
         name=name,
-        summary="Show the state of the membership layer in Corosync's format",
-        usage="[options]",
-        options=tuple(_usage_options(module.USAGE)),
+        summary=table.summary,
+        description=table.description,
+        usage=table.usage,
+        options=table.documented_options,
         subcommands={},
         nested_subcommands={},
+        examples=table.examples,
+        notes=table.notes,
     )
+    return _with_shell_commands(page) if name == "crm" else page
 
 
-def _usage_options(text: str) -> Iterator[CommandOption]:
-    for line in text.splitlines():
-        if match := _SHORT_OPTION_LINE.match(line):
-            names = tuple(name for name in (match[1], match[2]) if name)
-            yield CommandOption(names=names, help_text=match[4], metavar=(match[3] or "").strip("<>"))
-        elif match := _LONG_OPTION_LINE.match(line):
-            yield CommandOption(names=(match[1],), help_text=match[3], metavar=match[2] or "")
-    described_flags = {match[1] for line in text.splitlines() if (match := _SHORT_OPTION_LINE.match(line))}
-    for flag in dict.fromkeys("".join(_BRACKETED_FLAGS.findall(text))):
-        if flag not in described_flags:
-            yield CommandOption(names=(flag,), help_text=f"See the usage, -{flag}")
-
-
-def _crm_doc() -> CommandDoc:
-    from quorate.tools.shell.main import USAGE
-
+def _with_shell_commands(page: CommandDoc) -> CommandDoc:
     root = levels.load_level(levels.ROOT)
     subcommands = {name: levels.load_level(name).summary for name in levels.top_levels()}
     subcommands |= {command.name: command.summary for command in root.commands if not command.hidden}
@@ -126,11 +104,8 @@ def _crm_doc() -> CommandDoc:
             usages |= {f"{name} {alias}": command.usage for alias in command.names}
             example = f" Example: crm {command.example}" if command.example else ""
             details.append((f"{name} {command.name} {command.usage}".rstrip(), f"{command.summary}.{example}"))
-    return CommandDoc(
-        name="crm",
-        summary="The shell of the cluster",
-        usage="[OPTION ...] [LEVEL ...] [COMMAND [ARGUMENT ...]]",
-        options=tuple(_usage_options(USAGE)),
+    return msgspec.structs.replace(
+        page,
         subcommands=subcommands,
         nested_subcommands=nested_subcommands,
         command_paragraphs=tuple(details),
@@ -155,8 +130,8 @@ def _quorate_doc() -> CommandDoc:
         )
     ]
     options = (
-        CommandOption(names=("h", "help"), help_text="Show help options"),
-        CommandOption(names=("V", "version"), help_text="Display the version"),
+        CommandOption(names=("h", "help"), help_text="Print the commands, grouped by task."),
+        CommandOption(names=("V", "version"), help_text="Print which release of quorate is installed."),
     )
     return CommandDoc(
         name="quorate",
@@ -176,15 +151,14 @@ def _subcommands_of(module: str, attribute: str) -> dict[str, str]:
 
 
 def format_man_page(page: CommandDoc) -> str:
-    first_line, _, rest = page.summary.partition("\n")
     lines = [
-        *roff.format_header(page.name, MAN_SECTION, first_line),
+        *roff.format_header(page.name, MAN_SECTION, page.summary),
         ".SH SYNOPSIS",
         f".B {roff.escape(page.name)}",
         roff.escape(page.usage),
     ]
-    if rest.strip():
-        lines += [".SH DESCRIPTION", roff.escape(" ".join(rest.split()))]
+    if page.description:
+        lines += [".SH DESCRIPTION", roff.format_paragraph(page.description)]
     if page.command_paragraphs:
         lines.append(".SH COMMANDS")
         for heading, text in page.command_paragraphs:
@@ -198,8 +172,10 @@ def format_man_page(page: CommandDoc) -> str:
         lines += [
             ".TP",
             f".B {roff.escape(', '.join(_format_spellings(option)))}",
-            roff.escape(" ".join(option.help_text.split())),
+            roff.format_paragraph(option.help_text),
         ]
+    if page.examples:
+        lines += [".SH EXAMPLES", *roff.format_verbatim(format_examples(page.examples))]
     lines.append(".SH ENVIRONMENT")
     for name, text in ENVIRONMENT:
         lines += [".TP", f".B {name}", text]
@@ -322,12 +298,12 @@ def _format_zsh_commands(summaries: dict[str, str]) -> str:
 def _zsh_option(option: CommandOption, name: str) -> str:
     flag = f"--{name}{'=' if option.metavar else ''}" if len(name) > 1 else f"-{name}"
     value = f":{_strip_special_chars(option.metavar)}:" if option.metavar else ""
-    text = " ".join(option.help_text.split())
+    text = option.summary
     return f"'{flag}[{_strip_special_chars(text).replace('[', '(').replace(']', ')')}]{value}'"
 
 
 def _strip_special_chars(text: str) -> str:
-    return text.replace("'", "").replace(":", "").replace("\\", "")
+    return text.replace("'", "").replace(":", "").replace("\\", "").replace("`", "")
 
 
 def format_fish_completion(page: CommandDoc) -> str:
@@ -340,7 +316,7 @@ def format_fish_completion(page: CommandDoc) -> str:
             lines.append(f"complete -c {page.name} -n {condition} -f -a {name} -d '{_strip_special_chars(text)}'")
     for option in page.options:
         names = [f"-l {n}" if len(n) > 1 else f"-s {n}" for n in _completable_names(option)]
-        text = _strip_special_chars(" ".join(option.help_text.split()))
+        text = _strip_special_chars(option.summary)
         lines.append(
             f"complete -c {page.name} {' '.join(names)}{' -r' if option.metavar and not option.optional else ''} -d '{text}'"
         )

@@ -33,9 +33,9 @@ def format_settings(directory: Path, nodes: tuple[str, ...] = NODES, token_ms: i
     )
 
 
-def start_cluster(directory: Path, nodes: tuple[str, ...] = NODES) -> SimulatedCluster:
+def start_cluster(directory: Path, nodes: tuple[str, ...] = NODES, settings_text: str = "") -> SimulatedCluster:
     """Return a running cluster with a fence device and the service `web`."""
-    settings = Settings.parse(format_settings(directory, nodes), "quorate.toml")
+    settings = Settings.parse(settings_text or format_settings(directory, nodes), "quorate.toml")
     web = ConfigurationPiece(id="web", xml=format_primitive("web", "Service"))
     cluster = SimulatedCluster.from_settings(World(1), settings, format_cib(nodes, [web], {}, 100))
     for node in cluster.nodes.values():

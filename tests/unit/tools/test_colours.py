@@ -236,11 +236,11 @@ def test_the_live_display_obeys_its_keys(tmp_path: Path) -> None:
         terminal.press("n")
         terminal.wait_for("* Node node1")
         terminal.press("?")
-        terminal.wait_for("* n: \tGroup resources by node")
+        terminal.wait_for("* n: \tList under each node what it runs")
         terminal.press("n")
-        terminal.wait_for("  n: \tGroup resources by node")
+        terminal.wait_for("  n: \tList under each node what it runs")
         terminal.press("x")
-        assert "Display option" not in terminal.wait_for("Started node1").partition("q ends")[2]
+        assert "Keys (*" not in terminal.wait_for("Started node1").partition("q quits")[2]
         terminal.press("q")
         assert process.wait(PATIENCE_SECONDS) == 0
 

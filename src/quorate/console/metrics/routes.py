@@ -146,7 +146,7 @@ def _split_brains() -> tuple[tuple[str, str], ...]:
 
 
 async def _command_output(*command: str) -> bytes | None:
-    """Run a command and return its standard output, or None if it fails or times out."""
+    """Return what `command` prints, or None if it fails or times out."""
     try:
         process = await asyncio.create_subprocess_exec(
             *command,

@@ -72,7 +72,7 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         default="0",
         minimum=0,
         summary="How long a node may be a member without its main daemon (the manager) before it is fenced",
-        description="0 means no limit.",
+        description="Set 0 to lift the limit.",
     ),
     Option(
         name="shutdown-escalation",
@@ -110,7 +110,7 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         default="true",
         older_names=("stop_orphan_resources",),
         newer_names=("stop-removed-resources",),
-        summary="Whether resources that were removed from the configuration are stopped",
+        summary="Whether deleting a running resource also stops it",
     ),
     Option(
         name="stop-orphan-actions",
@@ -118,7 +118,7 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         default="true",
         older_names=("stop_orphan_actions",),
         newer_names=("cancel-removed-actions",),
-        summary="Whether recurring operations that were removed from the configuration are cancelled",
+        summary="Whether deleting a monitor also ends its recurring checks",
     ),
     Option(
         name="remove-after-stop",

@@ -402,7 +402,7 @@ FENCING_OPTIONS: tuple[Option, ...] = (
         kind=_INTEGER,
         default="1",
         summary="How many actions may run at once on the device",
-        description="-1 means no limit.",
+        description="Set -1 to lift the limit.",
     ),
     Option(
         name="provides",

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
+from itertools import groupby
 
 import msgspec
 
@@ -16,6 +17,9 @@ from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 
 PACEMAKER_VERSION = "2.1.5"  # the version of Pacemaker whose command-line interface is implemented
+OUTPUT_GROUP, IGNORED_GROUP, ABOUT_GROUP = "Output", "Accepted and ignored", "About this command"
+_HELP_WIDTH = 100
+_HELP_TEXT_COLUMN = 32
 
 
 class CommandOption(msgspec.Struct, frozen=True, kw_only=True):
@@ -35,20 +39,31 @@ class CommandOption(msgspec.Struct, frozen=True, kw_only=True):
     def key(self) -> str:
         return next((n for n in self.names if len(n) > 1), self.names[0])
 
+    @property
+    def summary(self) -> str:
+        """Return the first sentence of the help, for menus that have one line for each option."""
+        return IGNORED_GROUP if self.group == IGNORED_GROUP else self.help_text.partition(". ")[0].rstrip(".")
+
+
+class Example(msgspec.Struct, frozen=True):
+    """A command line for the help and the manual. The tests run a command's examples in their order."""
+
+    purpose: str
+    line: str
+
 
 def opt(
-    names: str,
-    help_text: str,
-    metavar: str = "",
-    *,
-    optional: bool = False,
-    group: str = "Options",
-    hidden: bool = False,
+    names: str, help_text: str, metavar: str = "", *, optional: bool = False, hidden: bool = False
 ) -> CommandOption:
     """Declare an option. `names` is a space-separated list, such as "Q query"."""
     return CommandOption(
-        names=tuple(names.split()), help_text=help_text, metavar=metavar, optional=optional, group=group, hidden=hidden
+        names=tuple(names.split()), help_text=help_text, metavar=metavar, optional=optional, hidden=hidden
     )
+
+
+def option_group(heading: str, *options: CommandOption) -> tuple[CommandOption, ...]:
+    """Return the options, placed under `heading` in the help."""
+    return tuple(msgspec.structs.replace(option, group=heading) for option in options)
 
 
 class ParsedArgs(msgspec.Struct):
@@ -87,75 +102,75 @@ class ParsedArgs(msgspec.Struct):
 
 
 OUTPUT_OPTIONS = (
-    opt("output-as", "Specify output format as one of: text (default), xml", "FORMAT", group="Output Options"),
-    opt("output-to", 'Specify file name for output (or "-" for stdout)', "DEST", group="Output Options"),
-    opt(
-        "text-fancy",
-        "Use more highly formatted output (requires --output-as=text)",
-        group="Output Options",
-        hidden=True,
+    *option_group(
+        OUTPUT_GROUP,
+        opt("output-as", "Write text (the default), or xml: one document with the result and any errors.", "FORMAT"),
+        opt("output-to", "Write the result to FILE, replacing its content. - is standard output.", "FILE"),
     ),
+    *option_group(IGNORED_GROUP, opt("text-fancy", "Text has only one layout.", hidden=True)),
 )
-APPLICATION_OPTIONS = (
-    opt("$ version", "Display software version and exit", group="Application Options"),
-    opt("V verbose", "Increase debug output (may be specified multiple times)", group="Application Options"),
+VERSION_OPTION = CommandOption(
+    names=("$", "version"), help_text="Print which Pacemaker release this command stands in for.", group=ABOUT_GROUP
 )
+APPLICATION_OPTIONS = (VERSION_OPTION, *option_group(IGNORED_GROUP, opt("V verbose", "This command has no debug log.")))
 
 
 class OptionTable(msgspec.Struct, frozen=True):
-    """All options of one command."""
+    """The options and the help of one command."""
 
     command: str
-    summary: str
+    summary: str  # one line, without a full stop
     options: tuple[CommandOption, ...]
-    usage: str = "[OPTION?]"
-    notes: str = ""
+    usage: str = "[OPTION ...]"
+    description: str = ""  # a paragraph that follows the summary
+    examples: tuple[Example, ...] = ()
+    notes: str = ""  # follows the options, and keeps its line breaks
+    help_letter: str = "?"  # the short form of --help that the help shows
 
     def parse(self, args: list[str]) -> ParsedArgs:
         """Parse a command line. Raises CommandFailed with Exit.USAGE."""
         return _Parser(self).run(args)
 
+    @property
+    def documented_options(self) -> tuple[CommandOption, ...]:
+        """Return the visible options and --help, group by group. The groups that all commands share come last."""
+        options = [option for option in self.options if not option.hidden]
+        options += option_group(ABOUT_GROUP, opt(f"{self.help_letter} help", "Print all options, with examples."))
+        shared_groups = [OUTPUT_GROUP, IGNORED_GROUP, ABOUT_GROUP]
+        groups = [option.group for option in options if option.group not in shared_groups] + shared_groups
+        return tuple(sorted(options, key=lambda option: groups.index(option.group)))
+
     def format_help(self) -> str:
-        lines = ["Usage:", f"  {self.command} {self.usage}", "", self.summary, ""]
-        groups: dict[str, list[CommandOption]] = {}
-        for option in self.options:
-            if not option.hidden:
-                groups.setdefault(option.group, []).append(option)
-        lines += [
-            "Help Options:",
-            "  -?, --help                        Show help options",
-            "  --help-all                        Show all help options",
-            "",
-        ]
-        for group, options in groups.items():
-            lines.append(f"{group}:")
-            for option in options:
-                lines += _format_option_help(option)
-            lines.append("")
-        if self.notes:
-            lines += [self.notes, ""]
-        return "\n".join(lines)
+        """Return the text of --help. pcs detects features by searching it for `--name` and `--name=`."""
+        sections = [f"Usage:\n  {self.command} {self.usage}", f"{self.summary}.", _wrap(self.description)]
+        for group, options in groupby(self.documented_options, lambda option: option.group):
+            sections.append("\n".join([f"{group}:", *map(_format_option_help, options)]))
+        sections.append(self.notes)
+        if self.examples:
+            sections.append("Examples:\n" + format_examples(self.examples, "  "))
+        return "\n\n".join(filter(None, sections)) + "\n"
 
 
-def _format_option_help(option: CommandOption) -> list[str]:
+def format_examples(examples: tuple[Example, ...], indent: str = "") -> str:
+    """Return the examples as lines for a shell, each below a comment with its purpose."""
+    return "\n".join(f"{indent}# {example.purpose}\n{indent}{example.line}" for example in examples)
+
+
+def _format_option_help(option: CommandOption) -> str:
     short_forms = [f"-{n}" for n in option.names if len(n) == 1]
     long_forms = [f"--{n}" for n in option.names if len(n) > 1]
-    if option.metavar:
-        long_forms = [f"{n}={option.metavar}" for n in long_forms[:1]] or [f"{n}={option.metavar}" for n in long_forms]
-        short_forms = short_forms[:1] if long_forms else [f"{short_forms[0]} {option.metavar}"]
     head = "  " + ", ".join(short_forms[:1] + long_forms[:1])
-    lines: list[str] = []
-    words = option.help_text.split()
-    current_line = head.ljust(36) if len(head) < 36 else head + "\n" + " " * 36
-    width = 36
-    for word in words:
-        if width + len(word) + 1 > 118:
-            lines.append(current_line.rstrip())
-            current_line, width = " " * 36, 36
-        current_line += word + " "
-        width += len(word) + 1
-    lines.append(current_line.rstrip())
-    return lines
+    if option.metavar:
+        value = ("=" if long_forms else " ") + option.metavar
+        head += f"[{value}]" if option.optional else value
+    text = _wrap(option.help_text, " " * _HELP_TEXT_COLUMN)
+    return head + text[len(head) :] if len(head) + 2 <= _HELP_TEXT_COLUMN else f"{head}\n{text}"
+
+
+def _wrap(text: str, indent: str = "") -> str:
+    import textwrap  # imported lazily: only the help needs it
+
+    return textwrap.fill(text, _HELP_WIDTH, initial_indent=indent, subsequent_indent=indent, break_on_hyphens=False)
 
 
 class _Parser:

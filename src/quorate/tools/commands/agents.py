@@ -154,7 +154,7 @@ def metadata(environ: Mapping[str, str], agent: str) -> str:
     standard, _, rest = agent.partition(":")
     provider, _, agent_type = rest.rpartition(":")
     if not agent_type:
-        raise CommandFailed(Exit.INVALID_PARAM, f"'{agent}' is not a valid agent specification: class:[provider:]type")
+        raise CommandFailed(Exit.INVALID_PARAM, f"'{agent}' does not name an agent: write class:[provider:]type")
     if standard == "ocf" and not provider:
         provider = next(iter(list_providers(environ, agent_type)), "")
     path = find_agent_path(environ, standard, provider or None, agent_type)

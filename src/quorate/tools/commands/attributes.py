@@ -161,7 +161,7 @@ class AmbiguousAttributeError(CommandFailed):
         lines += [f"  Value: {m.value} \t(id={m.id})" for m in matches]
         super().__init__(
             Exit.MULTIPLE,
-            "Please choose from one of the matches below and supply the 'id' with --attr-id",
+            "The name is ambiguous: repeat the command with --id and one of the listed ids",
             output="\n".join(map(escape_one_line, lines)) + "\n",
         )
 

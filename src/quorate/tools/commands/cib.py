@@ -38,10 +38,7 @@ def matching_element_paths(backend: Backend, xpath: str) -> list[str]:
     return matches
 
 
-UNSAFE_MESSAGE = (
-    "The supplied command is considered dangerous.  To prevent accidental destruction of the cluster, "
-    "the --force flag is required in order to proceed."
-)
+UNSAFE_MESSAGE = "Nothing was changed: this can rewrite or remove much of the configuration. Add --force to confirm it."
 
 
 def change_cib(

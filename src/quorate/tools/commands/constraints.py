@@ -281,7 +281,7 @@ def ban_from_current_node(
             Exit.USAGE,
             f"Resource '{name}' not moved: active in {len(active_nodes)} locations"
             f"{' (promoted in ' + str(len(_active_nodes(rsc, True))) + ')' if rsc.promotable else ''}.\n"
-            f"To prevent '{name}' from running on a specific location, specify a node.",
+            f"Name the node that it should avoid: crm_resource --resource {name} --ban --node NODE",
         )
     return ban_resource(backend, ws, rsc, active_nodes[0], promoted=promoted, until=until)
 

@@ -95,9 +95,7 @@ def require_whole_resource(ws: WorkingSet, name: str) -> Resource:
     rsc = require_resource(ws, name, anonymous=True)
     if ":" in name and rsc.enclosing_clone is not None:
         clone_id = rsc.enclosing_clone.id
-        raise CommandFailed(
-            Exit.INVALID_PARAM, f"Cannot operate on clone resource instance '{name}': give the whole clone, {clone_id}"
-        )
+        raise CommandFailed(Exit.INVALID_PARAM, f"'{name}' is only one instance: give the whole clone, {clone_id}")
     return rsc
 
 

@@ -108,9 +108,8 @@ def apply_section_option(sections: set[str], text: str, *, include: bool, defaul
             option = "include" if include else "exclude"
             raise CommandFailed(
                 Exit.USAGE,
-                f"--{option} options: all, attributes, bans{'[:PREFIX]' * include}, counts, dc, {'default, ' * include}failcounts, "
-                "failures, fencing, fencing-failed, fencing-pending, fencing-succeeded, maint-mode, nodes, none, "
-                "operations, options, resources, stack, summary, tickets, times",
+                f"--{option} takes these sections: {', '.join((*SECTIONS, *SECTION_ALIASES))}"
+                + (", default, bans:PREFIX" if include else ""),
             )
         if include:
             sections |= named_sections
@@ -201,8 +200,10 @@ def on_key(options: DisplayOptions, letter: str) -> bool:
 
 def format_help_page(options: DisplayOptions, descriptions: dict[str, str]) -> str:
     """Return the page that lists the keys. `descriptions` holds the description of each short option."""
-    lines = ["Display option change mode", ""]
+    lines = ["Keys (* marks what is on)", ""]
     for key in TOGGLE_KEYS:
         indicator = str(options.fence_level) if key.letter == "m" else "*" if key.is_on(options) else " "
         lines.append(f"{indicator} {key.letter}: \t{descriptions[key.letter]}")
-    return "\n".join([*lines, "", "Toggle fields via field letter, type any other key to return (q ends crm_mon)", ""])
+    return "\n".join(
+        [*lines, "", "A listed key switches its part on or off. q quits; the rest lead back to the status.", ""]
+    )

@@ -5,7 +5,16 @@ from __future__ import annotations
 from contextlib import closing
 
 from ..backends import Backend, open_backend
-from ..command_line.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
+from ..command_line.options import (
+    APPLICATION_OPTIONS,
+    IGNORED_GROUP,
+    OUTPUT_OPTIONS,
+    Example,
+    OptionTable,
+    ParsedArgs,
+    opt,
+    option_group,
+)
 from ..commands import attributes
 from ..commands.attributes import AttributeSelection
 from ..failure import CommandFailed, Exit
@@ -13,59 +22,64 @@ from ..invocation import Invocation
 from .output import CommandOutput, with_output
 from .times import duration_option_ms
 
-_COMMAND_GROUP, _ADDITIONAL_GROUP = "Command", "Additional Options"
 TABLE = OptionTable(
     "attrd_updater",
-    "query and update Pacemaker node attributes",
+    "Publish or read a node attribute that lasts until the node leaves the cluster",
     (
+        *option_group(
+            "Actions",
+            opt(
+                "U update",
+                "Store VALUE. Rules that test the attribute are evaluated again, so resources may move.",
+                "VALUE",
+            ),
+            opt("B update-both", "Like --update, but fails if --delay is missing.", "VALUE"),
+            opt("Q query", "Print one line with name=, host= and value=. Exits with 78 if nothing is stored."),
+            opt("D delete", "Remove the value, so that rules see it as undefined."),
+            opt("v", "Same as --update.", "VALUE", hidden=True),
+        ),
+        *option_group(
+            "Which attribute",
+            opt("n name", "Act on the attribute called NAME.", "NAME"),
+            opt(
+                "P pattern", "Update or remove each existing attribute whose name fits REGEX. Replaces --name.", "REGEX"
+            ),
+            opt("N node", "Act on NODE's attribute. Default: the node where you run this.", "NODE"),
+            opt("A all", "Make --query print a line for every node that has a value."),
+            opt("s set", "Write into the attribute set ID of the node's status.", "ID"),
+            opt("z utilization", "Write a capacity of the node, such as cpu or memory."),
+        ),
+        *option_group(
+            "When the scheduler sees a change",
+            opt(
+                "d delay",
+                "Keep the change out of the CIB for this long, so that a flapping value moves nothing. Give seconds, "
+                "or add a unit (500ms).",
+                "DURATION",
+            ),
+            opt("p private", "Hide the value from the CIB and from rules. --query still finds it."),
+        ),
+        *option_group(
+            IGNORED_GROUP,
+            opt(
+                "Y update-delay",
+                "Only checks that --delay is given and the cluster answers. Pass --delay with each update.",
+            ),
+            opt("R refresh", "Only checks that the cluster answers. There is no separate attribute daemon to flush."),
+            opt("l lifetime", "These attributes are always transient.", "LIFETIME"),
+            opt("W wait", "Without --delay, the command always returns after the change is applied.", "UNTIL"),
+            opt("S section", "These attributes are always in the status section.", "VALUE", hidden=True),
+            opt("q quiet", "Changes print nothing anyway.", hidden=True),
+        ),
         *OUTPUT_OPTIONS,
-        opt("n name", "The attribute's name", "NAME", group="Required Arguments"),
-        opt(
-            "P pattern",
-            "Operate on all attributes matching this regular expression (with -D or -v)",
-            "PATTERN",
-            group="Required Arguments",
-        ),
-        opt(
-            "U update",
-            "Update attribute's value; if it changes, also the cluster configuration's status",
-            "VALUE",
-            group=_COMMAND_GROUP,
-        ),
-        opt(
-            "B update-both",
-            "Update attribute's value and time to wait (dampening). Requires -d/--delay",
-            "VALUE",
-            group=_COMMAND_GROUP,
-        ),
-        opt("Y update-delay", "Update attribute's dampening. Requires -d/--delay", group=_COMMAND_GROUP),
-        opt("Q query", "Query the attribute's value", group=_COMMAND_GROUP),
-        opt("D delete", "Unset the attribute", group=_COMMAND_GROUP),
-        opt("R refresh", "(Advanced) Resend all current values to the CIB (nothing to do here)", group=_COMMAND_GROUP),
-        opt("v", "Old name of -U", "VALUE", group=_COMMAND_GROUP, hidden=True),
-        opt(
-            "d delay",
-            "The time to wait (dampening) in seconds for further changes before sending to the CIB",
-            "SECONDS",
-            group=_ADDITIONAL_GROUP,
-        ),
-        opt("s set", "(Advanced) The attribute set in which to place the value", "SET", group=_ADDITIONAL_GROUP),
-        opt(
-            "N node", "Set the attribute for the named node (instead of the local one)", "NODE", group=_ADDITIONAL_GROUP
-        ),
-        opt("A all", "Show values of the attribute for all nodes (query only)", group=_ADDITIONAL_GROUP),
-        opt("l lifetime", "(Not used) Lifetime of the node attribute", "SECTION", group=_ADDITIONAL_GROUP),
-        opt("p private", "If this creates a new attribute, never write the attribute to CIB", group=_ADDITIONAL_GROUP),
-        opt("z utilization", "The attribute is a utilization attribute", group=_ADDITIONAL_GROUP),
-        opt(
-            "W wait",
-            "Wait for some event to occur before returning: no, local or cluster",
-            "VALUE",
-            group=_ADDITIONAL_GROUP,
-        ),
-        opt("S section", "Accepted for compatibility", "VALUE", group=_ADDITIONAL_GROUP, hidden=True),
-        opt("q quiet", "Accepted for compatibility", group="Application Options", hidden=True),
         *APPLICATION_OPTIONS,
+    ),
+    usage="ACTION --name NAME [OPTION ...]",
+    description="Resource agents report measurements this way, and location rules can move services by them. For a "
+    "value that survives a reboot, use crm_attribute.",
+    examples=(
+        Example("Publish that this node has two working uplinks", "attrd_updater --name uplinks --update 2"),
+        Example("Compare the nodes", "attrd_updater --name uplinks --query --all"),
     ),
 )
 
@@ -74,11 +88,11 @@ TABLE = OptionTable(
 def main(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
     command = parsed.last_of("update", "v", "update-both", "update-delay", "query", "delete", "refresh")
     if command is None:
-        raise CommandFailed(Exit.USAGE, "Must specify a command: one of -U, -B, -Y, -Q, -D or -R")
+        raise CommandFailed(Exit.USAGE, "Say what to do, with -U, -B, -Y, -Q, -D or -R")
     name, pattern = parsed.get("name"), parsed.get("pattern")
     action, value = command
     if not name and not pattern and action != "refresh":
-        raise CommandFailed(Exit.USAGE, "Command requires --name or --pattern argument")
+        raise CommandFailed(Exit.USAGE, "Say which attribute you mean, with --name or --pattern")
     delay_ms = _delay_ms(parsed)
     if action in ("update-both", "update-delay") and delay_ms is None:
         raise CommandFailed(Exit.USAGE, f"--{action} requires --delay")
@@ -124,7 +138,7 @@ def _delay_ms(parsed: ParsedArgs) -> int | None:
 def _query(parsed: ParsedArgs, output: CommandOutput, name: str, node: str | None, backend: Backend) -> int:
     values = backend.attributes(name, node=node)
     if not values:
-        raise CommandFailed(Exit.CONFIG, f"Could not query value of {name}: attribute does not exist")
+        raise CommandFailed(Exit.CONFIG, f"{name}: attribute does not exist")
     for entry in values:
         if output.is_xml:
             output.add_element("attribute", name=entry.name, value=entry.value, host=entry.node)

@@ -18,7 +18,17 @@ from quorate.model.cib.paths import is_quick_search
 from quorate.model.text.escaping import invisible_character_names
 
 from ..backends import Backend, groups_of, open_backend
-from ..command_line.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
+from ..command_line.options import (
+    APPLICATION_OPTIONS,
+    IGNORED_GROUP,
+    OUTPUT_OPTIONS,
+    Example,
+    OptionTable,
+    ParsedArgs,
+    opt,
+    option_group,
+    with_options,
+)
 from ..commands import cib
 from ..failure import CommandFailed, Exit, errno_text
 from ..invocation import Invocation
@@ -103,96 +113,112 @@ def _copy_with_namespaces(element: etree._Element, permissions: Permissions, par
     return annotated
 
 
-_COMMAND_GROUP, _DATA_GROUP, _ADDITIONAL_GROUP = "Commands", "Data", "Additional Options"
 TABLE = OptionTable(
     "cibadmin",
-    "cibadmin - query and edit the Pacemaker configuration",
+    "Read or change the CIB as raw XML",
     (
-        opt("u upgrade", "Upgrade the configuration to the latest syntax", group=_COMMAND_GROUP),
-        opt("Q query cib_query", "Query the contents of the CIB", group=_COMMAND_GROUP),
-        opt("E erase cib_erase", "Erase the contents of the whole CIB", group=_COMMAND_GROUP),
-        opt("B bump cib_bump", "Increase the CIB's epoch value by 1", group=_COMMAND_GROUP),
-        opt(
-            "C create cib_create",
-            "Create an object in the CIB (will fail if object already exists)",
-            group=_COMMAND_GROUP,
+        *option_group(
+            "Read",
+            opt("Q query cib_query", "Print the selected XML. This is what happens if you give no action."),
+            opt("n no-children", "Make --query print just the selected element's tag and attributes."),
+            opt("e node-path", "Make --query print where each --xpath match is, in place of its XML."),
+            opt(
+                "S show-access",
+                "Mark each part of the query's result as writable, readable or denied for --user. STYLE is text, "
+                "color, namespace or auto (the default: color at a terminal).",
+                "STYLE",
+                optional=True,
+            ),
         ),
-        opt(
-            "M modify cib_modify",
-            "Find object somewhere in CIB's XML tree and update it (fails if object does not exist "
-            "unless -c is also specified)",
-            group=_COMMAND_GROUP,
+        *option_group(
+            "Change",
+            opt(
+                "C create cib_create",
+                "Add the input to the section that --scope names. An id that is already there is an error.",
+            ),
+            opt(
+                "M modify cib_modify",
+                "Merge the input into the element with the same tag and id. Whatever the input omits is kept.",
+            ),
+            opt("c allow-create", "Let --modify add the input when it finds nothing to merge into."),
+            opt(
+                "R replace cib_replace", "Put the input in place of its counterpart. Whatever the input omits is lost."
+            ),
+            opt("P patch cib_patch", "Apply a patchset that crm_diff has printed."),
+            opt(
+                "D delete cib_delete",
+                "Remove one element and its content. Select it with --xpath, or give its tag and attributes as input.",
+            ),
+            opt("d delete-all delete_all", "Remove everything that --xpath selects. Needs --force."),
+            opt("E erase cib_erase", "Discard all resources, constraints, options and status. Needs --force."),
+            opt("u upgrade", "Convert an old configuration to the schema of this release. Needs --force."),
+            opt("B bump cib_bump", "Give the unchanged configuration the next version number (epoch)."),
+            opt(
+                "f force",
+                "Confirm --erase, --upgrade or --delete-all. It also writes without quorum, so the configurations of "
+                "two partitions can diverge.",
+            ),
         ),
-        opt("P patch cib_patch", "Supply an update in the form of an XML diff (see crm_diff)", group=_COMMAND_GROUP),
-        opt("R replace cib_replace", "Recursively replace an object in the CIB", group=_COMMAND_GROUP),
-        opt(
-            "D delete cib_delete",
-            "Delete first object matching supplied criteria; the XML element name and all attributes must match",
-            group=_COMMAND_GROUP,
+        *option_group(
+            "Which part of the CIB",
+            opt(
+                "o scope obj_type section",
+                "Work inside SECTION only: status, configuration, or a child of the latter (acls, alerts, "
+                "constraints, crm_config, fencing-topology, nodes, op_defaults, resources, rsc_defaults, tags).",
+                "SECTION",
+            ),
+            opt("A xpath", "Work on the elements that this XPath expression selects.", "XPATH"),
         ),
-        opt(
-            "d delete-all delete_all",
-            "When used with --xpath, remove all matching objects in the configuration instead of just the first one",
-            group=_COMMAND_GROUP,
+        *option_group(
+            "Where the input comes from",
+            opt("x xml-file", "Take the input from FILE. Overrides the next two options.", "FILE"),
+            opt("X xml-text", "Take the input from this argument.", "XML"),
+            opt("p xml-pipe", "Take the input from a pipe."),
         ),
-        opt("a empty", "Output an empty CIB", "SCHEMA", optional=True, group=_COMMAND_GROUP),
-        opt("5 md5-sum", "Calculate the on-disk CIB digest", group=_COMMAND_GROUP),
-        opt("6 md5-sum-versioned", "Calculate an on-the-wire versioned CIB digest", group=_COMMAND_GROUP),
-        opt(
-            "S show-access",
-            "Show what the user given with --user may read and write (with --query), in the form color, text, "
-            "namespace or auto (default)",
-            "VALUE",
-            optional=True,
-            group=_COMMAND_GROUP,
+        *option_group(
+            "Without a cluster",
+            opt(
+                "a empty",
+                "Print a skeleton CIB, as a start for a CIB_file. SCHEMA becomes its validate-with.",
+                "SCHEMA",
+                optional=True,
+            ),
+            opt("5 md5-sum", "Print the input's checksum, as Pacemaker keeps it in cib.xml.sig."),
+            opt("6 md5-sum-versioned", "Print the input's checksum, as a patchset carries it."),
         ),
-        opt("f force", "Run even if the command is dangerous or there is no quorum", group=_ADDITIONAL_GROUP),
-        opt(
-            "t timeout",
-            "Time (in seconds) to wait before declaring the operation failed",
-            "VALUE",
-            group=_ADDITIONAL_GROUP,
+        *option_group(
+            "Talking to the cluster",
+            opt("U user", "Have USER's ACLs decide what this call may see and change.", "USER"),
+            opt(
+                "t timeout",
+                "Give up if the cluster takes longer to answer. Give seconds, or add a unit (500ms).",
+                "DURATION",
+            ),
         ),
-        opt("U user", "Run the command with permissions of the named user", "VALUE", group=_ADDITIONAL_GROUP),
-        opt("s sync-call", "Wait for call to complete before returning", group=_ADDITIONAL_GROUP),
-        opt("l local", "Command takes effect locally (should be used only for queries)", group=_ADDITIONAL_GROUP),
-        opt(
-            "c allow-create", "Allow target of --modify/-M to be created if it does not exist", group=_ADDITIONAL_GROUP
+        *option_group(
+            IGNORED_GROUP,
+            opt("s sync-call", "Every call waits for its result."),
+            opt("l local", "This node answers every query, and changes always reach all nodes."),
+            opt("N node host", "All members hold the same CIB.", "NODE"),
+            opt("score", "--modify always treats NAME++ and NAME+=N as additions."),
+            opt("b no-bcast", "Changes always reach all nodes.", hidden=True),
+            opt("r dangerous-cmd", "Only --force confirms a destructive action.", hidden=True),
         ),
-        opt(
-            "score",
-            "Accepted for compatibility: values like name++ and name+=N always add (with --modify)",
-            group=_ADDITIONAL_GROUP,
-        ),
-        opt(
-            "n no-children",
-            "When querying an object, do not include its children in the result",
-            group=_ADDITIONAL_GROUP,
-        ),
-        opt(
-            "N node host",
-            "Send command to the specified host (every node gives the same answer)",
-            "VALUE",
-            group=_ADDITIONAL_GROUP,
-        ),
-        opt("b no-bcast", "Accepted for compatibility", group=_ADDITIONAL_GROUP, hidden=True),
-        opt("X xml-text", "Retrieve XML from the supplied string", "VALUE", group=_DATA_GROUP),
-        opt("x xml-file", "Retrieve XML from the named file", "VALUE", group=_DATA_GROUP),
-        opt("p xml-pipe", "Retrieve XML from stdin", group=_DATA_GROUP),
-        opt(
-            "o scope obj_type section",
-            "Limit scope of operation to specific section of CIB: configuration, nodes, "
-            "resources, constraints, crm_config, rsc_defaults, op_defaults, acls, fencing-topology, tags, alerts, status",
-            "VALUE",
-            group=_DATA_GROUP,
-        ),
-        opt("A xpath", "A valid XPath to use instead of --scope/-o", "VALUE", group=_DATA_GROUP),
-        opt("e node-path", "When performing XPath queries, return path of any matches found", group=_DATA_GROUP),
-        opt("r dangerous-cmd", "Accepted for compatibility", group=_DATA_GROUP, hidden=True),
         *OUTPUT_OPTIONS,
         *APPLICATION_OPTIONS,
     ),
-    usage="[command] [options]",
+    usage="[ACTION] [OPTION ...]",
+    description="The CIB holds the cluster's configuration and status. A change is validated, sent to all nodes and "
+    "acted on at once. To try it first, set CIB_file or use crm_shadow.",
+    examples=(
+        Example("Print how the resources are defined", "cibadmin --query --scope resources"),
+        Example(
+            "Make web prefer n2",
+            'cibadmin --create --scope constraints --xml-text \'<rsc_location id="web-n2" rsc="web" node="n2" '
+            'score="50"/>\'',
+        ),
+        Example("Remove that constraint", "cibadmin --delete --xpath '//rsc_location[@id=\"web-n2\"]'"),
+    ),
 )
 
 _COMMAND_OPTIONS = (
@@ -253,7 +279,7 @@ def _run(call: Invocation, parsed: ParsedArgs, command: str) -> int:
         call.out.write(cib.empty_cib_xml(parsed.get("empty")))
         return 0
     if "show-access" in parsed and "user" not in parsed:
-        raise CommandFailed(Exit.USAGE, "The supplied command requires -U user specified.")
+        raise CommandFailed(Exit.USAGE, "--show-access needs --user, to know whose ACLs to evaluate")
     xml = _read_input(call, parsed)
     if command in ("md5-sum", "md5-sum-versioned"):
         return _print_digest(call, command, xml)
@@ -284,11 +310,11 @@ def _read_input(call: Invocation, parsed: ParsedArgs) -> bytes | None:
         try:
             data = call.read_file(name)
         except OSError as error:
-            raise CommandFailed(Exit.CONFIG, f"Couldn't parse input from {name}. ({error.strerror or error})") from None
+            raise CommandFailed(Exit.CONFIG, f"Cannot read {name}: {error.strerror or error}") from None
     elif (text := parsed.get("xml-text")) is not None:
-        source, data = "input string", text.encode(errors="surrogateescape")
+        source, data = "--xml-text", text.encode(errors="surrogateescape")
     elif "xml-pipe" in parsed:
-        source, data = "STDIN", call.read_input()
+        source, data = "standard input", call.read_input()
     else:
         return None
     try:
@@ -296,13 +322,13 @@ def _read_input(call: Invocation, parsed: ParsedArgs) -> bytes | None:
     except CibError as error:
         names = invisible_character_names(data.decode(errors="replace"))
         invisible_hint = f"; nobody can see {', '.join(names)} in it" if names else ""
-        raise CommandFailed(Exit.CONFIG, f"Couldn't parse input from {source}. ({error}{invisible_hint})") from None
+        raise CommandFailed(Exit.CONFIG, f"No usable XML in {source}: {error}{invisible_hint}") from None
     return data
 
 
 def _print_digest(call: Invocation, command: str, xml: bytes | None) -> int:
     if xml is None:
-        raise CommandFailed(Exit.USAGE, "Please supply XML to process with -X, -x or -p")
+        raise CommandFailed(Exit.USAGE, f"--{command} needs input: give --xml-file, --xml-text or --xml-pipe")
     if command == "md5-sum":
         call.err.write("Digest: ")  # the label goes to stderr, so that scripts read only the digest
         call.print(cib.disk_digest(xml))

@@ -17,21 +17,48 @@ from quorate.model.words import in_words
 
 from ..backends import Backend, open_backend
 from ..cluster.peer_requests import ask_peers, store_secrets
-from ..command_line.options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
+from ..command_line.options import (
+    APPLICATION_OPTIONS,
+    Example,
+    OptionTable,
+    ParsedArgs,
+    opt,
+    option_group,
+    with_options,
+)
 from ..commands import parameters, resources
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 
 TABLE = OptionTable(
     "cibsecret",
-    "manage sensitive information in the CIB",
-    (opt("C", "Don't read or write the CIB"), *APPLICATION_OPTIONS),
+    "Keep a resource's passwords out of the CIB",
+    (
+        *option_group(
+            "Scope",
+            opt("C", "Touch only the nodes' files, for example before the resource exists. Not for stash and unstash."),
+        ),
+        *APPLICATION_OPTIONS,
+    ),
     usage="[-C] set|get|check|stash|unstash|delete|sync [RESOURCE PARAMETER [VALUE]]",
-    notes="set RESOURCE PARAMETER VALUE: store the value on all nodes and lrm:// in the CIB (VALUE - is read from standard input).\n"
-    "get, check RESOURCE PARAMETER: print this node's value; check that it is unchanged.\n"
-    "stash, unstash RESOURCE PARAMETER: move the value from the CIB into the files, and back.\n"
-    "delete RESOURCE PARAMETER: remove it from both. sync: send this node's values to all others.\n\n"
-    "An offline node gets the values when it comes back, before it can start anything. A changed value restarts nothing.",
+    description="The value is stored on each node, in a file that only root can read. The agent still receives it as "
+    "a parameter.",
+    examples=(
+        Example(
+            "Give web a password that appears in neither the CIB nor the shell history",
+            "cibsecret set web password - < password.txt",
+        ),
+        Example("Read it back", "cibsecret get web password"),
+    ),
+    notes="Actions:\n"
+    "  set      Store VALUE on all nodes, and lrm:// in the CIB. Give - to pipe the value in.\n"
+    "  get      Print this node's copy.\n"
+    "  check    Fail if this node's copy is missing or damaged.\n"
+    "  stash    Turn a plain parameter into a secret.\n"
+    "  unstash  Turn a secret into a plain parameter.\n"
+    "  delete   Remove the secret from the nodes and the CIB.\n"
+    "  sync     Send all of this node's secrets to the others. It takes no arguments.\n\n"
+    "An offline node catches up when it returns. A changed value restarts nothing.",
 )
 _ARGUMENT_COUNTS = {"set": 3, "get": 2, "check": 2, "stash": 2, "unstash": 2, "delete": 2, "sync": 0}
 

@@ -12,20 +12,31 @@ from quorate.model.values import parse_digits
 
 from ..cluster import group_facts
 from ..cluster.group_facts import GroupFacts
+from ..command_line.options import IGNORED_GROUP, OUTPUT_GROUP, Example, OptionTable, opt, option_group
 from ..invocation import Invocation
 
-USAGE = """corosync-cfgtool [[-i <interface ip>] [-b] -s] [-n] [-a nodeid] [-h]
-
-A tool for displaying the links of the group layer: quorate's answer for its embedded engine; with Corosync the real
-command answers.
-options:
-	-i	Accepted for -s, as the real command does.
-	-s	Displays the status of the current links on this node.
-	-n	Displays the status of the connected nodes and their links.
-	-b	Displays the brief status of the current links on this node when used with -s.
-	-a	Display the IP address(es) of a node
-	-h	Print basic usage.
-"""
+HELP = OptionTable(
+    "corosync-cfgtool",
+    "See which heartbeat links reach which nodes",
+    (
+        *option_group(
+            "Actions",
+            opt("s", "Print each link of this node, and which peers answer on it."),
+            opt("n", "Print each reachable peer, with the addresses, state and MTU of its links."),
+            opt("a", "Print on one line where the links of node number ID end: its addresses or devices.", "ID"),
+        ),
+        *option_group(
+            OUTPUT_GROUP,
+            opt("b", "Shorten -s to one character per node: 3 is connected, 1 is not, and n is this node."),
+        ),
+        *option_group(IGNORED_GROUP, opt("i", "-s always covers every link.", "ADDRESS")),
+    ),
+    usage="-s [-b] | -n | -a ID",
+    description="With the embedded engine, the command only reads: -R, -L, -k and -H fail. If the cluster runs on "
+    "Corosync, Corosync's own program is called.",
+    examples=(Example("Look for a broken link", "corosync-cfgtool -s"),),
+    help_letter="h",
+)
 _UNSUPPORTED_OPTIONS = "RLkH"
 
 
@@ -34,20 +45,20 @@ def main(call: Invocation) -> int:
     if settings is None:
         return group_facts.run_real_command(call)
     try:
-        option_pairs, _ = getopt.gnu_getopt(call.args, "i:snbRLk:a:hH", ["force"])
+        option_pairs, _ = getopt.gnu_getopt(call.args, "i:snbRLk:a:hH", ["force", "help"])
     except getopt.GetoptError as error:
         call.print_error(f"{call.name}: invalid option -- '{error.opt}'")
         return 1
-    options = dict(option_pairs)
+    options = {"-h" if name == "--help" else name: value for name, value in option_pairs}
     if not {"-s", "-n", "-a"} & set(options) or "-h" in options:
         unsupported_options = [name for name in options if name[1:] in _UNSUPPORTED_OPTIONS]
         if unsupported_options:
             call.print_error(f"{call.name}: {unsupported_options[0]} is not supported by the embedded engine: see -h")
             return 1
-        call.out.write(USAGE)
+        call.out.write(HELP.format_help())
         return 0
     if "-a" in options and (not options["-a"].isdecimal() or options["-a"] == "0"):
-        call.print_error("The nodeid was not valid, try a positive number")
+        call.print_error("-a takes a node's number, as `crm_node --list` prints it")
         return 1
     facts = group_facts.query_facts(call.environ, settings)
     if facts is None:

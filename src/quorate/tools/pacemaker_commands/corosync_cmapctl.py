@@ -10,27 +10,30 @@ from __future__ import annotations
 import getopt
 
 from ..cluster import group_facts
+from ..command_line.options import IGNORED_GROUP, OUTPUT_GROUP, Example, OptionTable, opt, option_group
 from ..invocation import Invocation
 
-USAGE = """
-usage:  corosync-cmapctl [-b] [-gq] [-m map] [params...]
-
-    quorate's read-only version for its embedded engine; with Corosync the real command runs.
-
-Get key:
-    corosync-cmapctl [-b] -g key_name...
-
-Quiet mode:
-    corosync-cmapctl [-b] -q -g key_name...
-
-Display all keys:
-    corosync-cmapctl [-b]
-
-Display keys with prefix key_name:
-    corosync-cmapctl [-b] key_name...
-
-    -m select map to use: icmap (default) or stats (the state of the links)
-"""
+HELP = OptionTable(
+    "corosync-cmapctl",
+    "Read the membership settings under Corosync's key names",
+    (
+        *option_group(
+            "Which keys",
+            opt("g", "Take each KEY as a full name. Without -g it is a prefix, and no KEY selects everything."),
+            opt("m", "Look among the settings (icmap, the default) or the states of the links (stats).", "MAP"),
+        ),
+        *option_group(OUTPUT_GROUP, opt("q", "Make -g print bare values, for scripts.")),
+        *option_group(IGNORED_GROUP, opt("b", "No key holds binary data.")),
+    ),
+    usage="[OPTION ...] [KEY ...]",
+    description="With the embedded engine, the keys reflect quorate.toml, and cannot be changed or tracked here. If "
+    "the cluster runs on Corosync, Corosync's own program is called.",
+    examples=(
+        Example("Get the cluster's name in a script", "corosync-cmapctl -q -g totem.cluster_name"),
+        Example("List the nodes with their addresses", "corosync-cmapctl nodelist"),
+    ),
+    help_letter="h",
+)
 _UNSUPPORTED_OPTIONS = "DdsTtCp"
 _CANCEL_WAIT_WORDS = ["quorum.cancel_wait_for_all", "u8", "1"]
 
@@ -42,13 +45,13 @@ def main(call: Invocation) -> int:
             call, runs_until_interrupted=any(arg[:1] == "-" and {"t", "T"} & set(arg[1:]) for arg in call.args)
         )
     try:
-        option_pairs, key_names = getopt.gnu_getopt(call.args, "hgsdDtTbqm:p:C:")
+        option_pairs, key_names = getopt.gnu_getopt(call.args, "hgsdDtTbqm:p:C:", ["help"])
     except getopt.GetoptError as error:
         call.print_error(f"{call.name}: invalid option -- '{error.opt}'")
         return 1
-    options = dict(option_pairs)
+    options = {"-h" if name == "--help" else name: value for name, value in option_pairs}
     if "-h" in options:
-        call.out.write(USAGE)
+        call.out.write(HELP.format_help())
         return 0
     unsupported_options = [name for name in options if name[1] in _UNSUPPORTED_OPTIONS]
     cancels_wait = unsupported_options == ["-s"] and key_names == _CANCEL_WAIT_WORDS
@@ -58,7 +61,7 @@ def main(call: Invocation) -> int:
         )
         return 1
     if "-g" in options and not key_names:
-        call.print_error("Expected key after options")
+        call.print_error("-g needs a key, such as totem.cluster_name")
         return 1
     map_name = options.get("-m", "icmap")
     if map_name not in ("icmap", "stats"):

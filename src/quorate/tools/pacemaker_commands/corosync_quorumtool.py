@@ -11,27 +11,38 @@ import time
 
 from ..cluster import group_facts
 from ..cluster.group_facts import GroupFacts
+from ..command_line.options import ABOUT_GROUP, OUTPUT_GROUP, Example, OptionTable, opt, option_group
 from ..invocation import Invocation
 
-USAGE = """usage: 
-corosync-quorumtool <options>
-
-  options:
-
-  -s             show quorum status
-  -l             list nodes
-  -a             show all names or addresses for each node
-  -p             when used with -s or -l, generates machine parsable output
-  -H             show nodeids in hexadecimal rather than decimal
-  -i             show node IP addresses instead of the resolved name
-  -o <a|n|i>     order by [a] IP address (default), [n] name, [i] nodeid
-  -h             show this help text
-  -V             show version and exit
-
-  This is quorate's version for its embedded engine; with Corosync the real command runs.
-  Votes and expected votes are set in quorate.toml and cannot be changed (-v, -n, -e, -f) or monitored (-m; use crm_mon) here.
-
-"""  # noqa: W291 - the real command prints this trailing space too
+HELP = OptionTable(
+    "corosync-quorumtool",
+    "Count this partition's votes, and see whether they make a quorum",
+    (
+        *option_group(
+            "Actions",
+            opt(
+                "s",
+                "Print the votes present and needed, then the members. Exits with 2 without quorum. This is what "
+                "happens if you give no action.",
+            ),
+            opt("l", "Print just the table of members."),
+        ),
+        *option_group(
+            OUTPUT_GROUP,
+            opt("i", "Identify each member by its first link's address."),
+            opt("a", "Make -i print the address of every link."),
+            opt("H", "Write node ids like 0x00000001."),
+            opt("p", "Add the Qdevice column that pcs expects. It always reads NR."),
+            opt("o", "Sort the members by name if ORDER is n. The values a and i leave the order as it is.", "ORDER"),
+        ),
+        *option_group(ABOUT_GROUP, opt("V", "Print which Corosync release this command stands in for.")),
+    ),
+    usage="[-s|-l] [OPTION ...]",
+    description="With the embedded engine, votes come from quorate.toml, so -v, -n, -e and -f fail. So does -m: watch "
+    "with crm_mon. If the cluster runs on Corosync, Corosync's own program is called.",
+    examples=(Example("See how many votes you can spare before you stop a node", "corosync-quorumtool -s"),),
+    help_letter="h",
+)
 _UNSUPPORTED_OPTIONS = "-vnefm"
 
 
@@ -42,15 +53,17 @@ def main(call: Invocation) -> int:
             call, runs_until_interrupted=any(arg[:1] == "-" and "m" in arg[1:] for arg in call.args)
         )
     try:
-        option_pairs, _ = getopt.gnu_getopt(call.args, "slapHio:hVmfv:n:e:")
+        option_pairs, _ = getopt.gnu_getopt(call.args, "slapHio:hVmfv:n:e:", ["help"])
     except getopt.GetoptError as error:
-        call.out.write(USAGE)
+        call.out.write(HELP.format_help())
         call.print_error(f"{call.name}: invalid option -- '{error.opt}'")
         return 1
-    options = dict(option_pairs)
+    options = {"-h" if name == "--help" else name: value for name, value in option_pairs}
     if "-h" in options or "-V" in options:
         call.out.write(
-            USAGE if "-h" in options else "corosync-quorumtool version: 3.1.7 (in the shape of; by quorate)\n"
+            HELP.format_help()
+            if "-h" in options
+            else "corosync-quorumtool version: 3.1.7 (in the shape of; by quorate)\n"
         )
         return 0
     unsupported_options = [name for name in options if name[1] in _UNSUPPORTED_OPTIONS[1:]]
@@ -60,11 +73,11 @@ def main(call: Invocation) -> int:
             call.print_error(group_facts.ABSENT_NODES_HINT)
         return 1
     if options.get("-o", "a") not in ("a", "n", "i"):
-        call.print_error("Invalid ordering option. valid orders are a(address), i(node ID) or n(name)")
+        call.print_error("-o takes n to sort by name, or a or i to keep the order")
         return 1
     facts = group_facts.query_facts(call.environ, settings)
     if facts is None:
-        call.print_error("Cannot initialize CMAP service")
+        call.print_error("Cannot initialize CMAP service")  # pcs compares this text
         return 1
     if "-l" in options:
         call.out.write("\n" + format_members(facts, options))

@@ -5,93 +5,106 @@ from __future__ import annotations
 from contextlib import closing
 
 from ..backends import Backend, open_backend
-from ..command_line.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
+from ..command_line.options import (
+    APPLICATION_OPTIONS,
+    IGNORED_GROUP,
+    OUTPUT_GROUP,
+    OUTPUT_OPTIONS,
+    Example,
+    OptionTable,
+    ParsedArgs,
+    opt,
+    option_group,
+)
 from ..commands import attributes
 from ..commands.attributes import AttributeSelection, MatchedAttribute
 from ..failure import CommandFailed, Exit, NoSuchNode, errno_text
 from ..invocation import Invocation
 from .output import CommandOutput, with_output
 
-_SELECTION_GROUP, _COMMAND_GROUP, _ADDITIONAL_GROUP = "Selecting attributes", "Commands", "Additional options"
 TABLE = OptionTable(
     "crm_attribute",
-    "crm_attribute - query and update Pacemaker cluster options and node attributes",
+    "Read or change a cluster property, a default or a node attribute",
     (
+        *option_group(
+            "Actions",
+            opt(
+                "G query get-value",
+                "Print what is stored, or exit with 105 if nothing is. This is what happens if you give no action.",
+            ),
+            opt(
+                "v update attr-value",
+                "Store VALUE, which the cluster acts on at once. A misspelt property is stored too, with a warning.",
+                "VALUE",
+            ),
+            opt("D delete delete-attr", "Remove the entry, so that its default applies again."),
+            opt(
+                "L list-options", "Describe the cluster properties with their defaults. TYPE must be `cluster`.", "TYPE"
+            ),
+        ),
+        *option_group(
+            "Which entry",
+            opt("n name attr-name", "Act on the entry called NAME. A query without it prints every entry.", "NAME"),
+            opt(
+                "P pattern",
+                "Act on each entry whose name fits REGEX. Only node attributes can be changed this way.",
+                "REGEX",
+            ),
+            opt(
+                "p promotion",
+                "Act on master-RESOURCE, the score that decides where a clone is promoted. It is transient unless "
+                "you give --lifetime. Agents may omit RESOURCE.",
+                "RESOURCE",
+                optional=True,
+            ),
+            opt("i id attr-id", "Pick the nvpair with this id, when several have the same name.", "ID"),
+            opt("s set-name", "Look and write only in the set with this id.", "ID"),
+        ),
+        *option_group(
+            "Where it is stored",
+            opt(
+                "N node uname node-uname",
+                "Act on NODE's attributes. They are permanent unless you give --lifetime.",
+                "NODE",
+            ),
+            opt(
+                "l lifetime",
+                "Choose between a node's permanent attributes (forever) and those that it loses when it leaves "
+                "(reboot).",
+                "LIFETIME",
+            ),
+            opt("z utilization", "Act on a capacity of the node, such as cpu or memory."),
+            opt(
+                "t type",
+                "Name the place directly: crm_config for properties, nodes or status for node attributes, "
+                "op_defaults, rsc_defaults or tickets.",
+                "SECTION",
+            ),
+            opt("U", "Same as --node.", "NODE", hidden=True),
+            opt("u uuid node-uuid", "Like --node, but takes the node's id.", "ID", hidden=True),
+        ),
+        *option_group(
+            OUTPUT_GROUP,
+            opt("d default", "Make a query that finds nothing print VALUE and succeed.", "VALUE"),
+            opt("q quiet", "Leave out scope= and name=, so that a script gets the bare value."),
+            opt("Q", "Same as --quiet.", hidden=True),
+            opt("a all", "Make --list-options include rarely needed and obsolete properties."),
+        ),
+        *option_group(IGNORED_GROUP, opt("score", "--update always treats value++ and value+=N as additions.")),
         *OUTPUT_OPTIONS,
-        opt(
-            "i id attr-id",
-            "(Advanced) Operate on instance of specified attribute with this XML ID",
-            "XML_ID",
-            group=_SELECTION_GROUP,
-        ),
-        opt(
-            "n name attr-name",
-            "Operate on attribute or option with this name. For queries, this is optional, in which "
-            "case all matching attributes will be returned.",
-            "NAME",
-            group=_SELECTION_GROUP,
-        ),
-        opt(
-            "P pattern",
-            "Operate on all attributes matching this pattern (with -G, or with -v/-D for node attributes)",
-            "PATTERN",
-            group=_SELECTION_GROUP,
-        ),
-        opt(
-            "p promotion",
-            "Operate on node attribute used as promotion score for specified resource, or resource given in "
-            "OCF_RESOURCE_INSTANCE environment variable if none is specified; this also defaults -l/--lifetime to reboot",
-            "RESOURCE",
-            optional=True,
-            group=_SELECTION_GROUP,
-        ),
-        opt(
-            "s set-name",
-            "(Advanced) Operate on instance of specified attribute that is within set with this XML ID",
-            "NAME",
-            group=_SELECTION_GROUP,
-        ),
-        opt("L list-options", "List the options that can be set. Valid values: cluster", "TYPE", group=_COMMAND_GROUP),
-        opt("D delete delete-attr", "Delete the attribute/option", group=_COMMAND_GROUP),
-        opt("G query get-value", "Query the current value of the attribute/option.", group=_COMMAND_GROUP),
-        opt("v update attr-value", "Update the value of the attribute/option", "VALUE", group=_COMMAND_GROUP),
-        opt(
-            "d default",
-            "(Advanced) Default value to display if none is found in configuration",
-            "VALUE",
-            group=_ADDITIONAL_GROUP,
-        ),
-        opt(
-            "l lifetime",
-            "Lifetime of the node attribute. Valid values: reboot, forever",
-            "LIFETIME",
-            group=_ADDITIONAL_GROUP,
-        ),
-        opt(
-            "N node uname node-uname",
-            "Set a node attribute for named node (instead of a cluster option).",
-            "NODE",
-            group=_ADDITIONAL_GROUP,
-        ),
-        opt("U", "Old name of -N", "NODE", group=_ADDITIONAL_GROUP, hidden=True),
-        opt(
-            "t type",
-            "Which part of the configuration to update/delete/query the option in. Valid values: crm_config, "
-            "rsc_defaults, op_defaults, tickets, nodes, status",
-            "SECTION",
-            group=_ADDITIONAL_GROUP,
-        ),
-        opt(
-            "score",
-            "Accepted for compatibility: a VALUE of 'value++' or 'value+=N' always adds to the old one",
-            group=_ADDITIONAL_GROUP,
-        ),
-        opt("z utilization", "Set an utilization attribute for the node.", group=_ADDITIONAL_GROUP),
-        opt("a all", "With --list-options: also list advanced and deprecated options", group=_ADDITIONAL_GROUP),
-        opt("Q", "Old name of -q", group=_ADDITIONAL_GROUP, hidden=True),
-        opt("u uuid node-uuid", "Old name of -N, by id", "ID", group=_ADDITIONAL_GROUP, hidden=True),
-        opt("q quiet", "Print only the value on stdout", group="Application Options"),
         *APPLICATION_OPTIONS,
+    ),
+    usage="[ACTION] [OPTION ...]",
+    description="The command works on cluster properties, unless --node, --lifetime, --promotion, --utilization or "
+    "--type selects another place.",
+    examples=(
+        Example(
+            "Record where n2 stands, for use in location rules", "crm_attribute --node n2 --name rack --update east"
+        ),
+        Example("Read that in a script", "crm_attribute --node n2 --name rack --query --quiet"),
+        Example(
+            "Have the cluster leave all services as they are", "crm_attribute --name maintenance-mode --update true"
+        ),
     ),
 )
 
@@ -113,10 +126,10 @@ def main(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
         and selection.section not in ("nodes", "status")
     ):
         raise CommandFailed(
-            Exit.USAGE, "Error: pattern can only be used with query, or to update or delete node attributes"
+            Exit.USAGE, "--pattern changes only node attributes: add --node or --lifetime, or use --name"
         )
     if command is not None and command[0] == "delete" and not selection.name and not selection.pattern:
-        raise CommandFailed(Exit.USAGE, "Error: must specify attribute name or pattern to delete")
+        raise CommandFailed(Exit.USAGE, "Say what to delete, with --name or --pattern")
     with closing(open_backend(call)) as backend:
         if command is None or command[0] == "query":
             return _query(parsed, output, backend, selection)
@@ -192,7 +205,7 @@ def _build_selection(call: Invocation, parsed: ParsedArgs) -> AttributeSelection
         resource = parsed.get_text("promotion") or call.environ.get("OCF_RESOURCE_INSTANCE", "")
         if not resource:
             raise CommandFailed(
-                Exit.USAGE, "-p/--promotion must be called from an OCF resource agent or with a resource ID specified"
+                Exit.USAGE, "Say whose score you mean, with --promotion=RESOURCE: OCF_RESOURCE_INSTANCE is empty"
             )
         name = attributes.promotion_score_name(resource)
         lifetime = lifetime or "reboot"

@@ -4,57 +4,69 @@ from __future__ import annotations
 
 from quorate.model.cib import Cib, CibError, apply_patchset, create_patchset, parse_fragment
 
-from ..command_line.options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
+from ..command_line.options import (
+    APPLICATION_OPTIONS,
+    Example,
+    OptionTable,
+    ParsedArgs,
+    opt,
+    option_group,
+    with_options,
+)
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from .output import serialize
 
 TABLE = OptionTable(
     "crm_diff",
-    "Compare two Pacemaker configurations (in XML format) to produce a custom diff-like output, or apply "
-    "such an output as a patch",
+    "Turn the difference between two CIB files into a patchset, or apply one",
     (
-        opt("o original", "XML is contained in the named file (- for stdin)", "FILE", group="Original XML"),
-        opt("O original-string", "XML is contained in the supplied string", "STRING", group="Original XML"),
-        opt(
-            "n new",
-            "Compare the original XML to the contents of the named file (- for stdin)",
-            "FILE",
-            group="Operation",
+        *option_group(
+            "The starting point",
+            opt("o original", "Start from the CIB in FILE.", "FILE"),
+            opt("O original-string", "Start from the CIB in this argument.", "XML"),
         ),
-        opt(
-            "N new-string",
-            "Compare the original XML with the contents of the supplied string",
-            "STRING",
-            group="Operation",
+        *option_group(
+            "What to print",
+            opt("n new", "Print the patchset that leads to the CIB in FILE.", "FILE"),
+            opt("N new-string", "Print the patchset that leads to the CIB in this argument.", "XML"),
+            opt("p patch", "Print the CIB that results from the patchset in FILE.", "FILE"),
+            opt("s stdin", "Take the one document that no option supplies from a pipe."),
         ),
-        opt(
-            "p patch",
-            "Patch the original XML with the contents of the named file (- for stdin)",
-            "FILE",
-            group="Operation",
+        *option_group(
+            "Version numbers",
+            opt("c cib", "Add a checksum to the patchset. With --patch, refuse a patchset made for another version."),
+            opt(
+                "u no-version",
+                "Disregard admin_epoch, epoch and num_updates, so that the patchset also fits a CIB that has changed "
+                "since.",
+            ),
         ),
-        opt("c cib", "Compare/patch the inputs as a CIB (includes versions details)", group="Additional Options"),
-        opt("s stdin", "Read from standard input what is not given otherwise", group="Additional Options"),
-        opt("u no-version", "Generate the difference without versions details", group="Additional Options"),
         *APPLICATION_OPTIONS,
     ),
+    usage="--original FILE --new FILE|--patch FILE [OPTION ...]",
+    description="The result is printed; no file and no cluster is changed. A comparison exits with 1 if it finds a "
+    "difference. Any FILE may be - for standard input.",
+    examples=(
+        Example(
+            "Save your edits in a form that `cibadmin --patch` takes",
+            "crm_diff --original old.xml --new new.xml --no-version > patch.xml",
+        ),
+        Example("See what the patchset makes of a file", "crm_diff --original old.xml --patch patch.xml"),
+    ),
 )
-
-
-_INPUT_LABELS = {"original": "first XML fragment", "new": "second XML fragment", "patch": "second XML fragment"}
 
 
 @with_options(TABLE)
 def main(call: Invocation, parsed: ParsedArgs) -> int:
     if "cib" in parsed and "no-version" in parsed:
-        raise CommandFailed(Exit.USAGE, "-u/--no-version incompatible with -c/--cib")
-    original = _read_cib(call, parsed, "original", "Could not parse the first XML fragment")
+        raise CommandFailed(Exit.USAGE, "--cib checks the versions that --no-version leaves out: give only one of them")
+    original = _read_cib(call, parsed, "original")
     if "patch" in parsed:
         if "no-version" in parsed:
-            call.print_error("warning: -u/--no-version ignored with -p/--patch")
+            call.print_error("warning: --no-version affects only a comparison, and not --patch")
         return _apply_patch(call, original, _read_input(call, parsed, "patch"), versioned="cib" in parsed)
-    new_cib = _read_cib(call, parsed, "new", "Could not parse the second XML fragment")
+    new_cib = _read_cib(call, parsed, "new")
     omit_version = "no-version" in parsed
     if omit_version:  # make the versions equal, so that they do not count as a difference
         for name in ("admin_epoch", "epoch", "num_updates"):
@@ -77,27 +89,23 @@ def _read_input(call: Invocation, parsed: ParsedArgs, option: str) -> bytes:
     if name is None:
         if "stdin" in parsed:
             return call.read_input()
-        raise CommandFailed(
-            Exit.DATAERR, f"Could not parse the {_INPUT_LABELS[option]}: give it with --{option} or --{option}-string"
-        )
+        raise CommandFailed(Exit.DATAERR, f"A document is missing: give it with --{option} or --{option}-string")
     try:
         return call.read_file(name)
     except OSError as error:
-        raise CommandFailed(
-            Exit.DATAERR, f"Could not parse the {_INPUT_LABELS[option]}: {name}: {error.strerror or error}"
-        ) from None
+        raise CommandFailed(Exit.DATAERR, f"Cannot read --{option} {name}: {error.strerror or error}") from None
 
 
-def _read_cib(call: Invocation, parsed: ParsedArgs, option: str, error_prefix: str) -> Cib:
+def _read_cib(call: Invocation, parsed: ParsedArgs, option: str) -> Cib:
     try:
         return Cib(parse_fragment(_read_input(call, parsed, option)))
     except CibError as error:
-        raise CommandFailed(Exit.DATAERR, f"{error_prefix} ({error})") from None
+        raise CommandFailed(Exit.DATAERR, f"No usable XML in --{option}: {error}") from None
 
 
 def _apply_patch(call: Invocation, original: Cib, patchset_xml: bytes, *, versioned: bool) -> int:
     outcome = apply_patchset(original, patchset_xml, check_version=versioned, adopt_target_version=False)
     if outcome.rc:
-        raise CommandFailed(outcome.rc, f"Could not apply patch: {outcome.message}")
+        raise CommandFailed(outcome.rc, f"The patchset does not fit: {outcome.message}")
     call.out.write(original.serialize(pretty=True).decode())
     return 0

@@ -13,23 +13,41 @@ from collections.abc import Callable
 
 from quorate.model.reports import EXIT_DESCRIPTIONS, exit_name
 
-from ..command_line.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
+from ..command_line.options import (
+    APPLICATION_OPTIONS,
+    OUTPUT_GROUP,
+    OUTPUT_OPTIONS,
+    Example,
+    OptionTable,
+    ParsedArgs,
+    opt,
+    option_group,
+)
 from ..failure import CommandFailed, Exit, exit_description
 from ..invocation import Invocation
 from .output import CommandOutput, with_output
 
 TABLE = OptionTable(
     "crm_error",
-    "crm_error - display name or description of a Pacemaker error code",
+    "Look up what an exit code or error number means",
     (
+        *option_group(
+            "Kind of number",
+            opt("X exit", "NUMBER is what a cluster command left in $?."),
+            opt("r rc", "NUMBER is an errno value, or a code from -1001 down as in Pacemaker's logs."),
+        ),
+        *option_group(
+            OUTPUT_GROUP,
+            opt("n name", "Add the symbol, such as CRM_EX_NOSUCH."),
+            opt("l list", "Print the whole table for this kind of number. So does a call without NUMBER."),
+        ),
         *OUTPUT_OPTIONS,
-        opt("n name", "Show error's name with its description"),
-        opt("l list", "Show all known errors (enabled by default if no rc is specified)"),
-        opt("X exit", "Interpret as exit code rather than legacy function return value"),
-        opt("r rc", "Interpret as return code rather than legacy function return value"),
         *APPLICATION_OPTIONS,
     ),
-    usage="[OPTION?] [-- <rc> [<rc>...]]",
+    usage="[OPTION ...] [--] [NUMBER ...]",
+    description="Without --exit or --rc, NUMBER is an errno value or one of Pacemaker's old codes from 201. Put -- "
+    "before a negative number.",
+    examples=(Example("Find out why a command exited with 105", "crm_error --exit 105"),),
 )
 
 

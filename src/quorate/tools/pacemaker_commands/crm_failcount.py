@@ -8,7 +8,17 @@ from quorate.model.dates.time import parse_interval_ms
 from quorate.model.values import parse_integer
 
 from ..backends import Backend, open_backend
-from ..command_line.options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
+from ..command_line.options import (
+    APPLICATION_OPTIONS,
+    IGNORED_GROUP,
+    OUTPUT_GROUP,
+    Example,
+    OptionTable,
+    ParsedArgs,
+    opt,
+    option_group,
+    with_options,
+)
 from ..commands import attributes
 from ..commands.attributes import AttributeSelection
 from ..failure import CommandFailed, Exit
@@ -18,23 +28,47 @@ from . import crm_resource
 INFINITY = 1_000_000
 TABLE = OptionTable(
     "crm_failcount",
-    "Query or delete resource fail counts",
+    "Count a resource's failures on one node, or reset the count",
     (
-        opt("G query get-value", "Query the current value of the resource's fail count", group="Commands"),
-        opt("D delete delete-attr", "Delete resource's recorded failures", group="Commands"),
-        opt("r resource resource-id", "Name of the resource to use (required)", "ID"),
-        opt("n operation", "Name of operation to use (instead of all operations)", "NAME"),
-        opt("I interval", "If operation is specified, its interval", "TIME"),
-        opt("N node uname", "Use failcount on named node (instead of local node)", "NODE"),
-        opt("U", "Old name of -N", "NODE", hidden=True),
-        opt("v attr-value", "Only 0 has a meaning: delete", "VALUE", hidden=True),
-        opt("i attr-id", "Ignored", "ID", hidden=True),
-        opt("l lifetime", "Ignored", "VALUE", hidden=True),
-        opt("q quiet", "Print only the value (if querying)"),
-        opt("Q", "Old name of -q", hidden=True),
+        *option_group(
+            "Actions",
+            opt("G query get-value", "Print the sum of the selected failures."),
+            opt(
+                "D delete delete-attr",
+                "Forget the selected failures, as `crm_resource --cleanup` does. The resource may then move back.",
+            ),
+            opt("v attr-value", "Same as --delete. VALUE must be 0.", "VALUE", hidden=True),
+        ),
+        *option_group(
+            "Which failures",
+            opt("r resource resource-id", "Those of the resource ID. Every call needs this.", "ID"),
+            opt("N node uname", "Those on NODE. Default: the node where you run this.", "NODE"),
+            opt("n operation", "Only those of one operation, such as start or monitor.", "NAME"),
+            opt(
+                "I interval",
+                "Which recurring --operation is meant, such as 10s. The default, 0, fits start and stop.",
+                "DURATION",
+            ),
+            opt("U", "Same as --node.", "NODE", hidden=True),
+        ),
+        *option_group(
+            OUTPUT_GROUP,
+            opt("q quiet", "Make --query print the bare number, or INFINITY."),
+            opt("Q", "Same as --quiet.", hidden=True),
+        ),
+        *option_group(
+            IGNORED_GROUP,
+            opt("i attr-id", "Fail counts are found by name.", "ID", hidden=True),
+            opt("l lifetime", "Fail counts are always transient.", "VALUE", hidden=True),
+        ),
         *APPLICATION_OPTIONS,
     ),
-    usage="<command> [<options>]",
+    usage="--query|--delete --resource ID [OPTION ...]",
+    description="When the count reaches the resource's migration-threshold, the resource has to leave that node.",
+    examples=(
+        Example("See how often web has failed on n1", "crm_failcount --query --resource web --node n1"),
+        Example("Start again from 0 after a repair", "crm_failcount --delete --resource web --node n1"),
+    ),
 )
 
 
@@ -42,10 +76,10 @@ TABLE = OptionTable(
 def main(call: Invocation, parsed: ParsedArgs) -> int:
     command = parsed.last_of("query", "delete", "attr-value")
     if command is None or (command[0] == "attr-value" and command[1] != "0"):
-        raise CommandFailed(Exit.USAGE, "must specify a command: --query or --delete")
+        raise CommandFailed(Exit.USAGE, "Say what to do, with --query or --delete")
     resource = parsed.get("resource")
     if not resource:
-        raise CommandFailed(Exit.USAGE, "resource name required")
+        raise CommandFailed(Exit.USAGE, "Say whose failures you mean, with --resource")
     interval_ms = parse_interval_ms(parsed.get_text("interval", "0"))
     if interval_ms is None:
         raise CommandFailed(Exit.USAGE, f"--interval {parsed.get_text('interval')!r} is not a time")

@@ -5,29 +5,65 @@ It is a wrapper around crm_attribute, with a different default lifetime.
 
 from __future__ import annotations
 
-from ..command_line.options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
+from ..command_line.options import (
+    APPLICATION_OPTIONS,
+    OUTPUT_GROUP,
+    Example,
+    OptionTable,
+    ParsedArgs,
+    opt,
+    option_group,
+    with_options,
+)
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from . import crm_attribute
 
 TABLE = OptionTable(
     "crm_master",
-    "Query, update, or delete a resource's promotion score. This command is deprecated: use "
-    "crm_attribute with the --promotion option instead.",
+    "Rate a node as a candidate for promotion, as older agents do",
     (
-        opt("G query get-value", "Query the current value of the promotion score", group="Commands"),
-        opt("v update attr-value", "Update the value of the promotion score", "VALUE", group="Commands"),
-        opt("D delete delete-attr", "Delete the promotion score", group="Commands"),
-        opt("N node uname", "Use promotion score on named node (instead of local node)", "NODE"),
-        opt("U", "Old name of -N", "NODE", hidden=True),
-        opt("l lifetime", "Until when should the setting take effect (valid values: reboot, forever)", "VALUE"),
-        opt("i id attr-id", "(Advanced) XML ID used to identify promotion score attribute", "VALUE"),
-        opt("r resource resource-id", "Resource, instead of the one in OCF_RESOURCE_INSTANCE", "ID"),
-        opt("q quiet", "Print only the value (if querying)"),
-        opt("Q", "Old name of -q", hidden=True),
+        *option_group(
+            "Actions",
+            opt("G query get-value", "Print the node's score. This is what happens if you give no action."),
+            opt(
+                "v update attr-value",
+                "Store SCORE. Higher scores are preferred, so this can cause a switchover.",
+                "SCORE",
+            ),
+            opt("D delete delete-attr", "Withdraw the node's score, which can demote its instance."),
+        ),
+        *option_group(
+            "Which score",
+            opt(
+                "r resource resource-id",
+                "That of the primitive ID. An agent may omit this, because OCF_RESOURCE_INSTANCE names it.",
+                "ID",
+            ),
+            opt("N node uname", "That of NODE. Default: the node where you run this.", "NODE"),
+            opt(
+                "l lifetime",
+                "The permanent one (forever, the default), or the one that the node loses when it leaves (reboot).",
+                "LIFETIME",
+            ),
+            opt("i id attr-id", "The one in the nvpair with this id.", "ID"),
+            opt("U", "Same as --node.", "NODE", hidden=True),
+        ),
+        *option_group(
+            OUTPUT_GROUP,
+            opt("q quiet", "Make --query print the bare score."),
+            opt("Q", "Same as --quiet.", hidden=True),
+        ),
         *APPLICATION_OPTIONS,
     ),
-    usage="<command> [options]",
+    usage="[ACTION] [OPTION ...]",
+    description="The score is the node attribute master-RESOURCE. New agents should call `crm_attribute "
+    "--promotion`, whose scores are transient by default.",
+    examples=(
+        Example(
+            "Offer this node's instance of db for promotion", "crm_master --resource db --lifetime reboot --update 100"
+        ),
+    ),
 )
 
 

@@ -17,7 +17,18 @@ from quorate.model.dates.time import parse_interval_ms
 from quorate.model.values import parse_digits
 
 from ..backends import is_offline, open_backend
-from ..command_line.options import APPLICATION_OPTIONS, PACEMAKER_VERSION, OptionTable, ParsedArgs, opt, with_options
+from ..command_line.options import (
+    APPLICATION_OPTIONS,
+    IGNORED_GROUP,
+    OUTPUT_GROUP,
+    PACEMAKER_VERSION,
+    Example,
+    OptionTable,
+    ParsedArgs,
+    opt,
+    option_group,
+    with_options,
+)
 from ..command_line.terminal import BOLD, BOLD_RED, GREEN, RED, YELLOW, colourize, make_colour_rule
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
@@ -55,107 +66,104 @@ _COLOUR_RULES = (
 )
 
 
-_OUTPUT_GROUP, _DISPLAY_GROUP, _ADDITIONAL_GROUP, _DEPRECATED_GROUP = (
-    "Output Options",
-    "Display Options",
-    "Additional Options",
-    "Deprecated Options",
-)
 TABLE = OptionTable(
     "crm_mon",
-    "Provides a summary of cluster's current state.\n\nOutputs varying levels of detail in a number "
-    "of different formats.",
+    "Watch which nodes are up, where resources run and what has failed",
     (
-        opt(
-            "output-as",
-            "Specify output format as one of: console (default), html, text, xml, json",
-            "FORMAT",
-            group=_OUTPUT_GROUP,
+        *option_group(
+            "Once or continuously",
+            opt("1 one-shot", "Print one snapshot and return to the shell."),
+            opt("s simple-status", "Print one line for a monitoring system. Exits with 1 if a service is down."),
+            opt("i interval", "Pause this long between redraws. Default: 5s; minimum: 100ms.", "DURATION"),
+            opt("d daemonize", "Detach from the terminal, and keep rewriting the --output-to file."),
+            opt("p pid-file", "Have --daemonize write its PID to FILE.", "FILE"),
         ),
-        opt("output-to", 'Specify file name for output (or "-" for stdout)', "DEST", group=_OUTPUT_GROUP),
-        opt("html-cgi", "Add CGI headers (requires --output-as=html)", group=_OUTPUT_GROUP),
-        opt(
-            "html-stylesheet", "Link to an external stylesheet (requires --output-as=html)", "URI", group=_OUTPUT_GROUP
+        *option_group(
+            "Show more",
+            opt("r inactive", "Add the resources that run nowhere."),
+            opt("f failcounts", "Add how often each resource has failed on each node."),
+            opt("o operations", "Add the recorded results of starts, stops and monitors."),
+            opt("t timing-details", "Add those results with their times and durations."),
+            opt("A show-node-attributes", "Add each node's attributes, such as promotion scores."),
+            opt("c tickets", "Add the tickets, and whether this site holds them."),
+            opt(
+                "L neg-locations",
+                "Add the bans that keep resources off nodes. PREFIX selects them by id: cli- finds those of "
+                "crm_resource.",
+                "PREFIX",
+                optional=True,
+            ),
+            opt(
+                "m fence-history",
+                "Choose how much fencing is listed. Level 0 hides it. Level 1, the usual view, has what is under "
+                "way, has failed or followed a recent failure. Level 2, or a bare -m, has the latest event of each "
+                "kind, and 3 has every event.",
+                "LEVEL",
+                optional=True,
+            ),
+            opt("R show-detail", "Add internal ids, and give each clone instance its own line."),
+            opt("show-description", "Add the description attribute of each resource.", hidden=True),
+            opt("I include", "Switch on these sections, separated by commas. Their names are below.", "SECTIONS"),
         ),
-        opt("html-title", "Specify a page title (requires --output-as=html)", "TITLE", group=_OUTPUT_GROUP),
-        opt("text-fancy", "Use more highly formatted output", group=_OUTPUT_GROUP, hidden=True),
-        opt("I include", "A list of sections to include in the output", "SECTION(s)", group=_DISPLAY_GROUP),
-        opt("U exclude", "A list of sections to exclude from the output", "SECTION(s)", group=_DISPLAY_GROUP),
-        opt(
-            "node",
-            "Show only what's related to the given node, or to all nodes tagged with the given tag",
-            "NODE",
-            group=_DISPLAY_GROUP,
+        *option_group(
+            "Show less",
+            opt("node", "Leave out the other nodes. NODE may also be a tag.", "NODE"),
+            opt("resource", "Leave out the other resources. RESOURCE may also be a tag.", "RESOURCE"),
+            opt("b brief", "Count the resources of each agent, in place of listing them."),
+            opt("D hide-headers", "Leave out the cluster summary at the top."),
+            opt("Q quiet", "Leave out the times of the last update and change."),
+            opt("U exclude", "Switch off these sections, separated by commas.", "SECTIONS"),
         ),
-        opt(
-            "resource",
-            "Show only what's related to the given resource, or to all resources tagged with the given tag",
-            "RSC",
-            group=_DISPLAY_GROUP,
+        *option_group(
+            OUTPUT_GROUP,
+            opt("n group-by-node", "List under each node what it runs."),
+            opt(
+                "output-as",
+                "Write xml or json for programs, html for a browser, or text. The default, console, equals text.",
+                "FORMAT",
+            ),
+            opt("output-to", "Write the status to FILE, replacing it at each redraw. - is standard output.", "FILE"),
+            opt("html-title", 'Call the HTML page TITLE in place of "Cluster Status".', "TITLE"),
+            opt("html-stylesheet", "Have the HTML page load its CSS from URL.", "URL"),
+            opt("html-cgi", "Print the HTML page once, after the Content-Type line that a web server expects."),
+            opt("h as-html", "Short for --output-as=html --output-to=FILE.", "FILE"),
+            opt("w web-cgi", "Short for --output-as=html --html-cgi."),
+            opt("X as-xml", "Print the XML that older scripts read, whose root element is crm_mon."),
         ),
-        opt("n group-by-node", "Group resources by node", group=_DISPLAY_GROUP),
-        opt("r inactive", "Display inactive resources", group=_DISPLAY_GROUP),
-        opt("f failcounts", "Display resource fail counts", group=_DISPLAY_GROUP),
-        opt("o operations", "Display resource operation history", group=_DISPLAY_GROUP),
-        opt("t timing-details", "Display resource operation history with timing details", group=_DISPLAY_GROUP),
-        opt("c tickets", "Display cluster tickets", group=_DISPLAY_GROUP),
-        opt(
-            "m fence-history",
-            "Show fence history: 0=off, 1=failures and pending (default without option), 2=add successes "
-            "(default without value for option), 3=show full history without reduction to most recent of each flavor",
-            "LEVEL",
-            optional=True,
-            group=_DISPLAY_GROUP,
+        *option_group(
+            "Not available",
+            opt("E external-agent", "Fails. To have a program called on events, configure an alert.", "FILE"),
         ),
-        opt(
-            "L neg-locations",
-            "Display negative location constraints [optionally filtered by id prefix]",
-            "PREFIX",
-            optional=True,
-            group=_DISPLAY_GROUP,
+        *option_group(
+            IGNORED_GROUP,
+            opt("e external-recipient", "Alerts have their own recipients.", "RCPT"),
+            opt("W watch-fencing", "Alerts report fencing."),
+            opt("N disable-ncurses", "For plain output, redirect it or set TERM=dumb."),
+            opt("j pending", "Actions under way are always shown.", hidden=True),
+            opt("text-fancy", "Text has only one layout.", hidden=True),
         ),
-        opt("A show-node-attributes", "Display node attributes", group=_DISPLAY_GROUP),
-        opt("D hide-headers", "Hide all headers", group=_DISPLAY_GROUP),
-        opt("R show-detail", "Show more details (node IDs, individual clone instances)", group=_DISPLAY_GROUP),
-        opt("show-description", "Show resource descriptions", group=_DISPLAY_GROUP, hidden=True),
-        opt("b brief", "Brief output", group=_DISPLAY_GROUP),
-        opt("j pending", "Display pending state (always on)", group=_DISPLAY_GROUP, hidden=True),
-        opt(
-            "s simple-status",
-            "Display the cluster status once as a simple one line output (suitable for nagios)",
-            group=_DISPLAY_GROUP,
-        ),
-        opt("i interval", "Update frequency (default is 5 seconds)", "TIMESPEC", group=_ADDITIONAL_GROUP),
-        opt("1 one-shot", "Display the cluster status once and exit", group=_ADDITIONAL_GROUP),
-        opt("d daemonize", "Run in the background as a daemon. Requires --output-to.", group=_ADDITIONAL_GROUP),
-        opt("p pid-file", "(Advanced) Daemon pid file location", "FILE", group=_ADDITIONAL_GROUP),
-        opt(
-            "E external-agent", "A program to run when resource operations take place", "FILE", group=_ADDITIONAL_GROUP
-        ),
-        opt("e external-recipient", "A recipient for your program", "RCPT", group=_ADDITIONAL_GROUP),
-        opt("W watch-fencing", "Listen for fencing events", group=_ADDITIONAL_GROUP),
-        opt("h as-html", "Write cluster status to the named HTML file", "FILE", group=_DEPRECATED_GROUP),
-        opt(
-            "X as-xml",
-            "Write cluster status as XML to stdout. This will enable one-shot mode.",
-            group=_DEPRECATED_GROUP,
-        ),
-        opt("N disable-ncurses", "Disable the use of ncurses", group=_DEPRECATED_GROUP),
-        opt("w web-cgi", "Web mode with output suitable for CGI", group=_DEPRECATED_GROUP),
-        opt("Q quiet", "Be less descriptive in output.", group="Application Options"),
         *APPLICATION_OPTIONS,
     ),
-    notes="While crm_mon refreshes the screen, you can press the letter of a display option to switch that part on or off.\n"
-    "? shows the keys, q quits crm_mon. With NO_COLOR=1 there are no colours.\n\n"
-    "Sections for --include and --exclude: all, attributes, bans[:PREFIX], counts, dc, default, failcounts, failures, fencing, "
-    "fencing-failed,\nfencing-pending, fencing-succeeded, maint-mode, nodes, none, operations, options, resources, "
-    "stack, summary, tickets, times.\nThe options are applied to the default set of the output format, in the "
-    "order given.",
+    usage="[OPTION ...]",
+    description="The status is redrawn until you quit. XML, JSON and the status of a CIB_file are printed once.",
+    examples=(
+        Example("Take one look, with stopped resources and fail counts", "crm_mon -1 --inactive --failcounts"),
+        Example("Get the status in a script", "crm_mon --output-as=json"),
+    ),
+    notes="Keys:\n"
+    "  While the status is on the screen, the letter of an option such as -r or -f switches that part on\n"
+    "  or off. ? lists the keys, and q quits. NO_COLOR=1 turns colours off.\n\n"
+    "Sections (--include and --exclude apply from left to right):\n"
+    "  at the top  summary, or its parts: stack, dc, times, counts, maint-mode\n"
+    "  state       options, nodes, resources, attributes, tickets, bans[:PREFIX]\n"
+    "  history     failures, failcounts, operations\n"
+    "  fencing     fencing, or its parts: fencing-pending, fencing-failed, fencing-succeeded\n"
+    "  whole sets  all, none, default",
 )
 
 _ONE_SHOT_OPTIONS = ("one-shot", "web-cgi", "html-cgi")
 _CLEAR_SCREEN = "\033[2J\033[H"
-_HELP_BY_KEY = {option.names[0]: option.help_text for option in TABLE.options}
+_HELP_BY_KEY = {option.names[0]: option.summary for option in TABLE.options}
 DEFAULT_REFRESH_MS = 5_000
 
 
@@ -264,7 +272,7 @@ def _fence_level(value: str) -> int:
     if value == "":
         return 2
     if not value.isdecimal() or parse_digits(value) > 3:
-        raise CommandFailed(Exit.USAGE, "Fence history must be 0-3")
+        raise CommandFailed(Exit.USAGE, "--fence-history takes 0, 1, 2 or 3")
     return parse_digits(value)
 
 
@@ -322,7 +330,7 @@ def _show_once(call: Invocation, parsed: ParsedArgs, output_format: str, display
     if output_format == "simple" and output.startswith("CLUSTER WARN"):
         if status.is_service_down:
             return 1  # This is the warning of a monitoring plugin. Pacemaker's own warnings keep their exit code.
-        call.print_error("Error outputting status info from the fencer or CIB")
+        call.print_error(f"{call.name}: the status has a warning; `crm_mon -1` shows the details")
     return 0
 
 
@@ -360,7 +368,7 @@ def _daemonize(call: Invocation, parsed: ParsedArgs) -> None:
     /dev/null.
     """
     if not (parsed.get("output-to") or parsed.get("as-html")):
-        raise CommandFailed(Exit.USAGE, "--daemonize requires at least one of --output-to and --external-agent")
+        raise CommandFailed(Exit.USAGE, "--daemonize needs a file to write to: add --output-to")
     if os.fork():
         os._exit(0)
     os.setsid()

@@ -9,40 +9,60 @@ from lxml import etree
 from quorate.model.values import parse_digits
 
 from ..backends import Backend, open_backend
-from ..command_line.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
+from ..command_line.options import (
+    APPLICATION_OPTIONS,
+    IGNORED_GROUP,
+    OUTPUT_OPTIONS,
+    Example,
+    OptionTable,
+    ParsedArgs,
+    opt,
+    option_group,
+    with_options,
+)
 from ..commands import nodes
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from .output import CommandOutput, run_with_output
 
 API_VERSION = "2.32"  # the first version of the XML output schema that covers this command
-_COMMAND_GROUP, _ADDITIONAL_GROUP = "Commands", "Additional Options"
 TABLE = OptionTable(
     "crm_node",
-    "crm_node - Tool for displaying low-level node information",
+    "Ask this node about its identity, its partition and quorum",
     (
+        *option_group(
+            "This node",
+            opt("n name", "Print its node name, which can differ from the host name."),
+            opt("i cluster-id", "Print its numeric node id."),
+            opt("q quorum", "Print whether it has quorum, as 1 or 0. Both answers exit with 0."),
+        ),
+        *option_group(
+            "All nodes",
+            opt("p partition", "Print on one line the nodes that this one is in contact with, and itself."),
+            opt("l list", "Print a line for each cluster node: its id, its name, and `member` or `lost`."),
+            opt("N name-for-id", "Translate a numeric node id into a name.", "ID"),
+        ),
+        *option_group(
+            "Removing a node",
+            opt(
+                "R remove",
+                "Erase an offline node's entries in the CIB. It keeps its vote until you run `quorate node remove NAME`.",
+                "NAME",
+            ),
+            opt("f force", "Make --remove skip the check for signs that the node is alive."),
+        ),
+        *option_group(
+            IGNORED_GROUP,
+            opt("Q quiet", "The answers are bare values anyway."),
+            opt("C corosync", "The engine is chosen in quorate.toml.", hidden=True),
+        ),
         *OUTPUT_OPTIONS,
-        opt("i cluster-id", "Display this node's cluster id", group=_COMMAND_GROUP),
-        opt("l list", "Display all known members (past and present) of this cluster", group=_COMMAND_GROUP),
-        opt("n name", "Display the name used by the cluster for this node", group=_COMMAND_GROUP),
-        opt("p partition", "Display the members of this partition", group=_COMMAND_GROUP),
-        opt("q quorum", "Display a 1 if our partition has quorum, 0 if not", group=_COMMAND_GROUP),
-        opt(
-            "N name-for-id",
-            "Display the name used by the cluster for the node with the specified ID",
-            "ID",
-            group=_COMMAND_GROUP,
-        ),
-        opt(
-            "R remove",
-            "(Advanced) Remove the (stopped) node with the specified name from the configuration and status",
-            "NAME",
-            group=_COMMAND_GROUP,
-        ),
-        opt("C corosync", "Accepted for compatibility", group=_ADDITIONAL_GROUP, hidden=True),
-        opt("f force", "Remove the node even if it cannot be known that it is stopped", group=_ADDITIONAL_GROUP),
-        opt("Q quiet", "Be less descriptive in output.", group="Application Options"),
         *APPLICATION_OPTIONS,
+    ),
+    usage="ACTION [OPTION ...]",
+    examples=(
+        Example("See which nodes are members", "crm_node --list"),
+        Example("Test for quorum in a script", "crm_node --quorum"),
     ),
 )
 

@@ -26,7 +26,17 @@ from quorate.tools.report import collection
 from quorate.tools.report.collection import MASKED_NAMES_FILE, masked_counts_by_name, merge_logs
 
 from ..cluster.peer_requests import ask_peers
-from ..command_line.options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
+from ..command_line.options import (
+    APPLICATION_OPTIONS,
+    IGNORED_GROUP,
+    OUTPUT_GROUP,
+    Example,
+    OptionTable,
+    ParsedArgs,
+    opt,
+    option_group,
+    with_options,
+)
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from . import execute
@@ -145,33 +155,57 @@ def write_archive(path: str, files: ContentByFileName, mtime: int) -> None:
 COLLECT_TIMEOUT_SECONDS = 120.0
 TABLE = OptionTable(
     "crm_report",
-    "Create archive of everything needed when reporting cluster problems",
+    "Gather the logs and state of all nodes, to investigate an incident",
     (
-        opt(
-            "f from",
-            "time prior to problems beginning (as 2026-11-21 13:05:00, 13:05, yesterday 18:00, or a span before now as 2h)",
-            "TIME",
+        *option_group(
+            "Which period",
+            opt(
+                "f from",
+                "Begin at TIME: '2026-11-21 13:05:00', 13:05, 'yesterday 18:00', or 2h for two hours ago. Every call "
+                "needs this.",
+                "TIME",
+            ),
+            opt("t to", "Leave out what happened after TIME. Without it, the period reaches to the present.", "TIME"),
         ),
-        opt("t to", "time at which all problems were resolved (default: now)", "TIME"),
-        opt("n nodes", "only these nodes (may be given several times)", "NODES"),
-        opt("M", "do not collect the nodes' logs"),
-        opt("l logfile", "additional log file to collect on every node (may be given several times)", "FILE"),
-        opt("p", "additional regular expression for names whose values are masked", "PATT"),
-        opt("L", "additional regular expression for log lines to list in analysis.txt", "PATT"),
-        opt("S single-node", "only this node"),
-        opt("d as-directory", "leave the result as a directory instead of an archive"),
-        opt("dest", "directory or file name of the result, without its extension", "DEST"),
-        opt("Q quiet", "print the name of the result only"),
-        opt("c cluster", "ignored: there is one kind of cluster", "TYPE", hidden=True),
-        opt("C corosync", "ignored", hidden=True),
-        opt("u user", "ignored: nothing is done by ssh", "USER", hidden=True),
-        opt("e rsh", "ignored: nothing is done by ssh", "COMMAND", hidden=True),
-        opt("D max-depth", "ignored", "N", hidden=True),
-        opt("sos-mode", "as --single-node --as-directory", hidden=True),
+        *option_group(
+            "What to gather",
+            opt("n nodes", "Ask just these nodes. Separate them with spaces, or repeat the option.", "NODES"),
+            opt("S single-node", "Gather on this machine, without asking any other."),
+            opt(
+                "l logfile",
+                "Fetch FILE from each node too, such as an application's log. Repeat it for more files.",
+                "FILE",
+            ),
+            opt("M", "Leave out the cluster's own logs and recordings."),
+            opt("p", "Also mask each value whose name fits REGEX.", "REGEX"),
+            opt("L", "Also quote in analysis.txt each log line that fits REGEX.", "REGEX"),
+            opt("sos-mode", "Short for --single-node --as-directory.", hidden=True),
+        ),
+        *option_group(
+            OUTPUT_GROUP,
+            opt(
+                "dest",
+                "Write DEST.tar.bz2, which must be new. If DEST is a directory, the report gets a dated name inside "
+                "it.",
+                "DEST",
+            ),
+            opt("d as-directory", "Write plain files, and skip the packing."),
+            opt("Q quiet", "Print just the report's path, for scripts."),
+        ),
+        *option_group(
+            IGNORED_GROUP,
+            opt("c cluster", "The engine is known from quorate.toml.", "TYPE", hidden=True),
+            opt("C corosync", "The engine is known from quorate.toml.", hidden=True),
+            opt("u user", "Nothing logs in to other nodes.", "USER", hidden=True),
+            opt("e rsh", "Nothing logs in to other nodes.", "COMMAND", hidden=True),
+            opt("D max-depth", "No directories are searched for logs.", "N", hidden=True),
+        ),
         *APPLICATION_OPTIONS,
     ),
-    usage="--from TIME [options] [DEST]",
-    notes="Examples:\n  crm_report -f '2026-11-21 13:05:00' -t '2026-11-21 14:00:00' outage\n  crm_report -f 2h",
+    usage="--from TIME [OPTION ...] [DEST]",
+    description="The nodes send their data over the cluster's own links, without ssh, and mask passwords first. "
+    "Begin with analysis.txt in the result.",
+    examples=(Example("Pack the last two hours into outage.tar.bz2", "crm_report --from 2h outage"),),
 )
 
 

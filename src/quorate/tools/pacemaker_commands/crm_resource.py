@@ -6,6 +6,7 @@ handlers are in `resource_lists`, `resource_changes` and `resource_agents`.
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Callable
 
 from quorate.core.scheduler import WorkingSet
@@ -98,21 +99,20 @@ def _run(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
     operation, value = command
     resource_id = parsed.get_text("resource")
     if parsed.positionals and operation not in _OPERATIONS_WITH_OVERRIDES:
-        listing = "".join(
-            f"\n[{position} of {len(parsed.positionals)}] {arg}" for position, arg in enumerate(parsed.positionals, 1)
-        )
-        raise CommandFailed(Exit.USAGE, f"non-option ARGV-elements:{listing}")
+        raise CommandFailed(Exit.USAGE, f"These arguments belong to no option: {shlex.join(parsed.positionals)}")
     if any(option in parsed for option in _AGENT_OPTIONS):
         if resource_id:
-            raise CommandFailed(Exit.USAGE, "--resource cannot be used with --class, --agent, and --provider")
+            raise CommandFailed(
+                Exit.USAGE, "A configured resource has its own agent: give either --resource, or --class and --agent"
+            )
         if operation not in ("validate", *AGENT_ACTION_BY_OPTION):
             raise CommandFailed(
-                Exit.USAGE, "--class, --agent, and --provider can only be used with --validate and --force-*"
+                Exit.USAGE, "This action calls no agent. To test the one that you named, use --validate"
             )
     if operation == "clear" and not resource_id and "expired" in parsed:
         return resource_changes.clear_expired_moves_and_bans(call, output, parsed.get("node"))
     if not resource_id and operation not in _OPERATIONS_WITHOUT_RESOURCE:
-        raise CommandFailed(Exit.USAGE, "Must supply a resource id with -r")
+        raise CommandFailed(Exit.USAGE, f"--{operation} needs --resource")
     if operation in ("list-standards", "list-ocf-providers", "list-agents", "list-ocf-alternatives", "show-metadata"):
         return resource_agents.show_agent_info(call, output, operation, value)
     if operation == "list-options":
@@ -162,7 +162,7 @@ def _clear_history(context: OperationContext) -> int:
         node = constraints.require_node(ws, node)
     if not context.backend.live:
         context.call.print_error(
-            f"Dry run: skipping clean-up of {name or 'all resources'} on {node or 'all nodes'} due to CIB_file"
+            f"Nothing was changed: only a running cluster can clean up {name or 'all resources'} on {node or 'all nodes'}"
         )
         return 0
     operation = context.parsed.get("operation")
@@ -206,7 +206,7 @@ def _report_cleanup(context: OperationContext, ws: WorkingSet, targets: list[str
 
 def _fail_resource(context: OperationContext) -> int:
     if context.node is None and not context.backend.live:
-        raise CommandFailed(Exit.USAGE, "Must supply a node name with -N")
+        raise CommandFailed(Exit.USAGE, "--fail needs --node when it works on a file")
     ws = context.load_working_set_with_state()
     rsc = resources.require_resource(ws, context.resource_id)
     node = context.node
@@ -320,7 +320,7 @@ def _agent_handler(operation: str) -> Callable[[OperationContext], int]:
 
 def _show_digests(context: OperationContext) -> int:
     if context.node is None:
-        raise CommandFailed(Exit.USAGE, "Must supply a node name with -N for --digests")
+        raise CommandFailed(Exit.USAGE, "--digests needs --node, because parameters can differ between nodes")
     overrides = resource_agents.parse_overrides(context.parsed.positionals)
     return resource_agents.show_digests(
         context.output, context.load_working_set(), context.resource_id, context.node, overrides

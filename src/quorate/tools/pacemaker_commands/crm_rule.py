@@ -13,23 +13,46 @@ from quorate.model.rules import RuleInput, date_limits, evaluate_rule
 from quorate.model.rules.date_spec import compare_to_spec
 
 from ..backends import open_backend
-from ..command_line.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
+from ..command_line.options import (
+    APPLICATION_OPTIONS,
+    OUTPUT_OPTIONS,
+    Example,
+    OptionTable,
+    ParsedArgs,
+    opt,
+    option_group,
+)
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from .output import CommandOutput, with_output
 
 TABLE = OptionTable(
     "crm_rule",
-    "evaluate rules from the Pacemaker configuration",
+    "Test whether a time-based rule applies at a given moment",
     (
-        *OUTPUT_OPTIONS,
-        opt("c check", "Check whether a rule is in effect", group="Modes (mutually exclusive)"),
-        opt("X xml-text", "Use argument for XML (or stdin if '-')", "XML", group="Data"),
-        opt("d date", "Whether the rule is in effect on a given date", "DATE", group="Additional Options"),
-        opt(
-            "r rule", "The ID of the rule to check (may be specified multiple times)", "ID", group="Additional Options"
+        *option_group(
+            "What to test",
+            opt("c check", "Evaluate the rules. This is the only action, but you have to give it."),
+            opt(
+                "r rule",
+                "Evaluate the rule element with this id. Repeat it for more: the last one that does not apply sets "
+                "the exit code.",
+                "ID",
+            ),
+            opt("d date", "Pretend that it is DATE, such as '2030-06-01 12:00:00'.", "DATE"),
+            opt("X xml-text", "Look for the rules in this CIB, and not in the cluster's. Give - to pipe it in.", "XML"),
         ),
+        *OUTPUT_OPTIONS,
         *APPLICATION_OPTIONS,
+    ),
+    usage="--check --rule ID [OPTION ...]",
+    description="The rule must consist of one date expression. The exit code is 0 if it applies, 110 if its time is "
+    "over, 111 if its time is still to come, and 113 if it does not apply for another reason.",
+    examples=(
+        Example(
+            "See whether the rule office-hours covers a Monday morning",
+            "crm_rule --check --rule office-hours --date '2030-06-03 10:00:00'",
+        ),
     ),
 )
 
@@ -37,10 +60,10 @@ TABLE = OptionTable(
 @with_output(TABLE)
 def main(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
     if "check" not in parsed:
-        raise CommandFailed(Exit.USAGE, "No mode operation given: use --check")
+        raise CommandFailed(Exit.USAGE, "Add --check to evaluate a rule")
     rule_ids = parsed.get_all("rule")
     if not rule_ids:
-        raise CommandFailed(Exit.USAGE, "--check requires use of --rule=")
+        raise CommandFailed(Exit.USAGE, "Say which rule you mean, with --rule")
     root = _load_cib(call, parsed, output)
     now = _evaluation_time(call, parsed)
     exit_code = 0  # the exit code of the last rule that is not in effect

@@ -18,47 +18,68 @@ from quorate.model.cib import Cib, CibError, create_patchset, parse_fragment
 from quorate.model.text.escaping import escape_one_line, escape_xml
 
 from ..backends import Backend, open_backend, shadow_path
-from ..command_line.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
+from ..command_line.options import (
+    APPLICATION_OPTIONS,
+    OUTPUT_OPTIONS,
+    Example,
+    OptionTable,
+    ParsedArgs,
+    opt,
+    option_group,
+)
 from ..commands import cib as cib_commands
 from ..failure import CommandFailed, Exit, errno_text
 from ..invocation import Invocation, read_bounded, write_private_file
 from .output import CommandOutput, serialize, with_output
 
-_QUERY_GROUP, _COMMAND_GROUP, _ADDITIONAL_GROUP = "Queries", "Commands", "Additional Options"
 TABLE = OptionTable(
     "crm_shadow",
-    "perform Pacemaker configuration changes in a sandbox\n\nThis command sets up an environment in which "
-    "configuration tools (cibadmin,\ncrm_resource, etc.) work offline instead of against a live cluster, allowing\n"
-    "changes to be previewed and tested for side effects.",
+    "Draft several changes in a copy of the CIB, then apply them in one step",
     (
-        opt("w which", "Indicate the active shadow copy", group=_QUERY_GROUP),
-        opt("p display", "Display the contents of the active shadow copy", group=_QUERY_GROUP),
-        opt("d diff", "Display the changes in the active shadow copy", group=_QUERY_GROUP),
-        opt("F file", "Display the location of the active shadow copy file", group=_QUERY_GROUP),
-        opt("E edit", "Edit the contents of the active shadow copy with your favorite $EDITOR", group=_QUERY_GROUP),
-        opt(
-            "c create", "Create the named shadow copy of the active cluster configuration", "NAME", group=_COMMAND_GROUP
+        *option_group(
+            "Begin a draft",
+            opt("c create", "Copy the cluster's CIB to the new shadow NAME.", "NAME"),
+            opt("e create-empty", "Begin the shadow NAME with no nodes and no resources.", "NAME"),
+            opt("v validate-with", "Have --create-empty declare SCHEMA, such as pacemaker-3.9.", "SCHEMA"),
+            opt("r reset", "Throw away the edits in NAME, and copy the cluster's CIB again.", "NAME"),
+            opt("s switch", "Resume work on the existing shadow NAME.", "NAME"),
+            opt("b batch", "Print the `export` line for your own shell, in place of opening one."),
         ),
-        opt(
-            "e create-empty",
-            "Create the named shadow copy with an empty cluster configuration",
-            "NAME",
-            group=_COMMAND_GROUP,
+        *option_group(
+            "Work on the draft that CIB_shadow names",
+            opt("w which", "Print what it is called."),
+            opt("F file", "Print the path where it is stored."),
+            opt("p display", "Print all of its XML."),
+            opt("d diff", "Print how it differs from the cluster's CIB. Exits with 1 if it does."),
+            opt("E edit", "Open its file in $EDITOR, or else in vi."),
         ),
-        opt("C commit", "Upload the contents of the named shadow copy to the cluster", "NAME", group=_COMMAND_GROUP),
-        opt("D delete", "Delete the contents of the named shadow copy", "NAME", group=_COMMAND_GROUP),
-        opt(
-            "r reset", "Recreate named shadow copy from the active cluster configuration", "NAME", group=_COMMAND_GROUP
+        *option_group(
+            "Finish",
+            opt(
+                "C commit",
+                "Make NAME the cluster's configuration, even without quorum. Changes that others made meanwhile are "
+                "lost. Needs --force.",
+                "NAME",
+            ),
+            opt("a all", "Make --commit send the draft's status section too."),
+            opt("D delete", "Remove the file of NAME. Needs --force.", "NAME"),
+            opt("f force", "Confirm --commit or --delete, or let a new shadow overwrite one of the same name."),
         ),
-        opt("s switch", "(Advanced) Switch to the named shadow copy", "NAME", group=_COMMAND_GROUP),
-        opt("f force", "(Advanced) Force the action to be performed", group=_ADDITIONAL_GROUP),
-        opt("b batch", "(Advanced) Don't spawn a new shell", group=_ADDITIONAL_GROUP),
-        opt("a all", "(Advanced) Upload entire CIB, including status, with --commit", group=_ADDITIONAL_GROUP),
-        opt("v validate-with", "(Advanced) Create an older configuration version", "SCHEMA", group=_ADDITIONAL_GROUP),
         *OUTPUT_OPTIONS,
         *APPLICATION_OPTIONS,
     ),
-    usage="<query>|<command> [options]",
+    usage="ACTION [OPTION ...]",
+    description="While the variable CIB_shadow names a copy, the other commands read and change that copy, and no "
+    "service is affected. At a terminal, the actions that begin a draft open a shell with that variable "
+    "set.",
+    examples=(
+        Example("Begin a draft", "crm_shadow --create draft --batch"),
+        Example(
+            "Change it, while the cluster stays as it is",
+            "CIB_shadow=draft crm_resource --resource web --move --node n2",
+        ),
+        Example("Apply it", "crm_shadow --commit draft --force"),
+    ),
 )
 _COMMANDS = (
     "which",
@@ -79,7 +100,7 @@ _COMMANDS = (
 def main(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
     command = parsed.last_of(*_COMMANDS)
     if command is None:
-        raise CommandFailed(Exit.USAGE, "Must specify a query or command option: see --help")
+        raise CommandFailed(Exit.USAGE, "Say what to do, such as --create NAME or --diff: see --help")
     if parsed.positionals:
         raise CommandFailed(Exit.USAGE, f"Unexpected arguments: {' '.join(parsed.positionals)}")
     operation, shadow_name = command
@@ -90,7 +111,7 @@ def main(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
         return _create(call, parsed, output, path)
     if operation == "switch":
         _check_exists(path, shadow_name)
-        return _enter_shadow(call, parsed, output, shadow_name, "To switch to the named shadow instance")
+        return _enter_shadow(call, parsed, output, shadow_name, f"To work on {shadow_name}")
     if operation == "delete":
         return _delete(call, parsed, output, shadow_name, path)
     return _commit(call, parsed, output, shadow_name, path)
@@ -231,7 +252,7 @@ def _enter_shadow(call: Invocation, parsed: ParsedArgs, output: CommandOutput, n
             output, f"{intro}, enter the following into your shell:\n\texport CIB_shadow={shlex.quote(name)}"
         )
         return 0
-    output.print_line(f"Setting up shadow instance '{name}'; press Ctrl+D to leave it")
+    output.print_line(f"Commands in this shell work on the shadow '{name}'. Leave it with `exit`.")
     shell = call.environ.get("SHELL") or "/bin/sh"
     # keep rc files from changing the prompt
     shell_flags = ["--norc", "--noprofile"] if os.path.basename(shell) == "bash" else []
@@ -248,7 +269,7 @@ def _delete(call: Invocation, parsed: ParsedArgs, output: CommandOutput, name: s
     if call.environ.get("CIB_shadow") != name:
         return 0
     if call.environ.get("PS1") == _prompt(name):
-        _print_instruction(output, "Press Ctrl+D to exit the crm_shadow shell")
+        _print_instruction(output, "This shell still points at the deleted shadow. Leave it with `exit`.")
     else:
         line = (
             "Remember to unset the CIB_shadow variable by entering the following into your shell:\n\tunset CIB_shadow"

@@ -24,7 +24,18 @@ from quorate.model.values import parse_digits
 from quorate.model.words import in_words
 
 from ..command_line.cib_text import parse_cib_root
-from ..command_line.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
+from ..command_line.options import (
+    APPLICATION_OPTIONS,
+    IGNORED_GROUP,
+    OUTPUT_GROUP,
+    OUTPUT_OPTIONS,
+    Example,
+    OptionTable,
+    ParsedArgs,
+    opt,
+    option_group,
+    with_options,
+)
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..simulate import summary as simulate_summary
@@ -32,81 +43,84 @@ from ..simulate import xml as simulate_xml
 from ..simulate.injection import inject_events, parse_operation_spec
 from .output import CommandOutput, run_with_output
 
-_OPERATION_GROUP, _EVENT_GROUP, _ARTIFACT_GROUP, _DATA_GROUP = (
-    "Operations",
-    "Synthetic cluster events",
-    "Artifact options",
-    "Data sources",
-)
 TABLE = OptionTable(
     "crm_simulate",
-    "Simulate a Pacemaker cluster's response to events",
+    "Predict what the cluster would do, now or after a failure",
     (
+        *option_group(
+            "Which CIB",
+            opt("L live-check", "Start from the cluster's present state. So does a call that names no source."),
+            opt("x xml-file", "Start from FILE, such as a saved scheduler input.", "FILE"),
+            opt("p xml-pipe", "Start from a CIB that is piped in."),
+        ),
+        *option_group(
+            "How far to go",
+            opt("R run", "Print the plan: what would start, stop, move or be fenced."),
+            opt("S simulate", "Print the plan, its steps in order, and the status after the last step."),
+            opt(
+                "X in-place",
+                "Simulate, then overwrite --xml-file with the outcome, so that the next call continues from there.",
+            ),
+        ),
+        *option_group(
+            "What to assume",
+            opt("f node-fail", "NODE was lost unexpectedly, and its resources may still be running.", "NODE"),
+            opt("d node-down", "NODE has left cleanly, and runs nothing.", "NODE"),
+            opt("u node-up", "NODE has joined. An unknown name adds a node.", "NODE"),
+            opt(
+                "i op-inject",
+                "An operation has just returned RESULT. web_monitor_10000@n1=7 means that web's monitor with an "
+                "interval of 10000 ms exited with 7 on n1.",
+                "RESULT",
+            ),
+            opt(
+                "F op-fail",
+                "A step of the plan will return RESULT, such as web_start_0@n2=1. Use it with --simulate.",
+                "RESULT",
+            ),
+            opt("q quorum", "The partition is quorate (true) or is not (false).", "BOOLEAN"),
+            opt("w watchdog", "The property have-watchdog has this value.", "BOOLEAN"),
+            opt(
+                "t set-datetime",
+                "The clock shows DATE, such as '2030-06-01 12:00:00'. Rules and failure timeouts depend on it.",
+                "DATE",
+            ),
+            opt("g ticket-grant", "This site holds TICKET.", "TICKET"),
+            opt("r ticket-revoke", "This site has lost TICKET, so its loss-policy applies.", "TICKET"),
+            opt("b ticket-standby", "TICKET is suspended, so its resources stop without fencing.", "TICKET"),
+            opt("e ticket-activate", "TICKET is no longer suspended.", "TICKET"),
+        ),
+        *option_group(
+            "Files to write",
+            opt("I save-input", "Write the CIB that the scheduler gets, with your assumptions in it.", "FILE"),
+            opt("O save-output", "Write the CIB as it would be after the plan.", "FILE"),
+            opt("G save-graph", "Write the plan's actions and their prerequisites as XML.", "FILE"),
+            opt("D save-dotfile", "Write the plan as a drawing for Graphviz.", "FILE"),
+            opt("a all-actions", "Make --save-dotfile also draw the actions that are not needed."),
+        ),
+        *option_group(
+            "Measure the scheduler",
+            opt("P profile", "Print the CPU time that planning takes for each DIR/*.xml, and do nothing else.", "DIR"),
+            opt("N repeat", "Make --profile plan each file N times, and print the sum.", "N"),
+        ),
+        *option_group(
+            OUTPUT_GROUP,
+            opt("s show-scores", "Add each resource's score on each node, which explains the placement."),
+            opt("U show-utilization", "Add the nodes' capacities before and after the placement."),
+            opt("A show-attrs", "Add each node's attributes to the initial status."),
+            opt("c show-failcounts", "Add the failures of each resource to the initial status."),
+            opt("Q quiet", "Leave out the status and the plan. Scores and capacities that you ask for remain."),
+            opt("json", "Print the actions, reasons and scores as one JSON document."),
+        ),
+        *option_group(IGNORED_GROUP, opt("j pending", "Actions under way are always shown.", hidden=True)),
         *OUTPUT_OPTIONS,
-        opt(
-            "R run",
-            "Process the supplied input and show what actions the cluster will take in response",
-            group=_OPERATION_GROUP,
-        ),
-        opt(
-            "S simulate",
-            "Like --run, but also simulate taking those actions and show the resulting new status",
-            group=_OPERATION_GROUP,
-        ),
-        opt("X in-place", "Like --simulate, but also store the results back to the input file", group=_OPERATION_GROUP),
-        opt("A show-attrs", "Show node attributes", group=_OPERATION_GROUP),
-        opt("c show-failcounts", "Show resource fail counts", group=_OPERATION_GROUP),
-        opt("s show-scores", "Show assignment scores", group=_OPERATION_GROUP),
-        opt("U show-utilization", "Show utilization information", group=_OPERATION_GROUP),
-        opt(
-            "P profile",
-            "Process all the XML files in the named directory to create profiling data",
-            "DIR",
-            group=_OPERATION_GROUP,
-        ),
-        opt("N repeat", "With --profile, repeat each test N times and print timings", "N", group=_OPERATION_GROUP),
-        opt("j pending", "Display pending state if record-pending is enabled", group=_OPERATION_GROUP, hidden=True),
-        opt("u node-up", "Simulate bringing a node online", "NODE", group=_EVENT_GROUP),
-        opt("d node-down", "Simulate taking a node offline", "NODE", group=_EVENT_GROUP),
-        opt("f node-fail", "Simulate a node failing", "NODE", group=_EVENT_GROUP),
-        opt(
-            "i op-inject",
-            "Generate a failure for the cluster to react to in the simulation: RESOURCE_TASK_INTERVALMS@NODE=RC",
-            "OPSPEC",
-            group=_EVENT_GROUP,
-        ),
-        opt(
-            "F op-fail",
-            "If the specified task occurs during the simulation, have it fail with return code RC: "
-            "RESOURCE_TASK_INTERVALMS@NODE=RC",
-            "OPSPEC",
-            group=_EVENT_GROUP,
-        ),
-        opt("t set-datetime", "Set date/time (ISO 8601 format)", "DATETIME", group=_EVENT_GROUP),
-        opt("q quorum", "Set to '1' (or 'true') to indicate cluster has quorum", "QUORUM", group=_EVENT_GROUP),
-        opt(
-            "w watchdog",
-            "Set to '1' (or 'true') to indicate cluster has an active watchdog device",
-            "DEVICE",
-            group=_EVENT_GROUP,
-        ),
-        opt("g ticket-grant", "Simulate granting a ticket", "TICKET", group=_EVENT_GROUP),
-        opt("r ticket-revoke", "Simulate revoking a ticket", "TICKET", group=_EVENT_GROUP),
-        opt("b ticket-standby", "Simulate making a ticket standby", "TICKET", group=_EVENT_GROUP),
-        opt("e ticket-activate", "Simulate activating a ticket", "TICKET", group=_EVENT_GROUP),
-        opt("I save-input", "Save the input configuration to the named file", "FILE", group=_ARTIFACT_GROUP),
-        opt("O save-output", "Save the output configuration to the named file", "FILE", group=_ARTIFACT_GROUP),
-        opt("G save-graph", "Save the transition graph (XML format) to the named file", "FILE", group=_ARTIFACT_GROUP),
-        opt(
-            "D save-dotfile", "Save the transition graph (DOT format) to the named file", "FILE", group=_ARTIFACT_GROUP
-        ),
-        opt("a all-actions", "Display all possible actions in DOT graph", group=_ARTIFACT_GROUP),
-        opt("L live-check", "Connect to CIB manager and use the current CIB contents as input", group=_DATA_GROUP),
-        opt("x xml-file", "Retrieve XML from the named file", "FILE", group=_DATA_GROUP),
-        opt("p xml-pipe", "Retrieve XML from stdin", group=_DATA_GROUP),
-        opt("Q quiet", "Display only essential output", group=_DATA_GROUP),
-        opt("json", "Display the decisions as JSON", group=_DATA_GROUP),
         *APPLICATION_OPTIONS,
+    ),
+    usage="[OPTION ...]",
+    description="The scheduler runs on a copy of the CIB. No agent is called, and the cluster is not changed.",
+    examples=(
+        Example("See what would happen if n1 crashed now", "crm_simulate --live-check --simulate --node-fail n1"),
+        Example("See the scores behind the present placement", "crm_simulate --live-check --show-scores"),
     ),
 )
 ERRORS_SHOWN_MAX = 10
@@ -214,10 +228,7 @@ def _simulated_time(call: Invocation, parsed: ParsedArgs, root: etree._Element) 
 def _run(simulation: _Simulation) -> int:
     parsed, call, root = simulation.parsed, simulation.call, simulation.root
     if root.get("validate-with") == "none" and simulation.is_verbose:
-        call.print_error(
-            'Schema validation of configuration is disabled (support for validate-with set to "none" is deprecated '
-            "and will be removed in a future release)"
-        )
+        call.print_error('warning: this CIB has validate-with="none"; name a schema there, such as pacemaker-3.9')
     if simulation.time_notice:
         simulation.print_line(simulation.time_notice)
     if simulation.is_verbose:

@@ -11,7 +11,16 @@ from contextlib import closing
 from quorate.model.values import is_true
 
 from ..backends import open_backend
-from ..command_line.options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
+from ..command_line.options import (
+    APPLICATION_OPTIONS,
+    OUTPUT_GROUP,
+    Example,
+    OptionTable,
+    ParsedArgs,
+    opt,
+    option_group,
+    with_options,
+)
 from ..commands.nodes import confirm_standby
 from ..failure import CommandFailed, Exit, NoSuchNode
 from ..invocation import Invocation
@@ -19,21 +28,47 @@ from . import crm_attribute
 
 TABLE = OptionTable(
     "crm_standby",
-    "Query, enable, or disable standby mode for a node. Nodes in standby mode may not host cluster resources.",
+    "Move all resources off a node, or let it run them again",
     (
-        opt("G query get-value", "Query the current value of standby mode (on/off)", group="Commands"),
-        opt("v update attr-value", "Update the value of standby mode (on/off)", "VALUE", group="Commands"),
-        opt("D delete delete-attr", "Let standby mode use default value", group="Commands"),
-        opt("N node uname", "Operate on the named node instead of the current one", "NODE"),
-        opt("U", "Old name of -N", "NODE", hidden=True),
-        opt("l lifetime", "Until when should the setting take effect (valid values: reboot, forever)", "VALUE"),
-        opt("i id attr-id", "(Advanced) XML ID used to identify standby attribute", "VALUE"),
-        opt("q quiet", "Print only the standby status (if querying)"),
-        opt("Q", "Old name of -q", hidden=True),
-        opt("force", "Do not ask for confirmation if this leaves a service stopped"),
+        *option_group(
+            "Actions",
+            opt(
+                "G query get-value",
+                "Print the node's standby attribute, or `off` if it has none. This is what happens if you give no "
+                "action.",
+            ),
+            opt("v update attr-value", "Begin standby with `on`, or end it with `off`.", "VALUE"),
+            opt(
+                "D delete delete-attr",
+                "End standby by removing the attribute. Without --lifetime, both kinds are removed.",
+            ),
+            opt("force", "Skip the question that a terminal gets when a service would have nowhere to run."),
+        ),
+        *option_group(
+            "Which attribute",
+            opt("N node uname", "That of NODE. Default: the node where you run this.", "NODE"),
+            opt(
+                "l lifetime",
+                "The permanent one (forever, the default of --update), or the one that the node loses when it leaves "
+                "(reboot).",
+                "LIFETIME",
+            ),
+            opt("i id attr-id", "The one in the nvpair with this id.", "ID"),
+            opt("U", "Same as --node.", "NODE", hidden=True),
+        ),
+        *option_group(
+            OUTPUT_GROUP,
+            opt("q quiet", "Leave out scope= and name=, so that a script gets the bare value."),
+            opt("Q", "Same as --quiet.", hidden=True),
+        ),
         *APPLICATION_OPTIONS,
     ),
-    usage="<command> [options]",
+    usage="[ACTION] [OPTION ...]",
+    description="A node in standby remains a member, and its vote still counts for quorum.",
+    examples=(
+        Example("Empty n1 before you work on it", "crm_standby --node n1 --update on"),
+        Example("Put it back into service", "crm_standby --node n1 --delete"),
+    ),
 )
 
 

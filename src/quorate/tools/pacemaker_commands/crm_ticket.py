@@ -15,49 +15,78 @@ from quorate.model.values import is_true
 from quorate.tools.monitor.formatting import format_ctime
 
 from ..backends import Backend, open_backend
-from ..command_line.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
+from ..command_line.options import (
+    APPLICATION_OPTIONS,
+    IGNORED_GROUP,
+    OUTPUT_OPTIONS,
+    Example,
+    OptionTable,
+    ParsedArgs,
+    opt,
+    option_group,
+)
 from ..failure import CommandFailed, Exit, NotFound, errno_text
 from ..invocation import Invocation
 from ..monitor.status import all_tickets as monitored_tickets
 from .output import CommandOutput, serialize, with_output
 
-_QUERY_GROUP, _COMMAND_GROUP, _ADVANCED_GROUP, _ADDITIONAL_GROUP = (
-    "Queries",
-    "Commands",
-    "Advanced Options",
-    "Additional Options",
-)
 TABLE = OptionTable(
     "crm_ticket",
-    "Perform tasks related to cluster tickets\n\nAllows ticket attributes to be queried, modified and deleted.",
+    "Control the tickets that let one of several sites run a service",
     (
-        *OUTPUT_OPTIONS,
-        opt("l info", "Display the information of ticket(s)", group=_QUERY_GROUP),
-        opt("L details", "Display the details of ticket(s)", group=_QUERY_GROUP),
-        opt("w raw", "Display the IDs of ticket(s)", group=_QUERY_GROUP),
-        opt("q query-xml", "Query the XML of ticket(s)", group=_QUERY_GROUP),
-        opt("c constraints", "Display the rsc_ticket constraints that apply to ticket(s)", group=_QUERY_GROUP),
-        opt("g grant", "Grant a ticket to this cluster site", group=_COMMAND_GROUP),
-        opt("r revoke", "Revoke a ticket from this cluster site", group=_COMMAND_GROUP),
-        opt("s standby", "Tell this cluster site this ticket is standby", group=_COMMAND_GROUP),
-        opt("a activate", "Tell this cluster site this ticket is active", group=_COMMAND_GROUP),
-        opt("G get-attr", "Display the named attribute for a ticket", "ATTRIBUTE", group=_ADVANCED_GROUP),
-        opt("S set-attr", "Set the named attribute for a ticket", "ATTRIBUTE", group=_ADVANCED_GROUP),
-        opt("D delete-attr", "Delete the named attribute for a ticket", "ATTRIBUTE", group=_ADVANCED_GROUP),
-        opt("C cleanup", "Delete all state of a ticket at this cluster site", group=_ADVANCED_GROUP),
-        opt("v attr-value", "Attribute value to use with -S", "VALUE", group=_ADDITIONAL_GROUP),
-        opt(
-            "d default",
-            "(Advanced) Default attribute value to display if none is found (for use with -G)",
-            "VALUE",
-            group=_ADDITIONAL_GROUP,
+        *option_group(
+            "Which ticket", opt("t ticket", "Act on the ticket called ID. Listings cover all tickets without it.", "ID")
         ),
-        opt("f force", "(Advanced) Force the action to be performed", group=_ADDITIONAL_GROUP),
-        opt("t ticket", "Ticket ID", "ID", group=_ADDITIONAL_GROUP),
-        opt("Q quiet", "Print only the value on stdout", group=_ADDITIONAL_GROUP),
-        opt("n set-name", "Ignored", "ID", group=_ADDITIONAL_GROUP, hidden=True),
-        opt("i nvpair", "Ignored", "ID", group=_ADDITIONAL_GROUP, hidden=True),
+        *option_group(
+            "Inspect",
+            opt("l info", "Print a line per ticket: whether this site holds it, and when it last got it."),
+            opt("L details", "Like --info, with every stored attribute."),
+            opt("w raw", "Print one ticket name per line, for scripts."),
+            opt("q query-xml", "Print the ticket_state elements that the CIB holds."),
+            opt("c constraints", "Print, as XML, which resources depend on the ticket."),
+            opt("G get-attr", "Print the bare value of NAME, or exit with 105 if it has none.", "NAME"),
+            opt("d default", "Make a --get-attr that finds nothing print VALUE and succeed.", "VALUE"),
+        ),
+        *option_group(
+            "Change",
+            opt("g grant", "Let the ticket's resources run at this site. Needs --force."),
+            opt(
+                "r revoke",
+                "Take the ticket away. Each constraint's loss-policy applies, which may fence nodes. Needs --force.",
+            ),
+            opt("s standby", "Suspend the ticket, so that its resources are stopped or demoted without fencing."),
+            opt("a activate", "End the suspension that --standby began."),
+            opt(
+                "S set-attr",
+                "Store --attr-value under NAME. Repeat both to store several values in one update.",
+                "NAME",
+            ),
+            opt("v attr-value", "What --set-attr stores.", "VALUE"),
+            opt("D delete-attr", "Remove NAME from the ticket's state.", "NAME"),
+            opt(
+                "C cleanup",
+                "Forget the ticket's grant and attributes. Its constraints remain. Needs --force while it is granted.",
+            ),
+            opt("f force", "Confirm a change that grants the ticket or takes it away."),
+        ),
+        *option_group(
+            IGNORED_GROUP,
+            opt("Q quiet", "--get-attr prints a bare value anyway."),
+            opt("n set-name", "A ticket's attributes are not kept in sets.", "ID", hidden=True),
+            opt("i nvpair", "A ticket's attributes have no ids.", "ID", hidden=True),
+        ),
+        *OUTPUT_OPTIONS,
         *APPLICATION_OPTIONS,
+    ),
+    usage="ACTION [--ticket ID] [OPTION ...]",
+    description="The command knows only this site. You, or a ticket manager such as booth, must ensure that no two "
+    "sites hold the same ticket.",
+    examples=(
+        Example(
+            "Give this site the ticket shop, once you know that no other site has it",
+            "crm_ticket --ticket shop --grant --force",
+        ),
+        Example("Stop its resources in an orderly way before a switchover", "crm_ticket --ticket shop --standby"),
     ),
 )
 # these cannot be combined with a change
@@ -76,7 +105,7 @@ def main(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
     update = parse_update(parsed)
     has_update = bool(update.values or update.deleted_names)
     if not command and not has_update:
-        raise CommandFailed(Exit.USAGE, "Must supply a command")
+        raise CommandFailed(Exit.USAGE, "Say what to do, such as --info or --grant: see --help")
     if command and has_update:
         raise CommandFailed(
             Exit.USAGE, f"--{command} cannot be combined with other changes; make them in a separate call"
@@ -100,7 +129,7 @@ def main(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
                 elements[0] if len(elements) == 1 else _wrap_elements("xpath-query", elements),
             )
         if not ticket:
-            raise CommandFailed(Exit.USAGE, "Must supply a ticket ID with -t")
+            raise CommandFailed(Exit.USAGE, "Say which ticket you mean, with --ticket")
         if command:
             return _get_attr_or_cleanup(output, parsed, backend, ticket, command, attribute_name)
         return _apply_update(output, parsed, backend, ticket, update)
@@ -236,19 +265,19 @@ def parse_update(parsed: ParsedArgs) -> TicketUpdate:
             update.deleted_names.append(argument)
         elif key == "set-attr":
             if name is not None:
-                raise CommandFailed(Exit.USAGE, f"Must supply attribute value with -v for set -S {name}")
+                raise CommandFailed(Exit.USAGE, f"-S {name} lacks its value: add -v VALUE")
             name = argument
         elif key == "attr-value":
             if value is not None:
-                raise CommandFailed(Exit.USAGE, f"Must supply attribute name with -S for -v {value}")
+                raise CommandFailed(Exit.USAGE, f"-v {value} belongs to no attribute: add -S NAME")
             value = argument
         if name and value:
             update.values[name] = value
             name = value = None
     if name is not None:
-        raise CommandFailed(Exit.USAGE, f"Must supply attribute value with -v for set -S {name}")
+        raise CommandFailed(Exit.USAGE, f"-S {name} lacks its value: add -v VALUE")
     if value is not None:
-        raise CommandFailed(Exit.USAGE, f"Must supply attribute name with -S for -v {value}")
+        raise CommandFailed(Exit.USAGE, f"-v {value} belongs to no attribute: add -S NAME")
     return update
 
 
@@ -258,13 +287,12 @@ def _apply_update(
     if "force" not in parsed and update.has_grant_or_revoke:
         raise CommandFailed(
             Exit.INSUFFICIENT_PRIV,
-            f"This command cannot help you verify whether '{ticket}' has been already granted elsewhere.\n"
-            "If you really want to do this, know what you are doing, use --force",
+            f"Nothing was changed. Granting '{ticket}' while another site holds it runs its resources twice, and "
+            "revoking it applies their loss-policy.\n"
+            "Check the other sites, then confirm with --force",
         )
     if "force" not in parsed and "granted" in update.values:
-        raise CommandFailed(
-            Exit.INSUFFICIENT_PRIV, "Ticket modification not allowed: granting and revoking need --force"
-        )
+        raise CommandFailed(Exit.INSUFFICIENT_PRIV, "Nothing was changed: granting and revoking need --force")
     if "force" not in parsed and "granted" in update.deleted_names:
         raise CommandFailed(Exit.INSUFFICIENT_PRIV, _format_revoke_warning(ticket))
     _change_ticket(backend, ticket, update.values, update.deleted_names, output.call.wall_clock())
@@ -274,7 +302,7 @@ def _apply_update(
 def _format_revoke_warning(ticket: str) -> str:
     return (
         f"This revokes '{ticket}', and the loss-policy of its constraints takes effect (crm_ticket -t {ticket} --constraints shows "
-        "them); use --standby first to avoid that. If you know what you are doing, use --force"
+        "them); use --standby first to avoid that. To revoke it anyway, use --force"
     )
 
 

@@ -18,7 +18,16 @@ from quorate.model.text.escaping import escape_one_line, invisible_character_nam
 from quorate.model.words import in_words
 
 from ..backends import open_backend
-from ..command_line.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
+from ..command_line.options import (
+    OUTPUT_GROUP,
+    OUTPUT_OPTIONS,
+    VERSION_OPTION,
+    Example,
+    OptionTable,
+    ParsedArgs,
+    opt,
+    option_group,
+)
 from ..commands.retired import find_obsolete_settings
 from ..commands.shared_addresses import SHARED_AGENT, cloned_addresses, format_problem
 from ..failure import CommandFailed, Exit
@@ -32,22 +41,32 @@ _RUNTIME_CODES = frozenset(
 # "constraint-node": a location constraint names an unknown node. That is only a notice, because the node may join
 # later.
 _NOTICE_CODES = frozenset(("constraint-node",))
-_DATA_GROUP, _ADDITIONAL_GROUP = "Data sources", "Additional options"
 TABLE = OptionTable(
     "crm_verify",
-    "Check a Pacemaker configuration for errors\n\nCheck the well-formedness of a complete Pacemaker "
-    "XML configuration,\nits conformance to the configured schema, and the presence of common\n"
-    "misconfigurations. Problems reported as errors must be fixed before the\ncluster will work properly. It is "
-    "left to the administrator to decide\nwhether to fix problems reported as warnings.",
+    "Find mistakes in a configuration before they affect a service",
     (
+        *option_group(
+            "Which CIB",
+            opt("L live-check", "Examine the cluster's, or the one that CIB_file or CIB_shadow selects."),
+            opt("x xml-file", "Examine the whole CIB that FILE holds.", "FILE"),
+            opt("X xml-text", "Examine the whole CIB in this argument.", "XML"),
+            opt("p xml-pipe", "Examine a whole CIB that is piped in."),
+        ),
+        *option_group(
+            OUTPUT_GROUP,
+            opt("V verbose", "List each error, warning and notice. Without this, you get only the verdict."),
+            opt("Q quiet", "Leave out the findings and the verdict, so that only the exit code answers."),
+            opt("S save-xml", "Keep a copy of the examined CIB in FILE, whatever the verdict.", "FILE"),
+        ),
         *OUTPUT_OPTIONS,
-        opt("L live-check", "Check the configuration used by the running cluster", group=_DATA_GROUP),
-        opt("x xml-file", "Check the configuration in the named file", "FILE", group=_DATA_GROUP),
-        opt("p xml-pipe", "Check the configuration piped in via stdin", group=_DATA_GROUP),
-        opt("X xml-text", "Check the configuration in the supplied string", "XML", group=_DATA_GROUP),
-        opt("S save-xml", "Save verified XML to named file (most useful with -L)", "FILE", group=_ADDITIONAL_GROUP),
-        opt("Q quiet", "Print nothing; only set the exit code", group=_ADDITIONAL_GROUP),
-        *APPLICATION_OPTIONS,
+        VERSION_OPTION,
+    ),
+    usage="SOURCE [OPTION ...]",
+    description="The CIB is validated, and then the scheduler is tried on it. Any error or warning gives exit code "
+    "78. Notices, such as advice on fencing, leave it at 0.",
+    examples=(
+        Example("List what is wrong or risky in the cluster's configuration", "crm_verify --live-check --verbose"),
+        Example("Examine a file before you load it", "crm_verify --xml-file new.xml --verbose"),
     ),
 )
 
@@ -70,11 +89,7 @@ def main(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
             output.record_error(f"{level}: {text}") if output.is_xml else call.print_error(f"{level}: {text}")
     if not errors and not warnings:
         return 0
-    summary = (
-        "Errors found during check: config not valid"
-        if errors
-        else "Warnings found during check: config may not be valid"
-    )
+    summary = "The configuration has errors" if errors else "The configuration has warnings, but no errors"
     hint = "" if is_verbose or output.is_xml else " (-V may provide more detail)"
     raise CommandFailed(Exit.CONFIG, "" if is_quiet else summary + hint)
 
@@ -84,16 +99,16 @@ def _read_source(call: Invocation, parsed: ParsedArgs) -> bytes:
         try:
             return call.read_file(name)
         except OSError as error:
-            raise CommandFailed(Exit.ERROR, f"Couldn't parse input file: {name}: {error.strerror or error}") from None
+            raise CommandFailed(Exit.ERROR, f"Cannot read {name}: {error.strerror or error}") from None
     if (text := parsed.get("xml-text")) is not None:
         return text.encode(errors="surrogateescape")
     if "xml-pipe" in parsed:
         data = call.read_input()
         if not data.strip():
-            raise CommandFailed(Exit.ERROR, "Couldn't parse input from STDIN: there is none")
+            raise CommandFailed(Exit.ERROR, "--xml-pipe got no input")
         return data
     if "live-check" not in parsed:
-        raise CommandFailed(Exit.ERROR, "No configuration source specified. Use --help for usage information.")
+        raise CommandFailed(Exit.ERROR, "Say which CIB to examine: --live-check, --xml-file, --xml-text or --xml-pipe")
     with closing(open_backend(call)) as backend:
         return backend.cib().serialize()
 

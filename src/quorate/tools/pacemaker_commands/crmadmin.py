@@ -16,7 +16,18 @@ from quorate.tools.monitor.formatting import format_iso_time
 from ..backends import Backend, open_backend
 from ..client import run_dir
 from ..cluster.peer_requests import ping_node
-from ..command_line.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
+from ..command_line.options import (
+    APPLICATION_OPTIONS,
+    IGNORED_GROUP,
+    OUTPUT_GROUP,
+    OUTPUT_OPTIONS,
+    Example,
+    OptionTable,
+    ParsedArgs,
+    opt,
+    option_group,
+    with_options,
+)
 from ..commands import nodes, resources
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
@@ -25,45 +36,48 @@ from .times import check_duration_options, duration_option_ms
 
 DEFAULT_TIMEOUT_MS = 30_000  # as in Pacemaker
 IDLE_PROBE_MS = 300  # a DC that does not confirm within this time that it is idle counts as busy
-_COMMAND_GROUP, _ADDITIONAL_GROUP = "Command Options", "Additional Options"
 TABLE = OptionTable(
     "crmadmin",
-    "query and manage the Pacemaker controller",
+    "Find the DC, and see whether a node answers or is busy",
     (
+        *option_group(
+            "Actions",
+            opt("D dc_lookup dc-lookup", "Print which node is the DC, where the scheduler runs."),
+            opt(
+                "S status",
+                "Ask NODE what its controller is doing. A DC with no work left answers S_IDLE, and other nodes "
+                "answer S_NOT_DC.",
+                "NODE",
+            ),
+            opt("P pacemakerd", "Test whether quorate answers on this machine."),
+            opt(
+                "N nodes",
+                "Print the nodes that the CIB defines, online or not. KINDS narrows that to any of "
+                "cluster,remote,guest.",
+                "KINDS",
+                optional=True,
+            ),
+            opt("K kill", "Have NODE hand over its resources and leave cleanly. It is not fenced.", "NODE"),
+            opt("H health", "Same as --pacemakerd.", hidden=True),
+        ),
+        *option_group(
+            "Talking to the cluster", opt("t timeout", "Give up if the answer takes longer. Default: 30s.", "DURATION")
+        ),
+        *option_group(
+            OUTPUT_GROUP,
+            opt("q quiet", "Print bare node names or the bare state, for scripts."),
+            opt("B bash-export", "Make --nodes print `export NAME=ID` lines."),
+        ),
+        *option_group(
+            IGNORED_GROUP, opt("i ipc-name", "The connection to the cluster needs no name.", "NAME", hidden=True)
+        ),
         *OUTPUT_OPTIONS,
-        opt(
-            "S status",
-            "Display the status of the specified node. Result is state of node's internal finite state machine, "
-            "which can be useful for debugging",
-            "NODE",
-            group=_COMMAND_GROUP,
-        ),
-        opt("P pacemakerd", "Display the status of local pacemakerd", group=_COMMAND_GROUP),
-        opt("D dc_lookup dc-lookup", "Display the uname of the node co-ordinating the cluster", group=_COMMAND_GROUP),
-        opt(
-            "N nodes",
-            "Display the uname of all member nodes [optionally filtered by type (comma-separated)]: all (default), "
-            "cluster, guest, remote",
-            "TYPE",
-            optional=True,
-            group=_COMMAND_GROUP,
-        ),
-        opt(
-            "K kill",
-            "(Advanced) Stop the cluster on the named node: move its resources away, then leave",
-            "NODE",
-            group=_COMMAND_GROUP,
-        ),
-        opt("t timeout", "Time to wait before declaring the operation failed", "TIMESPEC", group=_ADDITIONAL_GROUP),
-        opt(
-            "B bash-export",
-            "Display nodes as shell commands of the form 'export uname=uuid' (valid with -N/--nodes)",
-            group=_ADDITIONAL_GROUP,
-        ),
-        opt("i ipc-name", "Accepted for compatibility", "NAME", group=_ADDITIONAL_GROUP, hidden=True),
-        opt("H health", "Old name of -P", group=_ADDITIONAL_GROUP, hidden=True),
-        opt("q quiet", "Display only the essential query information", group="Application Options"),
         *APPLICATION_OPTIONS,
+    ),
+    usage="ACTION [OPTION ...]",
+    examples=(
+        Example("Get the DC's name in a script", "crmadmin --dc_lookup --quiet"),
+        Example("See whether n1 answers", "crmadmin --status n1"),
     ),
 )
 

@@ -17,7 +17,15 @@ from contextlib import closing
 from quorate.model.values import parse_digits
 
 from ..backends import open_backend
-from ..command_line.options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
+from ..command_line.options import (
+    APPLICATION_OPTIONS,
+    Example,
+    OptionTable,
+    ParsedArgs,
+    opt,
+    option_group,
+    with_options,
+)
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 
@@ -26,12 +34,18 @@ _FINAL_CODES = (Exit.USAGE, Exit.NOSUCH, Exit.INSUFFICIENT_PRIV)  # Asking again
 _NODE_ID_MAX = 2**32 - 1
 TABLE = OptionTable(
     "dlm_stonith",
-    "dlm_stonith - Wait until a node that failed in the DLM is off, and have it fenced if necessary",
+    "Wait until a node that failed in the DLM is off, and have it fenced if necessary",
     (
-        opt("n node", "The id of the node. Without options, node= and fail_time= are read from standard input", "ID"),
-        opt("t fail-time", "When the node failed, in seconds since 1970 (default: now)", "SECONDS"),
+        *option_group(
+            "Which failure",
+            opt("n node", "Wait for the node with this number, as `crm_node --list` prints it.", "ID"),
+            opt("t fail-time", "The Unix time at which the DLM lost the node. Default: now.", "SECONDS"),
+        ),
         *APPLICATION_OPTIONS,
     ),
+    usage="[--node ID] [OPTION ...]",
+    description="dlm_controld runs this without options, and writes node= and fail_time= to its standard input.",
+    examples=(Example("Return once node 3 can hold no more locks", "dlm_stonith --node 3"),),
 )
 
 

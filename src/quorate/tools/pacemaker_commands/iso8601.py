@@ -19,7 +19,15 @@ from quorate.model.dates.time import (
 )
 from quorate.model.dates.zones import UTC, Zone
 
-from ..command_line.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
+from ..command_line.options import (
+    APPLICATION_OPTIONS,
+    OUTPUT_OPTIONS,
+    Example,
+    OptionTable,
+    ParsedArgs,
+    opt,
+    option_group,
+)
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from .output import CommandOutput, with_output
@@ -29,35 +37,37 @@ EXIT_INVALID_INPUT = 2
 
 TABLE = OptionTable(
     "iso8601",
-    "Display and parse ISO 8601 dates and times",
+    "Try out a date or duration before you put it into a rule",
     (
+        *option_group(
+            "What to read",
+            opt(
+                "d date", "Read DATE as a rule would: '2030-06-01 12:00:00', or a week date such as 2030-W22-6.", "DATE"
+            ),
+            opt("n now", "Take the date from this machine's clock."),
+            opt("D duration", "Spell out DURATION, such as PT90M. With a date, also print when it ends.", "DURATION"),
+            opt("p period", "Print both ends of a time span. One of them may be a duration.", "START/END"),
+            opt("E expected", "Exit with 1 unless the date, after adding any duration, is written as TEXT.", "TEXT"),
+        ),
+        *option_group(
+            "How to write dates",
+            opt("L local", "In this machine's time zone, with its offset."),
+            opt("W week", "As year, week and weekday: 2030-W22-6."),
+            opt("O ordinal", "As year and day number: 2030-152."),
+            opt("S epoch", "As a Unix timestamp, like `date +%s`."),
+            opt("s seconds", "As a count of seconds that begins in the year 1."),
+        ),
         *OUTPUT_OPTIONS,
-        opt("n now", "Display the current date/time", group="Commands"),
-        opt(
-            "d date",
-            "Parse an ISO 8601 date/time (for example, '2019-09-24 00:30:00 +01:00' or '2019-040')",
-            "DATE",
-            group="Commands",
-        ),
-        opt(
-            "p period",
-            "Parse an ISO 8601 period (interval) with start time (for example, '2005-040/2005-043')",
-            "PERIOD",
-            group="Commands",
-        ),
-        opt("D duration", "Parse an ISO 8601 duration (for example, 'P1M')", "DURATION", group="Commands"),
-        opt(
-            "E expected",
-            "Exit with error status if the result does not match this text. Requires: -n or -d",
-            "TEXT",
-            group="Commands",
-        ),
-        opt("s seconds", "Show result as seconds since the first day of the calendar", group="Output modifiers"),
-        opt("S epoch", "Show result as seconds since the epoch (1970-001 00:00:00Z)", group="Output modifiers"),
-        opt("L local", "Show result as a local date/time", group="Output modifiers"),
-        opt("O ordinal", "Show result as an ordinal date/time", group="Output modifiers"),
-        opt("W week", "Show result as a calendar week date/time", group="Output modifiers"),
         *APPLICATION_OPTIONS,
+    ),
+    usage="INPUT [OPTION ...]",
+    description="A time of day without a zone is read as local time. Dates are printed in UTC, except that a "
+    "duration ends in the zone where it began.",
+    examples=(
+        Example(
+            "See when a ban with a lifetime of 36 hours would end",
+            "iso8601 --date '2030-06-01 12:00:00Z' --duration PT36H",
+        ),
     ),
 )
 

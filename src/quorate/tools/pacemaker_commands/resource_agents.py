@@ -119,7 +119,8 @@ def run_for_resource(
     ):
         if any(n.name == node for n in active_nodes_of(rsc)):
             raise CommandFailed(
-                Exit.UNSAFE, f"It is not safe to {operation} {rsc.id} here: the cluster claims it is already active"
+                Exit.UNSAFE,
+                f"The cluster runs {rsc.id} on {node}, and --{operation} would interfere. Add --force to confirm it",
             )
     return _run_agent_and_report(call, parsed, output, agent_call, check_level)
 

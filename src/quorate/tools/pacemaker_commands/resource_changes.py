@@ -30,7 +30,7 @@ from .resource_request import OperationContext
 def set_parameter(context: OperationContext) -> int:
     value = context.parsed.get("parameter-value")
     if not value:
-        raise CommandFailed(Exit.USAGE, "You need to supply a value with the -v option")
+        raise CommandFailed(Exit.USAGE, "--set-parameter needs a --parameter-value that is not empty")
     if context.parameter_kind == XML_ATTRIBUTES:
         resources.set_element_attribute(context.backend, context.resource_id, context.argument, value)
         context.print_info(f"Set attribute: name={context.argument} value={value}")
@@ -146,7 +146,8 @@ def delete_resource(context: OperationContext) -> int:
     tag = context.parsed.get("resource-type")
     if tag is None:
         raise CommandFailed(
-            Exit.NOSUCH, "You need to specify a resource type with -t\nError performing operation: No such object"
+            Exit.NOSUCH,
+            "--delete needs --resource-type, such as primitive or group\nError performing operation: No such object",
         )
     resources.delete_resource(context.backend, context.resource_id, tag)
     return 0

@@ -219,7 +219,7 @@ def show_parameter(output: CommandOutput, ws: WorkingSet, name: str, parameter: 
     rsc = resources.require_resource(ws, name)
     value, is_multiply_active = resources.parameter_value(ws, rsc, parameter, kind)
     if is_multiply_active and kind != resources.UTILIZATION:  # utilization is the same on every node
-        text = f"{rsc.id} is active on more than one node, returning the default value for {parameter}"
+        text = f"{rsc.id} runs on several nodes, so {parameter} is read without the rules for any one node"
         output.record_error(text) if output.is_xml else output.call.print_error(text)
     if value is None:
         text = f"Attribute '{parameter}' not found for '{rsc.id}'"
@@ -422,17 +422,17 @@ def _state_reasons(ws: WorkingSet, rsc: Resource, node: str | None) -> list[tupl
     if is_disabled(rsc):
         is_stopped = rsc.target_role is Role.STOPPED
         reasons.append(
-            ("remain_stopped", f"Configuration specifies '{rsc.id}' should remain stopped")
+            ("remain_stopped", f"The target-role of '{rsc.id}' keeps it stopped")
             if is_stopped
-            else ("unpromotable", f"Configuration specifies '{rsc.id}' should not be promoted")
+            else ("unpromotable", f"The target-role of '{rsc.id}' keeps it unpromoted")
         )
     if not is_fully_managed(rsc):
-        reasons.append(("unmanaged", f"Configuration prevents cluster from stopping or starting unmanaged '{rsc.id}'"))
+        reasons.append(("unmanaged", f"'{rsc.id}' is unmanaged, so the cluster leaves it as it is"))
     strategy = ws.options.node_health_strategy
     if strategy in ("migrate-on-red", "only-green") and not is_true(rsc.meta.get("allow-unhealthy-nodes")):
         update_node_health(ws)
         nodes = ws.nodes if node is None else [ws.node_by_name[node]]
         if nodes and all(candidate.health < 0 for candidate in nodes):
-            text = f"'{rsc.id}' cannot run on unhealthy nodes due to node-health-strategy='{strategy}'"
+            text = f"node-health-strategy={strategy} keeps '{rsc.id}' off {node or 'every node'}: see the #health attributes"
             reasons.append(("unhealthy", text))
     return reasons

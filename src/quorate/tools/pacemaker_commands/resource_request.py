@@ -11,247 +11,217 @@ from lxml import etree
 from quorate.core.scheduler import WorkingSet, unpack
 
 from ..backends import Backend
-from ..command_line.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
+from ..command_line.options import (
+    APPLICATION_OPTIONS,
+    OUTPUT_GROUP,
+    OUTPUT_OPTIONS,
+    Example,
+    OptionTable,
+    ParsedArgs,
+    opt,
+    option_group,
+)
 from ..commands import resources
 from ..commands.resources import INSTANCE, META, UTILIZATION, XML_ATTRIBUTES
 from ..invocation import Invocation
 from .output import CommandOutput
 
-_QUERY_GROUP, _COMMAND_GROUP, _LOCATION_GROUP, _ADVANCED_GROUP, _ADDITIONAL_GROUP = (
-    "Queries",
-    "Commands",
-    "Locations",
-    "Advanced",
-    "Additional Options",
-)
 TABLE = OptionTable(
     "crm_resource",
-    "crm_resource - perform tasks related to Pacemaker cluster resources",
+    "Inspect, move, reconfigure or recover a resource",
     (
-        *OUTPUT_OPTIONS,
-        opt("L list", "List all cluster resources with status", group=_QUERY_GROUP),
-        opt(
-            "l list-raw",
-            "List IDs of all instantiated resources (individual members rather than groups etc.)",
-            group=_QUERY_GROUP,
+        *option_group(
+            "What to act on",
+            opt("r resource", "The primitive, group, clone or bundle that the action is about.", "ID"),
+            opt("N node H host-uname host", "The destination of --move. Other actions are limited to NODE.", "NODE"),
         ),
-        opt(
-            "c list-cts",
-            "List resources in the format of Pacemaker's Cluster Test Suite",
-            group=_QUERY_GROUP,
-            hidden=True,
-        ),
-        opt(
-            "O list-operations",
-            "List active resource operations, optionally filtered by --resource and/or --node",
-            group=_QUERY_GROUP,
-        ),
-        opt(
-            "o list-all-operations",
-            "List all resource operations, optionally filtered by --resource and/or --node",
-            group=_QUERY_GROUP,
-        ),
-        opt(
-            "list-options",
-            "List the options that can be set. Valid values: primitive, fencing",
-            "TYPE",
-            group=_QUERY_GROUP,
-        ),
-        opt("list-standards", "List supported standards", group=_QUERY_GROUP),
-        opt("list-ocf-providers", "List all available OCF providers", group=_QUERY_GROUP),
-        opt(
-            "list-agents",
-            "List all agents available for the named standard and/or provider",
-            "STD:PROV",
-            group=_QUERY_GROUP,
-        ),
-        opt(
-            "list-ocf-alternatives", "List all available providers for the named OCF agent", "AGENT", group=_QUERY_GROUP
-        ),
-        opt("show-metadata", "Show the metadata for the named class:provider:agent", "SPEC", group=_QUERY_GROUP),
-        opt("q query-xml", "Show XML configuration of resource (after any template expansion)", group=_QUERY_GROUP),
-        opt(
-            "w query-xml-raw", "Show XML configuration of resource (before any template expansion)", group=_QUERY_GROUP
-        ),
-        opt(
-            "g get-parameter",
-            "Display named parameter for resource (use instance attribute unless --meta or --utilization is specified)",
-            "PARAM",
-            group=_QUERY_GROUP,
-        ),
-        opt(
-            "G get-property",
-            "Display named property of resource ('type', 'class', 'provider')",
-            "PROPERTY",
-            group=_QUERY_GROUP,
-        ),
-        opt("W locate", "Show node(s) currently running resource", group=_QUERY_GROUP),
-        opt(
-            "a constraints",
-            "Display the location and colocation constraints that apply to a resource",
-            group=_QUERY_GROUP,
-        ),
-        opt("A stack", "Equivalent to --constraints --recursive", group=_QUERY_GROUP),
-        opt(
-            "Y why",
-            "Show why resources are not running, optionally filtered by --resource and/or --node",
-            group=_QUERY_GROUP,
-        ),
-        opt(
-            "C cleanup",
-            "If resource has any past failures, clear its history and fail count. Optionally filtered by "
-            "--resource, --node, --operation and --interval (otherwise all).",
-            group=_COMMAND_GROUP,
-        ),
-        opt(
-            "R refresh P reprobe",
-            "Delete resource's history (including failures) so its current state is rechecked. "
-            "Optionally filtered by --resource and --node (otherwise all).",
-            group=_COMMAND_GROUP,
-        ),
-        opt(
-            "p set-parameter",
-            "Set named parameter for resource (requires -v). Use instance attribute unless --meta or "
-            "--utilization is specified.",
-            "PARAM",
-            group=_COMMAND_GROUP,
-        ),
-        opt(
-            "d delete-parameter",
-            "Delete named parameter for resource. Use instance attribute unless --meta or --utilization is specified.",
-            "PARAM",
-            group=_COMMAND_GROUP,
-        ),
-        opt(
-            "S set-property",
-            "Set resource property (type, class, provider) (requires -t and -v)",
-            "PROPERTY",
-            group=_COMMAND_GROUP,
-            hidden=True,
-        ),
-        opt(
-            "M move migrate",
-            "Create a constraint to move resource. If --node is specified, the constraint will be to move to "
-            "that node, otherwise it will be to ban the current node.",
-            group=_LOCATION_GROUP,
-        ),
-        opt(
-            "B ban",
-            "Create a constraint to keep resource off a node. Optional: --node, --lifetime, --promoted.",
-            group=_LOCATION_GROUP,
-        ),
-        opt(
-            "U clear un-move unmove un-migrate unmigrate",
-            "Remove all constraints created by the --ban and/or --move "
-            "commands. Requires: --resource. Optional: --node, --promoted, --expired.",
-            group=_LOCATION_GROUP,
-        ),
-        opt(
-            "e expired",
-            "Modifies the --clear argument to remove constraints with expired lifetimes.",
-            group=_LOCATION_GROUP,
-        ),
-        opt(
-            "u lifetime",
-            "Lifespan (as ISO 8601 duration) of created constraints (with -B, -M)",
-            "TIMESPEC",
-            group=_LOCATION_GROUP,
-        ),
-        opt("promoted master", "Limit scope of command to promoted role (with -B, -M, -U).", group=_LOCATION_GROUP),
-        opt("D delete", "(Advanced) Delete a resource from the CIB. Required: -t", group=_ADVANCED_GROUP),
-        opt("F fail", "(Advanced) Tell the cluster this resource has failed", group=_ADVANCED_GROUP),
-        opt(
-            "restart",
-            "(Advanced) Tell the cluster to restart this resource and anything that depends on it",
-            group=_ADVANCED_GROUP,
-        ),
-        opt("wait", "(Advanced) Wait until the cluster settles into a stable state", group=_ADVANCED_GROUP),
-        opt(
-            "digests",
-            "(Advanced) Show parameter hashes that Pacemaker uses to detect configuration changes",
-            group=_ADVANCED_GROUP,
-        ),
-        *(
+        *option_group(
+            "Inspect",
             opt(
-                f"force-{verb}",
-                f"(Advanced) Bypass the cluster and {verb} a resource on the local node",
-                group=_ADVANCED_GROUP,
-            )
-            for verb in ("demote", "stop", "start", "promote")
+                "L list",
+                "Print the tree of resources, and the state of each. This is what happens if you give no action.",
+            ),
+            opt("l list-raw", "Print one primitive's id per line, for scripts."),
+            opt("c list-cts", "Print resources and colocations as Pacemaker's test suite reads them.", hidden=True),
+            opt("W locate", "Print where the resource is active, and where it is promoted."),
+            opt(
+                "Y why", "Say whether resources run, and which settings hold them back. `quorate explain` goes deeper."
+            ),
+            opt(
+                "a constraints", "Print the resource's node scores, and what is colocated with it in either direction."
+            ),
+            opt("A stack", "Like --constraints, but continue through the colocated resources."),
+            opt("O list-operations", "Print the results recorded since each running resource last started."),
+            opt("o list-all-operations", "Print every recorded result, also of stopped resources."),
+            opt("q query-xml", "Print the resource's definition, merged with what it inherits from its template."),
+            opt("w query-xml-raw", "Print the resource's definition exactly as the CIB has it."),
+            opt("G get-property", "Print one attribute of the resource's XML element, such as type.", "PROPERTY"),
+            opt(
+                "digests",
+                "Print the checksums of a primitive's parameters on --node. Add NAME=VALUE arguments to see which of "
+                "them a change would alter.",
+            ),
         ),
-        opt(
-            "force-check",
-            "(Advanced) Bypass the cluster and check the state of a resource on the local node",
-            "LEVEL",
-            optional=True,
-            group=_ADVANCED_GROUP,
+        *option_group(
+            "Move",
+            opt(
+                "M move migrate",
+                "Pin the resource to --node until you run --clear. Without --node, this works like --ban.",
+            ),
+            opt(
+                "B ban",
+                "Forbid the resource on --node, or else where it runs now. Until --clear, it stays away even if no "
+                "other node is left.",
+            ),
+            opt(
+                "U clear un-move unmove un-migrate unmigrate",
+                "Undo earlier moves and bans, or only those about --node. The resource may move back.",
+            ),
+            opt(
+                "u lifetime",
+                "Let this move or ban expire by itself: PT30M is half an hour, and P1D is a day.",
+                "DURATION",
+            ),
+            opt(
+                "e expired",
+                "Make --clear spare the moves and bans that still apply. Without --resource, it tidies up after all "
+                "resources.",
+            ),
+            opt(
+                "promoted master",
+                "Move or ban just the promotion, so that the instance keeps running unpromoted. --clear ignores this.",
+            ),
         ),
-        opt(
-            "validate",
-            "Validate resource configuration by calling agent's validate-all action",
-            "LEVEL",
-            optional=True,
-            group=_COMMAND_GROUP,
+        *option_group(
+            "Reconfigure",
+            opt("g get-parameter", "Print the value that NAME has for this resource.", "NAME"),
+            opt(
+                "p set-parameter",
+                "Store --parameter-value under NAME. A changed agent parameter restarts or reloads the resource.",
+                "NAME",
+            ),
+            opt("v parameter-value property-value", "What --set-parameter stores. It must not be empty.", "VALUE"),
+            opt("d delete-parameter", "Remove NAME, so that its default applies again.", "NAME"),
+            opt("m meta", "NAME is a setting for the cluster, such as target-role, and not for the agent."),
+            opt("z utilization", "NAME is a capacity that the resource consumes, such as memory."),
+            opt("element", "NAME belongs to the resource's XML element itself, such as description."),
+            opt("s set-name", "Change NAME only in the set with this id.", "ID"),
+            opt("i nvpair", "Change only the nvpair with this id.", "ID"),
+            opt("recursive", "Extend --set-parameter or --constraints to colocated resources, and to theirs."),
+            opt("D delete", "Remove the resource's definition. Needs --resource-type."),
+            opt("t resource-type", "What --delete is to remove: a primitive, group, clone or bundle.", "KIND"),
+            opt("S set-property", "Fails. Use `cibadmin --modify`.", "PROPERTY", hidden=True),
+            opt("x xml-file", "Work on FILE, as if CIB_file named it.", "FILE", hidden=True),
         ),
-        opt("N node H host-uname host", "Node name", "NAME", group=_ADDITIONAL_GROUP),
-        opt(
-            "recursive", "Follow colocation chains when using --set-parameter or --constraints", group=_ADDITIONAL_GROUP
+        *option_group(
+            "Recover",
+            opt(
+                "C cleanup",
+                "Forget failures, so that the cluster tries again where it had given up. Covers every resource and "
+                "node unless you name one.",
+            ),
+            opt(
+                "n operation",
+                "Make --cleanup forget only this operation's failures, such as start. Needs --resource.",
+                "OPERATION",
+            ),
+            opt("I interval", "Which recurring --operation is meant, such as 10s.", "DURATION"),
+            opt(
+                "R refresh P reprobe",
+                "Forget successes as well as failures, and probe again. Use it after you started or stopped a "
+                "service by hand.",
+            ),
+            opt(
+                "restart",
+                "Stop the resource, start it again, and wait for both. Its dependents restart too. For one instance "
+                "of a clone, add --node.",
+            ),
+            opt("F fail", "Record a failure that no monitor has seen. The cluster recovers as from a real one."),
+            opt("wait", "Return when the cluster has no action left to run."),
         ),
-        opt(
-            "t resource-type",
-            "Resource XML element (primitive, group, etc.) (with -D)",
-            "ELEMENT",
-            group=_ADDITIONAL_GROUP,
+        *option_group(
+            "Run the agent here, without the cluster's knowledge (NAME=VALUE overrides a parameter)",
+            opt(
+                "validate",
+                "Have the agent judge the parameters of --resource, or those given with --option. LEVEL becomes "
+                "OCF_CHECK_LEVEL.",
+                "LEVEL",
+                optional=True,
+            ),
+            opt(
+                "force-check",
+                "Run one monitor, and exit with the agent's code. LEVEL becomes OCF_CHECK_LEVEL.",
+                "LEVEL",
+                optional=True,
+            ),
+            opt(
+                "force-start",
+                "Run start, and print the agent's output. If the resource is active elsewhere, it then runs twice.",
+            ),
+            opt("force-stop", "Run stop. The cluster's next monitor takes that for a failure."),
+            opt("force-promote", "Run promote, even if another instance is promoted already."),
+            opt("force-demote", "Run demote. The cluster's next monitor takes that for a failure."),
+            opt("class", "For --validate without --resource: the `ocf` of ocf:heartbeat:IPaddr2.", "CLASS"),
+            opt("provider", "For --validate without --resource: the `heartbeat` of ocf:heartbeat:IPaddr2.", "PROVIDER"),
+            opt("agent", "For --validate without --resource: the `IPaddr2` of ocf:heartbeat:IPaddr2.", "AGENT"),
+            opt("option", "For --validate without --resource: one parameter. Repeat it for more.", "NAME=VALUE"),
         ),
-        opt("v parameter-value property-value", "Value to use with -p", "PARAM", group=_ADDITIONAL_GROUP),
-        opt(
-            "m meta",
-            "Use resource meta-attribute instead of instance attribute (with -p, -g, -d)",
-            group=_ADDITIONAL_GROUP,
+        *option_group(
+            "Find agents and settings",
+            opt("list-standards", "Print the agent classes that quorate can run, such as ocf and systemd."),
+            opt("list-ocf-providers", "Print the providers installed on this node, such as heartbeat."),
+            opt(
+                "list-agents",
+                "Print this node's agents of CLASS, which may include a provider: ocf:heartbeat.",
+                "CLASS",
+            ),
+            opt("list-ocf-alternatives", "Print which providers ship an agent called AGENT.", "AGENT"),
+            opt(
+                "show-metadata",
+                "Print the XML in which an agent, such as ocf:heartbeat:IPaddr2, describes its parameters.",
+                "AGENT",
+            ),
+            opt(
+                "list-options",
+                "Describe the meta attributes (TYPE `primitive`), or the parameters common to fence devices "
+                "(`fencing`).",
+                "TYPE",
+            ),
+            opt("all", "Make --list-options include rarely needed and obsolete settings."),
         ),
-        opt(
-            "z utilization",
-            "Use resource utilization attribute instead of instance attribute (with -p, -g, -d)",
-            group=_ADDITIONAL_GROUP,
+        *option_group(
+            "Limits and safeguards",
+            opt(
+                "T timeout",
+                "Give up after this long. Default: 1h for --wait and for each half of --restart, and 20s for an agent.",
+                "DURATION",
+            ),
+            opt(
+                "f force",
+                "Skip safeguards, but never the need for quorum. A parameter is changed despite failed checks, and "
+                "an agent runs despite an active clone instance. Parameter changes, --cleanup, --refresh and "
+                "--constraints keep to the named resource, without its parent. --move also bans the old node, and "
+                "--clear with --node also undoes a move to another node.",
+            ),
         ),
-        opt(
-            "element",
-            "Use an attribute of the resource's XML element, such as its description (with -p, -g, -d)",
-            group=_ADDITIONAL_GROUP,
+        *option_group(
+            OUTPUT_GROUP,
+            opt("Q quiet", "Leave out confirmations and the warning about a ban. --locate prints bare node names."),
         ),
-        opt("n operation", "Operation to clear instead of all (with -C -r)", "OPERATION", group=_ADDITIONAL_GROUP),
-        opt("I interval", "Interval of operation to clear (default 0) (with -C -r -n)", "N", group=_ADDITIONAL_GROUP),
-        opt("class", "The standard the resource agent conforms to", "CLASS", group=_ADDITIONAL_GROUP),
-        opt("agent", "The agent to use (for example, IPaddr)", "AGENT", group=_ADDITIONAL_GROUP),
-        opt("provider", "The vendor that supplies the resource agent", "PROVIDER", group=_ADDITIONAL_GROUP),
-        opt("option", "Specify a device configuration parameter as NAME=VALUE", "PARAM", group=_ADDITIONAL_GROUP),
-        opt(
-            "s set-name", "(Advanced) XML ID of attributes element to use (with -p, -d)", "ID", group=_ADDITIONAL_GROUP
-        ),
-        opt("i nvpair", "(Advanced) XML ID of nvpair element to use (with -p, -d)", "ID", group=_ADDITIONAL_GROUP),
-        opt(
-            "T timeout",
-            "(Advanced) Abort if command does not finish in this time (with --restart, --wait, --force-*)",
-            "N",
-            group=_ADDITIONAL_GROUP,
-        ),
-        opt(
-            "f force",
-            "If making CIB changes, do so regardless of quorum. See help for individual commands for additional "
-            "behavior.",
-            group=_ADDITIONAL_GROUP,
-        ),
-        opt(
-            "x xml-file",
-            "Read and change the configuration in a file instead of the cluster",
-            "FILE",
-            group=_ADDITIONAL_GROUP,
-            hidden=True,
-        ),
-        opt("all", "With --list-options: also list advanced and deprecated options", group=_ADDITIONAL_GROUP),
-        opt("Q quiet", "Be less descriptive in output.", group="Application Options"),
-        opt("r resource", "Resource ID", "ID", group="Application Options"),
+        *OUTPUT_OPTIONS,
         *APPLICATION_OPTIONS,
+    ),
+    usage="[ACTION] [--resource ID] [OPTION ...] [NAME=VALUE ...]",
+    description="Most actions need --resource. A move or a new parameter returns as soon as it is stored; a second "
+    "call with --wait returns when the cluster has acted on it.",
+    examples=(
+        Example("Switch web over to n2", "crm_resource --resource web --move --node n2"),
+        Example("Let the cluster choose its node again", "crm_resource --resource web --clear"),
+        Example("Forget its failures after a repair", "crm_resource --resource web --cleanup"),
+        Example(
+            "Stop it, and keep it stopped",
+            "crm_resource --resource web --meta --set-parameter target-role --parameter-value Stopped",
+        ),
     ),
 )
 

@@ -8,7 +8,18 @@ from quorate.model.messages import protocol
 from quorate.tools.monitor.formatting import format_count, format_iso_time, format_resolved_suffix
 
 from ..backends import Backend, open_backend
-from ..command_line.options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
+from ..command_line.options import (
+    IGNORED_GROUP,
+    OUTPUT_GROUP,
+    OUTPUT_OPTIONS,
+    VERSION_OPTION,
+    Example,
+    OptionTable,
+    ParsedArgs,
+    opt,
+    option_group,
+    with_options,
+)
 from ..commands import agents, fencing
 from ..failure import CommandFailed, Exit, errno_text
 from ..invocation import Invocation
@@ -16,105 +27,96 @@ from ..monitor.xml import add_fence_element
 from .output import CommandOutput, run_with_output
 from .times import check_duration_options, duration_option_ms
 
-_DEVICE_GROUP, _QUERY_GROUP, _FENCING_GROUP, _ADDITIONAL_GROUP = (
-    "Device Definition Commands",
-    "Queries",
-    "Fencing Commands",
-    "Additional Options",
-)
 TABLE = OptionTable(
     "stonith_admin",
-    "stonith_admin - Access the Pacemaker fencing API",
+    "Fence a node by hand, test fence devices, or review past fencing",
     (
+        *option_group(
+            "Fence",
+            opt(
+                "B reboot",
+                "Power-cycle NODE without a clean shutdown, and wait for the result. Its resources fail over.",
+                "NODE",
+            ),
+            opt("F fence", "Like --reboot, but NODE stays off.", "NODE"),
+            opt("U unfence", "Send `on` to NODE's devices, which restores its power or its access to storage.", "NODE"),
+            opt(
+                "C confirm",
+                "Vouch that NODE is off, so that its resources fail over without fencing. If you are wrong, they run "
+                "twice.",
+                "NODE",
+            ),
+            opt("force", "Make --confirm succeed even though NODE shows signs of life."),
+            opt(
+                "y delay",
+                "Wait this long before the device acts. -1 also skips the delays configured on the devices.",
+                "SECONDS",
+            ),
+            opt("tolerance", "Accept a fencing of NODE within the last SECONDS in place of a new one.", "SECONDS"),
+            opt(
+                "t timeout",
+                "Give up on a fencing, --query or --validate after this long. Default: two minutes.",
+                "SECONDS",
+            ),
+            opt("T tag", "Add TAG to the client's name in the fencing history.", "TAG"),
+        ),
+        *option_group(
+            "Inspect devices",
+            opt("L list-registered", "Print the fence devices that the cluster can use."),
+            opt("l list", "Print only the devices that cover NODE.", "NODE"),
+            opt("s list-targets", "Print the cluster nodes that DEVICE covers.", "DEVICE"),
+            opt(
+                "Q query",
+                "Run DEVICE's monitor action from here, and fail if that does. No node is fenced. A device that uses cibsecret is only "
+                "looked up.",
+                "DEVICE",
+            ),
+        ),
+        *option_group(
+            "Inspect agents",
+            opt("I list-installed", "Print the fence agents found on this machine."),
+            opt("M metadata", "Print the XML in which --agent describes its parameters."),
+            opt("K validate", "Have --agent judge the parameters that you give. The cluster is not involved."),
+            opt("a agent", "The program that --metadata and --validate run, such as fence_ipmilan.", "AGENT"),
+            opt("o option", "One parameter for --validate. Repeat it for more.", "NAME=VALUE"),
+            opt(
+                "e env-option",
+                "Like --option, with the value taken from $OCF_RESKEY_NAME. This keeps a password out of `ps`.",
+                "NAME",
+            ),
+        ),
+        *option_group(
+            "Review",
+            opt("H history", "Print who fenced NODE most recently, and when. '*' covers every node.", "NODE"),
+            opt("V verbose", "Make --history list every attempt, with its cause and device."),
+            opt("c cleanup", "Make --history erase the records, in place of printing them."),
+            opt("h last", "Print just the time of NODE's latest successful fencing.", "NODE"),
+            opt("n as-node-id", "Make --last take a node's number in place of its name."),
+        ),
+        *option_group(
+            OUTPUT_GROUP, opt("q quiet", "Make --history print bare Unix times, and silence --confirm and --validate.")
+        ),
+        *option_group(
+            "Not available",
+            opt("R register", "Fails. Add the device as a resource of the class stonith.", "DEVICE"),
+            opt("D deregister", "Fails. Remove the device's resource instead.", "DEVICE"),
+            opt("r register-level", "Fails. Define levels with `crm configure fencing_topology`.", "TARGET"),
+            opt("d deregister-level", "Fails. Change the levels with `crm configure edit`.", "TARGET"),
+        ),
+        *option_group(
+            IGNORED_GROUP,
+            opt("b broadcast", "Every node already has the whole history."),
+            opt("v device", "Only --register-level would use it.", "DEVICE"),
+            opt("i index", "Only --register-level and --deregister-level would use it.", "LEVEL"),
+        ),
         *OUTPUT_OPTIONS,
-        opt(
-            "R register",
-            "Register the named stonith device (here: configure it as a resource instead)",
-            "DEVICE",
-            group=_DEVICE_GROUP,
-        ),
-        opt(
-            "D deregister",
-            "De-register the named stonith device (here: remove the resource)",
-            "DEVICE",
-            group=_DEVICE_GROUP,
-        ),
-        opt(
-            "r register-level",
-            "Register a stonith level (here: configure fencing-topology)",
-            "TARGET",
-            group=_DEVICE_GROUP,
-        ),
-        opt(
-            "d deregister-level",
-            "Unregister a stonith level (here: configure fencing-topology)",
-            "TARGET",
-            group=_DEVICE_GROUP,
-        ),
-        opt("l list", "List devices that can terminate the specified host.", "HOST", group=_QUERY_GROUP),
-        opt("L list-registered", "List all registered devices.", group=_QUERY_GROUP),
-        opt("I list-installed", "List all installed devices.", group=_QUERY_GROUP),
-        opt("s list-targets", "List the targets that can be fenced by the named device.", "DEVICE", group=_QUERY_GROUP),
-        opt("M metadata", "Show agent metadata. Requires: --agent.", group=_QUERY_GROUP),
-        opt("Q query", "Check the named device's status.", "DEVICE", group=_QUERY_GROUP),
-        opt(
-            "H history",
-            "Show last successful fencing operation for named node (or '*' for all nodes). Optional: --cleanup, "
-            "--quiet, --verbose (show all recorded and pending operations), --broadcast",
-            "NODE",
-            group=_QUERY_GROUP,
-        ),
-        opt("h last", "Indicate when the named node was last fenced.", "NODE", group=_QUERY_GROUP),
-        opt("K validate", "Validate a fence device configuration. Requires: --agent.", group=_QUERY_GROUP),
-        opt("F fence", "Fence named host. Optional: --timeout, --tolerance, --delay.", "HOST", group=_FENCING_GROUP),
-        opt(
-            "U unfence", "Unfence named host. Optional: --timeout, --tolerance, --delay.", "HOST", group=_FENCING_GROUP
-        ),
-        opt("B reboot", "Reboot named host. Optional: --timeout, --tolerance, --delay.", "HOST", group=_FENCING_GROUP),
-        opt(
-            "C confirm",
-            "Tell cluster that named host is now safely down. Optional: --force.",
-            "HOST",
-            group=_FENCING_GROUP,
-        ),
-        opt("force", "With --confirm: even if something shows that the host is alive.", group=_FENCING_GROUP),
-        opt("c cleanup", "Cleanup wherever appropriate. Requires --history.", group=_ADDITIONAL_GROUP),
-        opt(
-            "b broadcast",
-            "Broadcast wherever appropriate (the history is the same on all nodes).",
-            group=_ADDITIONAL_GROUP,
-        ),
-        opt(
-            "a agent",
-            "The agent to use (for example, fence_xvm; with --metadata, --validate).",
-            "AGENT",
-            group=_ADDITIONAL_GROUP,
-        ),
-        opt("o option", "Specify a device configuration parameter as NAME=VALUE", "PARAM", group=_ADDITIONAL_GROUP),
-        opt(
-            "e env-option",
-            "Specify a device configuration parameter by environment variable",
-            "PARAM",
-            group=_ADDITIONAL_GROUP,
-        ),
-        opt("T tag", "Identify fencing operations in logs with the specified tag", "TAG", group=_ADDITIONAL_GROUP),
-        opt("v device", "Device ID", "DEVICE", group=_ADDITIONAL_GROUP),
-        opt("i index", "The stonith level (1-9)", "LEVEL", group=_ADDITIONAL_GROUP),
-        opt("t timeout", "Operation timeout in seconds (default 120)", "SECONDS", group=_ADDITIONAL_GROUP),
-        opt("y delay", "Apply a fencing delay in seconds.", "SECONDS", group=_ADDITIONAL_GROUP),
-        opt(
-            "n as-node-id",
-            "(Advanced) The supplied node is the corosync node ID (with --last).",
-            group=_ADDITIONAL_GROUP,
-        ),
-        opt(
-            "tolerance",
-            "(Advanced) Do nothing if an equivalent --fence request succeeded less than this many seconds earlier",
-            "SECONDS",
-            group=_ADDITIONAL_GROUP,
-        ),
-        opt("q quiet", "Be less descriptive in output.", group="Application Options"),
-        *APPLICATION_OPTIONS,
+        VERSION_OPTION,
+    ),
+    usage="ACTION [OPTION ...]",
+    examples=(
+        Example("See which devices cover n3", "stonith_admin --list n3"),
+        Example("Prove that fencing works, by really resetting n3", "stonith_admin --reboot n3"),
+        Example("Review all attempts", "stonith_admin --history '*' --verbose"),
     ),
 )
 _COMMANDS = (
@@ -244,7 +246,7 @@ def _print_names(output: CommandOutput, names: list[str], noun: str, *, with_cou
 def _agent_name(parsed: ParsedArgs) -> str:
     agent = parsed.get("agent")
     if not agent:
-        raise CommandFailed(Exit.USAGE, "Please specify an agent to query using -a,--agent [value]")
+        raise CommandFailed(Exit.USAGE, "Say which fence agent you mean, with --agent; --list-installed prints them")
     return agent
 
 

@@ -183,7 +183,7 @@ def _check_operations(
         default_timeout = resource.operation_meta(name).get("timeout")
         if default_timeout is not None and (_milliseconds(default_timeout) or 0) < advised_action.timeout_ms:
             yield warning_finding(
-                f"{obj.id}: default timeout {default_timeout} for {name} is smaller than the advised "
+                f"{obj.id}: {name} inherits a timeout of only {default_timeout}; the agent recommends "
                 f"{format_interval(advised_action.timeout_ms)}"
             )
 
@@ -210,7 +210,7 @@ def _check_operation(
     if advised_action is None and name not in _OPERATION_NAMES and not metadata.has_action(name):
         hint = did_you_mean(name, sorted({*_OPERATION_NAMES, *(action.name for action in metadata.actions)}))
         if name in _OPTIONAL_ACTIONS:
-            yield warning_finding(f"{obj.id}: action '{name}' not found in Resource Agent meta-data")
+            yield warning_finding(f"{obj.id}: the agent does not declare the operation '{name}'")
         else:
             yield error_finding(f"{obj.id}: the agent has no operation {name!r}{hint}")
         return
@@ -222,23 +222,23 @@ def _check_operation(
             )
     if name == "monitor":
         interval_ms = _milliseconds(interval)
-        advised_interval = (
-            format_interval(advised_action.interval_ms)
+        advice = (
+            f"; the agent recommends {format_interval(advised_action.interval_ms)}"
             if advised_action is not None and advised_action.interval_ms
-            else "None"
+            else ""
         )
         if interval_ms == 0:
             yield warning_finding(
-                f"{obj.id}: interval in monitor should be larger than 0, advised is {advised_interval}"
+                f"{obj.id}: a monitor with interval 0 does not recur, so failures go unnoticed{advice}"
             )
         key = (name, str(interval_ms), "")
         if key in seen_monitors:
-            yield warning_finding(f"{obj.id}: interval in monitor must be unique, advised is {advised_interval}")
+            yield warning_finding(f"{obj.id}: two monitors have the interval {interval}; give each its own")
         seen_monitors.add(key)
     if timeout is not None and advised_action is not None and advised_action.timeout_ms is not None:
         if (_milliseconds(timeout) or 0) < advised_action.timeout_ms:
             yield warning_finding(
-                f"{obj.id}: specified timeout {timeout} for {name} is smaller than the advised "
+                f"{obj.id}: {name} has a timeout of only {timeout}; the agent recommends "
                 f"{format_interval(advised_action.timeout_ms)}"
             )
 

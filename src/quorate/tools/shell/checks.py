@@ -351,7 +351,7 @@ def _check_topology(
             if device_object is None:
                 yield warning_finding(f"{obj.id}: resource {device} does not exist")
             elif not resolve_resource(device_object.element).is_fence_device:
-                yield warning_finding(f"{obj.id}: {device} not a stonith resource")
+                yield warning_finding(f"{obj.id}: {device} is not a fence device")
 
 
 def _check_object(

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import msgspec
 
+from ..command_line.options import ABOUT_GROUP, IGNORED_GROUP, OUTPUT_GROUP, Example, OptionTable, opt, option_group
 from ..failure import CommandFailed
 from ..invocation import CommandExecutor, Invocation
 from .language.lexer import LanguageError, check_line_count, logical_lines, normalize_typography, tokenize_arguments
@@ -16,22 +17,34 @@ from .navigator import Navigator, wait_if_requested
 from .session import DISPLAY_MODES, Options, Session, ask_at_terminal
 
 CRMSH_VERSION = "4.6.0"  # The crmsh version whose commands are implemented here.
-USAGE = """\
-usage: crm [OPTION ...] [LEVEL ...] [COMMAND [ARGUMENT ...]]
-
-The shell of the cluster: configure services, see the status, manage nodes.
-Without a command, crm is interactive, or reads commands from standard input.
-`crm help` lists the commands.
-
-  -f, --file FILE       read commands from FILE (- is standard input)
-  -c, --cib NAME        use a shadow configuration, or a file with a CIB
-  -D, --display MODE    plain, color, uppercase
-  -F, --force           answer yes to all questions; commit although there are errors
-  -w, --wait            wait until the cluster has applied the changes
-  -d, --debug           print more messages
-  -h, --help            print this text
-      --version         print the version
-"""
+HELP = OptionTable(
+    "crm",
+    "Configure services, manage nodes and see the status, all in one shell",
+    (
+        *option_group(
+            "What to work on",
+            opt("f file", "Run each line of FILE, and go on after one that fails. - is standard input.", "FILE"),
+            opt("c cib", "Work on the shadow configuration or CIB file NAME, and leave the cluster alone.", "NAME"),
+        ),
+        *option_group(
+            "How changes are made",
+            opt("F force", "Take every question as confirmed, and commit even if the checks find errors."),
+            opt("w wait", "Return only when the cluster has finished acting on the change."),
+        ),
+        *option_group(
+            OUTPUT_GROUP, opt("D display", "Mark keywords with color or uppercase, or leave them plain.", "MODE")
+        ),
+        *option_group(IGNORED_GROUP, opt("d debug", "This command has no debug log.")),
+        *option_group(ABOUT_GROUP, opt("version", "Print which crmsh release this command stands in for.")),
+    ),
+    usage="[OPTION ...] [LEVEL ...] [COMMAND [ARGUMENT ...]]",
+    description="Without a command, crm is interactive, or runs the lines that are piped in. `crm help` lists the commands.",
+    examples=(
+        Example("Read the configuration", "crm configure show"),
+        Example("Switch web over to n2, and wait until it runs there", "crm --wait resource move web n2"),
+    ),
+    help_letter="h",
+)
 
 
 class CommandLine(msgspec.Struct):
@@ -128,7 +141,7 @@ def main(call: Invocation, execute: CommandExecutor) -> int:
         call.print_error(f"crm: {error}")
         return 2
     if command_line.help:
-        call.out.write(USAGE)
+        call.out.write(HELP.format_help())
         return 0
     if command_line.version:
         call.print(f"crm {CRMSH_VERSION} (quorate)")

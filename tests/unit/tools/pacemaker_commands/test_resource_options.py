@@ -82,11 +82,11 @@ def test_a_loop_of_colocations_is_shown_where_it_closes(path: Path) -> None:
 
 
 def test_why_names_the_health_of_a_node(path: Path) -> None:
-    expected = "'a' cannot run on unhealthy nodes due to node-health-strategy='migrate-on-red'"
+    expected = "node-health-strategy=migrate-on-red keeps 'a' off n2"
     assert expected in run(path, "--why", "-r", "a", "-N", "n2")[1]
-    assert "unhealthy" not in run(path, "--why", "-r", "a", "-N", "n1")[1]
-    assert "unhealthy" not in run(path, "--why", "-r", "a")[1]
-    assert "unhealthy" not in run(path, "--why", "-r", "sturdy", "-N", "n2")[1]
+    assert "health" not in run(path, "--why", "-r", "a", "-N", "n1")[1]
+    assert "health" not in run(path, "--why", "-r", "a")[1]
+    assert "health" not in run(path, "--why", "-r", "sturdy", "-N", "n2")[1]
 
 
 def test_the_timeout_counts_in_the_digest_of_a_recurring_operation(path: Path) -> None:

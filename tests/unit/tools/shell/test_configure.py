@@ -339,7 +339,7 @@ def test_default_timeouts_are_the_agents(shell: Shell) -> None:
 def test_timeouts_below_the_advice_of_the_agent_give_a_warning(shell: Shell) -> None:
     done = shell.run("configure", "primitive", "x", "Dummy", "op", "start", "timeout=5s")
     assert done.code == 0
-    assert "WARNING: x: specified timeout 5s for start is smaller than the advised 20s" in done.out
+    assert "WARNING: x: start has a timeout of only 5s; the agent recommends 20s" in done.out
 
 
 def test_assist_makes_a_template_and_a_weak_bond(shell: Shell) -> None:

@@ -93,7 +93,7 @@ def test_options_of_the_command_line() -> None:
 
 def test_version_and_usage_are_printed_and_unknown_options_refused(shell: Shell) -> None:
     assert shell.run("--version").out.startswith("crm ")
-    assert shell.run("-h").out.startswith("usage: crm")
+    assert shell.run("-h").out.startswith("Usage:\n  crm ")
     assert shell.run("--nosuch").code == 2
 
 

@@ -45,7 +45,7 @@ def test_an_unknown_name_is_refused_with_a_suggestion(shell: Shell, line: str, c
         ),
         (
             "primitive x Dummy op status interval=0 timeout=20s",
-            "x: action 'status' not found in Resource Agent meta-data",
+            "x: the agent does not declare the operation 'status'",
         ),
         ("primitive x Dummy meta migration-threshold=3x", "migration-threshold='3x' counts as 3:"),
     ],

@@ -6,11 +6,11 @@ from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
     "cannot-fence": "节点 {node} 状态不明，但无法隔离它",
-    "no-integrity": "无法保证资源功能和数据完整性（请配置、启用并测试隔离）",
-    "no-quorum-fencing": "达到法定票数之前不能隔离状态不明的节点（除非将 no-quorum-policy 设为 ignore）",
+    "no-integrity": "隔离不起作用时，失联的节点可能仍在运行服务并写入共享数据。请添加隔离设备并试用",
+    "no-quorum-fencing": "本分区没有达到法定票数，因此不隔离失联的节点。请恢复更多节点；no-quorum-policy=ignore 会取消这项保护",
     "no-fencing-device": (
-        "没有配置隔离资源，因此不会启动任何资源。请配置隔离资源，或用 fencing-enabled 选项关闭隔离。"
-        "注意：使用共享数据的集群需要隔离来保证数据完整性"
+        "任何资源都不会启动：隔离已开启，但没有隔离设备。请添加一个。"
+        "设置 fencing-enabled=false 也会取消这项检查，但两个节点就可能写入同一份数据"
     ),
     "held": (
         "{resource} 不会在别处启动：{node} 离开集群时它仍在那里运行；请启动该节点的集群软件，"

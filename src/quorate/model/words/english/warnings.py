@@ -10,11 +10,17 @@ from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
     "cannot-fence": "Node {node} is unclean but cannot be fenced",
-    "no-integrity": "Resource functionality and data integrity cannot be guaranteed (configure, enable, and test fencing to correct this)",
-    "no-quorum-fencing": "Cannot fence unclean nodes until quorum is attained (or no-quorum-policy is set to ignore)",
+    "no-integrity": (
+        "Without working fencing, a lost node may still run services and write to shared data. "
+        "Set up a fence device, and try it"
+    ),
+    "no-quorum-fencing": (
+        "This partition has no quorum, so it fences no lost node. "
+        "Bring more nodes back; no-quorum-policy=ignore would lift this protection"
+    ),
     "no-fencing-device": (
-        "Resource start-up disabled since no fencing resources have been defined. Either configure some or disable "
-        "fencing with the fencing-enabled option. NOTE: Clusters with shared data need fencing to ensure data integrity"
+        "No resource will start: fencing is on, but there is no fence device. Add one. Setting fencing-enabled=false "
+        "ends this check too, but then two nodes can write to the same data"
     ),
     "held": (  # a resource stays blocked, because its node has left and cannot be fenced
         "{resource} is not started elsewhere: {node} left the cluster while it ran there; start the cluster software there, or confirm "

@@ -162,7 +162,7 @@ _OBJECT_COMMANDS = (
     _object_command(
         "primitive",
         "ID [CLASS:[PROVIDER:]]TYPE|@TEMPLATE [params ...] [meta ...] [utilization ...] [op ...]",
-        "Define a resource",
+        "Add a resource that one agent runs",
         "primitive vip IPaddr2 ip=10.0.0.5 op monitor interval=10s",
     ),
     _object_command(

@@ -317,7 +317,7 @@ LEVEL = Level(
         Command(
             name="server",
             usage="[NODE ...]",
-            summary="Names of the nodes",
+            summary="Print one node name per line",
             example="node server",
             run=_server,
             complete=completions.nodes,
@@ -325,7 +325,7 @@ LEVEL = Level(
         Command(
             name="fence",
             usage="NODE",
-            summary="Fence a node",
+            summary="Have a node fenced, so that its resources fail over",
             example="node fence node3",
             run=_fence,
             complete=_COMPLETE_NODE,

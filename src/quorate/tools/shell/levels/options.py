@@ -67,7 +67,7 @@ OPTIONS = {
         "wait after each change until the cluster is idle", (*TRUE_WORDS, *FALSE_WORDS), _flag_accessors("wait")
     ),
     "force": _make_option("answer yes to all questions", (*TRUE_WORDS, *FALSE_WORDS), _flag_accessors("force")),
-    "debug": _make_option("print more details", (*TRUE_WORDS, *FALSE_WORDS), _flag_accessors("debug")),
+    "debug": _make_option("accepted and ignored", (*TRUE_WORDS, *FALSE_WORDS), _flag_accessors("debug")),
     "editor": _make_option("the editor that `edit` starts", (), _environment_accessors("EDITOR")),
     "pager": _make_option("the pager for long output", (), _environment_accessors("PAGER")),
 }
@@ -112,7 +112,7 @@ LEVEL = Level(
         Command(
             name="show",
             usage="[NAME ...]",
-            summary="Options and their values",
+            summary="Print the shell's settings",
             example="options show",
             run=_show,
             complete=lambda session, args: OPTIONS,

@@ -488,7 +488,7 @@ LEVEL = Level(
         Command(
             name="move",
             usage="RESOURCE [NODE] [LIFETIME] [force]",
-            summary="Move a resource to another node",
+            summary="Switch a resource over, with a constraint that stays until `clear`",
             example="resource move web node2 PT1H",
             run=_move,
             complete=_COMPLETE_RESOURCE_AND_NODE,
@@ -531,7 +531,7 @@ LEVEL = Level(
         Command(
             name="meta",
             usage="RESOURCE show|set|delete NAME [VALUE]",
-            summary="Meta attributes of a resource",
+            summary="Read or change how the cluster treats a resource (meta attributes)",
             example="resource meta web set priority 10",
             run=_make_attribute_handler("--meta", "meta"),
             complete=completions.source_by_position(
@@ -544,7 +544,7 @@ LEVEL = Level(
         Command(
             name="param",
             usage="RESOURCE show|set|delete NAME [VALUE]",
-            summary="Parameters of a resource",
+            summary="Read or change the parameters that the agent gets",
             example="resource param vip set ip 10.0.0.6",
             run=_make_attribute_handler(None, "param"),
             complete=_COMPLETE_ATTRIBUTE_COMMAND,
