@@ -52,7 +52,7 @@ from .constraints.structure import (
 )
 from .constraints.tickets import unpack_ticket
 from .facts import configuration
-from .facts.begun_migrations import count_as_arrived, find_begun_migrations
+from .facts.begun_migrations import count_as_arrived, find_begun_migrations, hold_guests_of_joining_targets
 from .facts.fencing import fence_action
 from .facts.overlaps import keep_assigned_copies, keep_preferred_copies, resolve_overlaps
 from .graph import build_graph
@@ -110,6 +110,7 @@ class Schedule(msgspec.Struct, kw_only=True):
 
 def run_scheduler_stages(ws: WorkingSet) -> Schedule:
     """Apply the constraints, assign the resources, schedule and order the actions, and build the graph."""
+    hold_guests_of_joining_targets(ws)
     ws.begun_migrations = find_begun_migrations(ws)
     if ws.counts_guests_as_arrived:
         count_as_arrived(ws)

@@ -53,6 +53,9 @@ class SteppedCluster:
     def set_on_node(self, node, name, value, tag="instance_attributes"):
         self.add(f"node[@uname='{node}']", attribute_set(tag, f"{node}-{name}", {name: value}))
 
+    def set_state(self, node, **values):
+        self.find(f"node_state[@uname='{node}']").attrib.update(values)
+
     def plan(self):
         return Plan(etree.fromstring(etree.tostring(self.state.cib.root)))
 

@@ -132,3 +132,14 @@ def test_a_probe_of_the_target_with_former_parameters_restarts_nothing(moment):
     cluster.run()
     remaining = migrate(cluster, moment)
     assert cluster.run() == remaining
+
+
+@pytest.mark.parametrize("node", ["n1", "n2"])
+def test_it_goes_on_after_an_end_has_rejoined(moment, node):
+    cluster = settled(STORAGE + guest(), on_top_of("images-clone", "vm"))
+    remaining = migrate(cluster, moment)
+    cluster.add("constraints", location("vm", "n3", 100))
+    cluster.set_state(node, join="pending")
+    calls = cluster.run()
+    cluster.set_state(node, join="member")
+    assert calls + cluster.run() == remaining

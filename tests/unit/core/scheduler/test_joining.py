@@ -16,7 +16,7 @@ def with_joining_replica(database, promoted_max=1):
     cluster.set_on_node("n1", "master-db", 10)
     assert "front start n1" in cluster.run()
     cluster.remove("node_state[@uname='n3']/lrm")
-    cluster.find("node_state[@uname='n3']").set("join", "pending")
+    cluster.set_state("n3", join="pending")
     return cluster
 
 
@@ -29,7 +29,7 @@ def test_a_planned_promotion_waits_for_the_probe_and_nothing_stops_meanwhile(dat
     cluster = with_joining_replica(database, promoted_max)
     cluster.set_on_node("n2", "master-db", 100)
     assert cluster.run() == []
-    cluster.find("node_state[@uname='n3']").set("join", "member")
+    cluster.set_state("n3", join="member")
     plan = cluster.plan()
     assert plan.waits(plan.get("db_promote_0", "n2"), plan.get("db:2_monitor_0", "n3"))
 
@@ -40,5 +40,5 @@ def test_a_failover_waits_for_the_probe(database):
     cluster.set_on_node("n1", "standby", "on")
     assert cluster.run() == ["front stop n1", "db demote n1", "db stop n1"]
     assert cluster.run() == []
-    cluster.find("node_state[@uname='n3']").set("join", "member")
+    cluster.set_state("n3", join="member")
     assert cluster.run()[-2:] == ["db promote n2", "front start n2"]

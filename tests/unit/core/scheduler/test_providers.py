@@ -2,8 +2,10 @@
 
 import pytest
 
-from tests.build import clone, device, meta, parameters, primitive
-from tests.unit.core.scheduler.stepping_helpers import SteppedCluster, location, on_top_of
+from quorate.core.replication.apply import apply_entry
+from quorate.model.entries import HistoryCleared
+from tests.build import clone, device, meta, monitored, parameters, primitive
+from tests.unit.core.scheduler.stepping_helpers import RULES, SteppedCluster, location, on_top_of
 
 GUEST = primitive("vm", meta("vm", allow_migrate="true"))
 
@@ -86,6 +88,35 @@ def test_no_instance_is_told_that_a_lost_one_has_stopped_before_its_fencing():
     resources = device("power") + layer("fs", notify="true")
     cluster = SteppedCluster(resources, stonith_enabled="true", no_quorum_policy="freeze")
     cluster.run()
-    cluster.find("node_state[@uname='n3']").attrib.update({"in_ccm": "false", "crmd": "offline", "join": "down"})
+    cluster.set_state("n3", in_ccm="false", crmd="offline", join="down")
     cluster.state.cib.root.set("have-quorum", "0")
     assert cluster.run() == []
+
+
+def test_without_quorum_a_clone_stops_after_its_local_dependent_although_another_is_on_a_lost_node():
+    constraints = "".join(
+        on_top_of("fs-clone", name) + location(name, node, 50) for name, node in (("a", "n1"), ("b", "n3"))
+    )
+    resources = device("power") + layer("fs") + primitive("a") + primitive("b")
+    cluster = SteppedCluster(resources, constraints, stonith_enabled="true")
+    cluster.run()
+    cluster.set_state("n3", in_ccm="false", crmd="offline", join="down")
+    cluster.state.cib.root.set("have-quorum", "0")
+    plan = cluster.plan()
+    assert plan.waits(plan.get("fs_stop_0", "n1"), plan.get("a_stop_0", "n1"))
+
+
+@pytest.mark.parametrize("node", ["n1", "n2"])
+def test_nothing_stops_while_the_node_of_a_provider_or_of_a_dependent_rejoins(node):
+    constraints = order("db", "app") + location("db", "n1", 50) + location("app", "n2", 50)
+    cluster = SteppedCluster(primitive("db") + primitive("app"), constraints)
+    cluster.run()
+    cluster.set_state(node, join="pending")
+    assert cluster.run() == []
+
+
+def test_a_refreshed_provider_that_turns_out_to_be_stopped_is_started():
+    cluster = SteppedCluster(f'<group id="web">{monitored("ip")}{primitive("app")}</group>')
+    cluster.run()
+    apply_entry(cluster.state, HistoryCleared(request_id="refresh", node="n1", resource="ip", history=True), RULES)
+    assert cluster.run() == ["app stop n1", "ip start n1", "app start n1"]

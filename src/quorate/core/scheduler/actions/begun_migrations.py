@@ -9,7 +9,7 @@ from __future__ import annotations
 from itertools import pairwise
 
 from ..constraints.new_actions import new_action
-from ..working_set import Action, BegunMigration, Node, Requires, WorkingSet
+from ..working_set import Action, BegunMigration, Node, Requires, Resource, WorkingSet
 from ..working_set.actions import op_key, order_actions
 from ..working_set.terms import IF_ON_SAME_NODE, MIGRATABLE, ORDERED
 from .primitive import set_migration_meta
@@ -24,7 +24,8 @@ def schedule_remaining_steps(ws: WorkingSet) -> None:
     """Add the remaining steps of each migration, and order them before all that depends on its guest."""
     # These are collected first, so that the steps of one migration never wait for those of another.
     successors = {name: _list_successors(ws, migration) for name, migration in ws.begun_migrations.items()}
-    source_stops, all_steps = {}, set()
+    source_stops: dict[str, Action] = {}
+    all_steps: set[Action] = set()
     for name, migration in ws.begun_migrations.items():
         steps = _create_steps(ws, migration)
         for first, then in pairwise(steps):
@@ -65,14 +66,21 @@ def _create_steps(ws: WorkingSet, migration: BegunMigration) -> list[Action]:
             set_migration_meta(step, migration.source, migration.target)
         if final_stop is None:
             step.flags |= MIGRATABLE
-        if task == "migrate_from" and rsc.requires >= Requires.FENCING:
-            for fencing in ws.fence_actions.values():
-                if fencing.node is not None and fencing.node.unclean and not fencing.node.is_guest:
-                    order_actions(fencing, step, ORDERED)
+        if task == "migrate_from":
+            _order_arrival(ws, rsc, step)
         steps.append(step)
     if final_stop is not None:
         steps.insert(-1, final_stop)
     return steps
+
+
+def _order_arrival(ws: WorkingSet, rsc: Resource, arrival: Action) -> None:
+    """Let `migrate_from` wait for the guest's probes and for fencing, as a start does."""
+    for probe in rsc.action_by_key.get(op_key(rsc.id, "monitor"), ()):
+        order_actions(probe, arrival, ORDERED)
+    for fencing in ws.fence_actions.values() if rsc.requires >= Requires.FENCING else ():
+        if fencing.node is not None and fencing.node.unclean and not fencing.node.is_guest:
+            order_actions(fencing, arrival, ORDERED)
 
 
 def _list_successors(ws: WorkingSet, migration: BegunMigration) -> list[tuple[Action, int]]:

@@ -100,7 +100,7 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
         is_multiply_active = active_count > 1
     else:
         is_multiply_active = clean_count > 1
-    if is_multiply_active:
+    if is_multiply_active and not rsc.awaits_join:
         if rsc.multiple_active in (MultipleActive.STOP_START, MultipleActive.STOP_UNEXPECTED):
             need_stop = True
         if rsc.multiple_active is MultipleActive.STOP_UNEXPECTED:
@@ -119,8 +119,7 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
         elif rsc.next_role is Role.PROMOTED:
             need_promote = True
     elif rsc.blocked:
-        # a resource that was left running on a departed node cannot be stopped there
-        need_stop = departed_node_running(ws, rsc) is None
+        need_stop = _is_stuck(ws, rsc)
     elif rsc.role > Role.STARTED and current_node is not None and rsc.assigned_node is not None:
         if not start_action(ws, rsc, rsc.assigned_node, True).optional:
             need_stop = True
@@ -135,6 +134,11 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
     if can_migrate:
         assert current_node is not None
         _create_migration(ws, rsc, current_node)
+
+
+def _is_stuck(ws: WorkingSet, rsc: Resource) -> bool:
+    """Return whether the resource is blocked, and not merely left running while its node is offline or joins."""
+    return rsc.blocked and not rsc.awaits_join and departed_node_running(ws, rsc) is None
 
 
 def _keep_connection_at_source(ws: WorkingSet, rsc: Resource) -> None:
@@ -155,7 +159,7 @@ def _schedule_restart(
         next_role = NEXT_ROLE[role][Role.STOPPED]
         _schedule_role_step(ws, rsc, role, next_role, current_node, not need_stop)
         role = next_role
-    is_stuck = rsc.blocked and departed_node_running(ws, rsc) is None
+    is_stuck = _is_stuck(ws, rsc)
     while rsc.role <= rsc.next_role and role is not rsc.role and not is_stuck:
         next_role = NEXT_ROLE[role][rsc.role]
         is_required = need_stop or next_role is Role.PROMOTED and need_promote
@@ -211,11 +215,11 @@ def _schedule_start(ws: WorkingSet, rsc: Resource, node: Node | None, optional: 
 
 
 def _skip_if_left_running(ws: WorkingSet, rsc: Resource, node: Node | None, action: Action) -> None:
-    """Make the action a pseudo-action if the node is offline and the service keeps running there.
+    """Make the action a pseudo-action if the node is offline or joins, and the service keeps running there.
 
     Dependent resources then do not wait for a start that cannot be executed.
     """
-    if node is not None and is_left_running(ws, rsc, node):
+    if node is not None and (rsc.awaits_join or is_left_running(ws, rsc, node)):
         action.flags |= PSEUDO | RUNNABLE
 
 

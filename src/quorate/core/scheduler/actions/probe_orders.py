@@ -51,7 +51,7 @@ def _order_refresh_probes(ws: WorkingSet) -> None:
     probes = [
         action
         for action in ws.actions
-        if action.task == "monitor"
+        if action.key.endswith("_monitor_0")
         and action.node is not None
         and action.rsc is not None
         and not action.flags & OPTIONAL

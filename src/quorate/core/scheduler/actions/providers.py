@@ -14,7 +14,7 @@ from ..working_set.terms import CLONE, INTERMEDIATE_STOP, MIGRATABLE, THEN_IMPLI
 
 
 def block_stops_beneath_blocked(ws: WorkingSet) -> None:
-    """Block the stops of all direct and indirect providers of a resource that a failure has blocked.
+    """Block the stops of all direct and indirect providers of a resource that a failure or a join has blocked.
 
     Of a clone, only the instance on the same node is held. Nothing is held after the loss of quorum or of a ticket,
     because another node is about to take over.
@@ -24,9 +24,9 @@ def block_stops_beneath_blocked(ws: WorkingSet) -> None:
     stops = [
         stop
         for rsc in ws.all_resources
-        if rsc.blocked and rsc.failed
+        if rsc.blocked and (rsc.failed or rsc.awaits_join)
         for stop in rsc.actions_by_task.get("stop", ())
-        if stop.node is not None and stop.node.online and not stop.node.unclean
+        if stop.node is not None and stop.node.online and not stop.node.unclean and not stop.node.pending
     ]
     for stop in stops:  # The list grows during the loop.
         assert stop.rsc is not None

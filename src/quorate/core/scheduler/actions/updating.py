@@ -516,7 +516,7 @@ def _apply_restart_ordering(first: Action, then: Action, mask: int) -> None:
 
 
 def _apply_asymmetric_ordering(first: Action, then: Action) -> None:
-    """Make `then` unrunnable if `first` is, unless the resource is already in the state that `then` leads to."""
+    """Pass a blocked `first` on to `then`, unless the resource has reached the state that `then` leads to."""
     rsc = then.rsc
     if rsc is None or first.flags & RUNNABLE:
         return

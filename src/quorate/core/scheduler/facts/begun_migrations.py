@@ -18,7 +18,7 @@ def find_begun_migrations(ws: WorkingSet) -> dict[str, BegunMigration]:
 
     The connection to a remote node is no guest: it moves at once, and the node's actions are routed by its state.
     """
-    if not is_quorate_cib(ws) or not (ws.has_quorum or ws.quorum_policy is QuorumPolicy.IGNORE):
+    if not _may_finish_migrations(ws):
         return {}
     migrations = {rsc.id: migration for rsc in ws.all_resources if (migration := _read_departed(rsc))}
     for pending in pending_operations(ws):
@@ -31,6 +31,20 @@ def find_begun_migrations(ws: WorkingSet) -> dict[str, BegunMigration]:
             if (pending.op.task, pending.node) != migration.remaining_steps[0]:
                 del migrations[pending.rsc.id]  # An earlier plan has given the migration up.
     return {name: migration for name, migration in migrations.items() if _can_finish(migration)}
+
+
+def hold_guests_of_joining_targets(ws: WorkingSet) -> None:
+    """Leave a guest alone while the target of its migration rejoins, because nothing can be asked or done there."""
+    joining_names = {node.name for node in ws.nodes if node.pending and node.online and not node.unclean}
+    for rsc in ws.all_resources if joining_names and _may_finish_migrations(ws) else ():
+        # The operations of each node are sorted by time.
+        last_operations = {op.node: op for op in rsc.operations if op.task != "monitor" and not op.interval_ms}
+        for source, op in last_operations.items():
+            is_sent = op.task == "migrate_to" and op.xml.get("migrate_target") in joining_names
+            if is_sent and source in rsc.running_on and _is_healthy(source) and _is_healthy_guest(rsc):
+                rsc.mark_blocked()
+                rsc.awaits_join = True
+                rsc.partial_migration_source = rsc.partial_migration_target = None
 
 
 def count_as_arrived(ws: WorkingSet) -> None:
@@ -56,11 +70,16 @@ def _read_departed(rsc: Resource) -> BegunMigration | None:
     return None
 
 
+def _may_finish_migrations(ws: WorkingSet) -> bool:
+    return is_quorate_cib(ws) and (ws.has_quorum or ws.quorum_policy is QuorumPolicy.IGNORE)
+
+
 def _can_finish(migration: BegunMigration) -> bool:
-    rsc = migration.rsc
-    if not rsc.managed or rsc.failed or rsc.removed or rsc.is_remote_connection:
-        return False
-    return all(_is_healthy(node) and node.index in rsc.known_on for node in (migration.source, migration.target))
+    return _is_healthy_guest(migration.rsc) and _is_healthy(migration.source) and _is_healthy(migration.target)
+
+
+def _is_healthy_guest(rsc: Resource) -> bool:
+    return rsc.managed and not (rsc.failed or rsc.removed or rsc.is_remote_connection)
 
 
 def _is_healthy(node: Node) -> bool:

@@ -9,6 +9,7 @@ attributes it carries. As in Pacemaker, a synapse is an action together with the
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from functools import cache, lru_cache
 
 import msgspec
@@ -27,6 +28,7 @@ from ..actions.notifications import create_notifications
 from ..actions.unseen import stop_or_reprobe_unseen
 from ..constraints.new_actions import relaxed_start_requirement
 from ..facts.failcounts import strip_instance_number
+from ..facts.nodes import is_quorate_cib
 from ..facts.resource_options import parameters
 from ..working_set import Action, Node, Relation, Resource, WorkingSet
 from ..working_set.actions import notify_key, op_key
@@ -58,6 +60,7 @@ _RESOURCE_KIND, _PSEUDO_KIND, _CLUSTER_KIND = (
     model.ActionKind.PSEUDO,
     model.ActionKind.CLUSTER,
 )
+_STOPPING_TASKS = frozenset(("stop", "stopped", "demote", "demoted"))
 _CLUSTER_TASKS = frozenset(
     ("stonith", "do_shutdown", "lrm_delete", "clear_failcount", "maintenance_nodes", "probe_complete")
 )
@@ -209,6 +212,8 @@ class _GraphBuilder:
         for relation in action.before:
             if relation.action.id not in input_ids and self.should_add_input(action, relation):
                 input_ids.add(relation.action.id)
+        if action.task in _STOPPING_TASKS and is_quorate_cib(self.ws):
+            input_ids.update(self._list_inputs_behind_blocked(action))
         self.synapses.append(
             model.Synapse(
                 id=len(self.synapses),
@@ -217,6 +222,22 @@ class _GraphBuilder:
                 priority=action.synapse_priority,
             )
         )
+
+    def _list_inputs_behind_blocked(self, action: Action) -> Iterator[int]:
+        """Yield the inputs of those stops of collectives that precede the action, but are unrunnable.
+
+        A dependent on a lost node blocks a clone's stop as a whole. Without quorum the local instance stops all the
+        same, and must still wait for the local dependents.
+        """
+        actions = [action]
+        for then in actions:  # The list grows during the loop.
+            for relation in then.before:
+                first = relation.action
+                if first.flags & (PSEUDO | RUNNABLE) == PSEUDO and first.task in _STOPPING_TASKS:
+                    if relation.flags and first not in actions:
+                        actions.append(first)
+                elif then is not action and self.should_add_input(then, relation):
+                    yield first.id
 
     def should_add_action(self, action: Action) -> bool:
         flags = action.flags

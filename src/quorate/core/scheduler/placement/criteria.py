@@ -44,7 +44,7 @@ def apply_locations(ws: WorkingSet) -> None:
 
 
 def _apply_location(rsc: Resource, location: Location, scores: dict[int, int]) -> None:
-    """Apply a location constraint to a resource and, depending on its variant, to its children."""
+    """Add the constraint's node scores to `rsc`. Its variant decides whether its children get them too."""
     _apply_to_resource(rsc, location, scores)
     if rsc.kind is ResourceVariant.GROUP:
         # In a colocated group only the first member gets the scores, because the others follow it.
@@ -219,7 +219,7 @@ def _start_retry_time(ws: WorkingSet, rsc: Resource, node: Node) -> int:
 
 
 def check_migration_threshold(ws: WorkingSet, rsc: Resource, node: Node) -> Resource | None:
-    """Return the resource to ban if `rsc` has reached its migration threshold on `node`, otherwise None.
+    """Return the resource that must leave `node` because `rsc` failed there too often, or None.
 
     For an anonymous clone, the resource to ban is the outermost parent. If a failed start is due for a retry, schedule
     the clearing of the fail count in this transition and return None.

@@ -180,7 +180,7 @@ def _try_assign_to_current_node(
     max_per_node: int,
     remaining_count: int,
 ) -> bool:
-    """Assign an instance to its current node, if that node would get one of the `remaining_count` instances anyway.
+    """Keep an instance where it runs, if that node would get one of the `remaining_count` instances anyway.
     Return whether the instance was assigned.
     """
     score = instance.allowed_node_scores.get(current_host.index)

@@ -350,7 +350,7 @@ def apply_role_colocation_to_scores(
 
 
 def apply_role_colocation_to_priority(clone: Resource, dependent: Resource, constraint: Colocation) -> None:
-    """Apply a colocation with a role of a promotable clone to the promotion priority of an assigned dependent.
+    """Adjust an assigned dependent's promotion priority by where the primary has the constraint's role.
 
     Add the score if the clone has that role on a matching node. Otherwise a mandatory colocation forbids the promotion.
     """

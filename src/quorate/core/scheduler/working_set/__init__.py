@@ -267,6 +267,7 @@ class Resource(msgspec.Struct, eq=False):
     # flags
     managed: bool = True
     blocked: bool = False  # No action may be scheduled for it, as after a failed stop.
+    awaits_join: bool = False  # It is blocked only until a node has joined, and serves its dependents meanwhile.
     removed: bool = False  # formerly "orphan": no longer configured
     maintenance: bool = False
     critical: bool = True

@@ -141,7 +141,7 @@ INTERMEDIATE_STOP: Final = 0x4000  # `first` is the stop of a restart, and is re
 UNMIGRATABLE_THEN_BLOCKS: Final = 0x8000
 # `first` counts towards the minimum number of runnable predecessors that `then` needs.
 MIN_RUNNABLE_FIRST: Final = 0x10000
-THEN_CANCELS_FIRST: Final = 0x20000  # If `then` is required, `first` becomes optional.
+THEN_CANCELS_FIRST: Final = 0x20000  # A needed `then` makes `first` unnecessary.
 SERIALIZE: Final = 0x40000  # The ordering comes from a constraint with `kind="Serialize"`.
 # `first` is a step of a live migration, and `then` is the ordinary stop or start that the migration replaces. If the
 # migration is unrunnable, `then` is executed after all.
