@@ -15,9 +15,10 @@ from .configuration import Configuration, active_dependents, read_configuration,
 from .constraints import Dependency
 from .dependents import check_dependents
 from .exclusion import check_exclusion
+from .fencing import check_fencing
 from .graph_xml import parse_graph
 from .needs import check_needs
-from .orderings import check_orderings
+from .orderings import check_ordered_clones, check_orderings
 from .placement import find_ban
 from .plan import Plan
 from .progress import check_progress
@@ -61,9 +62,11 @@ def check_plan(cib: Element, now: int, graph: Graph) -> Verdict:
         return verdict  # The graph has a cycle or a missing input, so it has no order to judge.
     check_needs(plan, verdict)
     check_orderings(plan, verdict)
+    check_ordered_clones(plan, verdict)
     check_dependents(plan, verdict)
     check_exclusion(plan, verdict)
     check_causes(plan, verdict)
+    check_fencing(plan, verdict)
     check_progress(plan, plan.final_state, verdict)
     return _set_aside_undocumented(plan.cluster, verdict)
 

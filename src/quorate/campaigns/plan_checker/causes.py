@@ -6,12 +6,12 @@ A cause may be another action of the plan, such as the stop of a provider. That 
 from __future__ import annotations
 
 from quorate.model.cib.digests import operation_digest, restart_digest
-from quorate.model.cib.status_marks import RETRY_COUNT_ATTRIBUTE
 from quorate.model.values import INFINITY
 
 from .cluster import Cluster, Presence
 from .configuration import reachable_ids, rival_instances, unmet_needs
-from .placement import broken_colocations, find_ban, is_discouraged, is_multiply_active, missing_tickets
+from .fencing import has_fencing_cause
+from .placement import broken_colocations, find_ban, is_discouraged, is_multiply_active
 from .plan import Plan, Span
 from .preferences import judge_preference
 from .state import ROLE_LEFT_BY, Instance, Role
@@ -22,12 +22,6 @@ def check_causes(plan: Plan, verdict: Verdict) -> None:
     for span in plan.all_spans():
         if any(ROLE_LEFT_BY.get(step.operation) is span.role and not step.is_in_flight for step in span.closers):
             verdict.record(Rule.CAUSE, span.instance, _judge_interruption(plan, span))
-    for step in plan.find_steps("", "fence"):
-        has_cause = has_fencing_cause(plan.cluster, step.instance.node) or _has_doomed_carrier(plan, step.instance.node)
-        verdict.record(Rule.CAUSE, step.instance, None if has_cause else "is fenced without a cause")
-    for step in plan.find_steps("", "do_shutdown"):
-        is_requested = plan.cluster.nodes[step.instance.node].has_flag("shutdown")
-        verdict.record(Rule.CAUSE, step.instance, None if is_requested else "is shut down without a request")
 
 
 def _judge_interruption(plan: Plan, span: Span) -> Finding:
@@ -129,7 +123,7 @@ def _is_provider_interrupted(plan: Plan, instance: Instance, role: Role) -> bool
             if span.instance.node == instance.node or not need.is_local
         ]
         changed_nodes = [span.instance.node for span in spans if not span.is_steady]
-        if need.role is role and changed_nodes:
+        if need.role is role and changed_nodes and (need.is_lasting or any(span.completer for span in spans)):
             # A clone that is not interleaved follows every instance. Others can do without those on other nodes.
             if is_cloned or instance.node in changed_nodes or len(spans) - len(changed_nodes) < need.minimum:
                 return True
@@ -193,41 +187,3 @@ def _judge_migration(plan: Plan, span: Span) -> Finding:
     return None
 
 
-def has_fencing_cause(cluster: Cluster, name: str) -> bool:
-    """Return whether the node is lost, or a request, a failure or a lost ticket calls for its fencing."""
-    node = cluster.nodes[name]
-    if not cluster.options.stonith_enabled and not node.container:
-        return False
-    if node.presence is Presence.LOST or node.has_flag("terminate"):
-        return True
-    if node.presence is Presence.JOINING and node.state is not None:
-        joined_at, timeout_ms = node.state.get("in_ccm", ""), cluster.options.node_pending_timeout_ms
-        if joined_at.isdecimal() and 0 < timeout_ms <= (cluster.now - int(joined_at)) * 1000:
-            return True
-    if not cluster.has_quorum and cluster.options.effective_no_quorum_policy == "suicide":
-        return True
-    for instance, history in cluster.histories.items():
-        if node.is_remote and instance.resource in (name, node.container) and history.failure is not None:
-            return True
-        if instance.node != name:
-            continue
-        if any(failure.on_fail in ("fence", "restart-container") for failure in history.failures):
-            return True
-        if history.failure is not None and history.failure.record.operation == "stop" and not history.failure.on_fail:
-            return True
-        if history.is_in_doubt and any(RETRY_COUNT_ATTRIBUTE in record.xml.attrib for record in history.records):
-            return True  # The stop has failed, and probes have replaced its record.
-        tickets = [] if history.role is None else missing_tickets(cluster, instance.resource, history.role)
-        if any(ticket.get("loss-policy") == "fence" for ticket in tickets):
-            return True
-    return False
-
-
-def _has_doomed_carrier(plan: Plan, name: str) -> bool:
-    """Return whether a guest goes down with its host, or a remote node's connection does and cannot be recovered."""
-    node = plan.cluster.nodes[name]
-    if node.container and not plan.cluster.active_nodes(node.container):
-        return True
-    if not node.is_remote or not any(map(plan.is_doomed, plan.cluster.active_nodes(node.container or name))):
-        return False
-    return bool(node.container) or not plan.final_state.ready_nodes(name, Role.STARTED)

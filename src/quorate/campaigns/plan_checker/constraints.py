@@ -269,11 +269,8 @@ class Constraints:
         self, constraint: Element, score: int, dependent: tuple[Subject, str], primary: tuple[Subject, str]
     ) -> None:
         (follower, role), (leader, primary_role) = dependent, primary
-        if primary_role != Role.STARTED and not any(
-            self._inventory.resources[id].promoted_max for id in leader.service_ids()
-        ):
-            self.invalid_count += 1  # A role means something only for a promotable clone.
-            score = max(1 - INFINITY, min(INFINITY - 1, score))
+        if not any(self._inventory.resources[id].promoted_max for id in leader.service_ids()):
+            primary_role = Role.STARTED  # A role means something only for a promotable clone.
         self.colocations += [
             Colocation(
                 source=constraint.get("id", ""),

@@ -174,7 +174,7 @@ def _apply_pending(history: History, record: Record) -> None:
 def _apply_success(history: History, record: Record) -> None:
     if record.operation in _ROLE_AFTER:
         history.role = None if record.rc == codes.OCF_NOT_RUNNING else _ROLE_AFTER[record.operation]
-    elif record.is_probe or history.role is None or record.rc == codes.OCF_PROMOTED:
+    elif record.is_probe or history.role is None or record.rc != codes.OCF_OK:
         history.role = _ROLE_BY_RC.get(record.rc, history.role)
     if history.failure is None:
         return

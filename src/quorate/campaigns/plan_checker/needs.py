@@ -77,6 +77,9 @@ def _judge_executor(plan: Plan, step: Step) -> Finding:
     node = plan.cluster.nodes[step.instance.node]
     if is_unmanaged(plan.cluster, step.instance):
         return f"gets a {step.operation} although it is not managed"
+    history = plan.cluster.histories.get(step.instance)
+    if history is not None and history.has_failed and history.failure is not None and history.failure.on_fail == "block":
+        return f"gets a {step.operation} although a failure has blocked it"
     if node.is_remote:
         if not During(plan, step).ready_nodes(node.name, Role.STARTED):
             return f"can get a {step.operation} while the node is not connected"

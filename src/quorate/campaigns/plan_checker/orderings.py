@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from itertools import product
+from itertools import combinations, product
+
+from quorate.model.values import is_true
 
 from .constraints import Ordering
 from .plan import Plan, Step
@@ -19,6 +21,17 @@ def check_orderings(plan: Plan, verdict: Verdict) -> None:
             is_related = first.instance.node == then.instance.node or not ordering.is_local
             if is_related and first is not then and not then.is_in_flight and first not in plan.external_steps:
                 verdict.record(rule, then.instance, _judge_pair(plan, ordering, first, then))
+
+
+def check_ordered_clones(plan: Plan, verdict: Verdict) -> None:
+    """The instances of a clone with `ordered=true` start one at a time."""
+    for resource in plan.cluster.resources.values():
+        if resource.clone and not resource.is_in_bundle and resource.id == resource.siblings[0]:
+            if is_true(resource.definition.lineage[-1].meta.get("ordered")):
+                starts = [step for id in resource.siblings for step in plan.find_steps(id, "start") if not step.is_in_flight]
+                for one, other in combinations(starts, 2):
+                    is_serial = plan.is_before(one, other) or plan.is_before(other, one)
+                    verdict.record(Rule.NEEDS, one.instance, None if is_serial else f"can start together with {other.instance} in an ordered clone")
 
 
 def _judge_pair(plan: Plan, ordering: Ordering, first: Step, then: Step) -> Finding:

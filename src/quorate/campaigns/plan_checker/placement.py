@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from functools import reduce
 
-from quorate.model.cib.document import Element
 from quorate.model.cib.healing import placement_mark
 from quorate.model.cib.shutdown_locks import LOCK_ATTRIBUTE
 from quorate.model.return_codes import OCF_NOT_CONFIGURED
@@ -53,20 +52,21 @@ def _find_resource_ban(cluster: Cluster, resource: Resource, role: Role) -> str:
         return "it is disabled"
     if not resource.limit(role) or not resource.node_max or (role is Role.PROMOTED and target_role == UNPROMOTED):
         return f"no instance may be {role}"
-    for constraint in missing_tickets(cluster, resource.id, role):
-        policy = constraint.get("loss-policy", "stop")
-        is_spared = policy == "freeze" or (policy == "demote" and role is Role.STARTED and resource.promoted_max > 0)
-        if not (is_spared and cluster.active_nodes(resource.id)):
-            return f"the ticket {constraint.get('ticket')} is not granted"
+    if not all(_is_spared(cluster, resource, role, policy) for policy in loss_policies(cluster, resource.id, role)):
+        return "a ticket is not granted"
     return ""
 
 
 def _find_quorum_ban(cluster: Cluster, resource: Resource, role: Role) -> str:
     if cluster.has_quorum or not resource.needs_quorum:
         return ""
-    policy = cluster.options.no_quorum_policy
-    is_spared = policy == "freeze" or (policy == "demote" and role is Role.STARTED and resource.promoted_max > 0)
-    return "" if is_spared and cluster.active_nodes(resource.id) else "the partition has no quorum"
+    return "" if _is_spared(cluster, resource, role, cluster.options.no_quorum_policy) else "the partition has no quorum"
+
+
+def _is_spared(cluster: Cluster, resource: Resource, role: Role, policy: str) -> bool:
+    """Return whether the policy for a lost ticket or quorum lets the resource go on, since it is active already."""
+    is_lenient = policy == "freeze" or (policy == "demote" and role is Role.STARTED and resource.promoted_max > 0)
+    return is_lenient and bool(cluster.active_nodes(resource.id))
 
 
 def _find_location_ban(cluster: Cluster, resource: Resource, node: Node, role: Role) -> str:
@@ -126,9 +126,9 @@ def is_discouraged(cluster: Cluster, instance: Instance, role: Role) -> bool:
         return True
     if any(parse_role(part.meta.get("target-role")) == "stopped" for part in resource.definition.lineage):
         return True
-    if missing_tickets(cluster, resource.id, role) or placement_mark(node.attributes, resource.id) is not None:
+    if loss_policies(cluster, resource.id, role) or placement_mark(node.attributes, resource.id) is not None:
         return True
-    if any(ticket.get("loss-policy") != "demote" for ticket in missing_tickets(cluster, resource.id, Role.PROMOTED)):
+    if "stop" in loss_policies(cluster, resource.id, Role.PROMOTED):
         return True
     if resource.meta.get("multiple-active") == "stop_only" and is_multiply_active(cluster, resource):
         return True
@@ -181,7 +181,7 @@ def is_frozen(cluster: Cluster, instance: Instance) -> bool:
         return False
     if resource.meta.get("multiple-active") == "block" and is_multiply_active(cluster, resource):
         return True
-    return any(ticket.get("loss-policy") == "freeze" for ticket in missing_tickets(cluster, resource.id, Role.PROMOTED))
+    return "freeze" in loss_policies(cluster, resource.id, Role.PROMOTED)
 
 
 def is_multiply_active(cluster: Cluster, resource: Resource) -> bool:
@@ -201,15 +201,19 @@ def is_shutdown_locked(cluster: Cluster, resource: str) -> bool:
     return is_leaving or any(lock.get("id") == resource for lock in locks)
 
 
-def missing_tickets(cluster: Cluster, resource: str, role: Role) -> list[Element]:
-    """Return the resource's ticket constraints for the role whose ticket is revoked or in standby."""
-    constraints = []
+def loss_policies(cluster: Cluster, resource: str, role: Role) -> list[str]:
+    """Return the `loss-policy` of each ticket that the resource lacks for the role. Standby always stops in order."""
+    policies = []
     for reference in cluster.configuration.constraints.tickets.get(resource, ()):
         ticket = cluster.tickets.get(reference.xml.get("ticket", ""))
-        is_held = ticket is not None and is_true(ticket.get("granted")) and not is_true(ticket.get("standby"))
-        if not is_held and base_role(reference.role) in (Role.STARTED, role):
-            constraints.append(reference.xml)
-    return constraints
+        policy = reference.xml.get("loss-policy", "stop")
+        if base_role(reference.role) not in (Role.STARTED, role):
+            continue
+        if ticket is None or not is_true(ticket.get("granted")):
+            policies.append(policy)
+        elif is_true(ticket.get("standby")):
+            policies.append("demote" if policy == "demote" else "stop")
+    return policies
 
 
 def matching_locations(cluster: Cluster, resource: Resource, node: Node) -> Iterator[tuple[Reference, int]]:

@@ -6,9 +6,9 @@ A resource can run if it could be added to the final state without moving anythi
 from __future__ import annotations
 
 from .capacity import demand_of, has_room
-from .causes import has_fencing_cause
 from .cluster import Cluster, Presence
 from .configuration import reachable_ids, rival_instances, unmet_needs
+from .fencing import has_fencing_cause, is_fencing_due
 from .placement import (
     broken_colocations,
     find_ban,
@@ -16,6 +16,7 @@ from .placement import (
     is_frozen,
     is_satisfied,
     is_shutdown_locked,
+    location_score,
     nodes_in_role,
     promotion_score,
 )
@@ -33,9 +34,10 @@ def check_progress(plan: Plan, state: State, verdict: Verdict) -> None:
     def record(instance: Instance, finding: Finding) -> None:
         verdict.record(Rule.PROGRESS, instance, Unjudged.NEXT_PLAN if finding and is_waiting else finding)
 
-    for node in cluster.nodes.values():
-        if node.presence is Presence.LOST and not node.is_remote:
-            verdict.record(Rule.PROGRESS, Instance("", node.name), _judge_lost_node(plan, node.name))
+    for node in cluster.nodes:
+        if is_fencing_due(cluster, node):
+            is_fenced = bool(plan.find_steps("", "fence", node=node))
+            verdict.record(Rule.PROGRESS, Instance("", node), None if is_fenced else "must be fenced, but is not")
     for instance in state.phases:
         record(instance, _judge_remaining(plan, state, instance))
     for resource in cluster.resources.values():
@@ -54,21 +56,6 @@ def _is_waiting(plan: Plan) -> bool:
     return bool(plan.external_steps) or any(history.is_in_doubt for history in cluster.histories.values())
 
 
-def _judge_lost_node(plan: Plan, node: str) -> Finding:
-    cluster = plan.cluster
-    if not (cluster.has_fence_device and cluster.options.stonith_enabled and cluster.has_quorum):
-        return None
-    remaining = [instance for instance in plan.final_state.phases if instance.node == node]
-    is_spared = (
-        cluster.nodes[node].is_holding
-        or cluster.nodes[node].has_flag("maintenance")
-        or cluster.options.maintenance_mode
-    )
-    if plan.find_steps("", "fence", node=node) or (
-        is_spared and all(is_frozen(cluster, instance) for instance in remaining)
-    ):
-        return None
-    return Unjudged.NEXT_PLAN if cluster.nodes[node].is_awaited else "is lost, but is not fenced"
 
 
 def _judge_remaining(plan: Plan, state: State, instance: Instance) -> Finding:
@@ -76,7 +63,7 @@ def _judge_remaining(plan: Plan, state: State, instance: Instance) -> Finding:
     problem = _find_reason_to_stop(cluster, state, instance)
     if not problem or is_frozen(cluster, instance):
         return None
-    if instance.resource in cluster.migrations:
+    if any(step.is_in_flight for step in plan.find_steps(instance.resource, "migrate_to", "migrate_from")):
         return Unjudged.NEXT_PLAN
     return Exemption.BLOCKED_BY_DEPENDENT if _has_frozen_dependent(cluster, state, instance) else problem
 
@@ -132,7 +119,10 @@ def _is_available(plan: Plan, state: State, name: str) -> bool:
 def _can_take(cluster: Cluster, state: State, instance: Instance, role: Role) -> bool:
     configuration = cluster.configuration
     if role is Role.PROMOTED:
-        if state.phases.get(instance) is not Phase.STARTED or (promotion_score(cluster, state, instance) or 0) <= 0:
+        score = promotion_score(cluster, state, instance)
+        if score is None:
+            score = location_score(cluster, cluster.resources[instance.resource], cluster.nodes[instance.node], role)
+        if state.phases.get(instance) is not Phase.STARTED or score <= 0:
             return False
     return not (
         (cluster.resources[instance.resource].needs_quorum and not cluster.has_quorum)
@@ -172,12 +162,11 @@ def _find_doubt(plan: Plan, state: State, instance: Instance, role: Role) -> Fin
     ids.update(id for colocation in configuration.colocations[resource.id] for id in colocation.primaries)
     if any(cluster.has_failure(other) and is_frozen(cluster, other) for other in state.phases if other.resource in ids):
         return Unjudged.UNCLEAR_HISTORY
-    competitors = (
-        [id for id in cluster.resources if not state.active_nodes(id, Role.STARTED)]
-        if demand_of(cluster, resource.id)
-        else []
-    )
-    if not has_room(cluster, state, instance.node, [*configuration.colocated_ids(resource.id), *competitors]):
+    # A resource that waits for another may already have been given its room.
+    competitors = [id for id in cluster.resources if configuration.needs[id] and not state.active_nodes(id, Role.STARTED)]
+    if not has_room(cluster, state, instance.node, configuration.colocated_ids(resource.id)):
+        return Unjudged.CAPACITY
+    if demand_of(cluster, resource.id) and not has_room(cluster, state, instance.node, [resource.id, *competitors]):
         return Unjudged.CAPACITY
     for colocation in configuration.colocations[instance.resource]:
         if colocation.score < 0 and not is_satisfied(cluster, state, colocation, instance.node):
