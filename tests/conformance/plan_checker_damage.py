@@ -56,7 +56,11 @@ def add_restart(plan: Plan, graph: Graph, rng: Random) -> Graph | None:
 
 
 def add_fencing(plan: Plan, graph: Graph, rng: Random) -> Graph | None:
-    nodes = [name for name, node in plan.cluster.nodes.items() if node.presence is Presence.ONLINE and not plan.is_doomed(name)]
+    nodes = [
+        name
+        for name, node in plan.cluster.nodes.items()
+        if node.presence is Presence.ONLINE and not plan.is_doomed(name)
+    ]
     return _append(graph, ActionKind.CLUSTER, Instance("", rng.choice(nodes)), "stonith") if nodes else None
 
 
@@ -69,7 +73,11 @@ def _changes(plan: Plan) -> list[Step]:
 
 def _untouched_instances(plan: Plan) -> list[Instance]:
     changed = {step.instance for step in _changes(plan)}
-    return [instance for instance, phase in plan.final_state.phases.items() if phase is Phase.STARTED and instance not in changed]
+    return [
+        instance
+        for instance, phase in plan.final_state.phases.items()
+        if phase is Phase.STARTED and instance not in changed
+    ]
 
 
 def _substitute(graph: Graph, new: Synapse) -> Graph:
@@ -84,5 +92,7 @@ def _edit(graph: Graph, step: Step, **changes: object) -> Graph:
 def _append(graph: Graph, kind: ActionKind, instance: Instance, *operations: str) -> Graph:
     for id, operation in enumerate(operations, NEW_ID):
         action = Action(id=id, kind=kind, operation=operation, key="", node=instance.node, resource=instance.resource)
-        graph = replace(graph, synapses=(*graph.synapses, Synapse(id=id, actions=(action,), inputs=tuple(range(NEW_ID, id)))))
+        graph = replace(
+            graph, synapses=(*graph.synapses, Synapse(id=id, actions=(action,), inputs=tuple(range(NEW_ID, id))))
+        )
     return graph

@@ -33,7 +33,7 @@ def _judge_interruption(plan: Plan, span: Span) -> Finding:
         return None  # The stop is judged instead.
     if instance in cluster.duplicates:
         return Unjudged.UNCLEAR_HISTORY
-    if finding := _judge_migration(plan, span):
+    if finding := judge_migration(plan, span):
         return finding
     if any(other.origin is span and other.opener is None for other in plan.spans[resource.id, role]):
         return None  # This stop completes a migration.
@@ -161,7 +161,7 @@ def _follows_stranded_primary(plan: Plan, instance: Instance) -> bool:
     )
 
 
-def _judge_migration(plan: Plan, span: Span) -> Finding:
+def judge_migration(plan: Plan, span: Span) -> Finding:
     """A wish to run elsewhere is no cause to reboot a healthy resource that can migrate, or is migrating already."""
     cluster, id = plan.cluster, span.instance.resource
     resource, starts = cluster.resources[id], plan.find_steps(id, "start")
@@ -177,6 +177,8 @@ def _judge_migration(plan: Plan, span: Span) -> Finding:
                 return None  # An instance of the clone is recovered or restarted.
     if unmet_needs(cluster.configuration, plan.initial_state, span.instance, Role.STARTED):
         return None
+    if plan.is_migration_unconfirmed(id):
+        return Unjudged.NEXT_PLAN
     if id in cluster.migrations:
         return "is stopped and started again although its live migration is healthy"
     for provider in (provider for need in cluster.configuration.needs[id] for provider in need.providers):
@@ -185,5 +187,3 @@ def _judge_migration(plan: Plan, span: Span) -> Finding:
     if starts[0].instance != span.instance:
         return f"is stopped and started on {starts[0].instance.node} although it can migrate live"
     return None
-
-

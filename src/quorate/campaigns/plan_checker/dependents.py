@@ -6,7 +6,7 @@ from .configuration import active_dependents
 from .placement import is_unmanaged
 from .plan import During, Plan, Step
 from .state import ROLE_LEFT_BY, Instance, Role
-from .verdict import Exemption, Finding, Rule, Verdict
+from .verdict import Exemption, Finding, Rule, Unjudged, Verdict
 
 
 def check_dependents(plan: Plan, verdict: Verdict) -> None:
@@ -18,7 +18,7 @@ def check_dependents(plan: Plan, verdict: Verdict) -> None:
             dependents = active_dependents(plan.cluster.configuration, During(plan, step), span.instance, span.role)
             if step is span.opener:
                 dependents = [other for other in dependents if _is_untouched(plan, other)]
-            for finding in [_judge_dependent(plan, step, dependent) for dependent in dependents] or [None]:
+            for finding in [judge_dependent(plan, step, dependent) for dependent in dependents] or [None]:
                 verdict.record(Rule.DEPENDENTS, span.instance, finding)
             if step.operation in ROLE_LEFT_BY and span.instance.resource in plan.cluster.nodes and span.is_working:
                 verdict.record(Rule.DEPENDENTS, span.instance, _judge_disconnection(plan, step))
@@ -28,27 +28,37 @@ def _is_untouched(plan: Plan, instance: Instance) -> bool:
     return not any(span.closers for role in Role for span in plan.spans_of(instance, role))
 
 
-def _judge_dependent(plan: Plan, step: Step, dependent: Instance) -> Finding:
+def judge_dependent(plan: Plan, step: Step, dependent: Instance) -> Finding:
+    """Return the violation, or the exception, if the step runs while the dependent is active."""
+    resource = plan.cluster.resources.get(dependent.resource)
     if plan.is_doomed(dependent.node) and plan.cluster.nodes[dependent.node].container == step.instance.resource:
         return None  # This stop is how the guest node is fenced.
     if is_unmanaged(plan.cluster, dependent):
         return Exemption.UNMANAGED_DEPENDENT
-    if plan.is_doomed(dependent.node) and not plan.cluster.resources[dependent.resource].needs_fencing:
+    if plan.is_doomed(dependent.node) and resource is not None and not resource.needs_fencing:
         return Exemption.NO_FENCING_REQUIRED
     if plan.cluster.is_lost(dependent.node) and not plan.cluster.has_quorum:
         return Exemption.STOP_WITHOUT_QUORUM
     if step.operation in ("promote", "demote") and _is_bystander_of_promotion(plan, step.instance.resource, dependent):
         return Exemption.PROMOTION_MOVES_ELSEWHERE
+    if plan.is_migration_unconfirmed(dependent.resource) and step.operation == "start":
+        return Unjudged.NEXT_PLAN
+    if resource is not None and resource.is_implicit and resource.clone and step.instance in plan.final_state.phases:
+        if step.instance.resource in plan.cluster.configuration.group_members.get(resource.id, ()):
+            return Exemption.BUNDLE_ADDRESS_RESTARTS
     return f"can {step.operation} while {dependent}, which needs it, is active"
 
 
 def _is_bystander_of_promotion(plan: Plan, provider: str, dependent: Instance) -> bool:
-    """Return whether the plan ends with a promoted provider, and the role never touches the dependent's node."""
+    """Return whether the plan ends with a promoted provider, and the dependent needs none on its own node."""
     spans = [span for id in plan.cluster.resources[provider].siblings for span in plan.spans[id, Role.PROMOTED]]
     is_restored = any(span.is_working and not span.closers for span in spans)
-    return (
-        is_restored and _is_untouched(plan, dependent) and all(span.instance.node != dependent.node for span in spans)
+    is_local = any(
+        need.is_local and need.provider_role is Role.PROMOTED
+        for need in plan.cluster.configuration.needs[dependent.resource]
     )
+    is_promoted_there = any(span.opener is not None and span.instance.node == dependent.node for span in spans)
+    return is_restored and _is_untouched(plan, dependent) and not is_local and not is_promoted_there
 
 
 def _judge_disconnection(plan: Plan, step: Step) -> Finding:
@@ -58,5 +68,5 @@ def _judge_disconnection(plan: Plan, step: Step) -> Finding:
         return None
     for span in plan.all_spans():
         if span.instance.node == node.name and plan.may_overlap(span, step) and not plan.is_doomed(node.name):
-            return _judge_dependent(plan, step, span.instance)
+            return judge_dependent(plan, step, span.instance)
     return None

@@ -5,7 +5,7 @@ from __future__ import annotations
 from quorate.model.values import is_true
 
 from .cluster import Cluster, Node, Presence
-from .placement import discovery_modes, is_discovery_exclusive
+from .placement import discovery_modes, is_discovery_exclusive, is_frozen
 from .plan import Plan, Span, Step
 from .precedence import peak_weight
 from .resources import Resource
@@ -38,13 +38,15 @@ def _judge_limits(plan: Plan, resource: Resource, span: Span, step: Step) -> Fin
     in_cluster = [other for other in others if span.role is Role.PROMOTED or other.instance.resource == resource.id]
     on_node = [other for other in others if other.instance.node == span.instance.node]
     node_limit = resource.node_max if span.role is Role.STARTED else resource.promoted_node_max
-    for rivals, limit in ((on_node, node_limit), (in_cluster, resource.limit(span.role))):
+    for rivals, limit in ((in_cluster, resource.limit(span.role)), (on_node, node_limit)):
         if rivals and _can_reach(plan, rivals, limit):
             survivors = [rival for rival in rivals if not plan.is_doomed(rival.instance.node)]
             if resource.is_connection and not survivors:
                 return Exemption.CONNECTION_RECOVERY
             if not resource.needs_fencing and not _can_reach(plan, survivors, limit):
                 return Exemption.NO_FENCING_REQUIRED
+            if rivals is on_node and all(is_frozen(plan.cluster, rival.instance) for rival in rivals):
+                return Exemption.BLOCKED_SIBLING
             names = ", ".join(str(rival.instance) for rival in rivals)
             return f"can be {span.role} beside {names}, although the limit is {limit}"
     return None

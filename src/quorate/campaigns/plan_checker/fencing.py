@@ -56,9 +56,15 @@ def is_fencing_due(cluster: Cluster, name: str) -> bool:
     node = cluster.nodes[name]
     if not (cluster.has_fence_device and cluster.options.stonith_enabled and cluster.has_quorum) or node.is_awaited:
         return False
-    managed = [history for instance, history in cluster.histories.items() if instance.node == name and history.role is not None and not is_frozen(cluster, instance)]
+    managed = [
+        history
+        for instance, history in cluster.histories.items()
+        if instance.node == name and history.role is not None and not is_frozen(cluster, instance)
+    ]
     if node.presence is Presence.LOST:
-        may_be_idle = node.is_remote or node.is_holding or node.has_flag("maintenance") or cluster.options.maintenance_mode
+        may_be_idle = (
+            node.is_remote or node.is_holding or node.has_flag("maintenance") or cluster.options.maintenance_mode
+        )
         return (bool(managed) or not may_be_idle) and not (node.is_remote and not _is_connection_managed(cluster, name))
     return node.presence is Presence.ONLINE and (node.has_flag("terminate") or any(map(_has_failed_stop, managed)))
 
@@ -72,7 +78,9 @@ def _has_failed_stop(history: History) -> bool:
     failure = history.failure
     if failure is None or failure.may_be_void or NEVER_STARTED_ATTRIBUTE in failure.record.xml.attrib:
         return False
-    return failure.record.operation == "stop" and failure.on_fail in ("", "fence") and history.xml.get("type") != "remote"
+    return (
+        failure.record.operation == "stop" and failure.on_fail in ("", "fence") and history.xml.get("type") != "remote"
+    )
 
 
 def _has_doomed_carrier(plan: Plan, name: str) -> bool:

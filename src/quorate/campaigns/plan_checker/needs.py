@@ -5,23 +5,19 @@ from __future__ import annotations
 from .capacity import capacity_of, demand_of
 from .cluster import Presence
 from .configuration import unmet_needs
-from .placement import broken_colocations, find_ban, is_unmanaged
+from .placement import broken_colocations, find_ban, is_in_foreign_bundle, is_unmanaged
 from .plan import CHANGING_OPERATIONS, During, Plan, Span, Step
 from .precedence import peak_weight
 from .state import Role
-from .verdict import Finding, Rule, Unjudged, Verdict
+from .verdict import Exemption, Finding, Rule, Unjudged, Verdict
 
 
 def check_needs(plan: Plan, verdict: Verdict) -> None:
     for span in plan.all_spans():
         if (step := span.opener) is not None and not step.is_in_flight:
-            finding = (
-                _judge_place(plan, span)
-                or _judge_providers(plan, span, step)
-                or _judge_unfencing(plan, span, step)
-                or _judge_capacity(plan, span, step)
-            )
-            verdict.record(Rule.NEEDS, span.instance, finding)
+            for judge in (_judge_providers, _judge_unfencing, _judge_capacity):
+                verdict.record(Rule.NEEDS, span.instance, judge(plan, span, step))
+            verdict.record(Rule.NEEDS, span.instance, _judge_place(plan, span))
     for step in plan.steps:
         if step.operation in CHANGING_OPERATIONS and not step.is_in_flight:
             verdict.record(Rule.NEEDS, step.instance, _judge_executor(plan, step) or _judge_life_cycle(plan, step))
@@ -34,7 +30,7 @@ def _judge_place(plan: Plan, span: Span) -> Finding:
         if any(step.instance.resource in colocation.primaries for step in plan.external_steps):
             return Unjudged.NEXT_PLAN
         return f"is {span.role} against the colocation with {colocation.primaries[0]} ({colocation.source})"
-    return None
+    return Exemption.LOCATION_OPENS_BUNDLE_NODE if is_in_foreign_bundle(plan.cluster, span.instance) else None
 
 
 def _judge_providers(plan: Plan, span: Span, step: Step) -> Finding:
@@ -44,8 +40,8 @@ def _judge_providers(plan: Plan, span: Span, step: Step) -> Finding:
 
 
 def _judge_unfencing(plan: Plan, span: Span, step: Step) -> Finding:
-    resource = plan.cluster.resources[span.instance.resource]
-    if resource.needs_fencing and resource.meta.get("requires") != "fencing":
+    resource = plan.cluster.resources.get(span.instance.resource)
+    if resource is not None and resource.needs_fencing and resource.meta.get("requires") != "fencing":
         unfencings = plan.find_steps("", "unfence", node=span.instance.node)
         if not all(plan.is_before(unfencing, step) for unfencing in unfencings):
             return f"can be {span.role} before its node is unfenced"
@@ -68,8 +64,18 @@ def _judge_capacity(plan: Plan, span: Span, step: Step) -> Finding:
         if sum(weights) > capacity[name]:
             peak = peak_weight(weights, lambda first, then: plan.ends_before(spans[first], spans[then].opener))
             if peak > capacity[name]:
+                staying = [
+                    weight for other, weight in zip(spans, weights, strict=True) if not _leaves_after(plan, other, step)
+                ]
+                if step.operation == "migrate_to" and sum(staying) <= capacity[name]:
+                    return Exemption.MIGRATIONS_CROSS
                 return f"can raise the node's use of {name} to {peak}, above its capacity of {capacity[name]}"
     return None
+
+
+def _leaves_after(plan: Plan, span: Span, step: Step) -> bool:
+    """Return whether the instance migrates away, but has to wait for the step."""
+    return any(plan.find_arrival(stop) is not None and plan.is_before(step, stop) for stop in span.closers)
 
 
 def _judge_executor(plan: Plan, step: Step) -> Finding:
@@ -78,7 +84,12 @@ def _judge_executor(plan: Plan, step: Step) -> Finding:
     if is_unmanaged(plan.cluster, step.instance):
         return f"gets a {step.operation} although it is not managed"
     history = plan.cluster.histories.get(step.instance)
-    if history is not None and history.has_failed and history.failure is not None and history.failure.on_fail == "block":
+    if (
+        history is not None
+        and history.has_failed
+        and history.failure is not None
+        and history.failure.on_fail == "block"
+    ):
         return f"gets a {step.operation} although a failure has blocked it"
     if node.is_remote:
         if not During(plan, step).ready_nodes(node.name, Role.STARTED):
@@ -102,7 +113,7 @@ def _judge_life_cycle(plan: Plan, step: Step) -> Finding:
     history = plan.cluster.histories.get(step.instance)
     if operation == "start" and any(span.completer is step and span.opener is not step for span in spans):
         if history is None or (history.pending is None and (history.failure is None or history.has_failed)):
-            return "is started again without a stop"
+            return Unjudged.NEXT_PLAN if plan.is_migration_unconfirmed(resource) else "is started again without a stop"
     if operation == "migrate_from":
         if not any(span.origin and (span.opener is None or plan.is_before(span.opener, step)) for span in spans):
             return "can get a migrate_from before a migrate_to has ended"

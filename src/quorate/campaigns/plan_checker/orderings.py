@@ -8,7 +8,7 @@ from quorate.model.values import is_true
 
 from .constraints import Ordering
 from .plan import Plan, Step
-from .state import ROLE_TAKEN_BY
+from .state import ROLE_TAKEN_BY, Role
 from .verdict import Exemption, Finding, Rule, Verdict
 
 
@@ -28,10 +28,16 @@ def check_ordered_clones(plan: Plan, verdict: Verdict) -> None:
     for resource in plan.cluster.resources.values():
         if resource.clone and not resource.is_in_bundle and resource.id == resource.siblings[0]:
             if is_true(resource.definition.lineage[-1].meta.get("ordered")):
-                starts = [step for id in resource.siblings for step in plan.find_steps(id, "start") if not step.is_in_flight]
+                starts = [
+                    step for id in resource.siblings for step in plan.find_steps(id, "start") if not step.is_in_flight
+                ]
                 for one, other in combinations(starts, 2):
                     is_serial = plan.is_before(one, other) or plan.is_before(other, one)
-                    verdict.record(Rule.NEEDS, one.instance, None if is_serial else f"can start together with {other.instance} in an ordered clone")
+                    verdict.record(
+                        Rule.NEEDS,
+                        one.instance,
+                        None if is_serial else f"can start together with {other.instance} in an ordered clone",
+                    )
 
 
 def _judge_pair(plan: Plan, ordering: Ordering, first: Step, then: Step) -> Finding:
@@ -39,4 +45,8 @@ def _judge_pair(plan: Plan, ordering: Ordering, first: Step, then: Step) -> Find
         return None
     if ordering.kind == "Optional" and plan.find_arrival(first) is not None:
         return Exemption.OPTIONAL_ORDER_OF_MIGRATION
+    if ordering.kind in ("Optional", "Serialize") and first.operation == "start":
+        members = plan.cluster.configuration.group_members.get(first.instance.resource, ())
+        if not all(plan.final_state.ready_nodes(id, Role.STARTED) for id in members):
+            return Exemption.INCOMPLETE_GROUP
     return f"can {then.operation} before the {first.operation} of {first.instance} has ended ({ordering.source})"

@@ -60,7 +60,9 @@ def _find_resource_ban(cluster: Cluster, resource: Resource, role: Role) -> str:
 def _find_quorum_ban(cluster: Cluster, resource: Resource, role: Role) -> str:
     if cluster.has_quorum or not resource.needs_quorum:
         return ""
-    return "" if _is_spared(cluster, resource, role, cluster.options.no_quorum_policy) else "the partition has no quorum"
+    return (
+        "" if _is_spared(cluster, resource, role, cluster.options.no_quorum_policy) else "the partition has no quorum"
+    )
 
 
 def _is_spared(cluster: Cluster, resource: Resource, role: Role, policy: str) -> bool:
@@ -70,9 +72,16 @@ def _is_spared(cluster: Cluster, resource: Resource, role: Role, policy: str) ->
 
 
 def _find_location_ban(cluster: Cluster, resource: Resource, node: Node, role: Role) -> str:
-    connection = cluster.resources.get(node.name) if node.container else None
-    if resource.bundle_nodes or (connection is not None and connection.is_in_bundle):
-        return "" if node.name in resource.bundle_nodes else "a bundle's nodes run only its own primitive"
+    if resource.bundle_nodes:
+        return "" if node.name in resource.bundle_nodes else "it runs only inside its bundle"
+    if is_in_foreign_bundle(cluster, Instance(resource.id, node.name)):
+        ids = [
+            id
+            for id, other in cluster.resources.items()
+            if other.definition.lineage[-1].id == resource.definition.lineage[-1].id
+        ]
+        if not any(any(matching_locations(cluster, cluster.resources[id], node)) for id in ids):
+            return "a bundle's nodes run only its own primitive"
     if node.is_remote and resource.needs_cluster_node:
         return "it needs a cluster node"
     if min(location_score(cluster, resource, node, held) for held in {Role.STARTED, role}) <= -INFINITY:
@@ -86,6 +95,12 @@ def _find_location_ban(cluster: Cluster, resource: Resource, node: Node, role: R
     if is_discovery_exclusive(cluster, resource) and "exclusive" not in discovery_modes(cluster, resource, node):
         return "it is limited to other nodes by `resource-discovery`"
     return ""
+
+
+def is_in_foreign_bundle(cluster: Cluster, instance: Instance) -> bool:
+    """Return whether the node belongs to a bundle whose primitive is another resource."""
+    is_bundle_node = bool(cluster.nodes[instance.node].container) and cluster.resources[instance.node].is_in_bundle
+    return is_bundle_node and instance.node not in cluster.resources[instance.resource].bundle_nodes
 
 
 def _find_failure_ban(cluster: Cluster, resource: Resource, node: Node) -> str:
@@ -122,7 +137,11 @@ def is_discouraged(cluster: Cluster, instance: Instance, role: Role) -> bool:
     For example, a negative score excludes a node unless another score outweighs it.
     """
     resource, node = cluster.resources[instance.resource], cluster.nodes[instance.node]
-    if node.presence is Presence.JOINING or node.name in cluster.failed_standby_nodes:
+    if (
+        node.presence is Presence.JOINING
+        or node.name in cluster.failed_standby_nodes
+        or is_in_foreign_bundle(cluster, instance)
+    ):
         return True
     if any(parse_role(part.meta.get("target-role")) == "stopped" for part in resource.definition.lineage):
         return True
@@ -171,7 +190,8 @@ def is_frozen(cluster: Cluster, instance: Instance) -> bool:
     for node, history in cluster.histories_of(instance.resource).items():
         if node != instance.node and resource is not None and resource.is_anonymous:
             continue
-        if history.role is not None and cluster.nodes[node].has_flag("maintenance"):
+        hosts = cluster.active_nodes(node) if cluster.nodes[node].is_remote else []
+        if history.role is not None and any(cluster.nodes[name].has_flag("maintenance") for name in (node, *hosts)):
             return True
         if (failure := history.failure) is not None:
             is_stuck = failure.record.operation == "stop" and not cluster.options.stonith_enabled

@@ -113,6 +113,15 @@ class Plan:
         spans = self.spans[stop.instance.resource, Role.STARTED]
         return next((span for span in spans if span.origin is not None and stop in span.origin.closers), None)
 
+    def is_migration_unconfirmed(self, resource: str) -> bool:
+        """Return whether the target of a begun migration is still probed, for the resource or for what it needs.
+
+        The plan assumes that the probes find nothing, and is replaced if they do.
+        """
+        migration = self.cluster.migrations.get(resource)
+        ids = (resource, *(id for need in self.cluster.configuration.needs[resource] for id in need.providers))
+        return migration is not None and any(self.find_steps(id, "probe", node=migration.target.node) for id in ids)
+
     def is_doomed(self, node: str) -> bool:
         """Return whether the node is lost or is going to be fenced."""
         return self.cluster.is_lost(node) or bool(self.find_steps("", "fence", node=node))

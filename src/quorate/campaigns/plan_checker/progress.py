@@ -56,8 +56,6 @@ def _is_waiting(plan: Plan) -> bool:
     return bool(plan.external_steps) or any(history.is_in_doubt for history in cluster.histories.values())
 
 
-
-
 def _judge_remaining(plan: Plan, state: State, instance: Instance) -> Finding:
     cluster = plan.cluster
     problem = _find_reason_to_stop(cluster, state, instance)
@@ -84,7 +82,8 @@ def _find_reason_to_stop(cluster: Cluster, state: State, instance: Instance) -> 
         if ban := find_ban(cluster, instance, role):
             return f"stays {role} although {ban}"
         for rival in rival_instances(cluster.configuration, state, instance, role):
-            return f"stays {role} beside {rival}, above the limit"
+            if rival.node != instance.node or not is_frozen(cluster, rival):
+                return f"stays {role} beside {rival}, above the limit"
         for colocation in broken_colocations(cluster, state, instance, role):
             return f"stays {role} against the colocation {colocation.source}"
         for need in unmet_needs(cluster.configuration, state, instance, role):
@@ -163,7 +162,9 @@ def _find_doubt(plan: Plan, state: State, instance: Instance, role: Role) -> Fin
     if any(cluster.has_failure(other) and is_frozen(cluster, other) for other in state.phases if other.resource in ids):
         return Unjudged.UNCLEAR_HISTORY
     # A resource that waits for another may already have been given its room.
-    competitors = [id for id in cluster.resources if configuration.needs[id] and not state.active_nodes(id, Role.STARTED)]
+    competitors = [
+        id for id in cluster.resources if configuration.needs[id] and not state.active_nodes(id, Role.STARTED)
+    ]
     if not has_room(cluster, state, instance.node, configuration.colocated_ids(resource.id)):
         return Unjudged.CAPACITY
     if demand_of(cluster, resource.id) and not has_room(cluster, state, instance.node, [resource.id, *competitors]):

@@ -25,7 +25,9 @@ class Exemption(enum.Enum):
 
     NO_FENCING_REQUIRED = "By `requires` or `overlap`, or as a fence device, the resource does not wait for fencing."
     STOP_WITHOUT_QUORUM = "A partition without quorum must stop, and cannot fence the dependent's node first."
-    PROMOTION_MOVES_ELSEWHERE = "As in Pacemaker, a dependent on a third node keeps running while the promotion moves."
+    PROMOTION_MOVES_ELSEWHERE = (
+        "As in Pacemaker, a dependent that is not colocated keeps running while the promotion moves."
+    )
     UNMANAGED_DEPENDENT = "The administrator has taken the dependent out of management, and answers for it."
     CONNECTION_RECOVERY = (
         "A remote node accepts one connection, so a new one need not wait for the fencing of the old host."
@@ -41,6 +43,13 @@ class Exemption(enum.Enum):
     PROVIDER_MOVES = (
         "A clone that the guest needs stops on its source and starts on its target, so it is never on both."
     )
+    BUNDLE_ADDRESS_RESTARTS = "As in Pacemaker, a bundle's address is recovered in place without its container."
+    LOCATION_OPENS_BUNDLE_NODE = "As in Pacemaker, a location rule that matches a bundle's node admits the resource."
+    MIGRATIONS_CROSS = (
+        "As in Pacemaker, guests that trade full nodes migrate, although one arrives before the other leaves."
+    )
+    INCOMPLETE_GROUP = "As in Pacemaker, an order that is not mandatory ignores a group that cannot start completely."
+    BLOCKED_SIBLING = "As in Pacemaker, a blocked instance does not count towards the limit of its node."
 
 
 class Unjudged(enum.Enum):
