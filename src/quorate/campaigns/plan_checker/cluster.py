@@ -95,6 +95,13 @@ class Cluster:
             if any(failure.on_fail == "standby" for failure in history.failures)
         }
 
+    @property
+    def lacks_protection(self) -> bool:
+        """Whether the cluster refuses to run services, because it could not fence a node."""
+        if self.options.stonith_enabled:
+            return not self.has_fence_device and not self.options.have_watchdog
+        return self.options.two_nodes_without_defence == "refused"
+
     def histories_of(self, resource: str) -> dict[str, History]:
         """Return the resource's history on each node that has one."""
         return {node: history for node in self.nodes if (history := self.histories.get(Instance(resource, node)))}
@@ -160,16 +167,17 @@ class Cluster:
     def _remote_presence(self, node: Node) -> Presence:
         """A remote node is as present as its connection, and a guest node also depends on its container."""
         carriers = [Instance(id, host) for id in (node.name, node.container) for host in self.active_nodes(id)]
+        is_fenced = node.state is not None and _is_set(node.state.get("node_fenced"))
+        may_run = self.options.stonith_enabled and not is_fenced
         if not self.active_nodes(node.name):
-            is_fenced = node.state is not None and _is_set(node.state.get("node_fenced"))
-            is_off = not carriers if node.container else is_fenced or not self.options.stonith_enabled
+            is_off = not carriers if node.container else not may_run
             is_idle = all(history.role is None for _, history in self._parse_histories(node))
             return Presence.OFFLINE if is_off or is_idle else Presence.LOST
         for carrier in carriers:
             if self.histories[carrier].has_failed or (
                 carrier.resource == node.container and self.is_lost(carrier.node)
             ):
-                return Presence.LOST if node.container or self.options.stonith_enabled else Presence.OFFLINE
+                return Presence.LOST if node.container or may_run else Presence.OFFLINE
         return Presence.ONLINE
 
     def _parse_histories(self, node: Node) -> list[tuple[Instance, History]]:

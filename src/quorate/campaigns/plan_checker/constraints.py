@@ -160,7 +160,7 @@ class Constraints:
         return _Set(
             self._find_subjects(constraint.get(name, "")),
             parse_role(constraint.get(f"{name}-role") or constraint.get("role")),
-            constraint.get(f"{name}-action") or constraint.get("first-action", "start"),
+            constraint.get(f"{name}-action") or constraint.get("first-action") or "start",
         )
 
     def _read_references(self, constraint: Element) -> Iterator[tuple[Subject, Reference]]:

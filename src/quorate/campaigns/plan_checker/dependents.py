@@ -25,7 +25,8 @@ def check_dependents(plan: Plan, verdict: Verdict) -> None:
 
 
 def _is_untouched(plan: Plan, instance: Instance) -> bool:
-    return not any(span.closers for role in Role for span in plan.spans_of(instance, role))
+    """Return whether the instance is active from before the plan until after it, in the same role."""
+    return not any(span.opener or span.closers for role in Role for span in plan.spans_of(instance, role))
 
 
 def judge_dependent(plan: Plan, step: Step, dependent: Instance) -> Finding:
@@ -41,7 +42,8 @@ def judge_dependent(plan: Plan, step: Step, dependent: Instance) -> Finding:
         return Exemption.STOP_WITHOUT_QUORUM
     if step.operation in ("promote", "demote") and _is_bystander_of_promotion(plan, step.instance.resource, dependent):
         return Exemption.PROMOTION_MOVES_ELSEWHERE
-    if plan.is_migration_unconfirmed(dependent.resource) and step.operation == "start":
+    is_unsettled = plan.cluster.nodes[dependent.node].is_awaited or plan.is_migration_unconfirmed(dependent.resource)
+    if is_unsettled and step.operation == "start":
         return Unjudged.NEXT_PLAN
     if resource is not None and resource.is_implicit and resource.clone and step.instance in plan.final_state.phases:
         if step.instance.resource in plan.cluster.configuration.group_members.get(resource.id, ()):

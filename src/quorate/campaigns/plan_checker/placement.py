@@ -153,6 +153,8 @@ def is_discouraged(cluster: Cluster, instance: Instance, role: Role) -> bool:
         return True
     if resource.is_connection and cluster.nodes[resource.id].has_flag("shutdown"):
         return True
+    if resource.needs_fencing and cluster.lacks_protection:
+        return True
     connections = [guest.name for guest in cluster.nodes.values() if guest.container == resource.id]
     for id in (*cluster.configuration.group_members.get(resource.id, resource.siblings), *connections):
         member = cluster.resources[id]

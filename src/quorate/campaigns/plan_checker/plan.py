@@ -200,6 +200,9 @@ class Plan:
             for role in (Role.PROMOTED, ROLE_LEFT_BY[operation]):
                 if (open_span := self._find_open_span(instance, role)) is not None:
                     open_span.closers.append(step)
+        elif operation == "probe" and (history := self.cluster.histories.get(instance)) and history.is_in_doubt:
+            for span in self.spans_of(instance, Role.STARTED):
+                span.closers.append(step)  # The plan goes on only if the agent now answers "stopped".
         elif operation == "fence":
             hosted_ids = {other.resource for other in self.initial_state.phases if other.node == instance.node}
             names = {

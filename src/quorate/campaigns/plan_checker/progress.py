@@ -125,7 +125,6 @@ def _can_take(cluster: Cluster, state: State, instance: Instance, role: Role) ->
             return False
     return not (
         (cluster.resources[instance.resource].needs_quorum and not cluster.has_quorum)
-        or (cluster.resources[instance.resource].needs_fencing and _lacks_protection(cluster))
         or unmet_needs(configuration, state, instance, role)
         or rival_instances(configuration, state, instance, role)
         or find_ban(cluster, instance, role)
@@ -135,14 +134,6 @@ def _can_take(cluster: Cluster, state: State, instance: Instance, role: Role) ->
         or is_shutdown_locked(cluster, instance.resource)
         or not has_room(cluster, state, instance.node, [instance.resource])
     )
-
-
-def _lacks_protection(cluster: Cluster) -> bool:
-    """Return whether the cluster refuses to start services, because it could not fence a node."""
-    options = cluster.options
-    if options.stonith_enabled:
-        return not cluster.has_fence_device and not options.have_watchdog
-    return options.two_nodes_without_defence == "refused"
 
 
 def _find_doubt(plan: Plan, state: State, instance: Instance, role: Role) -> Finding:
