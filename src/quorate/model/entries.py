@@ -108,6 +108,7 @@ HEALING = 19  # Harmless services recover by themselves, and may be changed prov
 CONFIRMED_RIVALS = 20  # A minority that is told that a member is off probes the remote nodes again.
 STACK_NAME = 21  # The DC keeps `cluster-infrastructure` at `corosync`.
 NODE_CORES = 21  # The status section records the CPU cores of each node.
+LATE_REMOTE_RESULTS = 21  # An action that fails because its remote node has been fenced is not recorded.
 # The newest rule version that this release supports. Each shared setting has a rule version too.
 RULES = max(STACK_NAME, *(key.rules for key in SHARED_KEYS.values()))
 

@@ -74,6 +74,7 @@ from .remotes import (
     forget_stops_on_remotes,
     is_connect_result,
     is_disconnect_result,
+    is_late_failure,
     record_connect,
     record_disconnect,
     unreachable_remotes,
@@ -414,6 +415,8 @@ def _apply_action_result(state: ReplicatedState, entry: entries.ActionResult, ru
         and not is_connect_result(entry)
         and is_outdated_probe_result(state.cib, entry)
     ):
+        return EntryOutcome()
+    if request is None and rules.version >= entries.LATE_REMOTE_RESULTS and is_late_failure(state, entry):
         return EntryOutcome()
     if request is not None:
         on_action_finished(state.owed_notices, state.pending_actions.values(), request, entry)

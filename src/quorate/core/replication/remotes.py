@@ -54,6 +54,15 @@ def is_connect_result(result: ActionResult) -> bool:
     return is_success and bool(result.output) and result.operation in _CONNECTING_OPERATIONS and is_connection(result)
 
 
+def is_late_failure(state: ReplicatedState, result: ActionResult) -> bool:
+    """Return whether the host of a connection has given up on an action whose remote node is known to be off.
+
+    Such a record would make the resource seem active there, and restart it where it has been recovered.
+    """
+    is_given_up = result.node != result.executor and result.status != OP_STATUS_COMPLETE and not result.interval_ms
+    return is_given_up and stop_evidence(state.presence(result.node)) is not None
+
+
 def record_connect(state: ReplicatedState, result: ActionResult, *, tracks_unseen: bool) -> None:
     """Record that the connection to a remote or guest node is up, and the boot id that the node reported.
 

@@ -266,3 +266,11 @@ def test_after_a_rival_partition_an_offline_node_is_tried_again() -> None:
     assert offline_node.has_start_failed and offline_node.has_requested_shutdown
     apply_entry(log.state, RIVAL_GRANT, RULES)
     assert not list(offline_remotes(log.state.cib))
+
+
+@pytest.mark.parametrize("rules, active", [(entries.RULES, ()), (entries.LATE_REMOTE_RESULTS - 1, ("web",))])
+def test_a_stop_that_is_given_up_after_the_fencing_leaves_nothing_on_the_node(rules, active) -> None:
+    log = served()
+    mark_stopped(log.state, "far", Presence.DOWN)
+    log.result("web", "stop", "far", rules=rules, executor="n1", rc=1, status=2)
+    assert log.known()[0] == active
