@@ -120,3 +120,39 @@ def test_a_refreshed_provider_that_turns_out_to_be_stopped_is_started():
     cluster.run()
     apply_entry(cluster.state, HistoryCleared(request_id="refresh", node="n1", resource="ip", history=True), RULES)
     assert cluster.run() == ["app stop n1", "ip start n1", "app start n1"]
+
+
+@pytest.mark.parametrize("is_group", [False, True])
+@pytest.mark.parametrize("cause", ["rejoin", "maintenance"])
+def test_an_instance_that_cannot_be_demoted_keeps_its_promotion(cause, is_group):
+    resources = layer("disk") + layer("db", is_group=is_group, promotable="true")
+    cluster = SteppedCluster(resources, on_top_of("disk-clone", "db-clone"))
+    cluster.set_on_node("n1", "master-db", 10)
+    cluster.run()
+    if cause == "rejoin":
+        cluster.set_state("n1", join="pending")
+    else:
+        cluster.set_on_node("n1", "maintenance", "true")
+    cluster.set_on_node("n2", "master-db", 100)
+    assert cluster.run() == []
+
+
+def test_a_returning_node_restarts_nothing_through_a_clone_that_is_banned_there():
+    constraints = order("locks-clone", "fs-clone") + order("fs-clone", "web-clone")
+    bans = location("fs-clone", "n2", "-INFINITY") + location("web-clone", "n2", "-INFINITY")
+    cluster = SteppedCluster(layer("locks") + layer("fs") + clone("web-clone", primitive("web")), constraints + bans)
+    cluster.set_on_node("n2", "standby", "on")
+    cluster.run()
+    cluster.remove("instance_attributes[@id='n2-standby']")
+    assert cluster.run() == ["locks start n2"]
+
+
+def test_a_restart_that_a_blocked_service_prevents_does_not_repeat_for_its_neighbour():
+    constraints = "".join(on_top_of("fs-clone", name) + location(name, "n1", 50) for name in ("app", "web"))
+    cluster = SteppedCluster(layer("fs") + primitive("app") + primitive("web"), constraints)
+    cluster.run()
+    cluster.add("primitive[@id='fs']", parameters("fs", mode="new"))
+    cluster.fail("app_stop_0", "n1")
+    calls = cluster.run()
+    assert on_node(calls, "n1") == ["web stop"] and calls[-1] == "web start n2"
+    assert cluster.run() == []

@@ -16,6 +16,7 @@ from typing import Protocol
 from quorate.model.values import INFINITY
 
 from ..constraints.new_actions import new_action, pseudo_action
+from ..facts.nodes import is_quorate_cib
 from ..placement import assignment
 from ..placement.instances import assign_all_to_no_node, find_compatible_instance
 from ..working_set import Action, Node, Resource, WorkingSet
@@ -305,6 +306,8 @@ def update_interleaved(
     match_current_node = first.key.endswith(("_stopped_0", "_demoted_0"))
     change_bits = 0
     for then_instance in instances_of(then.rsc):
+        if then.task == "start" and not _is_assigned_anywhere(then_instance) and is_quorate_cib(ws):
+            continue  # It starts nowhere, and must not make its clone seem to start.
         first_instance = find_compatible_instance(ws, then_instance, first.rsc, match_current_node)
         if first_instance is None:
             if _unassign_if_mandatory(updater, then_instance, ordering_flags, match_current_node):

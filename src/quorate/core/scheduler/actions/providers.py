@@ -31,9 +31,10 @@ def block_stops_beneath_blocked(ws: WorkingSet) -> None:
     for stop in stops:  # The list grows during the loop.
         assert stop.rsc is not None
         for provider_stop in _list_provider_stops(stop):
-            if provider_stop.runnable and not provider_stop.pseudo:
+            if not provider_stop.pseudo and provider_stop not in stops:
                 provider_stop.block(f"unrunnable {stop.rsc.id} stop")
                 stops.append(provider_stop)
+                ws.withheld_stops.append(provider_stop)
 
 
 def settle_migrations_over_clones(ws: WorkingSet) -> bool:

@@ -13,6 +13,8 @@ transition.
 The node in doubt is also fenced if the agent keeps failing, or if the node wants to leave the cluster, because leaving
 would erase the record of the doubt. An instance that runs elsewhere is never stopped because of a doubt. Source:
 docs/decisions/0260-what-a-node-left-holds.md.
+
+Holds also delay a switchover while a node joins, and block a clone instance beneath a blocked service (decision 0951).
 """
 
 from __future__ import annotations
@@ -39,7 +41,7 @@ IN_DOUBT_BAN_REASON = "in-doubt-elsewhere"
 REPROBES_MAX = 8
 # Maps an operation to the kind of hold that blocks it.
 _HOLD_KIND_BY_OPERATION = {"start": "start", "migrate_to": "start", "promote": "promote"}
-HoldsByOperation = Mapping[tuple[str, str], HoldLevel]  # The key is (resource ID, "start" or "promote").
+HoldsByOperation = Mapping[tuple[str, str], HoldLevel]  # The key is (resource ID, "start", "promote" or "stop").
 
 
 def tightened_holds(ws: WorkingSet, graph: Graph) -> HoldsByOperation:
@@ -61,6 +63,9 @@ def tightened_holds(ws: WorkingSet, graph: Graph) -> HoldsByOperation:
     for clone in ws.resources:
         if clone.promotable and is_quorate_cib(ws) and _is_promotion_premature(clone):
             new_holds[clone.id, "promote"] = HoldLevel.CURRENT_NODE_ONLY
+    for stop in ws.withheld_stops:  # Placement must not count on an instance that can neither move nor restart.
+        if stop.rsc is not None and not stop.optional and stop.rsc.enclosing_clone and not stop.rsc.top.promotable:
+            new_holds[stop.rsc.id, "stop"] = HoldLevel.BLOCKED_EVERYWHERE
     return new_holds
 
 
@@ -83,6 +88,9 @@ def apply_holds_and_fence(ws: WorkingSet) -> None:
 
     Call this before resources are assigned.
     """
+    for name, hold_kind in ws.holds:
+        if hold_kind == "stop":
+            ws.resource_by_id[name].mark_blocked()
     doubts = list(_doubts(ws))
     for doubt in doubts:
         _hold_starts(ws, doubt.rsc)

@@ -22,6 +22,7 @@ from quorate.model.values import INFINITY, add_scores, format_score, parse_score
 from ..constraints.colocations import has_influence, this_with_colocations, with_this_colocations
 from ..facts.activity import set_next_role
 from ..facts.failcounts import strip_instance_number
+from ..facts.nodes import is_quorate_cib
 from ..working_set import CloneInfo, Colocation, Node, QuorumPolicy, Resource, Role, WorkingSet
 from ..working_set.parts import is_blocked, sole_node
 from ..working_set.reasons import Cause, Reason
@@ -145,8 +146,9 @@ class _PromotionSlots(msgspec.Struct):
     def has_free_slot(self, node: Node) -> bool:
         return self.promoted_count_by_node.get(node.index, 0) < self.per_node_max
 
-    def take_slot(self, node: Node) -> None:
-        self.free_count -= 1
+    def take_slot(self, node: Node, *, is_reserved: bool) -> None:
+        if not is_reserved:
+            self.free_count -= 1
         self.promoted_count_by_node[node.index] = self.promoted_count_by_node.get(node.index, 0) + 1
 
 
@@ -161,6 +163,9 @@ def choose_promoted_instances(ws: WorkingSet, clone: Resource) -> None:
         _rank_instances(ws, clone)
     slots = _PromotionSlots(clone_info.promoted_max, clone_info.promoted_node_max)
     has_unknown_role = any(map(_may_stay_promoted_unseen, _primitives(clone)))
+    # These have a slot whatever their rank, and even if a colocation has taken their node.
+    incumbents = set(filter(_cannot_be_demoted, clone.children)) if is_quorate_cib(ws) else set()
+    slots.free_count -= len(incumbents)
     for instance in clone.children:
         node = sole_node(instance, False)
         if ws.score_lines is not None:
@@ -168,7 +173,8 @@ def choose_promoted_instances(ws: WorkingSet, clone: Resource) -> None:
             ws.score_lines.append(
                 f"{instance.id} promotion score {location_text}: {format_score(instance.promotion_rank)}"
             )
-        is_eligible = node is not None and instance.promotion_rank >= 0 and (slots.free_count > 0 or not clone.managed)
+        has_slot = slots.free_count > 0 or instance in incumbents or not clone.managed
+        is_eligible = node is not None and instance.promotion_rank >= 0 and has_slot
         if is_eligible:
             is_promoted = _highest_role(instance, True) is Role.PROMOTED
             is_held = is_promotion_held(ws, clone, is_promoted=is_promoted)
@@ -176,11 +182,21 @@ def choose_promoted_instances(ws: WorkingSet, clone: Resource) -> None:
         if node is None or not is_eligible or not _can_promote(instance, clone, slots) or _is_frozen(ws, instance):
             _set_instance_role(instance, Role.UNPROMOTED, "not chosen for promotion")
             continue
-        slots.take_slot(node)
+        slots.take_slot(node, is_reserved=instance in incumbents)
         _set_instance_role(instance, Role.PROMOTED, "chosen for promotion")
         instance.reasons.append(Reason(Cause.PROMOTION, None, node.index, instance.promotion_rank))
     clone.instance_count_by_node.update(slots.promoted_count_by_node)
     clone_info.promoted_count = clone_info.promoted_max - slots.free_count
+
+
+def _cannot_be_demoted(instance: Resource) -> bool:
+    """Return whether a blocked or unmanaged part of the instance is promoted on a node that is not to be fenced."""
+    return any(
+        part.role is Role.PROMOTED
+        and not part.managed
+        and any(node.online and not node.unclean for node in part.running_on)
+        for part in _primitives(instance)
+    )
 
 
 def _may_stay_promoted_unseen(rsc: Resource) -> bool:
@@ -278,7 +294,7 @@ def _can_promote(rsc: Resource, clone: Resource, slots: _PromotionSlots) -> bool
         or not all(_can_promote(part, clone, slots) for part in rsc.children)
     ):
         return False
-    if not rsc.managed:
+    if not rsc.managed or any(part.awaits_join for part in rsc.children):
         return _highest_role(rsc, True) is Role.PROMOTED
     return rsc.priority >= 0 and _can_host(node) and slots.has_free_slot(node)
 

@@ -538,8 +538,10 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
     futile_bans: tuple[tuple[str, str], ...] = ()
     # The instances that have lost their node after placement, because an interleaved clone has no instance there.
     unsupported_instances: list[tuple[Resource, Node]] = msgspec.field(default_factory=list)
+    # The stops beneath a blocked resource. See `actions/providers`.
+    withheld_stops: list[Action] = msgspec.field(default_factory=list)
     # The starts and promotions that are withheld because the resource's state on another node is in doubt. The key is
-    # (resource ID, "start" or "promote"). See `placement/doubts`.
+    # (resource ID, "start" or "promote"). With "stop", it names a blocked clone instance. See `placement/doubts`.
     holds: Mapping[tuple[str, str], HoldLevel] = msgspec.field(default_factory=dict)
     # The migrations that must finish first, by resource ID. See `facts/begun_migrations`.
     begun_migrations: dict[str, BegunMigration] = msgspec.field(default_factory=dict)
