@@ -97,3 +97,13 @@ def test_no_attribute_of_a_released_manager_is_left_under_a_former_name() -> Non
     seen: set[int] = set()
     compare(restored, Manager(restored.configuration))
     assert len(seen) > len(PARTS)
+
+
+def test_a_released_dc_continues_with_its_queued_actions() -> None:
+    """The DC of 0.3.0 was starting a, b and c on one node, with `node-action-limit=1`."""
+    data = gzip.decompress(Path(__file__).with_name("checkpoint-25be449b0.gz").read_bytes())
+    transition = restore_manager(data).controller.transition
+    assert transition is not None and not list(transition.fire(lambda _: True))
+    (start,) = transition.in_flight_actions.values()
+    transition.confirm(start.action)
+    assert [action.key for action in transition.fire(lambda _: True)] == ["b_start_0"]
