@@ -273,6 +273,11 @@ release-check: .venv/.ready
 conformance: .venv/.ready
 	@$(if $(SHARED),QUORATE_SHARED=$(abspath $(SHARED))) $(BIN)/pytest -rs tests/conformance
 
+## SEEDS=2000 drawn scheduler inputs must pass the plan checker, and differ from Pacemaker 3 only as listed (SEED=1 JOBS=2 REPLAY=FILE)
+plans: .venv/.ready
+	@sh tests/machines/pacemaker3.sh
+	@$(PYTHON) -m tests.property.drawn.campaign --seeds $(SEEDS) --first $(or $(SEED),1) $(if $(JOBS),--jobs $(JOBS)) $(REPLAY)
+
 # CI leaves this out, because its result changes whenever Debian gets a new release of a peer.
 ## fails if Debian unstable has a newer Pacemaker, Corosync, crmsh or pcs than was tried
 newest-peers: .venv/.ready

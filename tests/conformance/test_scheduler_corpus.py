@@ -1,23 +1,55 @@
 """Run crm_simulate in this process on every case of the shared corpus, and compare with the corpus's own checker.
 
-The test is skipped if the corpus is absent. `scheduler_floor.json` holds the numbers of matches, which may only grow.
+As Pacemaker's CIB, every case must agree. As the CIB of a live cluster, exactly those in `scheduler_differences.toml`
+differ. The tests are skipped if the corpus is absent.
 """
 
 from __future__ import annotations
 
 import io
-import json
-import tempfile
+import re
+import tomllib
+from collections import Counter
+from functools import cache
 from pathlib import Path
 
 import pytest
+from lxml import etree
 
+from quorate import __version__
+from quorate.core.scheduler.facts.nodes import DC_VERSION_PREFIX
 from quorate.tools.invocation import Invocation
 from quorate.tools.pacemaker_commands.crm_simulate import main
 from tests.conformance.shared import has_judge, judge, shared
 
-FLOOR = Path(__file__).with_name("scheduler_floor.json")
-LEVELS = ("actions", "order", "params", "scores", "summary")
+COUNT = 662
+CORPUS = shared() / "corpus" / "scheduler"
+DIFFERENCES = tomllib.loads(Path(__file__).with_name("scheduler_differences.toml").read_text())
+LISTED_LEVELS = {name: levels for entry in DIFFERENCES.values() for name, levels in entry["cases"].items()}
+
+load_judge = cache(judge)
+needs_corpus = pytest.mark.skipif(
+    not (CORPUS / "cases.tsv").is_file() or not has_judge("judge"),
+    reason=f"{COUNT} cases of the scheduler corpus are not here (set QUORATE_SHARED)",
+)
+
+
+@cache
+def read_cases() -> dict[str, list[str]]:
+    """Return the further arguments of crm_simulate for each case."""
+    rows = [line.split("\t") for line in (CORPUS / "cases.tsv").read_text().splitlines() if line]
+    assert len(rows) == COUNT
+    return {name: arguments for name, *arguments in rows}
+
+
+def read_as_live(name: str) -> etree._ElementTree:
+    """Return a case with quorate's `dc-version`. Its history stays Pacemaker's, as after an import."""
+    cib = etree.parse(CORPUS / "xml" / f"{name}.xml")
+    for pair in cib.findall("configuration/crm_config/*/nvpair[@name='dc-version']"):
+        pair.getparent().remove(pair)
+    options = etree.SubElement(cib.find("configuration/crm_config"), "cluster_property_set", id="live-options")
+    etree.SubElement(options, "nvpair", id="live-version", name="dc-version", value=DC_VERSION_PREFIX + __version__)
+    return cib
 
 
 def simulate(args: list[str]) -> str:
@@ -29,26 +61,57 @@ def simulate(args: list[str]) -> str:
     return out.getvalue()
 
 
-def test_corpus_does_not_regress(capsys: pytest.CaptureFixture[str]) -> None:
-    floor = json.loads(FLOOR.read_text())
-    corpus = shared() / "corpus" / "scheduler"
-    if not (corpus / "cases.tsv").is_file() or not has_judge("judge"):
-        pytest.skip(f"{floor['all']} cases of the scheduler corpus are not here (set QUORATE_SHARED)")
-    compare = judge("judge")
-    counts = dict.fromkeys((*LEVELS, "all"), 0)
-    cases = [line.split("\t") for line in (corpus / "cases.tsv").read_text().splitlines() if line]
-    with tempfile.TemporaryDirectory() as scratch:
-        graph = Path(scratch) / "graph.xml"
-        for name, *extra in cases:
-            graph.unlink(missing_ok=True)
-            source = str(corpus / "xml" / f"{name}.xml")
-            summary = simulate(["-x", source, "-S", *extra])
-            scores = simulate(["-x", source, "-G", str(graph), "-sSQ", *extra])
-            verdict, _ = compare.compare_case(corpus, name, graph, scores, summary)
-            for level in LEVELS:
-                counts[level] += verdict[level]
-            counts["all"] += all(verdict.values())
-    with capsys.disabled():
-        print(f"\nscheduler corpus: {len(cases)} cases run: " + " ".join(f"{k} {v}" for k, v in counts.items()))
-    shortfalls = {level: (counts[level], minimum) for level, minimum in floor.items() if counts[level] < minimum}
-    assert not shortfalls, f"fewer cases than before (now, floor): {shortfalls}"
+def find_differing_levels(name: str, source: Path, graph: Path) -> str:
+    graph.unlink(missing_ok=True)
+    summary = simulate(["-x", str(source), "-S", *read_cases()[name]])
+    scores = simulate(["-x", str(source), "-G", str(graph), "-sSQ", *read_cases()[name]])
+    verdict, _ = load_judge("judge").compare_case(CORPUS, name, graph, scores, summary)
+    return " ".join(level for level, agrees in verdict.items() if not agrees)
+
+
+@needs_corpus
+def test_every_case_agrees_as_pacemakers_cib(tmp_path: Path) -> None:
+    graph = tmp_path / "graph.xml"
+    levels = {name: find_differing_levels(name, CORPUS / "xml" / f"{name}.xml", graph) for name in read_cases()}
+    assert {name: text for name, text in levels.items() if text} == {}
+
+
+@needs_corpus
+def test_exactly_the_listed_cases_differ_in_a_live_cluster(tmp_path: Path) -> None:
+    levels = {}
+    for name in read_cases():
+        read_as_live(name).write(tmp_path / "cib.xml")
+        levels[name] = find_differing_levels(name, tmp_path / "cib.xml", tmp_path / "graph.xml")
+    assert {name: text for name, text in levels.items() if text} == LISTED_LEVELS
+
+
+@needs_corpus
+@pytest.mark.parametrize("difference", DIFFERENCES)
+def test_the_reason_covers_each_differing_action_and_parameter(difference: str, tmp_path: Path) -> None:
+    """A container that Pacemaker leaves running loses its digests here, so its one restart cannot hide anything."""
+    entry, load_graph = DIFFERENCES[difference], load_judge("judge").graphdiff.load
+    for name in entry["cases"]:
+        cib, theirs = read_as_live(name), load_graph(CORPUS / "exp" / f"{name}.exp")
+        keys = {key for _, key, _ in theirs.real}
+        for history in cib.xpath("//lrm_resource[@type='docker' or @type='podman']"):
+            if f"{history.get('id')}_stop_0" not in keys:
+                etree.strip_attributes(history, "op-digest", "op-restart-digest")
+        cib.write(tmp_path / "cib.xml")
+        simulate(["-x", str(tmp_path / "cib.xml"), "-G", str(tmp_path / name), "-RQ", *read_cases()[name]])
+        ours = load_graph(tmp_path / name)
+        for _, key, _ in theirs.real - ours.real:
+            assert re.fullmatch(entry.get("omitted-actions", ""), key), name
+        for _, key, _ in ours.real - theirs.real:
+            assert re.fullmatch(entry.get("further-actions", ""), key), name
+        for action in theirs.real & ours.real:
+            changes = theirs.params[action][0].items() ^ ours.params[action][0].items()
+            assert {parameter for parameter, _ in changes} <= set(entry.get("parameters", ())), name
+
+
+def test_the_manual_has_the_figures_of_a_live_cluster() -> None:
+    counts = Counter(level for levels in LISTED_LEVELS.values() for level in levels.split())
+    figures = (
+        f"{COUNT - counts['actions']} of {COUNT} cases have the same actions, {COUNT - counts['order']} also in the "
+        f"same order, and {COUNT - len(LISTED_LEVELS)} agree in every detail"
+    )
+    assert figures in (Path(__file__).parents[2] / "docs/dev/conformance.md").read_text()

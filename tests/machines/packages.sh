@@ -69,6 +69,7 @@ need_all() { # Some of these tests have Debian's paths.
     need_test_tools
     need_peers
     need_booth
+    unpacked="$unpacked pacemaker3"
     need pcs pcs pcs - -
     need ipmi_sim openipmi - - -
     need ipmitool ipmitool ipmitool ipmitool ipmitool
@@ -105,6 +106,9 @@ unpack() { # a directory below build/, then the packages to unpack into it
 unpack_packages() {
     case $unpacked in *dnf-plugins*) unpack dnf-plugins dnf-plugins-core ;; esac
     case $unpacked in *booth*) unpack booth booth booth-pacemaker ;; esac
+    case $unpacked in *pacemaker3*)
+        sh "$(dirname "$0")/pacemaker3.sh" || echo "Pacemaker 3 could not be unpacked, so its tests are skipped." ;;
+    esac
 }
 if [ "$engine" = rpm ]; then
     need rpmbuild rpm rpm-build rpm-build -

@@ -65,6 +65,7 @@ ROWS = (
     Row("seeds", Load.CPU, 0.1, "simulate-storage SEEDS=100 SEED={seed}"),
     Row("seeds", Load.CPU, 0.1, "simulate-store SEEDS=100 SEED={seed}"),
     Row("seeds", Load.CPU, 0.5, "groups SEEDS=5 SEED={seed}"),
+    Row("seeds", Load.CPU, 2, "plans SEEDS=1000 SEED={seed} JOBS=1"),
     Row("fuzzing", Load.CPU, 1, "fuzz SEED={seed}"),
     Row("mutants", Load.CPU, 22, "planted"),
     Row("models", Load.CPU, 7, "model"),

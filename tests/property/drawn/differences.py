@@ -1,0 +1,123 @@
+"""The intended differences between quorate's plans and those of Pacemaker 3.0.0. Any other is a fault.
+
+docs/reference/compatibility.md describes each of them for users, under the same name.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+from lxml import etree
+
+from tests.property.drawn import predicates, restatements
+from tests.property.drawn.plans import Case, Deviation
+
+
+class Difference(NamedTuple):
+    """`explains` accepts single deviations, and `restate` edits Pacemaker's input. An entry has at least one of them."""
+
+    name: str
+    reason: str
+    explains: Callable[[Case, Deviation], bool] | None = None
+    restate: Callable[[Case, etree._Element], None] | None = None
+    is_live_only: bool = True
+
+
+DIFFERENCES = (
+    Difference(
+        "begun-migration",
+        "A migration cannot be turned around, so finishing it saves a restart of the guest.",
+        predicates.is_rest_of_migration,
+        restatements.complete_migrations,
+    ),
+    Difference(
+        "action-in-flight",
+        "A new plan does not wait for the old one. It contains the actions in flight, and does not announce them again.",
+        predicates.is_in_flight,
+    ),
+    Difference(
+        "stop-in-flight",
+        "A stop or demotion in flight will take effect, which Pacemaker's scheduler ignores.",
+        restate=restatements.require_stops_in_flight,
+    ),
+    Difference(
+        "recovery-in-flight",
+        "A start in flight has followed a stop, so an earlier failure needs no second recovery.",
+        restate=restatements.forget_recovered_failures,
+    ),
+    Difference(
+        "join-without-fencing",
+        "A joining node may run services, whether or not fencing is enabled.",
+        restate=restatements.keep_joining_nodes_pending,
+    ),
+    Difference(
+        "promotion-awaits-probe",
+        "A node that is not probed yet may run a promoted instance.",
+        predicates.is_held_promotion,
+        restatements.hold_promotions,
+    ),
+    Difference(
+        "restart-before-fencing",
+        "A restart in place cannot make a second owner if the lost node does not run the resource.",
+        predicates.is_restart_before_fencing,
+    ),
+    Difference(
+        "fence-device-retry",
+        "A fence device often returns later than the nodes after a power cut.",
+        predicates.is_device_cleanup,
+        restatements.forget_failed_device_starts,
+    ),
+    Difference(
+        "bundle-daemon",
+        "Containers run quorate's remote daemon, whose probe needs no running container.",
+        predicates.is_early_connection_probe,
+        lambda _, cib: restatements.set_container_digests(cib),
+    ),
+    Difference(
+        "promoted-again",
+        "Pacemaker leaves a promoted instance unpromoted after a restart that an order causes.",
+        predicates.is_promotion_after_restart,
+    ),
+    Difference(
+        "migration-deadlock",
+        "Pacemaker's graph has a cycle if a guest migrates while a clone beneath it restarts.",
+        predicates.is_migration_deadlock,
+        restatements.forbid_deadlocked_migrations,
+    ),
+    Difference(
+        "blocked-dependent",
+        "A resource whose stop has failed may still use what is beneath it.",
+        predicates.is_beneath_blocked,
+    ),
+    Difference(
+        "restart-of-dependent",
+        "Pacemaker can restart a clone beneath a dependent that keeps running.",
+        predicates.is_restart_of_dependent,
+        is_live_only=False,
+    ),
+    Difference(
+        "impossible-stop",
+        "Pacemaker's graph waits for a stop that it lacks, so a clone can keep running without quorum.",
+        predicates.is_behind_impossible_stop,
+        is_live_only=False,
+    ),
+    Difference(
+        "empty-notification",
+        "Pacemaker can announce an action that is blocked on every instance.",
+        predicates.is_empty_notification,
+        is_live_only=False,
+    ),
+    Difference(
+        "clone-ban",
+        "Clones that must never share a node do not, even if they are interleaved.",
+        restate=restatements.separate_clones,
+        is_live_only=False,
+    ),
+    Difference(
+        "stuck-instance",
+        "An instance that can never start would restart the clone's dependents in every transition.",
+        restate=restatements.ban_stuck_instances,
+        is_live_only=False,
+    ),
+)

@@ -1,0 +1,149 @@
+"""Edits of Pacemaker's input that state one of quorate's own rules in terms that Pacemaker knows.
+
+Such a rule can move other resources too. Pacemaker works out those consequences, and the plans must then agree. Each
+function changes a copy of the CIB, or leaves it alone if its rule does not apply.
+"""
+
+from __future__ import annotations
+
+from lxml import etree
+
+from quorate.core.scheduler import unpack
+from quorate.core.scheduler.facts.operations import operation_parameters
+from quorate.core.scheduler.working_set import Role
+from quorate.model.cib.digests import parameters_digest
+from tests.property.drawn.plans import Case, without_live_marks
+from tests.property.scheduler_helpers import NOW
+
+_LATEST_CALL = 100_000
+_OUTDATED_DIGEST = "0" * 32
+
+
+def _add_constraint(cib: etree._Element, tag: str, attributes: dict[str, str]) -> None:
+    constraints = cib.find("configuration/constraints")
+    etree.SubElement(constraints, tag, attributes, id=f"restated-{len(constraints)}")
+
+
+def _ban(cib: etree._Element, resource: str, node: str, **attributes: str) -> None:
+    _add_constraint(cib, "rsc_location", {"rsc": resource, "node": node, "score": "-INFINITY", **attributes})
+
+
+def _find_history(cib: etree._Element, node: str, resource: str) -> etree._Element:
+    return cib.find(f"status/node_state[@uname='{node}']//lrm_resource[@id='{resource}']")
+
+
+def _record_success(record: etree._Element, task: str, call: int = _LATEST_CALL) -> None:
+    """Turn a record of the history into the successful result of a task."""
+    name = record.getparent().get("id")
+    record.attrib.update({"id": f"{name}_last_0", "operation": task, "operation_key": f"{name}_{task}_0"})
+    record.attrib.update({"op-status": "0", "rc-code": "0", "call-id": str(call), "last-rc-change": str(NOW)})
+    record.set("transition-magic", f"0:0;{record.get('transition-key')}")
+
+
+def set_container_digests(cib: etree._Element) -> None:
+    """Give the containers of bundles the digests that they would have if Pacemaker had started them."""
+    histories = cib.findall("status//lrm_resource[@type='docker']")
+    if not histories:
+        return
+    ws = unpack(without_live_marks(cib), NOW)
+    resources = {rsc.id: rsc for rsc in ws.all_resources}
+    for history in histories:
+        for record in history:
+            node, task, interval = record.get("on_node"), record.get("operation"), int(record.get("interval"))
+            parameters = operation_parameters(ws, resources[history.get("id")], ws.node_by_name[node], task, interval)
+            record.set("op-digest", parameters_digest(parameters))
+
+
+def forget_failed_device_starts(case: Case, cib: etree._Element) -> None:
+    for device in cib.xpath("configuration//primitive[@class='stonith']/@id"):
+        for count in cib.findall(f"status//nvpair[@name='fail-count-{device}#start_0']"):
+            count.getparent().remove(count)
+
+
+def keep_joining_nodes_pending(case: Case, cib: etree._Element) -> None:
+    """Enable fencing, without which Pacemaker ignores a joining node, and remove every reason to fence."""
+    if case.ws.fencing_enabled or cib.find("status/node_state[@join='pending']") is None:
+        return
+    cib.find("configuration//nvpair[@name='stonith-enabled']").set("value", "true")
+    for state in cib.iterfind("status/node_state[@crmd='offline']"):
+        state.set("expected", "down")
+        del state[:]
+    device = {"id": "restated-device", "class": "stonith", "type": "fence_dummy"}
+    etree.SubElement(cib.find("configuration/resources"), "primitive", device)
+    for node in cib.xpath("configuration/nodes/node/@uname"):
+        _ban(cib, device["id"], node, **{"resource-discovery": "never"})
+    for primitive in cib.iter("primitive"):
+        if primitive.find("operations") is None:
+            etree.SubElement(primitive, "operations")
+        stop = {"id": f"{primitive.get('id')}-restated-stop", "name": "stop", "interval": "0", "on-fail": "block"}
+        etree.SubElement(primitive.find("operations"), "op", stop)
+
+
+def hold_promotions(case: Case, cib: etree._Element) -> None:
+    """While a node joins, ban the promoted role wherever it is not held already."""
+    if cib.find("status/node_state[@join='pending']") is None:
+        return
+    ws = unpack(case.ws.cib, NOW)
+    for clone in (rsc for rsc in ws.resources if rsc.promotable):
+        holders = {node.name for rsc in clone.children if rsc.role is Role.PROMOTED for node in rsc.running_on}
+        for node in ws.nodes:
+            if node.name not in holders:
+                _ban(cib, clone.id, node.name, role="Promoted")
+
+
+def require_stops_in_flight(case: Case, cib: etree._Element) -> None:
+    """Show a resource that is stopping as running with outdated parameters, and one being demoted as promoted."""
+    for record in cib.xpath("status//lrm_rsc_op[@op-status='-1'][@operation='stop' or @operation='demote']"):
+        history = record.getparent()
+        if history.find("*[@operation='migrate_to']") is not None:
+            history.remove(record)  # The migration requires this stop anyway.
+            continue
+        if record.get("operation") == "stop":
+            record.set("op-digest", _OUTDATED_DIGEST)
+        history[:] = [record, *history.xpath("*[contains(@id, '_last_failure_')]")]
+        _record_success(record, "start" if record.get("operation") == "stop" else "promote", call=0)
+
+
+def forget_recovered_failures(case: Case, cib: etree._Element) -> None:
+    """Remove the records that precede a start in flight. The stop between them is no longer in the history."""
+    for record in cib.xpath("status//lrm_rsc_op[@op-status='-1'][@operation='start' or @operation='promote']"):
+        record.getparent()[:] = [record]
+
+
+def complete_migrations(case: Case, cib: etree._Element) -> None:
+    """Show each migrating guest as started on its target, and as stopped on its source."""
+    for name, migration in case.ws.begun_migrations.items():
+        source, target = (_find_history(cib, node.name, name) for node in (migration.source, migration.target))
+        departure = dict(source.find("*[@operation='migrate_to']").attrib)
+        start = source.find("*[@operation='start']")
+        if start is not None and migration.remaining_steps[0][0] != "stop":
+            departure["op-digest"] = start.get("op-digest")
+        for history, task in ((source, "stop"), (target, "start")):
+            del history[:]
+            _record_success(etree.SubElement(history, "lrm_rsc_op", departure), task)
+
+
+def ban_stuck_instances(case: Case, cib: etree._Element) -> None:
+    for clone, node in case.ws.futile_bans:
+        _ban(cib, clone, node)
+
+
+def separate_clones(case: Case, cib: etree._Element) -> None:
+    """Ban an interleaved clone from the nodes of the clone that it must avoid."""
+    clones = {rsc.id: rsc for rsc in case.ws.resources if rsc.clone is not None}
+    for colocation in cib.findall("configuration/constraints/rsc_colocation[@score='-INFINITY']"):
+        dependent, primary = clones.get(colocation.get("rsc")), clones.get(colocation.get("with-rsc"))
+        if dependent is not None and primary is not None and dependent.meta.get("interleave") == "true":
+            for instance in primary.children:
+                if instance.assigned_node is not None:
+                    _ban(cib, dependent.id, instance.assigned_node.name)
+
+
+def forbid_deadlocked_migrations(case: Case, cib: etree._Element) -> None:
+    """Forbid the migration of each guest that is stopped and started, on a node where a clone instance starts first."""
+    clones = set(cib.xpath("configuration//clone//primitive/@id"))
+    for step, earlier_steps in case.ours.items():
+        starting = {first.resource for first in earlier_steps if (first.task, first.node) == ("start", step.node)}
+        if step.task == "start" and starting & clones & {other.resource for other in case.ours if other.task == "stop"}:
+            for option in cib.iterfind(f".//primitive[@id='{step.resource}']//nvpair[@name='allow-migrate']"):
+                option.set("value", "false")
