@@ -1,7 +1,7 @@
 """Compare Corosync's commands on the embedded engine with the real ones, on the same nodes and addresses.
 
 The output must be the same, except for intended differences (provider, transport, the link's MTU) and values that vary
-(date, ring ID).
+(date, ring ID). tests/reworded.py lists the error messages that differ.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ import pytest
 from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
 from tests.machines.peer_stack import PeerStack
+from tests.reworded import COROSYNC, reword
 from tests.waiting import PATIENCE_SECONDS
 from tests.waiting import until as come_true
 
@@ -99,6 +100,10 @@ def test_the_output_matches_the_real_commands() -> None:
     ours, theirs = QuorateStack(), PeerStack()
     if problem := ours.missing_prerequisite() or theirs.missing_prerequisite():
         pytest.skip(problem)
+    unused = set(COROSYNC)
     for mine, real in zip(shown(ours), shown(theirs), strict=True):
-        for argv, answer in real.items():
-            assert mine[argv] == answer, argv
+        for argv, (code, out, err) in real.items():
+            expected_error, applied = reword(err, COROSYNC)
+            assert mine[argv] == (code, out, expected_error), argv
+            unused -= applied
+    assert not unused, "stale entries in tests/reworded.py"

@@ -21,6 +21,7 @@ import pytest
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import capturing_invocation
 from tests.conformance.shared import has_judge, judge, recorded
+from tests.reworded import PACEMAKER, reword
 
 FLOOR = Path(__file__).with_name("command_floor.json")
 
@@ -76,22 +77,27 @@ def test_commands_answer_as_recorded(tmp_path: Path, capsys: pytest.CaptureFixtu
     runs: Counter[str] = Counter()
     same: Counter[str] = Counter()
     notes: list[str] = []
+    rewordings: list[set[str]] = []  # the entries used by each run that agrees only when reworded
     for number, vector in enumerate(json.loads(file.read_text())["vectors"]):
         if not re.search(only, f"{vector['name']}: {' '.join(vector['argv'])}"):
             continue
+        stdout, applied = reword(vector["stdout"], PACEMAKER)
         verdict, differences = judge_module.compare(
-            vector, run(vector, cibs, judge_module, tmp_path / str(number)), cibs
+            {**vector, "stdout": stdout}, run(vector, cibs, judge_module, tmp_path / str(number)), cibs
         )
         runs[vector["argv"][0]] += 1
         same[vector["argv"][0]] += all(verdict.values())
         if not all(verdict.values()):
             notes += [f"{vector['name']}: {' '.join(vector['argv'])[:200]}", *(f"    {item}" for item in differences)]
+        elif applied:
+            rewordings.append(applied)
     with capsys.disabled():
         print(
-            f"\ncommand vectors, equal: {same.total()} of {runs.total()};",
+            f"\ncommand vectors, equal: {same.total()} of {runs.total()} ({len(rewordings)} reworded);",
             ", ".join(f"{n} {same[n]}/{runs[n]}" for n in runs),
         )
         if only:
             print("\n".join(notes))
     if not only:
         assert {name: same[name] for name in floor if same[name] < floor[name]["same"]} == {}, "\n".join(notes)
+        assert not set(PACEMAKER).difference(*rewordings), "stale entries in tests/reworded.py"

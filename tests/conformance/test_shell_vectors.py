@@ -18,6 +18,7 @@ import pytest
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import capturing_invocation
 from tests.conformance.shared import recorded
+from tests.reworded import CRMSH, reword
 
 FLOOR = Path(__file__).with_name("shell_floor.json")
 AGENTS = (
@@ -88,6 +89,7 @@ def test_no_fewer_recorded_commands_match_than_the_floor(tmp_path: Path, capsys:
     directory = _skip_unless_recorded("recorded commands", floor["runs"])
     recorded = json.loads((directory / "crm_vectors.json").read_text())
     reached = dict.fromkeys(("runs", "code", "configuration", "both", "output"), 0)
+    rewordings: list[set[str]] = []  # the entries used by each output that agrees only when reworded
     for number, vector in enumerate(recorded["vectors"]):
         scratch = tmp_path / str(number)
         scratch.mkdir()
@@ -100,10 +102,15 @@ def test_no_fewer_recorded_commands_match_than_the_floor(tmp_path: Path, capsys:
         reached["code"] += same_code
         reached["configuration"] += same
         reached["both"] += same_code and same
-        expected_output = ADDED_WARNINGS.get(vector["name"], "") + vector["stdout"]
-        reached["output"] += output.replace(str(scratch), "<DIR>").rstrip() == expected_output.rstrip()
+        stdout, applied = reword(vector["stdout"], CRMSH)
+        expected_output = ADDED_WARNINGS.get(vector["name"], "") + stdout
+        same_output = output.replace(str(scratch), "<DIR>").rstrip() == expected_output.rstrip()
+        reached["output"] += same_output
+        if same_output and applied:
+            rewordings.append(applied)
     with capsys.disabled():
-        print(f"\nshell commands: {reached}")
+        print(f"\nshell commands: {reached} ({len(rewordings)} reworded)")
+    assert not set(CRMSH).difference(*rewordings), "stale entries in tests/reworded.py"
     for name, count in floor.items():
         assert reached[name] >= count, name
 

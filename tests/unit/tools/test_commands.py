@@ -150,7 +150,7 @@ def test_crm_resource_sets_shows_and_deletes_parameters(shell: Shell) -> None:
     )
     assert shell.ok("crm_resource", "-r", "r1", "-g", "foo") == "bar\n"
     out = shell.ok("crm_resource", "-r", "r4", "-m", "-p", "target-role", "-v", "Stopped")
-    assert out.startswith("Performing update of 'target-role' on 'cl', the parent of 'r4'\n")
+    assert out.startswith("'r4' inherits 'target-role' from its clone, so the change goes to 'cl'\n")
     assert (
         shell.ok("crm_resource", "-r", "r1", "-d", "foo")
         == "Deleted 'r1' option: id=r1-instance_attributes-foo name=foo\n"

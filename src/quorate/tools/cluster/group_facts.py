@@ -35,6 +35,7 @@ REAL_COMMAND_TIMEOUT_SECONDS = 60  # the timeout for Corosync's real command
 PROVIDER = "quorate"
 MTU = {"serial": 256}  # link type -> MTU in bytes, where it differs from the default
 MTU_DEFAULT = 1400  # the size up to which the engine fills a datagram
+NO_ANSWER = "quorate does not answer on this node. Check `systemctl status quorate`."
 # Operators type Corosync's overrides of quorum in an outage, so a refusal must name the way out.
 ABSENT_NODES_HINT = (
     "To go on without a node, verify that it is off, and run `stonith_admin --confirm NODE`. "

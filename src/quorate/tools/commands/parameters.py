@@ -225,15 +225,13 @@ def _elements_to_change(
     note = ""
     parent = element.getparent()
     if parent is not None and parent.tag in CLONE_TAGS and not _has_own_meta(element, name):
-        note = f"Performing {verb} of '{name}' on '{parent.get('id')}', the parent of '{element.get('id')}'"
+        note = f"'{element.get('id')}' inherits '{name}' from its clone, so the change goes to '{parent.get('id')}'"
         element = parent
     overriding_members = [member for member in _descendants(element) if _has_own_meta(member, name)]
     child = element.find("primitive") if element.tag in CLONE_TAGS else None
     if child is not None and verb == "update" and overriding_members:  # only the child's value has an effect
-        message = (
-            f"A value for '{name}' already exists in child '{child.get('id')}', performing update on that instead of"
-        )
-        return [(child, f"{message} '{element.get('id')}'")]
+        reason = f"'{child.get('id')}' overrides '{name}' of its clone '{element.get('id')}'"
+        return [(child, f"{reason}, so the change goes to '{child.get('id')}'")]
     return [*((member, "") for member in overriding_members), (element, note)]
 
 

@@ -62,12 +62,12 @@ def main(call: Invocation) -> int:
         return 1
     facts = group_facts.query_facts(call.environ, settings)
     if facts is None:
-        call.print_error("Could not initialize corosync configuration API error 2")
+        call.print_error(group_facts.NO_ANSWER)
         return 1
     if "-a" in options:
         name = settings.name_of(parse_digits(options["-a"]))
         if name is None:
-            call.print_error(f"Could not get node address for nodeid {options['-a']}")
+            call.print_error(f"No node has the number {options['-a']}. `crm_node --list` prints the numbers")
             return 1
         call.print(" ".join(facts.addresses(name)))
         return 0

@@ -69,7 +69,7 @@ def main(call: Invocation) -> int:
         return 1
     facts = group_facts.query_facts(call.environ, settings)
     if facts is None:
-        call.print_error("Failed to initialize the cmap API. Error CS_ERR_LIBRARY")
+        call.print_error(f"{group_facts.NO_ANSWER} Error CS_ERR_LIBRARY")
         return 1
     if cancels_wait:
         # `pcs quorum unblock` confirms the absent nodes first, which leaves nothing to cancel.

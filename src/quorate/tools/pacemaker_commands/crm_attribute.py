@@ -81,7 +81,7 @@ TABLE = OptionTable(
                 "SECTION",
             ),
             opt("U", "Same as --node.", "NODE", hidden=True),
-            opt("u uuid node-uuid", "Like --node, but takes the node's id.", "ID", hidden=True),
+            opt("u uuid node-uuid", "Another spelling of --node. It takes a name too, not an id.", "NODE", hidden=True),
         ),
         *option_group(
             OUTPUT_GROUP,

@@ -91,12 +91,11 @@ def _load_cib(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> et
         data = call.read_input() if text == "-" else text.encode(errors="surrogateescape")
         return Cib(parse_fragment(data)).root
     except CibError as error:
-        source = "from STDIN" if text == "-" else "string"
-        if output.is_xml:  # the XML gets Pacemaker's exact message, and the parser's details go to stderr
+        source = "Standard input" if text == "-" else "The value of --xml-text"
+        if output.is_xml:  # as in Pacemaker, the parser's details go to stderr
             call.print_error(f"{call.name}: {error}")
-            input_suffix = "" if text == "-" else f": {text}"
-            raise CommandFailed(Exit.DATAERR, f"Couldn't parse input {source}{input_suffix}") from None
-        raise CommandFailed(Exit.DATAERR, f"Couldn't parse input {source}: {error}") from None
+            raise CommandFailed(Exit.DATAERR, f"{source} is not a CIB") from None
+        raise CommandFailed(Exit.DATAERR, f"{source} is not a CIB: {error}") from None
 
 
 def _evaluation_time(call: Invocation, parsed: ParsedArgs) -> LocalTime:
@@ -116,14 +115,15 @@ def check_rule(root: etree._Element, rule_id: str, now: LocalTime) -> tuple[int,
     """
     matches = [e for e in root.iter("rule") if e.get("id") == rule_id]
     if not matches:
-        return Exit.NOSUCH, f"Could not determine whether rule {rule_id} is in effect: Rule not found"
+        return Exit.NOSUCH, f"No rule has the id {rule_id}. `cibadmin --query --xpath //rule` lists the rules"
     rule = matches[0]
     date_expressions = rule.findall("date_expression")
     if len(date_expressions) != 1 or len(rule) != 1:
-        reason = "does not have a date expression" if not date_expressions else "has more than one date expression"
-        if len(date_expressions) == 1:
-            reason = "has other expressions beside the date expression"
-        return Exit.UNIMPLEMENT_FEATURE, f"Could not determine whether rule {rule_id} is in effect: Rule {reason}"
+        reason = f"combines {len(rule)} conditions" if date_expressions else "names no date itself"
+        return Exit.UNIMPLEMENT_FEATURE, (
+            f"{rule_id} {reason}, and crm_rule tests only a lone date_expression. "
+            "See its effect with `crm_simulate --live-check --run --set-datetime DATE`"
+        )
     date_expression = date_expressions[0]
     operation = date_expression.get("operation") or "in_range"
     is_in_effect = evaluate_rule(rule, RuleInput(now=now))

@@ -111,7 +111,7 @@ def main(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
         return _create(call, parsed, output, path)
     if operation == "switch":
         _check_exists(path, shadow_name)
-        return _enter_shadow(call, parsed, output, shadow_name, f"To work on {shadow_name}")
+        return _enter_shadow(call, parsed, output, shadow_name)
     if operation == "delete":
         return _delete(call, parsed, output, shadow_name, path)
     return _commit(call, parsed, output, shadow_name, path)
@@ -121,7 +121,9 @@ def _run_on_active_shadow(call: Invocation, operation: str, output: CommandOutpu
     """Run a query, or --edit, on the active shadow copy, which CIB_shadow names."""
     name = call.environ.get("CIB_shadow")
     if not name:
-        raise CommandFailed(Exit.NOSUCH, "No active shadow configuration defined")
+        raise CommandFailed(
+            Exit.NOSUCH, "CIB_shadow names no shadow. Begin one with --create NAME, or resume one with --switch NAME"
+        )
     path = shadow_path(call, name)
     if operation == "which":
         _print_result(output, name, name)
@@ -176,7 +178,10 @@ def _print_instruction(output: CommandOutput, text: str) -> None:
 
 def _check_exists(path: str, name: str) -> None:
     if not os.path.exists(path):
-        raise CommandFailed(Exit.NOSUCH, f"Could not access shadow instance '{name}': No such file or directory")
+        raise CommandFailed(
+            Exit.NOSUCH,
+            f"There is no shadow '{name}' in {os.path.dirname(path)}. Check the name, or begin it with --create",
+        )
 
 
 def _load_shadow(path: str, name: str) -> Cib:
@@ -213,7 +218,10 @@ def _create(call: Invocation, parsed: ParsedArgs, output: CommandOutput, path: s
         if operation == "reset":
             _check_exists(path, name)
         elif os.path.exists(path):
-            _fail_without_force(Exit.CANTCREAT, f"A shadow instance '{name}' already exists", "shadow file")
+            _fail_without_force(
+                Exit.CANTCREAT,
+                f"The name '{name}' is taken. --switch resumes that shadow; beginning again discards its edits.",
+            )
     if operation == "create-empty":
         text = cib_commands.empty_cib_xml(parsed.get("validate-with"))
         if not output.is_xml:
@@ -222,34 +230,32 @@ def _create(call: Invocation, parsed: ParsedArgs, output: CommandOutput, path: s
         text = _live_cib_text(call, output)
     os.makedirs(os.path.dirname(path), mode=0o750, exist_ok=True)
     write_private_file(path, text)
-    return _enter_shadow(call, parsed, output, name, "A new shadow instance was created. To begin using it")
+    return _enter_shadow(call, parsed, output, name)
 
 
-def _fail_without_force(code: int, reason: str, endangered_object: str) -> NoReturn:
-    raise CommandFailed(
-        code,
-        f"{reason}.\nTo prevent accidental destruction of the {endangered_object}, the --force flag is required in order to proceed.",
-    )
+def _fail_without_force(code: int, reason: str) -> NoReturn:
+    raise CommandFailed(code, f"{reason}\nNothing was changed. Add --force if that is what you want.")
 
 
 def _format_mismatch_note(call: Invocation, name: str) -> str:
     active_name = call.environ.get("CIB_shadow")
     if not active_name or active_name == name:
         return ""
-    return f".\nAdditionally, the supplied shadow instance ({name}) is not the same as the active one ({active_name})"
+    return f"\nCheck the name: this shell works on '{active_name}'."
 
 
 def _prompt(name: str) -> str:
     return f"shadow[{name[:40]}] # "
 
 
-def _enter_shadow(call: Invocation, parsed: ParsedArgs, output: CommandOutput, name: str, intro: str) -> int:
+def _enter_shadow(call: Invocation, parsed: ParsedArgs, output: CommandOutput, name: str) -> int:
     """Start a shell in which the shadow copy is active or, in batch mode, print how to activate it."""
     if call.environ.get("CIB_shadow") == name and call.environ.get("PS1") == _prompt(name):
         return 0  # the command already runs in that shell
     if "batch" in parsed or output.is_xml or not call.interactive or not call.out_is_tty:
         _print_instruction(
-            output, f"{intro}, enter the following into your shell:\n\texport CIB_shadow={shlex.quote(name)}"
+            output,
+            f"The shadow '{name}' is ready. Commands work on it once you run:\n\texport CIB_shadow={shlex.quote(name)}",
         )
         return 0
     output.print_line(f"Commands in this shell work on the shadow '{name}'. Leave it with `exit`.")
@@ -262,26 +268,24 @@ def _enter_shadow(call: Invocation, parsed: ParsedArgs, output: CommandOutput, n
 
 def _delete(call: Invocation, parsed: ParsedArgs, output: CommandOutput, name: str, path: str) -> int:
     if "force" not in parsed:
-        reason = f"The delete command removes the specified shadow file{_format_mismatch_note(call, name)}"
-        _fail_without_force(Exit.USAGE, reason, "shadow file")
+        reason = f"Deleting '{name}' discards the edits that you have not committed."
+        _fail_without_force(Exit.USAGE, reason + _format_mismatch_note(call, name))
     if os.path.exists(path):
         os.unlink(path)
     if call.environ.get("CIB_shadow") != name:
         return 0
     if call.environ.get("PS1") == _prompt(name):
-        _print_instruction(output, "This shell still points at the deleted shadow. Leave it with `exit`.")
+        advice = "Leave it with `exit`."
     else:
-        line = (
-            "Remember to unset the CIB_shadow variable by entering the following into your shell:\n\tunset CIB_shadow"
-        )
-        _print_instruction(output, line)
+        advice = "To work on the cluster again, run:\n\tunset CIB_shadow"
+    _print_instruction(output, f"This shell still points at the deleted shadow. {advice}")
     return 0
 
 
 def _commit(call: Invocation, parsed: ParsedArgs, output: CommandOutput, name: str, path: str) -> int:
     if "force" not in parsed:
-        reason = f"The commit command overwrites the active cluster configuration{_format_mismatch_note(call, name)}"
-        _fail_without_force(Exit.USAGE, reason, "cluster")
+        reason = f"Committing '{name}' undoes whatever was configured in the cluster since that draft began."
+        _fail_without_force(Exit.USAGE, reason + _format_mismatch_note(call, name))
     shadow = _load_shadow(path, name)
     backend = _open_live_backend(call, output)
     try:

@@ -51,7 +51,10 @@ TABLE = OptionTable(
                 "a constraints", "Print the resource's node scores, and what is colocated with it in either direction."
             ),
             opt("A stack", "Like --constraints, but continue through the colocated resources."),
-            opt("O list-operations", "Print the results recorded since each running resource last started."),
+            opt(
+                "O list-operations",
+                "Print each node's results since it last started or probed a resource, unless a stop followed.",
+            ),
             opt("o list-all-operations", "Print every recorded result, also of stopped resources."),
             opt("q query-xml", "Print the resource's definition, merged with what it inherits from its template."),
             opt("w query-xml-raw", "Print the resource's definition exactly as the CIB has it."),
@@ -106,8 +109,12 @@ TABLE = OptionTable(
             opt("z utilization", "NAME is a capacity that the resource consumes, such as memory."),
             opt("element", "NAME belongs to the resource's XML element itself, such as description."),
             opt("s set-name", "Change NAME only in the set with this id.", "ID"),
-            opt("i nvpair", "Change only the nvpair with this id.", "ID"),
-            opt("recursive", "Extend --set-parameter or --constraints to colocated resources, and to theirs."),
+            opt("i nvpair", "Change only the nvpair with this id. --set-parameter creates it if it is missing.", "ID"),
+            opt(
+                "recursive",
+                "Make --set-parameter also change every resource that colocations place with this one, and "
+                "--constraints follow chains of colocations.",
+            ),
             opt("D delete", "Remove the resource's definition. Needs --resource-type."),
             opt("t resource-type", "What --delete is to remove: a primitive, group, clone or bundle.", "KIND"),
             opt("S set-property", "Fails. Use `cibadmin --modify`.", "PROPERTY", hidden=True),

@@ -329,14 +329,20 @@ def _check_changed_constraint(
     element = obj.element
     node = element.get("node")
     if node is not None and node not in nodes:
-        yield ConfigFinding(is_error=False, text=f"{obj.id}: referenced node {node} does not exist", is_misspelt=True)
+        yield ConfigFinding(is_error=False, text=_format_unknown_node(obj, node), is_misspelt=True)
     names = [element.get(a) for a in ("rsc", "with-rsc")]
     names += [ref.get("id") for ref in element.iter("resource_ref")]
     if element.tag == "rsc_colocation":
         for name in dict.fromkeys(reference for reference in names if reference):
             parent = objects_by_id[name].element.getparent() if name in objects_by_id else None
             if parent is not None and parent.tag == "group":
-                yield warning_finding(f"{obj.id}: resource {name} is grouped, constraints should apply to the group")
+                yield warning_finding(
+                    f"{obj.id}: {name} cannot move without the rest of its group; name {parent.get('id')} in the constraint"
+                )
+
+
+def _format_unknown_node(obj: ConfigObject, node: str) -> str:
+    return f"{obj.id}: the cluster has no node {node}; check the name with `crm node show`"
 
 
 def _check_topology(
@@ -345,7 +351,7 @@ def _check_topology(
     for level in obj.element.iterchildren("fencing-level"):
         target = level.get("target")
         if target is not None and target not in nodes:
-            yield warning_finding(f"{obj.id}: target {target} not a node")
+            yield warning_finding(_format_unknown_node(obj, target))
         for device in (level.get("devices") or "").split(","):
             device_object = objects_by_id.get(device)
             if device_object is None:

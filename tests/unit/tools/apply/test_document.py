@@ -48,7 +48,7 @@ WHOLE = document(settings=SETTINGS)
         ),
         ("group web", "gruop web", "line 27: 'gruop' does not begin a configuration object; did you mean group?"),
         ("address server", "address sever", "line 27: web: there is no resource sever; did you mean server?"),
-        ("50: node1", "50: nod1", "line 28: home: referenced node nod1 does not exist"),
+        ("50: node1", "50: nod1", "line 28: home: the cluster has no node nod1; check the name with `crm node show`"),
         (
             "group web",
             "node nod2 attributes standby=on\ngroup web",

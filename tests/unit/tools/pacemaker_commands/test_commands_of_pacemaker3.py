@@ -48,19 +48,28 @@ def test_the_last_rule_that_is_not_in_effect_gives_the_exit_code() -> None:
 
 
 @pytest.mark.parametrize(
-    ("rule", "code", "why"), [("none", 105, "Rule not found"), ("no-date", 3, "Rule does not have a date expression")]
+    ("rule", "code", "why"),
+    [
+        ("none", 105, "No rule has the id none. `cibadmin --query --xpath //rule` lists the rules"),
+        (
+            "no-date",
+            3,
+            "no-date names no date itself, and crm_rule tests only a lone date_expression. "
+            "See its effect with `crm_simulate --live-check --run --set-datetime DATE`",
+        ),
+    ],
 )
 def test_the_document_says_why_nothing_is_known_of_a_rule(rule: str, code: int, why: str) -> None:
     exit_code, root = document("crm_rule", "-c", "-r", rule)
     assert exit_code == code
     assert [check.attrib for check in root.iterfind("rule-check")] == [{"rule-id": rule, "rc": str(code)}]
-    assert errors(root) == [f"Could not determine whether rule {rule} is in effect: {why}"]
+    assert errors(root) == [why]
 
 
-@pytest.mark.parametrize(("given", "told"), [("oops", "string: oops"), ("-", "from STDIN")])
-def test_a_parse_error_has_pacemakers_message_in_xml_and_the_location_on_stderr(given: str, told: str) -> None:
+@pytest.mark.parametrize(("given", "told"), [("oops", "The value of --xml-text"), ("-", "Standard input")])
+def test_a_parse_error_names_the_input_in_xml_and_the_location_on_stderr(given: str, told: str) -> None:
     code, out, err = run("crm_rule", "-c", "-r", "over", "-X", given, "--output-as=xml", cib="oops")
-    assert (code, errors(etree.fromstring(out))) == (65, [f"crm_rule: Couldn't parse input {told}"])
+    assert (code, errors(etree.fromstring(out))) == (65, [f"crm_rule: {told} is not a CIB"])
     assert "line 1: not well-formed XML" in err
 
 

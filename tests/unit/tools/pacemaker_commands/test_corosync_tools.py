@@ -127,8 +127,11 @@ def test_keys_are_shown_in_the_format_of_cmap(node: Node, manager: FakeManager) 
     ("argv", "error"),
     [
         (("corosync-quorumtool", "-s"), "Cannot initialize CMAP service\n"),
-        (("corosync-cfgtool", "-s"), "Could not initialize corosync configuration API error 2\n"),
-        (("corosync-cmapctl",), "Failed to initialize the cmap API. Error CS_ERR_LIBRARY\n"),
+        (("corosync-cfgtool", "-s"), "quorate does not answer on this node. Check `systemctl status quorate`.\n"),
+        (
+            ("corosync-cmapctl",),
+            "quorate does not answer on this node. Check `systemctl status quorate`. Error CS_ERR_LIBRARY\n",
+        ),
     ],
 )
 def test_without_a_manager_they_fail_as_without_corosync(node: Node, argv: tuple[str, ...], error: str) -> None:

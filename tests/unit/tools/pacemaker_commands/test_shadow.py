@@ -65,7 +65,7 @@ def test_without_force_nothing_is_written_over(sandbox: Sandbox) -> None:
     sandbox.run("crm_shadow", "--batch", "--create", "s")
     code, _, error = sandbox.run("crm_shadow", "--commit", "s", CIB_shadow="t")
     assert code == 64
-    assert "(s) is not the same as the active one (t)" in error
+    assert "'s'" in error and "this shell works on 't'" in error
     assert sandbox.run("crm_shadow", "--delete", "s")[0] == 64
     assert (sandbox.shadows / "shadow.s").exists()
 
