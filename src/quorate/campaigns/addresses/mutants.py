@@ -57,7 +57,7 @@ def nobody_yields() -> list[Any]:
 def both_restarted() -> list[Any]:
     return [
         mock.patch.object(pipeline, "resolve_overlaps", lambda _: None),
-        mock.patch.object(activity, "_is_multiply_active", lambda rsc: len(rsc.running_on) > 1),
+        mock.patch.object(activity, "_is_multiply_active", lambda ws, rsc: len(rsc.running_on) > 1),
     ]
 
 

@@ -156,3 +156,34 @@ def test_a_restart_that_a_blocked_service_prevents_does_not_repeat_for_its_neigh
     calls = cluster.run()
     assert on_node(calls, "n1") == ["web stop"] and calls[-1] == "web start n2"
     assert cluster.run() == []
+
+
+def test_a_service_waits_for_a_start_in_flight_while_a_node_joins():
+    cluster = SteppedCluster(primitive("app") + layer("fs"), on_top_of("fs-clone", "app") + location("app", "n2", 50))
+    cluster.run(until="begin fs start n2")
+    cluster.remove("node_state[@uname='n3']//lrm_resource[@id='fs']")
+    cluster.set_state("n3", join="pending")
+    plan = cluster.plan()
+    assert plan.waits(plan.get("app_start_0", "n2"), plan.get("fs_start_0", "n2"))
+
+
+@pytest.mark.parametrize("node", ["n1", "n2"])
+def test_a_refresh_at_one_end_does_not_end_a_migration(node):
+    cluster = SteppedCluster(GUEST)
+    cluster.run()
+    cluster.add("constraints", location("vm", "n2", 500))
+    cluster.run(until="begin vm migrate_to n1")
+    apply_entry(cluster.state, HistoryCleared(request_id="refresh", node=node, resource="vm", history=True), RULES)
+    assert cluster.run() == ["vm migrate_to n1", "vm migrate_from n2", "vm stop n1"]
+
+
+def test_a_migration_to_a_remote_node_waits_for_the_recovery_of_its_connection():
+    cluster = SteppedCluster(GUEST)
+    cluster.run()
+    cluster.add("resources", primitive("far", agent="ocf:pacemaker:remote"))
+    cluster.add("constraints", location("far", "n2", 50))
+    cluster.add("constraints", location("vm", "far", 500))
+    cluster.fail("far_start_0", "n2")
+    plan = cluster.plan()
+    assert plan.waits(plan.get("vm_migrate_to_0", "n1"), plan.get("far_start_0"))
+    assert plan.waits(plan.get("vm_migrate_from_0", "far"), plan.get("vm_migrate_to_0", "n1"))

@@ -96,10 +96,8 @@ def stop_on_targets_of_doomed_migrations(ws: WorkingSet) -> None:
     The history covers a source that is lost. That a member must be fenced can turn out at any later stage.
     """
     for pending in pending_operations(ws):
-        source, target = pending.node, ws.node_by_name.get(pending.op.xml.get("migrate_target") or "")
-        if pending.op.task != "migrate_to" or not (source.online and source.unclean):
-            continue
-        if target is not None and target.online and not target.unclean:
+        source, target = pending.node, pending.migration_target(ws)
+        if target is not None and source.online and source.unclean and target.online and not target.unclean:
             stop = stop_action(ws, pending.rsc, target, False)
             order_actions(fence_action(ws, source, None, True, None), stop, ORDERED)
 

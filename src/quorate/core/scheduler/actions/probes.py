@@ -15,6 +15,7 @@ from ..constraints.new_actions import new_action
 from ..constraints.orders import add_ordering, order_tasks
 from ..facts.activity import is_refreshed_on, needs_removed_resource_probe
 from ..facts.fencing import fence_node
+from ..facts.in_flight import pending_operations
 from ..facts.nodes import is_guest_being_probed, is_quorate_cib
 from ..working_set import Discovery, Node, Resource, Role, WorkingSet
 from ..working_set.actions import cluster_action, find_action, op_key
@@ -203,11 +204,11 @@ def probe_primitive(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
         top = rsc
     flags = ORDERED
     if not action.runnable:
-        if not _is_any_running(top):
+        if not _is_any_running(ws, top):
             flags |= UNRUNNABLE_FIRST_BLOCKS
         elif top.kind is CLONE:  # No further instance may start while that node may run one.
             for instance in top.children:
-                if not _is_any_running(instance):
+                if not _is_any_running(ws, instance):
                     add_ordering(
                         ws,
                         rsc,
@@ -240,8 +241,10 @@ def _list_unpromoted(rsc: Resource) -> list[Resource]:
     return [part for child in rsc.children for part in _list_unpromoted(child)]
 
 
-def _is_any_running(rsc: Resource) -> bool:
-    return bool(rsc.running_on) or any(_is_any_running(child) for child in rsc.children)
+def _is_any_running(ws: WorkingSet, rsc: Resource) -> bool:
+    """Return whether a part of the resource is active, or has a start in flight, which nothing can block any more."""
+    is_starting = any(pending.rsc is rsc and pending.is_reverted for pending in pending_operations(ws))
+    return is_starting or bool(rsc.running_on) or any(_is_any_running(ws, child) for child in rsc.children)
 
 
 def probe_bundle(ws: WorkingSet, bundle: Resource, node: Node) -> bool:

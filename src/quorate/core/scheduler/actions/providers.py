@@ -37,16 +37,21 @@ def block_stops_beneath_blocked(ws: WorkingSet) -> None:
                 ws.withheld_stops.append(provider_stop)
 
 
-def settle_migrations_over_clones(ws: WorkingSet) -> bool:
-    """Resolve each migration whose provider is a clone that both stops and starts. Return whether one was called off.
+def settle_migrations(ws: WorkingSet) -> bool:
+    """Resolve the migrations that cannot run as planned. Return whether a stop and a start now replace one of them.
 
-    The clone stops after the migration and starts before it, which is a cycle. If no instance starts on the target,
-    the migration need not wait. Otherwise the guest is stopped and started.
+    A provider clone that both stops and starts would stop after the migration and start before it, which is a cycle.
+    If no instance starts on the target, the migration need not wait. Otherwise it is called off. So is one whose
+    `migrate_to` is blocked, as by a restart of the connection to the target.
     """
     is_any_called_off = False
     for start in ws.actions:
         if start.task != "start" or not start.flags & MIGRATABLE or start.rsc is None:
             continue
+        departures = [action for action in start.rsc.actions_by_task.get("migrate_to", ()) if action.node is not None]
+        if not all(departure.runnable for departure in departures):
+            start.flags &= ~MIGRATABLE
+            is_any_called_off = True
         for clone in _list_provider_clones(start.rsc):
             clone_starts = _list_required(clone, "start")
             if not clone_starts or not _list_required(clone, "stop"):
@@ -54,7 +59,7 @@ def settle_migrations_over_clones(ws: WorkingSet) -> bool:
             if any(clone_start.node is start.node for clone_start in clone_starts):
                 start.flags &= ~MIGRATABLE
                 is_any_called_off = True
-            for departure in start.rsc.actions_by_task.get("migrate_to", ()):
+            for departure in departures:
                 for relation in departure.before:
                     if relation.action.rsc is clone and relation.action.task not in ("stop", "stopped"):
                         relation.flags = 0

@@ -16,7 +16,7 @@ from ..working_set.actions import find_actions, is_simple_key_of, op_key, order_
 from ..working_set.parts import current_role
 from ..working_set.terms import DANGLING_MIGRATION_STOP, FIRST_IMPLIES_THEN, RUNNABLE
 from .probe_orders import order_probes
-from .providers import block_stops_beneath_blocked, settle_migrations_over_clones
+from .providers import block_stops_beneath_blocked, settle_migrations
 from .updating import RelationUpdater, block_colocation_dependents
 
 
@@ -32,7 +32,7 @@ def apply_orderings(ws: WorkingSet) -> None:
     if is_quorate_cib(ws):
         block_stops_beneath_blocked(ws)
     updater.run(ws.actions[::-1])
-    while is_quorate_cib(ws) and settle_migrations_over_clones(ws):
+    while is_quorate_cib(ws) and settle_migrations(ws):
         updater.run(ws.actions[::-1])
 
 

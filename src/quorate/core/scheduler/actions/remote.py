@@ -152,6 +152,9 @@ def _order_remote_action(ws: WorkingSet, action: Action, node: Node, connection:
         _order_start_then_action(
             ws, connection, action, FIRST_IMPLIES_THEN if state is RemoteConnectionState.FAILED else 0
         )
+    elif task == "migrate_from" and connection.failed and action.rsc is not None and is_quorate_cib(ws):
+        for step in (*action.rsc.actions_by_task.get("migrate_to", ()), action):
+            _order_start_then_action(ws, connection, step, 0)
     elif task in _STOP_LIKE_TASKS:
         if state is RemoteConnectionState.ALIVE:
             _order_action_then_stop(ws, action, connection, THEN_IMPLIES_FIRST)

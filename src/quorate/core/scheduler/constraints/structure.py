@@ -14,6 +14,7 @@ from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.values import INFINITY
 
 from ..facts.fencing import fence_action
+from ..facts.in_flight import pending_operations
 from ..facts.nodes import is_quorate_cib
 from ..working_set import Action, Node, Requires, Resource, Role, WorkingSet
 from ..working_set.actions import cluster_action, op_key
@@ -120,7 +121,8 @@ def _load_stopped_action(ws: WorkingSet, node: Node) -> Action:
 
 def create_utilization_constraints(ws: WorkingSet, rsc: Resource) -> None:
     """Order stops before starts and migrations on each node, so that capacity is freed before it is used."""
-    for node in rsc.running_on:
+    targets = (pending.migration_target(ws) for pending in pending_operations(ws) if pending.rsc is rsc)
+    for node in (*rsc.running_on, *filter(None, targets)):
         add_ordering(
             ws, rsc, op_key(rsc.id, "stop"), None, None, None, _load_stopped_action(ws, node), IF_ON_SAME_NODE_OR_TARGET
         )

@@ -22,8 +22,8 @@ def find_begun_migrations(ws: WorkingSet) -> dict[str, BegunMigration]:
         return {}
     migrations = {rsc.id: migration for rsc in ws.all_resources if (migration := _read_departed(rsc))}
     for pending in pending_operations(ws):
-        target = ws.node_by_name.get(pending.op.xml.get("migrate_target") or "")
-        if pending.op.task == "migrate_to" and target is not None and pending.rsc.running_on == [pending.node]:
+        target = pending.migration_target(ws)
+        if target is not None and pending.rsc.running_on == [pending.node]:
             migrations[pending.rsc.id] = BegunMigration(pending.rsc, pending.node, target, "migrate_to")
     for pending in pending_operations(ws):
         migration = migrations.get(pending.rsc.id)

@@ -43,6 +43,10 @@ class PendingOperation(msgspec.Struct, eq=False):
     def key(self) -> OperationKey:
         return self.rsc.id, self.node.name, self.op.task
 
+    def migration_target(self, ws: WorkingSet) -> Node | None:
+        """Return the node to which this operation is sending the resource, if it is a `migrate_to`."""
+        return ws.node_by_name.get(self.op.xml.get("migrate_target") or "") if self.op.task == "migrate_to" else None
+
 
 def is_written_by_quorate(op: Operation) -> bool:
     """Return whether quorate, rather than Pacemaker, wrote this history entry."""
@@ -61,6 +65,8 @@ def record_pending(ws: WorkingSet, rsc: Resource, node: Node, op: Operation) -> 
     if op.interval_ms:
         return False
     pending_operations(ws).append(PendingOperation(rsc, node, op))
+    if op.task == "migrate_to" and rsc.role is Role.UNKNOWN:  # The rest of the history has been cleared.
+        set_active_role(rsc)
     if op.task in ("monitor", "migrate_to", "migrate_from"):
         return False  # The state is unknown, or follows from the other history entries.
     if op.task == "stop" and node in rsc.dangling_migration_nodes and rsc.role is Role.STOPPED:
