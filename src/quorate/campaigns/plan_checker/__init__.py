@@ -21,7 +21,7 @@ from .needs import check_needs
 from .orderings import check_ordered_clones, check_orderings
 from .placement import find_ban
 from .plan import Plan
-from .progress import check_progress
+from .progress import check_progress, check_stuck_steps
 from .resources import Resource
 from .state import Instance, Phase, Role, State
 from .verdict import Exemption, Rule, Unjudged, Verdict, Violation
@@ -56,9 +56,8 @@ def check_plan(cib: Element, now: int, graph: Graph) -> Verdict:
     plan, verdict = Plan(Cluster(cib, now), graph), Verdict()
     if invalid_count := plan.cluster.configuration.constraints.invalid_count:
         verdict.unjudged[Unjudged.INVALID_CONSTRAINT] = invalid_count
-    for step in plan.stuck_steps:
-        verdict.record(Rule.PROGRESS, step.instance, f"has a {step.operation} that can never begin")
     if plan.stuck_steps:
+        check_stuck_steps(plan, verdict)
         return verdict  # The graph has a cycle or a missing input, so it has no order to judge.
     check_needs(plan, verdict)
     check_orderings(plan, verdict)

@@ -5,11 +5,11 @@ A cause may be another action of the plan, such as the stop of a provider. That 
 
 from __future__ import annotations
 
-from quorate.model.cib.digests import operation_digest, restart_digest
 from quorate.model.values import INFINITY
 
-from .cluster import Cluster, Presence
+from .cluster import Presence
 from .configuration import reachable_ids, rival_instances, unmet_needs
+from .definitions import has_changed_definition
 from .fencing import has_fencing_cause
 from .placement import broken_colocations, find_ban, is_discouraged, is_multiply_active
 from .plan import Plan, Span
@@ -73,30 +73,6 @@ def _needs_recovery(plan: Plan, span: Span) -> bool:
     )
 
 
-def has_changed_definition(cluster: Cluster, instance: Instance) -> bool:
-    """Return whether the agent, or a parameter that cannot be reloaded, differs from what the instance was started with."""
-    resource, history = cluster.resources[instance.resource], cluster.histories[instance]
-    definition = resource.definition
-    if resource.is_implicit or (history.role is None and history.pending is None):
-        return False
-    agent = {"class": definition.agent_class, "provider": definition.provider, "type": definition.agent_type}
-    if any(value is not None and history.xml.get(name, value) != value for name, value in agent.items()):
-        return True
-    parameters = definition.parameters_for(cluster.nodes[instance.node].attributes)
-    for record in reversed(history.records):
-        if record.interval_ms:
-            continue
-        op = definition.find_operation(record.operation)
-        values = parameters if op is None else parameters | definition.operation_parameters(op, record.operation)
-        if record.xml.get("op-digest") not in (None, operation_digest(values)):
-            names = record.xml.get("op-force-restart", "").split()
-            if values != parameters or record.xml.get("op-restart-digest") != restart_digest(values, names):
-                return True
-        if record.operation in ("start", "migrate_from"):
-            break
-    return False
-
-
 def _is_node_interrupted(plan: Plan, instance: Instance) -> bool:
     """Return whether the node is unfenced again, or loses its connection or container."""
     node = plan.cluster.nodes[instance.node]
@@ -124,8 +100,14 @@ def _is_provider_interrupted(plan: Plan, instance: Instance, role: Role) -> bool
         ]
         changed_nodes = [span.instance.node for span in spans if not span.is_steady]
         if need.role is role and changed_nodes and (need.is_lasting or any(span.completer for span in spans)):
-            # A clone that is not interleaved follows every instance. Others can do without those on other nodes.
-            if is_cloned or instance.node in changed_nodes or len(spans) - len(changed_nodes) < need.minimum:
+            # A clone that is not interleaved follows every instance, and so does whatever follows a bundle.
+            # Others can do without the instances on other nodes.
+            if (
+                is_cloned
+                or configuration.resources[need.providers[0]].is_in_bundle
+                or instance.node in changed_nodes
+                or len(spans) - len(changed_nodes) < need.minimum
+            ):
                 return True
     return any(need.is_lasting for need in unmet_needs(configuration, plan.initial_state, instance, role))
 
@@ -179,11 +161,11 @@ def judge_migration(plan: Plan, span: Span) -> Finding:
         return None
     if plan.is_migration_unconfirmed(id):
         return Unjudged.NEXT_PLAN
-    if id in cluster.migrations:
-        return "is stopped and started again although its live migration is healthy"
     for provider in (provider for need in cluster.configuration.needs[id] for provider in need.providers):
         if plan.find_steps(provider, "stop") and plan.find_steps(provider, "start"):
             return Exemption.PROVIDER_MOVES
+    if id in cluster.migrations:
+        return "is stopped and started again although its live migration is healthy"
     if starts[0].instance != span.instance:
         return f"is stopped and started on {starts[0].instance.node} although it can migrate live"
     return None

@@ -102,6 +102,10 @@ class Cluster:
             return not self.has_fence_device and not self.options.have_watchdog
         return self.options.two_nodes_without_defence == "refused"
 
+    @property
+    def has_joining_node(self) -> bool:
+        return any(node.presence is Presence.JOINING for node in self.nodes.values())
+
     def histories_of(self, resource: str) -> dict[str, History]:
         """Return the resource's history on each node that has one."""
         return {node: history for node in self.nodes if (history := self.histories.get(Instance(resource, node)))}

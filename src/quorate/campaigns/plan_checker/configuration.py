@@ -65,6 +65,19 @@ class Configuration:
         resource = self.resources.get(history_id.partition(":")[0])
         return resource.id if resource is not None and resource.clone else history_id
 
+    def has_order_cycle(self, id: str) -> bool:
+        """Return whether the start of the resource is ordered after itself."""
+        orderings = [
+            ordering
+            for ordering in self.constraints.orderings
+            if ordering.first_operation == ordering.then_operation == "start"
+        ]
+
+        def successors(id: str) -> list[str]:
+            return [then for ordering in orderings if id in ordering.first for then in ordering.then]
+
+        return id in reachable_ids(successors(id), successors)
+
     def colocated_ids(self, id: str) -> list[str]:
         """Return the resource and all that colocations connect it with, in either direction."""
 

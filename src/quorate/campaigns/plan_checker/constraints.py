@@ -240,7 +240,9 @@ class Constraints:
                         providers=providers,
                         provider_role=earlier_role,
                         minimum=max(1, earlier.clone_min),
-                        is_local=is_local and providers != (earlier.inner,) and id != later.inner,
+                        is_local=is_local
+                        and providers != (earlier.inner,)
+                        and not self._inventory.resources[id].is_in_bundle,
                         is_lasting=is_symmetrical,
                     )
                     for id, providers in product(later.service_ids(), _provider_sets(choice, earlier_role))

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from .configuration import active_dependents
-from .placement import is_unmanaged
+from .cluster import Cluster, Presence
+from .configuration import active_dependents, reachable_ids
+from .placement import is_frozen, is_unmanaged
 from .plan import During, Plan, Step
-from .state import ROLE_LEFT_BY, Instance, Role
+from .state import ROLE_LEFT_BY, Instance, Role, State
 from .verdict import Exemption, Finding, Rule, Unjudged, Verdict
 
 
@@ -42,6 +43,11 @@ def judge_dependent(plan: Plan, step: Step, dependent: Instance) -> Finding:
         return Exemption.STOP_WITHOUT_QUORUM
     if step.operation in ("promote", "demote") and _is_bystander_of_promotion(plan, step.instance.resource, dependent):
         return Exemption.PROMOTION_MOVES_ELSEWHERE
+    if _is_bystander_of_restart(plan, step.instance.resource, dependent) and step.operation in ("start", "stop"):
+        return Exemption.CLONE_RESTARTS_ELSEWHERE
+    if step.operation == "demote" or (step.operation == "stop" and step.instance.node != dependent.node):
+        if _cannot_stop(plan, dependent):
+            return Exemption.DEPENDENT_CANNOT_STOP
     is_unsettled = plan.cluster.nodes[dependent.node].is_awaited or plan.is_migration_unconfirmed(dependent.resource)
     if is_unsettled and step.operation == "start":
         return Unjudged.NEXT_PLAN
@@ -61,6 +67,31 @@ def _is_bystander_of_promotion(plan: Plan, provider: str, dependent: Instance) -
     )
     is_promoted_there = any(span.opener is not None and span.instance.node == dependent.node for span in spans)
     return is_restored and _is_untouched(plan, dependent) and not is_local and not is_promoted_there
+
+
+def _is_bystander_of_restart(plan: Plan, provider: str, dependent: Instance) -> bool:
+    """Return whether the provider is a clone that runs in the end, but never on the node of the uncloned dependent."""
+    resources = plan.cluster.resources
+    if provider not in resources or not resources[provider].clone or resources[dependent.resource].clone:
+        return False
+    spans = [span for id in resources[provider].siblings for span in plan.spans[id, Role.STARTED]]
+    is_restored = any(span.is_working and not span.closers for span in spans)
+    return (
+        is_restored and _is_untouched(plan, dependent) and all(span.instance.node != dependent.node for span in spans)
+    )
+
+
+def _cannot_stop(plan: Plan, instance: Instance) -> bool:
+    cluster = plan.cluster
+    is_blocked = is_frozen(cluster, instance) or has_frozen_dependent(cluster, plan.final_state, instance)
+    return (is_blocked and _is_untouched(plan, instance)) or cluster.nodes[instance.node].presence is Presence.JOINING
+
+
+def has_frozen_dependent(cluster: Cluster, state: State, instance: Instance) -> bool:
+    ids = reachable_ids(
+        [instance.resource], lambda id: (need.dependent for need in cluster.configuration.dependents[id])
+    )
+    return any(is_frozen(cluster, other) for other in state.phases if other.resource in ids[1:] or other.node in ids)
 
 
 def _judge_disconnection(plan: Plan, step: Step) -> Finding:

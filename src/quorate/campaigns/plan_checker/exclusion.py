@@ -45,8 +45,12 @@ def _judge_limits(plan: Plan, resource: Resource, span: Span, step: Step) -> Fin
                 return Exemption.CONNECTION_RECOVERY
             if not resource.needs_fencing and not _can_reach(plan, survivors, limit):
                 return Exemption.NO_FENCING_REQUIRED
-            if rivals is on_node and all(is_frozen(plan.cluster, rival.instance) for rival in rivals):
-                return Exemption.BLOCKED_SIBLING
+            if (
+                rivals is on_node
+                and span.role is Role.STARTED
+                and all(rival.closers or is_frozen(plan.cluster, rival.instance) for rival in rivals)
+            ):
+                return Exemption.SIBLING_ON_NODE
             names = ", ".join(str(rival.instance) for rival in rivals)
             return f"can be {span.role} beside {names}, although the limit is {limit}"
     return None
@@ -66,7 +70,11 @@ def _judge_unknown_nodes(plan: Plan, resource: Resource, span: Span, step: Step)
     """A node without a history may run the resource, until it has been probed or fenced."""
     cluster = plan.cluster
     exemption = None
-    holders = plan.initial_state.active_nodes(resource.id, span.role)
+    holders = [
+        other.instance.node
+        for other in plan.spans[resource.id, span.role]
+        if other.opener is None or other.opener.is_in_flight
+    ]
     is_recovery = span.instance.node in holders if resource.is_anonymous else bool(holders)
     for node in cluster.nodes.values():
         history = cluster.histories.get(Instance(resource.id, node.name))

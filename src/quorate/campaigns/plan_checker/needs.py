@@ -29,6 +29,10 @@ def _judge_place(plan: Plan, span: Span) -> Finding:
     for colocation in broken_colocations(plan.cluster, plan.final_state, span.instance, span.role):
         if any(step.instance.resource in colocation.primaries for step in plan.external_steps):
             return Unjudged.NEXT_PLAN
+        if plan.cluster.has_joining_node and all(
+            plan.cluster.resources[id].clone and not plan.spans[id, Role.STARTED] for id in colocation.primaries
+        ):
+            return Exemption.PRIMARY_WAITS_FOR_JOIN
         return f"is {span.role} against the colocation with {colocation.primaries[0]} ({colocation.source})"
     return Exemption.LOCATION_OPENS_BUNDLE_NODE if is_in_foreign_bundle(plan.cluster, span.instance) else None
 
@@ -65,17 +69,27 @@ def _judge_capacity(plan: Plan, span: Span, step: Step) -> Finding:
             peak = peak_weight(weights, lambda first, then: plan.ends_before(spans[first], spans[then].opener))
             if peak > capacity[name]:
                 staying = [
-                    weight for other, weight in zip(spans, weights, strict=True) if not _leaves_after(plan, other, step)
+                    weight
+                    for other, weight in zip(spans, weights, strict=True)
+                    if not any(map(plan.find_arrival, other.closers))
                 ]
-                if step.operation == "migrate_to" and sum(staying) <= capacity[name]:
+                if (
+                    step.operation == "migrate_to"
+                    and sum(staying) <= capacity[name]
+                    and any(_crosses(plan, other, step) for other in spans)
+                ):
                     return Exemption.MIGRATIONS_CROSS
                 return f"can raise the node's use of {name} to {peak}, above its capacity of {capacity[name]}"
     return None
 
 
-def _leaves_after(plan: Plan, span: Span, step: Step) -> bool:
-    """Return whether the instance migrates away, but has to wait for the step."""
-    return any(plan.find_arrival(stop) is not None and plan.is_before(step, stop) for stop in span.closers)
+def _crosses(plan: Plan, span: Span, departure: Step) -> bool:
+    """Return whether the instance migrates to the node of the departure, or can migrate only after it."""
+    return any(
+        arrival.instance.node == departure.instance.node or plan.is_before(departure, stop)
+        for stop in span.closers
+        if (arrival := plan.find_arrival(stop)) is not None
+    )
 
 
 def _judge_executor(plan: Plan, step: Step) -> Finding:

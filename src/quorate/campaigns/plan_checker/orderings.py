@@ -46,7 +46,8 @@ def _judge_pair(plan: Plan, ordering: Ordering, first: Step, then: Step) -> Find
     if ordering.kind == "Optional" and plan.find_arrival(first) is not None:
         return Exemption.OPTIONAL_ORDER_OF_MIGRATION
     if ordering.kind in ("Optional", "Serialize") and first.operation == "start":
-        members = plan.cluster.configuration.group_members.get(first.instance.resource, ())
+        groups = plan.cluster.configuration.group_members
+        members = [id for step in (first, then) for id in groups.get(step.instance.resource, ())]
         if not all(plan.final_state.ready_nodes(id, Role.STARTED) for id in members):
             return Exemption.INCOMPLETE_GROUP
     return f"can {then.operation} before the {first.operation} of {first.instance} has ended ({ordering.source})"

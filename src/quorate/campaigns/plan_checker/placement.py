@@ -17,6 +17,7 @@ from quorate.model.values import INFINITY, add_scores, is_true, parse_integer, p
 
 from .cluster import Cluster, Node, Presence
 from .constraints import UNPROMOTED, Colocation, Reference, base_role, parse_role
+from .definitions import has_outdated_failure
 from .history import may_have_expired
 from .resources import Resource, read_number
 from .state import Instance, Role, State, View
@@ -106,7 +107,10 @@ def is_in_foreign_bundle(cluster: Cluster, instance: Instance) -> bool:
 def _find_failure_ban(cluster: Cluster, resource: Resource, node: Node) -> str:
     if resource.is_implicit or resource.is_harmless or (resource.is_fence_device and cluster.is_live):
         return ""  # These are tried again (docs/decisions/0631 and 0720), or have no options of their own.
-    history = cluster.histories.get(Instance(resource.id, node.name))
+    instance = Instance(resource.id, node.name)
+    if has_outdated_failure(cluster, instance):
+        return ""
+    history = cluster.histories.get(instance)
     for failure in () if history is None else history.failures:
         if failure.on_fail == "ignore":
             return ""

@@ -194,6 +194,8 @@ class Plan:
             if operation == "start":
                 span.origin = None
         elif operation == "migrate_to" and step.target in self.cluster.nodes:
+            if step.is_in_flight and self.cluster.nodes[step.target].presence is Presence.OFFLINE:
+                return  # Nothing arrives on a node that is off.
             arrival = self._open_span(Instance(instance.resource, step.target), Role.STARTED, step)
             arrival.origin = self._find_open_span(instance, Role.STARTED)
         elif operation in ROLE_LEFT_BY:

@@ -51,6 +51,10 @@ def judge_preference(plan: Plan, instance: Instance, role: Role) -> Finding:
         return f"is {'stopped' if role is Role.STARTED else 'demoted'} without a cause"
     if preferred_nodes(cluster.cib) or (role is Role.STARTED and len(resource.siblings) > 1):
         return Unjudged.SCORES  # An update moves services, and numbered instances are spread over the nodes.
+    if cluster.has_joining_node and any(
+        colocation.primary_role == UNPROMOTED for colocation in cluster.configuration.colocations[resource.id]
+    ):
+        return Unjudged.NEXT_PLAN  # It may avoid a promotion that waits for the join.
     others = [id for id in related_ids if id != resource.id]
     if _has_unsatisfied_colocation(plan, related_ids) or any(
         _may_pull(plan, id, instance.node, successor.node) for id in others for successor in successors

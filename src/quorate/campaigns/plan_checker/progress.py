@@ -7,7 +7,8 @@ from __future__ import annotations
 
 from .capacity import demand_of, has_room
 from .cluster import Cluster, Presence
-from .configuration import reachable_ids, rival_instances, unmet_needs
+from .configuration import rival_instances, unmet_needs
+from .dependents import has_frozen_dependent
 from .fencing import has_fencing_cause, is_fencing_due
 from .placement import (
     broken_colocations,
@@ -45,6 +46,14 @@ def check_progress(plan: Plan, state: State, verdict: Verdict) -> None:
             record(*_judge_missing(plan, state, resource, role))
 
 
+def check_stuck_steps(plan: Plan, verdict: Verdict) -> None:
+    if any(plan.cluster.configuration.has_order_cycle(step.instance.resource) for step in plan.stuck_steps):
+        verdict.unjudged[Unjudged.CYCLE] += 1
+        return
+    for step in plan.stuck_steps:
+        verdict.record(Rule.PROGRESS, step.instance, f"has a {step.operation} that can never begin")
+
+
 def _is_waiting(plan: Plan) -> bool:
     """Return whether the cluster waits for something that this plan does not bring about."""
     cluster = plan.cluster
@@ -63,14 +72,7 @@ def _judge_remaining(plan: Plan, state: State, instance: Instance) -> Finding:
         return None
     if any(step.is_in_flight for step in plan.find_steps(instance.resource, "migrate_to", "migrate_from")):
         return Unjudged.NEXT_PLAN
-    return Exemption.BLOCKED_BY_DEPENDENT if _has_frozen_dependent(cluster, state, instance) else problem
-
-
-def _has_frozen_dependent(cluster: Cluster, state: State, instance: Instance) -> bool:
-    ids = reachable_ids(
-        [instance.resource], lambda id: (need.dependent for need in cluster.configuration.dependents[id])
-    )
-    return any(is_frozen(cluster, other) for other in state.phases if other.resource in ids[1:] or other.node in ids)
+    return Exemption.BLOCKED_BY_DEPENDENT if has_frozen_dependent(cluster, state, instance) else problem
 
 
 def _find_reason_to_stop(cluster: Cluster, state: State, instance: Instance) -> str:
@@ -140,7 +142,7 @@ def _find_doubt(plan: Plan, state: State, instance: Instance, role: Role) -> Fin
     """Return what may keep the instance out of a role that nothing forbids."""
     cluster, configuration = plan.cluster, plan.cluster.configuration
     resource = cluster.resources[instance.resource]
-    if _has_frozen_dependent(cluster, state, instance):
+    if has_frozen_dependent(cluster, state, instance):
         return Exemption.BLOCKED_BY_DEPENDENT
     if instance in cluster.duplicates:
         return Unjudged.UNCLEAR_HISTORY
@@ -150,6 +152,12 @@ def _find_doubt(plan: Plan, state: State, instance: Instance, role: Role) -> Fin
         return Unjudged.NEXT_PLAN
     ids = {resource.id, *(id for need in configuration.needs[resource.id] for id in need.providers)}
     ids.update(id for colocation in configuration.colocations[resource.id] for id in colocation.primaries)
+    providers = [other for other in state.phases if other.resource in ids and other.resource != resource.id]
+    if any(
+        _find_reason_to_stop(cluster, state, other) and has_frozen_dependent(cluster, state, other)
+        for other in providers
+    ):
+        return Exemption.BLOCKED_BY_DEPENDENT
     if any(cluster.has_failure(other) and is_frozen(cluster, other) for other in state.phases if other.resource in ids):
         return Unjudged.UNCLEAR_HISTORY
     # A resource that waits for another may already have been given its room.

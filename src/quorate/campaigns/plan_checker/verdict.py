@@ -41,7 +41,7 @@ class Exemption(enum.Enum):
     RECOVERY_DURING_JOIN = "A restart or move adds no copy, so it does not wait for a node that cannot be probed yet."
     OPTIONAL_ORDER_OF_MIGRATION = "As documented, an optional order does not wait for the stop that ends a migration."
     PROVIDER_MOVES = (
-        "A clone that the guest needs stops on its source and starts on its target, so it is never on both."
+        "As in Pacemaker, a guest reboots instead of migrating if a clone that it needs both stops and starts."
     )
     BUNDLE_ADDRESS_RESTARTS = "As in Pacemaker, a bundle's address is recovered in place without its container."
     LOCATION_OPENS_BUNDLE_NODE = "As in Pacemaker, a location rule that matches a bundle's node admits the resource."
@@ -49,7 +49,16 @@ class Exemption(enum.Enum):
         "As in Pacemaker, guests that trade full nodes migrate, although one arrives before the other leaves."
     )
     INCOMPLETE_GROUP = "As in Pacemaker, an order that is not mandatory ignores a group that cannot start completely."
-    BLOCKED_SIBLING = "As in Pacemaker, a blocked instance does not count towards the limit of its node."
+    SIBLING_ON_NODE = "As in Pacemaker, an instance that is blocked or leaving does not count towards its node's limit."
+    CLONE_RESTARTS_ELSEWHERE = (
+        "As in Pacemaker, a dependent on a node without an instance outlasts the clone's restart."
+    )
+    DEPENDENT_CANNOT_STOP = (
+        "As in Pacemaker, a dependent that cannot be stopped holds back only the stops on its own node."
+    )
+    PRIMARY_WAITS_FOR_JOIN = (
+        "As in Pacemaker, a colocation is met by a clone whose start only waits for a joining node."
+    )
 
 
 class Unjudged(enum.Enum):
@@ -61,6 +70,7 @@ class Unjudged(enum.Enum):
     UNCLEAR_HISTORY = "The history can be read in two ways, as with a failure that may have expired."
     NEXT_PLAN = "The outcome depends on a probe, a join, a connection, a fencing or an operation that has not ended."
     BUNDLE = "The parameters and constraints of a bundle's implicit resources are not documented."
+    CYCLE = "The order constraints themselves form a cycle, so no plan can keep them."
     CONTAINER_META = "The meta attribute `container` is not documented."
 
 
