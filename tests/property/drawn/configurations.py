@@ -79,12 +79,12 @@ class _Site:
 
     def add_layers(self, count: int, base: str | None = None) -> str | None:
         """Stack clones on each other, like DLM, a volume manager and GFS2. Return the topmost."""
-        interleaved_share = self.rng.choice((1, 1, 0.6))
+        interleaved_share, group_share = self.rng.choice((1, 1, 0.6)), self.rng.choice((0, 0, 0.4))
         for _ in range(count):
             name = f"layer{len(self.resources)}"
             meta: dict[str, object] = {"interleave": str(self.chance(interleaved_share)).lower()}
             meta |= {option: "true" for option in ("ordered", "notify") if self.chance(0.1)}
-            clone = self.add_clone(name, self.format_service(name, 0.15), meta)
+            clone = self.add_clone(name, self.format_service(name, group_share), meta)
             self.add_dependency(base, clone)
             base = clone
         return base
@@ -141,9 +141,9 @@ class _Site:
             self.resources.append(f'<primitive id="power" class="stonith" type="fence_dummy">{hosts}</primitive>')
         if self.chance(0.3):
             self.options["no-quorum-policy"] = self.rng.choice(("freeze", "demote", "ignore"))
-        for definitions in (self.resources, self.constraints):
-            if self.chance(0.6):
-                self.rng.shuffle(definitions)
+        if self.chance(0.5):
+            self.rng.shuffle(self.resources)
+            self.rng.shuffle(self.constraints)
         nodes = "".join(
             f'<node id="{name[1:]}" uname="{name}">{format_pairs("utilization", f"{name}-size", self.capacity)}</node>'
             for name in self.nodes

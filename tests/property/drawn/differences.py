@@ -32,6 +32,11 @@ DIFFERENCES = (
         restatements.complete_migrations,
     ),
     Difference(
+        "possible-arrival",
+        "A guest may reach its target before its source is fenced.",
+        predicates.is_stop_of_possible_arrival,
+    ),
+    Difference(
         "action-in-flight",
         "A new plan does not wait for the old one. It contains the actions in flight, and does not announce them again.",
         predicates.is_in_flight,
@@ -39,7 +44,8 @@ DIFFERENCES = (
     Difference(
         "stop-in-flight",
         "A stop or demotion in flight will take effect, which Pacemaker's scheduler ignores.",
-        restate=restatements.require_stops_in_flight,
+        predicates.is_effect_of_restated_stop,
+        restatements.require_stops_in_flight,
     ),
     Difference(
         "recovery-in-flight",
@@ -89,6 +95,7 @@ DIFFERENCES = (
         "blocked-dependent",
         "A resource whose stop has failed may still use what is beneath it.",
         predicates.is_beneath_blocked,
+        restatements.block_held_instances,
     ),
     Difference(
         "restart-of-dependent",
@@ -97,15 +104,33 @@ DIFFERENCES = (
         is_live_only=False,
     ),
     Difference(
-        "impossible-stop",
-        "Pacemaker's graph waits for a stop that it lacks, so a clone can keep running without quorum.",
-        predicates.is_behind_impossible_stop,
+        "invalid-graph",
+        "Pacemaker's graph waits for an action that it lacks, so a clone can keep running without quorum.",
+        predicates.is_behind_absent_action,
         is_live_only=False,
     ),
     Difference(
         "empty-notification",
-        "Pacemaker can announce an action that is blocked on every instance.",
+        "Pacemaker can notify an instance that does not run, or announce an action that is blocked.",
         predicates.is_empty_notification,
+        is_live_only=False,
+    ),
+    Difference(
+        "needless-restart",
+        "Pacemaker can restart dependents for an instance that has no node, or for a bundle's new replica.",
+        predicates.is_needless_restart,
+        is_live_only=False,
+    ),
+    Difference(
+        "change-after-demotion",
+        "Pacemaker overlooks changed parameters of an instance that was last demoted.",
+        restate=restatements.show_demotions_as_starts,
+        is_live_only=False,
+    ),
+    Difference(
+        "needless-wait",
+        "Pacemaker lets dependents wait for the providers of an instance that has no node.",
+        predicates.is_needless_wait,
         is_live_only=False,
     ),
     Difference(

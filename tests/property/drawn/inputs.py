@@ -45,7 +45,7 @@ def _draw_node(cluster: Cluster) -> str:
 
 def _draw_primitive(cluster: Cluster, names: list[str]) -> str:
     """Return one of the names. The lowest layer is the most likely one, because most depends on it."""
-    return cluster.rng.choices(names, [5 if name.startswith("layer0") else 1 for name in names])[0]
+    return cluster.rng.choices(names, [10 if name.startswith("layer0") else 1 for name in names])[0]
 
 
 def _draw_resource(cluster: Cluster) -> etree._Element:
@@ -56,7 +56,9 @@ def fail_monitor(cluster: Cluster) -> str:
     if not cluster.monitors:
         return ""
     name = _draw_primitive(cluster, [resource for _, resource in cluster.monitors])
-    node = cluster.rng.choice([node for node, resource in cluster.monitors if resource == name])
+    nodes = [node for node, resource in cluster.monitors if resource == name]
+    service_hosts = [node for node, resource in cluster.monitors if resource.startswith("service") and node in nodes]
+    node = cluster.rng.choice(nodes + 3 * service_hosts)
     cluster.finish(cluster.monitors.pop((node, name)), cluster.rng.choice((FAILED, NOT_RUNNING)))
     return f"monitor fails: {name} on {node}"
 
@@ -169,7 +171,7 @@ _EVENT_WEIGHTS: dict[Event, int] = {
     reboot_node: 2,
 }
 _FAVOURED_EVENTS: dict[str, dict[Event, int]] = {
-    "layers": {fail_monitor: 9, change_parameter: 5},
+    "layers": {fail_monitor: 14, change_parameter: 8},
     "database": {reboot_node: 9},
     "guests": {enter_standby: 20, undo_command: 15},
 }

@@ -6,7 +6,7 @@ from lxml import etree
 
 from quorate.campaigns.plan_checker import Dependency, Role, read_configuration
 from quorate.campaigns.plan_checker.configuration import reachable_ids
-from quorate.core.scheduler.working_set import Resource
+from quorate.core.scheduler.working_set import QuorumPolicy, Resource
 from tests.property.drawn.plans import ABSENT, Case, Deviation, Plan, Step
 
 _NOTIFIED_TASKS = {"running": "start", "stopped": "stop", "promoted": "promote", "demoted": "demote"}
@@ -14,6 +14,10 @@ _NOTIFIED_TASKS = {"running": "start", "stopped": "stop", "promoted": "promote",
 
 def _list_instances(case: Case, step: Step) -> list[Resource]:
     return [rsc for rsc in case.ws.all_resources if step.resource in (rsc.id, rsc.id.partition(":")[0])]
+
+
+def _list_hosts(case: Case, step: Step) -> set[str]:
+    return {node.name for rsc in _list_instances(case, step) for node in rsc.running_on}
 
 
 def _find_top(case: Case, step: Step) -> Resource | None:
@@ -51,17 +55,23 @@ def _has_steps(plan: Plan, resource: str, node: str, *tasks: str) -> bool:
     return all(Step(resource, task, node) in plan for task in tasks)
 
 
+def _is_restarted(case: Case, stop: Step, task: str) -> bool:
+    """Return whether quorate plans the stop or demotion, and `task` after it on that node, even if that is blocked."""
+    actions = (action for rsc in _list_instances(case, stop) for action in rsc.actions_by_task.get(task, ()))
+    return stop in case.ours and any(action.node and action.node.name == stop.node for action in actions)
+
+
 def _is_provider_restarted(case: Case, step: Step) -> bool:
     """Return whether something restarts that the step's resource needs. Of a clone, only the local instance counts,
     unless the dependent is a clone that is not interleaved.
     """
     resources = read_configuration(case.ws.cib, case.ws.now).resources
     for need in _list_needs(case, step.resource):
-        tasks = ("demote", "promote") if need.provider_role is Role.PROMOTED else ("stop", "start")
+        undoing_task, task = ("demote", "promote") if need.provider_role is Role.PROMOTED else ("stop", "start")
         for provider in need.providers:
             is_local = need.is_local or resources[provider].clone and not resources[step.resource].clone
             nodes = [step.node] if is_local else case.ws.node_by_name
-            if any(_has_steps(case.ours, provider, node, *tasks) for node in nodes):
+            if any(_is_restarted(case, Step(provider, undoing_task, node), task) for node in nodes):
                 return True
     return False
 
@@ -107,11 +117,56 @@ def is_rest_of_migration(case: Case, deviation: Deviation) -> bool:
 
 
 def is_in_flight(case: Case, deviation: Deviation) -> bool:
+    """Accept an action in flight and its post-notification, and the lack of its pre-notification. An instance that is
+    still starting is not notified of what precedes the starts.
+    """
     step = deviation.step
     pending = [_is_pending(case, subject) for subject in _list_subjects(case, case.ours, step)]
+    if deviation.kind != "missing":
+        return any(pending) and not step.detail.startswith("pre ")
+    if step.task == "notify" and _is_pending(case, step._replace(task="start")):
+        return step.detail not in ("post running", "pre promote", "post promoted")
+    return step.detail.startswith("pre ") and bool(pending) and all(pending)
+
+
+def is_effect_of_restated_stop(case: Case, deviation: Deviation) -> bool:
+    """Accept what the outdated parameters of `require_stops_in_flight` cause besides a stop: Pacemaker clears the fail
+    count, and does not restart the resource in a frozen partition.
+    """
+    step = deviation.step
+    if not _is_pending(case, step._replace(task="stop")):
+        return False
     if deviation.kind == "missing":
-        return step.detail.startswith("pre ") and bool(pending) and all(pending)
-    return any(pending) and not step.detail.startswith("pre ")
+        return step.task == "clear_failcount"
+    is_frozen = not case.ws.has_quorum and case.ws.quorum_policy is QuorumPolicy.FREEZE
+    return is_frozen and deviation.kind == "extra" and step.task in ("start", "monitor")
+
+
+def is_stop_of_possible_arrival(case: Case, deviation: Deviation) -> bool:
+    """Accept a stop on the target of a migration in flight, after the fencing of its source."""
+    step = deviation.step
+    return (deviation.kind, step.task) == ("extra", "stop") and any(
+        _list_records(case, step._replace(node=first.node), f"@op-status='-1' and @migrate_target='{step.node}'")
+        for first in case.ours[step]
+        if first.task == "stonith"
+    )
+
+
+def is_needless_restart(case: Case, deviation: Deviation) -> bool:
+    """Accept the lack of a restart above a bundle, or a clone with an unplaced instance, if no provider restarts."""
+    causes = {
+        rsc.id.partition(":")[0]
+        for rsc in case.ws.all_resources
+        if rsc.top_with_bundle.bundle or (rsc.top.clone and rsc.assigned_node is None)
+    }
+    return deviation.kind == "missing" and any(
+        _has_steps(case.theirs, step.resource, step.node, "stop", "start")
+        and not _has_steps(case.ours, step.resource, step.node, "stop")
+        and not any(rsc.failed for rsc in _list_instances(case, step))
+        and causes.intersection(_list_providers(case, [step.resource])) - {step.resource}
+        and not _is_provider_restarted(case, step)
+        for step in _list_subjects(case, case.theirs, deviation.step)
+    )
 
 
 def is_held_promotion(case: Case, deviation: Deviation) -> bool:
@@ -126,7 +181,7 @@ def is_restart_before_fencing(case: Case, deviation: Deviation) -> bool:
     step, first = deviation.step, deviation.first
     if first is None or first.task != "stonith" or step.task not in ("start", "promote"):
         return False
-    nodes = {node.name for rsc in _list_instances(case, step) for node in rsc.running_on}
+    nodes = _list_hosts(case, step)
     return step.node in nodes and first.node not in nodes
 
 
@@ -143,16 +198,29 @@ def is_early_connection_probe(case: Case, deviation: Deviation) -> bool:
     return deviation.kind != "missing" and step.task == "probe" and is_connection
 
 
-def is_behind_impossible_stop(case: Case, deviation: Deviation) -> bool:
-    """Accept a step that Pacemaker plans too, but never begins, because a node cannot be fenced or a stop is blocked."""
-    ws = case.ws
-    cannot_fence = not ws.has_quorum and any(node.unclean for node in ws.nodes)
-    return deviation.first == ABSENT and (cannot_fence or any(rsc.blocked for rsc in ws.all_resources))
+def is_behind_absent_action(case: Case, deviation: Deviation) -> bool:
+    """Accept a step that Pacemaker plans too, but never begins, because its graph lacks one of the inputs."""
+    return deviation.first == ABSENT
 
 
 def is_empty_notification(case: Case, deviation: Deviation) -> bool:
-    """Accept the lack of a notification about no action. A fencing implies stops, which are no steps."""
+    """Accept the lack of a notification to no instance, or about no action. A fencing implies stops."""
     step = deviation.step
-    if (deviation.kind, step.task) != ("missing", "notify") or any(other.task == "stonith" for other in case.ours):
+    if (deviation.kind, step.task) != ("missing", "notify"):
         return False
-    return not _list_subjects(case, case.ours, step) and not _list_subjects(case, case.theirs, step)
+    if step.node not in _list_hosts(case, step) and not _has_steps(case.theirs, step.resource, step.node, "start"):
+        return True
+    return not _list_subjects(case, case.theirs, step) and not any(other.task == "stonith" for other in case.theirs)
+
+
+def is_needless_wait(case: Case, deviation: Deviation) -> bool:
+    """Accept that a step does not wait for a start on another node, which only an unplaced instance above it needs."""
+    step, first = deviation.step, deviation.first
+    if first is None or first.task != "start" or first.node == step.node:
+        return False
+    return any(
+        need.is_local and first.resource in need.providers and not _has_steps(case.theirs, name, first.node, "start")
+        for name in _list_providers(case, [step.resource])
+        if any(rsc.assigned_node is None for rsc in _list_instances(case, first._replace(resource=name)))
+        for need in _list_needs(case, name)
+    )

@@ -28,6 +28,11 @@ def _ban(cib: etree._Element, resource: str, node: str, **attributes: str) -> No
     _add_constraint(cib, "rsc_location", {"rsc": resource, "node": node, "score": "-INFINITY", **attributes})
 
 
+def _forbid_migration(cib: etree._Element, resource: str) -> None:
+    for option in cib.iterfind(f".//primitive[@id='{resource}']//nvpair[@name='allow-migrate']"):
+        option.set("value", "false")
+
+
 def _find_history(cib: etree._Element, node: str, resource: str) -> etree._Element:
     return cib.find(f"status/node_state[@uname='{node}']//lrm_resource[@id='{resource}']")
 
@@ -92,15 +97,21 @@ def hold_promotions(case: Case, cib: etree._Element) -> None:
 
 
 def require_stops_in_flight(case: Case, cib: etree._Element) -> None:
-    """Show a resource that is stopping as running with outdated parameters, and one being demoted as promoted."""
+    """Show a resource that is being demoted as promoted, and one that is stopping as running. If that one is to stay on
+    its node, outdated parameters make Pacemaker restart it.
+    """
     for record in cib.xpath("status//lrm_rsc_op[@op-status='-1'][@operation='stop' or @operation='demote']"):
         history = record.getparent()
         if history.find("*[@operation='migrate_to']") is not None:
             history.remove(record)  # The migration requires this stop anyway.
             continue
         if record.get("operation") == "stop":
-            record.set("op-digest", _OUTDATED_DIGEST)
-        history[:] = [record, *history.xpath("*[contains(@id, '_last_failure_')]")]
+            _forbid_migration(cib, history.get("id"))
+            node = case.ws.node_by_name[history.xpath("string(ancestor::node_state/@uname)")]
+            if any(rsc.history_id == history.get("id") for rsc in node.assigned_resources):
+                record.set("op-digest", _OUTDATED_DIGEST)
+        latest = max(history, key=lambda other: int(other.get("call-id")))
+        history[:] = [record, latest] if "_last_failure_" in latest.get("id") else [record]
         _record_success(record, "start" if record.get("operation") == "stop" else "promote", call=0)
 
 
@@ -125,7 +136,7 @@ def complete_migrations(case: Case, cib: etree._Element) -> None:
 
 def ban_stuck_instances(case: Case, cib: etree._Element) -> None:
     for clone, node in case.ws.futile_bans:
-        _ban(cib, clone, node)
+        _ban(cib, case.ws.resource_by_id[clone].top_with_bundle.id, node)
 
 
 def separate_clones(case: Case, cib: etree._Element) -> None:
@@ -145,5 +156,19 @@ def forbid_deadlocked_migrations(case: Case, cib: etree._Element) -> None:
     for step, earlier_steps in case.ours.items():
         starting = {first.resource for first in earlier_steps if (first.task, first.node) == ("start", step.node)}
         if step.task == "start" and starting & clones & {other.resource for other in case.ours if other.task == "stop"}:
-            for option in cib.iterfind(f".//primitive[@id='{step.resource}']//nvpair[@name='allow-migrate']"):
-                option.set("value", "false")
+            _forbid_migration(cib, step.resource)
+
+
+def block_held_instances(case: Case, cib: etree._Element) -> None:
+    """Show a failed stop for each clone instance that cannot restart beneath a blocked resource."""
+    for rsc in (case.ws.resource_by_id[name] for name, task in case.ws.holds if task == "stop"):
+        for node in rsc.running_on:
+            record = _find_history(cib, node.name, rsc.history_id).find(f"*[@id='{rsc.history_id}_last_0']")
+            _record_success(record, "stop")
+            record.set("rc-code", "1")
+
+
+def show_demotions_as_starts(case: Case, cib: etree._Element) -> None:
+    """Both leave an instance unpromoted, but Pacemaker compares only the parameters of a start."""
+    for record in cib.findall("status//lrm_rsc_op[@operation='demote'][@rc-code='0']"):
+        _record_success(record, "start", int(record.get("call-id")))
