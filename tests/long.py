@@ -93,7 +93,7 @@ QUICK = {
     "contract/test_refusals.py": ALL,
     "contract/test_stock_agents.py": ALL,
     "contract/test_store_for_patroni.py": ALL,
-    "property/test_scheduler_mutants.py": ALL,
+    "property/test_plan_checker_mutants.py": ALL,
     "property/test_transition.py": ALL,
     "simulation/test_cluster.py": "no_violation",
     "simulation/test_group.py": r"invariants_hold\[.*-[23]\]",

@@ -34,13 +34,13 @@ WRONG_PLANS = {
     "cancel-behind-moving-remote": (1, "An address does not wait for the promotion in a bundle."),
 }
 # quorate's known faults, mostly those above. In addition, a live cluster restarts Pacemaker's containers once. That breaks
-# more orders after bundles, also in bundle-order-stop-clone, and leaves a cycle in bundle-order-partial-start-2.
+# more orders after bundles, also in bundle-order-stop-clone.
 WRONG_LIVE_PLANS = {
     "group-dependents": 8,
     "clone-require-all-no-interleave-3": 4,
     "cloned_start_two": 2,
     "bundle-order-partial-start": 2,
-    "bundle-order-partial-start-2": 27,
+    "bundle-order-partial-start-2": 2,
     "bundle-order-startup-clone-2": 12,
     "bundle-order-stop-clone": 8,
     "cancel-behind-moving-remote": 1,

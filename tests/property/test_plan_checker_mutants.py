@@ -1,34 +1,37 @@
-"""With a fix of the scheduler undone, the plan checker finds the fault in drawn inputs without knowing it."""
+"""The plan checker alone finds each mutant of the scheduler in drawn inputs."""
 
-from __future__ import annotations
-
-from collections.abc import Callable
 from contextlib import ExitStack
-from typing import Any
+from functools import cache
 
 import pytest
 
 from quorate.campaigns import scheduler_mutants
-from quorate.campaigns.plan_checker import check_plan
+from quorate.campaigns.plan_checker import Rule, check_plan
 from quorate.core.scheduler import schedule
 from tests.property.drawn.inputs import NOW, draw_input
 
+cached_input = cache(draw_input)
+
+
+def find_broken_rules(seed, patches=()):
+    cib = cached_input(seed).cib
+    with ExitStack() as stack:
+        for patch in patches:
+            stack.enter_context(patch)
+        graph = schedule(cib, NOW).graph
+    return {violation.rule for violation in check_plan(cib, NOW, graph).violations}
+
 
 @pytest.mark.parametrize(
-    "mutant",
+    "mutant, rule",
     [
-        scheduler_mutants.single_ordering_pass,
-        scheduler_mutants.probe_blocks_standing_promotion,
-        scheduler_mutants.migration_abandoned,
+        (scheduler_mutants.single_ordering_pass, Rule.DEPENDENTS),
+        (scheduler_mutants.probe_blocks_standing_promotion, Rule.CAUSE),
+        (scheduler_mutants.migration_abandoned, Rule.DEPENDENTS),
+        (scheduler_mutants.migration_abandoned, Rule.CAUSE),
     ],
 )
-def test_the_checker_finds_a_mutant(mutant: Callable[[], list[Any]]) -> None:
-    def is_found(seed: int) -> bool:
-        cib = draw_input(seed).cib
-        with ExitStack() as stack:
-            for patch in mutant():
-                stack.enter_context(patch)
-            is_rejected = bool(check_plan(cib, NOW, schedule(cib, NOW).graph).violations)
-        return is_rejected and not check_plan(cib, NOW, schedule(cib, NOW).graph).violations
-
-    assert any(map(is_found, range(1000)))
+def test_the_checker_finds_the_mutant(mutant, rule):
+    seed = next((seed for seed in range(1, 1000) if rule in find_broken_rules(seed, mutant())), None)
+    assert seed is not None
+    assert find_broken_rules(seed) == set()

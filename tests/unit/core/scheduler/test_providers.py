@@ -187,3 +187,9 @@ def test_a_migration_to_a_remote_node_waits_for_the_recovery_of_its_connection()
     plan = cluster.plan()
     assert plan.waits(plan.get("vm_migrate_to_0", "n1"), plan.get("far_start_0"))
     assert plan.waits(plan.get("vm_migrate_from_0", "far"), plan.get("vm_migrate_to_0", "n1"))
+
+
+def test_a_provider_with_few_instances_does_not_evade_its_dependent():
+    resources = layer("db", promotable="true") + layer("disk", clone_max=2)
+    calls = SteppedCluster(resources, order("disk-clone", "db-clone")).run()
+    assert sorted(calls) == ["db start n1", "db start n2", "disk start n1", "disk start n2"]

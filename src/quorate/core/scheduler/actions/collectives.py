@@ -310,7 +310,9 @@ def update_interleaved(
             continue  # It starts nowhere, and must not make its clone seem to start.
         first_instance = find_compatible_instance(ws, then_instance, first.rsc, match_current_node)
         if first_instance is None:
+            nodes = assigned_nodes(then_instance)
             if _unassign_if_mandatory(updater, then_instance, ordering_flags, match_current_node):
+                ws.unsupported_instances += [(then.rsc, first.rsc, node) for node in nodes]
                 change_bits |= 2
             continue
         first_action = _instance_action(first, first_instance, None, True)
@@ -359,7 +361,6 @@ def _unassign_if_mandatory(
         return False
     ws = updater.ws
     was_assigned = _is_assigned_anywhere(instance)
-    ws.unsupported_instances += [(instance, node) for node in assigned_nodes(instance)]
     if instance.kind is PRIMITIVE:
         if instance.assigned_node is None and not instance.provisional:
             return False

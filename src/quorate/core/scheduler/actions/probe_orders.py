@@ -185,6 +185,8 @@ def _order_probes_like_stops(ws: WorkingSet) -> None:
             elif ordering.then_key is not None and ordering.then_key.endswith("_stop_0"):
                 continue
         probes = find_actions(ordering.first_rsc, op_key(ordering.first_rsc.id, "monitor"))
+        if ws.have_remote_nodes and is_quorate_cib(ws):
+            probes = [probe for probe in probes if not _is_in_new_container(probe)]
         if not probes:
             continue
         if ordering.then is not None:
@@ -206,6 +208,14 @@ def _order_probes_like_stops(ws: WorkingSet) -> None:
             for then in then_actions:
                 if _can_precede(probe_action, then):
                     order_actions(probe_action, then, flags)
+
+
+def _is_in_new_container(probe_action: Action) -> bool:
+    """Return whether the probe waits for a start of its bundle's container. A stop that waited for it would deadlock."""
+    node = probe_action.node
+    connection = node.remote_resource if node is not None and node.is_bundle_node else None
+    container = connection.container if connection is not None else None
+    return container is not None and any(not start.optional for start in container.actions_by_task.get("start", ()))
 
 
 def _can_precede(probe_action: Action, then: Action) -> bool:

@@ -16,7 +16,7 @@ from quorate.model.values import INFINITY
 from ..constraints.colocations import with_this_colocations
 from ..facts.nodes import is_quorate_cib
 from ..working_set import Action, Resource, ResourceVariant, WorkingSet
-from ..working_set.parts import is_active_now
+from ..working_set.parts import instances_of, is_active_now
 from ..working_set.terms import CLONE, OPTIONAL, RUNNABLE
 
 CloneBans = tuple[tuple[str, str], ...]  # (clone ID, node name) pairs
@@ -57,13 +57,20 @@ def _ban_unsupported(ws: WorkingSet) -> CloneBans:
     """Return bans for the instances that lack their interleaved counterpart, if placement has relied on one of them.
 
     It has if something is colocated with the clone, if an instance is to be promoted, or if another node is left over.
+    A provider with few instances is banned too, so that it does not move to the node that has become emptier.
     """
-    places = [(rsc.top, node) for rsc, node in ws.unsupported_instances if rsc.top_with_bundle.kind is CLONE]
+    places = [place for place in ws.unsupported_instances if place[0].top_with_bundle.kind is CLONE]
     if not is_quorate_cib(ws) or not any(
-        clone.promotable or len(clone.children) < len(ws.nodes) or with_this_colocations(clone) for clone, _ in places
+        clone.promotable or _has_spare_node(ws, clone) or with_this_colocations(clone) for clone, _, _ in places
     ):
         return ()
-    return tuple(sorted({(clone.id, node.name) for clone, node in places} - set(ws.futile_bans)))
+    bans = {(clone.id, node.name) for clone, _, node in places}
+    bans.update((provider.id, node.name) for _, provider, node in places if _has_spare_node(ws, provider))
+    return tuple(sorted(bans - set(ws.futile_bans)))
+
+
+def _has_spare_node(ws: WorkingSet, collective: Resource) -> bool:
+    return len(instances_of(collective)) < len(ws.nodes)
 
 
 def count_restarts(graph: Graph) -> int:

@@ -537,7 +537,8 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
     # start. See `graph/futility`.
     futile_bans: tuple[tuple[str, str], ...] = ()
     # The instances that have lost their node after placement, because an interleaved clone has no instance there.
-    unsupported_instances: list[tuple[Resource, Node]] = msgspec.field(default_factory=list)
+    # Each entry has the instance's clone, that other clone, and the node.
+    unsupported_instances: list[tuple[Resource, Resource, Node]] = msgspec.field(default_factory=list)
     # The stops beneath a blocked resource. See `actions/providers`.
     withheld_stops: list[Action] = msgspec.field(default_factory=list)
     # The starts and promotions that are withheld because the resource's state on another node is in doubt. The key is
