@@ -40,3 +40,12 @@ def test_it_is_restored_after_a_change(command):
     assert code == 0, output
     outage.wait(30)
     assert read_option(outage) == (["corosync"], epoch + 2)
+
+
+def test_an_erase_keeps_it():
+    outage = Outage(3)
+    _, epoch = read_option(outage)
+    code, output = outage.crm("-F configure erase")
+    assert code == 0, output
+    outage.wait(5)
+    assert read_option(outage) == (["corosync"], epoch + 1)

@@ -41,7 +41,8 @@ kind = "udp"
 addresses = { db1 = "10.0.0.1", db2 = "10.0.0.2", db3 = "10.0.0.3" }
 """
 CIB = b"""<cib epoch="1" num_updates="0" admin_epoch="0" validate-with="pacemaker-3.9" crm_feature_set="3.20.1"><configuration>
-<crm_config><cluster_property_set id="o"><nvpair id="o1" name="stonith-enabled" value="true"/></cluster_property_set></crm_config>
+<crm_config><cluster_property_set id="o"><nvpair id="o1" name="stonith-enabled" value="true"/>
+<nvpair id="o2" name="cluster-infrastructure" value="corosync"/></cluster_property_set></crm_config>
 <nodes><node id="1" uname="db1"/><node id="2" uname="db2"/><node id="3" uname="db3"/></nodes><resources>
 <primitive id="power" class="stonith" type="fence_x"><instance_attributes id="p"><nvpair id="p1" name="pcmk_host_list" value="db1 db2 db3"/>
 </instance_attributes></primitive><group id="g"><primitive id="pgsql" class="ocf" provider="heartbeat" type="pgsql"><operations>

@@ -11,16 +11,16 @@ from quorate.model.cib.options import STACK, STACK_OPTION, literal_option_values
 
 from .session import Session
 
-_OPTIONS = {"have-watchdog": "true", STACK_OPTION: STACK}
-
 
 @contextmanager
 def keep_own_options(session: Session) -> Iterator[None]:
     """Set these options again if the block removes them from the staged configuration."""
-    names = [name for name, value in _OPTIONS.items() if literal_option_values(session.staged.cib, name) == [value]]
+    # In a file, the stack's name is erased, as crmsh does.
+    options = {"have-watchdog": "true"} | ({STACK_OPTION: STACK} if session.is_live else {})
+    names = [name for name, value in options.items() if literal_option_values(session.staged.cib, name) == [value]]
     yield
     for name in names:
         cib = session.staged.cib
         cib.invalidate_caches()
         if not literal_option_values(cib, name):
-            apply(cib, set_pair(cib, cluster_options_location(), name, _OPTIONS[name]))
+            apply(cib, set_pair(cib, cluster_options_location(), name, options[name]))
