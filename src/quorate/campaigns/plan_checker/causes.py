@@ -43,6 +43,9 @@ def _judge_interruption(plan: Plan, span: Span) -> Finding:
         return Unjudged.BUNDLE
     if instance.node not in plan.final_state.active_nodes(resource.id, role):
         return judge_preference(plan, instance, role)
+    if resource.is_anonymous and is_discouraged(cluster, instance, role):
+        if any(other.instance not in plan.final_state.phases for other in plan.spans[resource.id, role]):
+            return Exemption.INSTANCES_SHIFT
     return f"is {'restarted' if role is Role.STARTED else 'demoted and promoted again'} without a cause"
 
 
@@ -64,6 +67,8 @@ def _needs_recovery(plan: Plan, span: Span) -> bool:
     ):
         return True
     if migration is not None and (arrival := cluster.histories.get(migration.target)) is not None:
+        if arrival.pending is not None and arrival.pending.operation == "stop":
+            return True  # An earlier plan has given the migration up.
         if (migration.has_arrived and arrival.role is None) or any(
             failure.record.operation == "migrate_from" for failure in arrival.failures
         ):

@@ -16,7 +16,7 @@ from quorate.model.values import INFINITY
 
 from .constraints import Colocation, Constraints, Dependency
 from .resources import Inventory
-from .state import Instance, Role, View
+from .state import ROLE_TAKEN_BY, Instance, Role, View
 
 
 class Configuration:
@@ -70,13 +70,26 @@ class Configuration:
         orderings = [
             ordering
             for ordering in self.constraints.orderings
-            if ordering.first_operation == ordering.then_operation == "start"
+            if ordering.first_operation in ROLE_TAKEN_BY and ordering.then_operation == "start"
         ]
 
         def successors(id: str) -> list[str]:
             return [then for ordering in orderings if id in ordering.first for then in ordering.then]
 
         return id in reachable_ids(successors(id), successors)
+
+    def has_colocation_cycle(self, id: str) -> bool:
+        """Return whether the resource follows itself through colocations with positive scores."""
+
+        def primaries(id: str) -> list[str]:
+            return [
+                primary
+                for colocation in self.colocations[id]
+                if colocation.score > 0
+                for primary in colocation.primaries
+            ]
+
+        return id in reachable_ids(primaries(id), primaries)
 
     def colocated_ids(self, id: str) -> list[str]:
         """Return the resource and all that colocations connect it with, in either direction."""

@@ -39,13 +39,13 @@ def judge_dependent(plan: Plan, step: Step, dependent: Instance) -> Finding:
         return Exemption.UNMANAGED_DEPENDENT
     if plan.is_doomed(dependent.node) and resource is not None and not resource.needs_fencing:
         return Exemption.NO_FENCING_REQUIRED
-    if plan.cluster.is_lost(dependent.node) and not plan.cluster.has_quorum:
+    if not plan.cluster.has_quorum and (plan.cluster.is_lost(dependent.node) or _cannot_stop(plan, dependent)):
         return Exemption.STOP_WITHOUT_QUORUM
     if step.operation in ("promote", "demote") and _is_bystander_of_promotion(plan, step.instance.resource, dependent):
         return Exemption.PROMOTION_MOVES_ELSEWHERE
     if _is_bystander_of_restart(plan, step.instance.resource, dependent) and step.operation in ("start", "stop"):
         return Exemption.CLONE_RESTARTS_ELSEWHERE
-    if step.operation == "demote" or (step.operation == "stop" and step.instance.node != dependent.node):
+    if step.operation in ("demote", "promote") or (step.operation == "stop" and step.instance.node != dependent.node):
         if _cannot_stop(plan, dependent):
             return Exemption.DEPENDENT_CANNOT_STOP
     is_unsettled = plan.cluster.nodes[dependent.node].is_awaited or plan.is_migration_unconfirmed(dependent.resource)

@@ -8,7 +8,7 @@ from .configuration import unmet_needs
 from .placement import broken_colocations, find_ban, is_in_foreign_bundle, is_unmanaged
 from .plan import CHANGING_OPERATIONS, During, Plan, Span, Step
 from .precedence import peak_weight
-from .state import Role
+from .state import Instance, Role, State
 from .verdict import Exemption, Finding, Rule, Unjudged, Verdict
 
 
@@ -26,15 +26,31 @@ def check_needs(plan: Plan, verdict: Verdict) -> None:
 def _judge_place(plan: Plan, span: Span) -> Finding:
     if ban := find_ban(plan.cluster, span.instance, span.role):
         return f"is {span.role} although {ban}"
-    for colocation in broken_colocations(plan.cluster, plan.final_state, span.instance, span.role):
-        if any(step.instance.resource in colocation.primaries for step in plan.external_steps):
-            return Unjudged.NEXT_PLAN
-        if plan.cluster.has_joining_node and all(
-            plan.cluster.resources[id].clone and not plan.spans[id, Role.STARTED] for id in colocation.primaries
-        ):
-            return Exemption.PRIMARY_WAITS_FOR_JOIN
-        return f"is {span.role} against the colocation with {colocation.primaries[0]} ({colocation.source})"
-    return Exemption.LOCATION_OPENS_BUNDLE_NODE if is_in_foreign_bundle(plan.cluster, span.instance) else None
+    return judge_colocations(plan, plan.final_state, span.instance, span.role) or (
+        Exemption.LOCATION_OPENS_BUNDLE_NODE if is_in_foreign_bundle(plan.cluster, span.instance) else None
+    )
+
+
+def judge_colocations(plan: Plan, state: State, instance: Instance, role: Role) -> Finding:
+    """Judge whether the instance keeps its mandatory colocations in the state in which the plan ends."""
+    cluster = plan.cluster
+    finding: Finding = None
+    for colocation in broken_colocations(cluster, state, instance, role):
+        primaries = colocation.primaries
+        follows_clone = colocation.score > 0 and any(
+            cluster.resources[id].clone not in ("", cluster.resources[instance.resource].clone) for id in primaries
+        )
+        if any(step.instance.resource in primaries for step in plan.external_steps):
+            finding = Unjudged.NEXT_PLAN
+        elif follows_clone and cluster.configuration.has_colocation_cycle(instance.resource):
+            finding = Unjudged.CYCLE
+        elif follows_clone and any(plan.is_group_incomplete(Instance(id, instance.node)) for id in primaries):
+            finding = Exemption.PART_OF_CLONED_GROUP
+        elif follows_clone and cluster.has_joining_node and not any(plan.spans[id, Role.STARTED] for id in primaries):
+            finding = Exemption.PRIMARY_WAITS_FOR_JOIN
+        else:
+            return f"is {role} against the colocation with {' or '.join(primaries)} ({colocation.source})"
+    return finding
 
 
 def _judge_providers(plan: Plan, span: Span, step: Step) -> Finding:
@@ -135,6 +151,11 @@ def _judge_life_cycle(plan: Plan, step: Step) -> Finding:
         if any(span.is_working and step in span.closers for span in plan.spans_of(step.instance, Role.PROMOTED)):
             return "is stopped without a demotion"
         arrival = plan.find_arrival(step)
-        if arrival is not None and arrival.completer is not None and not plan.is_before(arrival.completer, step):
+        if (
+            arrival is not None
+            and not plan.is_doomed(arrival.instance.node)
+            and arrival.completer is not None
+            and not plan.is_before(arrival.completer, step)
+        ):
             return f"can be stopped before it has arrived on {arrival.instance.node}"
     return None

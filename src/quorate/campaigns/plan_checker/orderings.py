@@ -8,7 +8,7 @@ from quorate.model.values import is_true
 
 from .constraints import Ordering
 from .plan import Plan, Step
-from .state import ROLE_TAKEN_BY, Role
+from .state import ROLE_TAKEN_BY
 from .verdict import Exemption, Finding, Rule, Verdict
 
 
@@ -32,12 +32,15 @@ def check_ordered_clones(plan: Plan, verdict: Verdict) -> None:
                     step for id in resource.siblings for step in plan.find_steps(id, "start") if not step.is_in_flight
                 ]
                 for one, other in combinations(starts, 2):
-                    is_serial = plan.is_before(one, other) or plan.is_before(other, one)
-                    verdict.record(
-                        Rule.NEEDS,
-                        one.instance,
-                        None if is_serial else f"can start together with {other.instance} in an ordered clone",
-                    )
+                    verdict.record(Rule.NEEDS, one.instance, _judge_siblings(plan, one, other))
+
+
+def _judge_siblings(plan: Plan, one: Step, other: Step) -> Finding:
+    if plan.is_before(one, other) or plan.is_before(other, one):
+        return None
+    if any(plan.is_group_incomplete(start.instance) for start in plan.find_steps(one.instance.resource, "start")):
+        return Exemption.INCOMPLETE_GROUP
+    return f"can start together with {other.instance} in an ordered clone"
 
 
 def _judge_pair(plan: Plan, ordering: Ordering, first: Step, then: Step) -> Finding:
@@ -45,9 +48,8 @@ def _judge_pair(plan: Plan, ordering: Ordering, first: Step, then: Step) -> Find
         return None
     if ordering.kind == "Optional" and plan.find_arrival(first) is not None:
         return Exemption.OPTIONAL_ORDER_OF_MIGRATION
-    if ordering.kind in ("Optional", "Serialize") and first.operation == "start":
-        groups = plan.cluster.configuration.group_members
-        members = [id for step in (first, then) for id in groups.get(step.instance.resource, ())]
-        if not all(plan.final_state.ready_nodes(id, Role.STARTED) for id in members):
+    is_dispensable = ordering.kind in ("Optional", "Serialize") or plan.cluster.resources[first.instance.resource].clone
+    if is_dispensable and first.operation == "start":
+        if plan.is_group_incomplete(first.instance) or plan.is_group_incomplete(then.instance):
             return Exemption.INCOMPLETE_GROUP
     return f"can {then.operation} before the {first.operation} of {first.instance} has ended ({ordering.source})"

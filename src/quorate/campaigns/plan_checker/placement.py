@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from functools import reduce
 
+from quorate.model.addresses.reports import TROUBLE_ATTRIBUTE_PREFIX
 from quorate.model.cib.healing import placement_mark
 from quorate.model.cib.shutdown_locks import LOCK_ATTRIBUTE
 from quorate.model.return_codes import OCF_NOT_CONFIGURED
@@ -159,6 +160,8 @@ def is_discouraged(cluster: Cluster, instance: Instance, role: Role) -> bool:
         return True
     if resource.needs_fencing and cluster.lacks_protection:
         return True
+    if any(TROUBLE_ATTRIBUTE_PREFIX + resource.id in other.attributes for other in cluster.nodes.values()):
+        return True  # A node reports trouble with this virtual IP, such as another machine that uses it.
     connections = [guest.name for guest in cluster.nodes.values() if guest.container == resource.id]
     for id in (*cluster.configuration.group_members.get(resource.id, resource.siblings), *connections):
         member = cluster.resources[id]

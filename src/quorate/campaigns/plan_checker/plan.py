@@ -122,6 +122,11 @@ class Plan:
         ids = (resource, *(id for need in self.cluster.configuration.needs[resource] for id in need.providers))
         return migration is not None and any(self.find_steps(id, "probe", node=migration.target.node) for id in ids)
 
+    def is_group_incomplete(self, instance: Instance) -> bool:
+        """Return whether some, but not all members of the instance's group run on its node in the end."""
+        members = self.cluster.configuration.group_members.get(instance.resource, ())
+        return 0 < sum(Instance(id, instance.node) in self.final_state.phases for id in members) < len(members)
+
     def is_doomed(self, node: str) -> bool:
         """Return whether the node is lost or is going to be fenced."""
         return self.cluster.is_lost(node) or bool(self.find_steps("", "fence", node=node))
@@ -202,7 +207,11 @@ class Plan:
             for role in (Role.PROMOTED, ROLE_LEFT_BY[operation]):
                 if (open_span := self._find_open_span(instance, role)) is not None:
                     open_span.closers.append(step)
-        elif operation == "probe" and (history := self.cluster.histories.get(instance)) and history.is_in_doubt:
+        elif (
+            operation == "probe"
+            and (history := self.cluster.histories.get(instance))
+            and (history.is_in_doubt or self.cluster.is_lost(instance.node))
+        ):
             for span in self.spans_of(instance, Role.STARTED):
                 span.closers.append(step)  # The plan goes on only if the agent now answers "stopped".
         elif operation == "fence":

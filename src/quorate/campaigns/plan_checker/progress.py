@@ -8,13 +8,16 @@ from __future__ import annotations
 from .capacity import demand_of, has_room
 from .cluster import Cluster, Presence
 from .configuration import rival_instances, unmet_needs
+from .definitions import has_changed_definition
 from .dependents import has_frozen_dependent
 from .fencing import has_fencing_cause, is_fencing_due
+from .needs import judge_colocations
 from .placement import (
     broken_colocations,
     find_ban,
     is_discouraged,
     is_frozen,
+    is_in_foreign_bundle,
     is_satisfied,
     is_shutdown_locked,
     location_score,
@@ -60,6 +63,9 @@ def _is_waiting(plan: Plan) -> bool:
     for node in cluster.nodes.values():
         if node.is_awaited:
             return True
+        if node.is_remote and cluster.is_live and not cluster.options.stonith_enabled:
+            if any(history.has_failed for history in cluster.histories_of(node.name).values()):
+                return True  # Without fencing, only a new connection shows what the node runs.
         if has_fencing_cause(cluster, node.name) and not plan.find_steps("", "fence", node=node.name):
             return True
     return bool(plan.external_steps) or any(history.is_in_doubt for history in cluster.histories.values())
@@ -67,7 +73,7 @@ def _is_waiting(plan: Plan) -> bool:
 
 def _judge_remaining(plan: Plan, state: State, instance: Instance) -> Finding:
     cluster = plan.cluster
-    problem = _find_reason_to_stop(cluster, state, instance)
+    problem = _find_reason_to_stop(plan, state, instance)
     if not problem or is_frozen(cluster, instance):
         return None
     if any(step.is_in_flight for step in plan.find_steps(instance.resource, "migrate_to", "migrate_from")):
@@ -75,7 +81,9 @@ def _judge_remaining(plan: Plan, state: State, instance: Instance) -> Finding:
     return Exemption.BLOCKED_BY_DEPENDENT if has_frozen_dependent(cluster, state, instance) else problem
 
 
-def _find_reason_to_stop(cluster: Cluster, state: State, instance: Instance) -> str:
+def _find_reason_to_stop(plan: Plan, state: State, instance: Instance) -> Finding:
+    cluster = plan.cluster
+    finding: Finding = None
     if state.phases[instance] is Phase.FAILED:
         return "has failed, and is not recovered"
     for role in Role:
@@ -86,14 +94,17 @@ def _find_reason_to_stop(cluster: Cluster, state: State, instance: Instance) -> 
         for rival in rival_instances(cluster.configuration, state, instance, role):
             if rival.node != instance.node or not is_frozen(cluster, rival):
                 return f"stays {role} beside {rival}, above the limit"
-        for colocation in broken_colocations(cluster, state, instance, role):
-            return f"stays {role} against the colocation {colocation.source}"
+        finding = judge_colocations(plan, state, instance, role) or finding
+        if isinstance(finding, str):
+            return finding
         for need in unmet_needs(cluster.configuration, state, instance, role):
-            if need.is_lasting:
+            if need.is_local and is_in_foreign_bundle(cluster, instance):
+                finding = Exemption.LOCATION_OPENS_BUNDLE_NODE
+            elif need.is_lasting:
                 return (
                     f"stays {role} although {' or '.join(need.providers)} is not {need.provider_role} ({need.source})"
                 )
-    return ""
+    return finding
 
 
 def _judge_missing(plan: Plan, state: State, resource: Resource, role: Role) -> tuple[Instance, Finding]:
@@ -148,13 +159,20 @@ def _find_doubt(plan: Plan, state: State, instance: Instance, role: Role) -> Fin
         return Unjudged.UNCLEAR_HISTORY
     if resource.is_implicit and resource.is_in_bundle:
         return Unjudged.BUNDLE
+    for other in (Instance(resource.id, node) for node in cluster.nodes if not resource.bundle_nodes):
+        if is_in_foreign_bundle(cluster, other) and not find_ban(cluster, other, role):
+            return Exemption.LOCATION_OPENS_BUNDLE_NODE  # It may be waiting for that node.
     if resource.is_connection and any(history.failures for history in cluster.histories_of(resource.id).values()):
         return Unjudged.NEXT_PLAN
     ids = {resource.id, *(id for need in configuration.needs[resource.id] for id in need.providers)}
     ids.update(id for colocation in configuration.colocations[resource.id] for id in colocation.primaries)
     providers = [other for other in state.phases if other.resource in ids and other.resource != resource.id]
     if any(
-        _find_reason_to_stop(cluster, state, other) and has_frozen_dependent(cluster, state, other)
+        (
+            _find_reason_to_stop(plan, state, other)
+            or (other in cluster.histories and has_changed_definition(cluster, other))
+        )
+        and has_frozen_dependent(cluster, state, other)
         for other in providers
     ):
         return Exemption.BLOCKED_BY_DEPENDENT
@@ -168,9 +186,19 @@ def _find_doubt(plan: Plan, state: State, instance: Instance, role: Role) -> Fin
         return Unjudged.CAPACITY
     if demand_of(cluster, resource.id) and not has_room(cluster, state, instance.node, [resource.id, *competitors]):
         return Unjudged.CAPACITY
+    return _find_avoidance(cluster, state, instance)
+
+
+def _find_avoidance(cluster: Cluster, state: State, instance: Instance) -> Finding:
+    """Return whether a colocation with a negative score may keep the instance off its node."""
+    configuration = cluster.configuration
     for colocation in configuration.colocations[instance.resource]:
         if colocation.score < 0 and not is_satisfied(cluster, state, colocation, instance.node):
             return Unjudged.SCORES
+        if colocation.score < 0 and any(
+            unmet_needs(configuration, state, Instance(id, instance.node), Role.STARTED) for id in colocation.primaries
+        ):
+            return Exemption.AVOIDS_WAITING_PRIMARY
     for colocation in configuration.followers[instance.resource]:
         if colocation.score < 0 and instance.node in nodes_in_role(state, colocation.dependent, colocation.role):
             return Unjudged.SCORES

@@ -24,7 +24,7 @@ class Exemption(enum.Enum):
     """An exception to a rule. The value is its reason."""
 
     NO_FENCING_REQUIRED = "By `requires` or `overlap`, or as a fence device, the resource does not wait for fencing."
-    STOP_WITHOUT_QUORUM = "A partition without quorum must stop, and cannot fence the dependent's node first."
+    STOP_WITHOUT_QUORUM = "A partition without quorum must stop, even if the dependent is lost or blocked."
     PROMOTION_MOVES_ELSEWHERE = (
         "As in Pacemaker, a dependent that is not colocated keeps running while the promotion moves."
     )
@@ -48,7 +48,11 @@ class Exemption(enum.Enum):
     MIGRATIONS_CROSS = (
         "As in Pacemaker, guests that trade full nodes migrate, although one arrives before the other leaves."
     )
-    INCOMPLETE_GROUP = "As in Pacemaker, an order that is not mandatory ignores a group that cannot start completely."
+    INCOMPLETE_GROUP = (
+        "As in Pacemaker, a start that can do without it does not wait for a group that starts only in part."
+    )
+    PART_OF_CLONED_GROUP = "As in Pacemaker, a colocation with a cloned group is met by its first members."
+    INSTANCES_SHIFT = "As in Pacemaker, an instance on a disfavoured node restarts when another one leaves its node."
     SIBLING_ON_NODE = "As in Pacemaker, an instance that is blocked or leaving does not count towards its node's limit."
     CLONE_RESTARTS_ELSEWHERE = (
         "As in Pacemaker, a dependent on a node without an instance outlasts the clone's restart."
@@ -59,6 +63,7 @@ class Exemption(enum.Enum):
     PRIMARY_WAITS_FOR_JOIN = (
         "As in Pacemaker, a colocation is met by a clone whose start only waits for a joining node."
     )
+    AVOIDS_WAITING_PRIMARY = "As in Pacemaker, a resource avoids the node where its rival waits for a provider."
 
 
 class Unjudged(enum.Enum):
@@ -70,7 +75,7 @@ class Unjudged(enum.Enum):
     UNCLEAR_HISTORY = "The history can be read in two ways, as with a failure that may have expired."
     NEXT_PLAN = "The outcome depends on a probe, a join, a connection, a fencing or an operation that has not ended."
     BUNDLE = "The parameters and constraints of a bundle's implicit resources are not documented."
-    CYCLE = "The order constraints themselves form a cycle, so no plan can keep them."
+    CYCLE = "The orders or colocations themselves form a cycle, which has no documented meaning."
     CONTAINER_META = "The meta attribute `container` is not documented."
 
 
