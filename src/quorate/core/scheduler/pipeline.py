@@ -234,8 +234,8 @@ def _sort_resources(ws: WorkingSet) -> None:
     def key(rsc: Resource) -> tuple[int, ...]:
         scores = add_colocated_scores(ws, rsc, None, None, None, 1.0, SELECT_THIS_WITH) or rsc.allowed_node_scores
         current_host: Node | None = current_node(rsc)
-        if rsc.bundle is not None:  # Its guest nodes have no score.
-            current_host = next((node for node in rsc.running_on if not node.is_guest), None)
+        if rsc.bundle is not None or rsc.clone is not None:  # The first node counts. A bundle's guests have no score.
+            current_host = next((node for node in rsc.running_on if not (rsc.bundle and node.is_guest)), None)
         current_score = scores.get(current_host.index, -1_000_000) if current_host is not None else -1_000_000
         return (-rsc.priority, -current_score, *(-scores.get(index, -1_000_000) for index in node_order))
 

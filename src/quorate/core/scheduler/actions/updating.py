@@ -346,6 +346,8 @@ class RelationUpdater:
             change_bits |= self.apply(rsc, first, then, node, first_flags, OPTIONAL, UNMIGRATABLE_THEN_BLOCKS)
         if flags & IF_FIRST_UNMIGRATABLE and rsc is not None:
             change_bits |= self.apply(rsc, first, then, node, first_flags, OPTIONAL, IF_FIRST_UNMIGRATABLE)
+        if flags == ORDERED and can_interleave(first, then):
+            change_bits |= update_interleaved(self, first, then, node, RUNNABLE, ORDERED)
         if flags & ASYMMETRIC and rsc is not None:
             change_bits |= self.apply(rsc, first, then, node, first_flags, RUNNABLE, ASYMMETRIC)
         if first.flags & RUNNABLE and flags & FIRST_IMPLIES_THEN_GRAPHED and not first_flags & OPTIONAL:
