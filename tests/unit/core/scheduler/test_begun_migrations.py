@@ -4,7 +4,7 @@ import pytest
 
 from quorate.core.scheduler import schedule
 from quorate.tools.simulate.summary import resource_changes
-from tests.build import NOW, attribute_set, clone, meta, parameters, primitive
+from tests.build import NOW, attribute_set, clone, device, meta, parameters, primitive
 from tests.unit.core.scheduler.stepping_helpers import SteppedCluster, location, on_top_of
 
 STEPS = ["vm migrate_to n1", "vm migrate_from n2", "vm stop n1"]
@@ -143,3 +143,16 @@ def test_it_goes_on_after_an_end_has_rejoined(moment, node):
     calls = cluster.run()
     cluster.set_state(node, join="member")
     assert calls + cluster.run() == remaining
+
+
+def test_a_frozen_source_does_not_start_a_guest_that_it_has_sent_to_a_lost_node(moment):
+    cluster = SteppedCluster(guest() + device("power"), stonith_enabled="true", no_quorum_policy="freeze")
+    cluster.run()
+    migrate(cluster, moment)
+    cluster.state.pending_actions = {
+        key: request for key, request in cluster.state.pending_actions.items() if request.node == "n1"
+    }
+    for node in ("n2", "n3"):
+        cluster.set_state(node, in_ccm="false", crmd="offline", join="down")
+    cluster.state.cib.root.set("have-quorum", "0")
+    assert "vm start n1" not in cluster.run() + cluster.run()

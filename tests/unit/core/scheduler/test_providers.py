@@ -147,14 +147,14 @@ def test_a_returning_node_restarts_nothing_through_a_clone_that_is_banned_there(
     assert cluster.run() == ["locks start n2"]
 
 
-def test_a_restart_that_a_blocked_service_prevents_does_not_repeat_for_its_neighbour():
+def test_a_restart_that_a_blocked_service_prevents_does_not_disturb_its_neighbour():
     constraints = "".join(on_top_of("fs-clone", name) + location(name, "n1", 50) for name in ("app", "web"))
     cluster = SteppedCluster(layer("fs") + primitive("app") + primitive("web"), constraints)
     cluster.run()
     cluster.add("primitive[@id='fs']", parameters("fs", mode="new"))
     cluster.fail("app_stop_0", "n1")
     calls = cluster.run()
-    assert on_node(calls, "n1") == ["web stop"] and calls[-1] == "web start n2"
+    assert on_node(calls, "n1") == [] and on_node(calls, "n2") == ["fs stop", "fs start"]
     assert cluster.run() == []
 
 
@@ -193,3 +193,12 @@ def test_a_provider_with_few_instances_does_not_evade_its_dependent():
     resources = layer("db", promotable="true") + layer("disk", clone_max=2)
     calls = SteppedCluster(resources, order("disk-clone", "db-clone")).run()
     assert sorted(calls) == ["db start n1", "db start n2", "disk start n1", "disk start n2"]
+
+
+def test_a_provider_that_a_blocked_service_holds_keeps_serving_its_other_dependents():
+    constraints = on_top_of("db", "app") + order("db", "web")
+    cluster = SteppedCluster(primitive("db") + primitive("app") + primitive("web"), constraints)
+    cluster.run()
+    cluster.set_on_node("n1", "standby", "on")
+    cluster.fail("app_stop_0", "n1")
+    assert cluster.run() == []

@@ -100,7 +100,7 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
         is_multiply_active = active_count > 1
     else:
         is_multiply_active = clean_count > 1
-    if is_multiply_active and not rsc.awaits_join:
+    if is_multiply_active and not rsc.serves_while_blocked:
         if rsc.multiple_active in (MultipleActive.STOP_START, MultipleActive.STOP_UNEXPECTED):
             need_stop = True
         if rsc.multiple_active is MultipleActive.STOP_UNEXPECTED:
@@ -137,8 +137,8 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
 
 
 def _is_stuck(ws: WorkingSet, rsc: Resource) -> bool:
-    """Return whether the resource is blocked, and not merely left running while its node is offline or joins."""
-    return rsc.blocked and not rsc.awaits_join and departed_node_running(ws, rsc) is None
+    """Return whether the resource is blocked, and its dependents cannot rely on it meanwhile."""
+    return rsc.blocked and not rsc.serves_while_blocked and departed_node_running(ws, rsc) is None
 
 
 def _keep_connection_at_source(ws: WorkingSet, rsc: Resource) -> None:
@@ -215,11 +215,11 @@ def _schedule_start(ws: WorkingSet, rsc: Resource, node: Node | None, optional: 
 
 
 def _skip_if_left_running(ws: WorkingSet, rsc: Resource, node: Node | None, action: Action) -> None:
-    """Make the action a pseudo-action if the node is offline or joins, and the service keeps running there.
+    """Make the action a pseudo-action if the service is blocked, but keeps running on the node.
 
     Dependent resources then do not wait for a start that cannot be executed.
     """
-    if node is not None and (rsc.awaits_join or is_left_running(ws, rsc, node)):
+    if node is not None and (rsc.serves_while_blocked or is_left_running(ws, rsc, node)):
         action.flags |= PSEUDO | RUNNABLE
 
 

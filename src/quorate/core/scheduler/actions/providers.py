@@ -24,7 +24,7 @@ def block_stops_beneath_blocked(ws: WorkingSet) -> None:
     stops = [
         stop
         for rsc in ws.all_resources
-        if rsc.blocked and (rsc.failed or rsc.awaits_join)
+        if rsc.blocked and (rsc.failed or rsc.serves_while_blocked)
         for stop in rsc.actions_by_task.get("stop", ())
         if stop.node is not None and stop.node.online and not stop.node.unclean and not stop.node.pending
     ]

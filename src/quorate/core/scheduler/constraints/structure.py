@@ -122,7 +122,8 @@ def _load_stopped_action(ws: WorkingSet, node: Node) -> Action:
 def create_utilization_constraints(ws: WorkingSet, rsc: Resource) -> None:
     """Order stops before starts and migrations on each node, so that capacity is freed before it is used."""
     targets = (pending.migration_target(ws) for pending in pending_operations(ws) if pending.rsc is rsc)
-    for node in (*rsc.running_on, *filter(None, targets)):
+    sources = rsc.dangling_migration_nodes if is_quorate_cib(ws) else ()
+    for node in (*rsc.running_on, *sources, *filter(None, targets)):
         add_ordering(
             ws, rsc, op_key(rsc.id, "stop"), None, None, None, _load_stopped_action(ws, node), IF_ON_SAME_NODE_OR_TARGET
         )

@@ -76,7 +76,7 @@ def apply_history(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail) ->
     elif is_active and rsc.managed and node.index in ws.stage_cache.get("joining", ()):
         # The node is about to rejoin, so the resources that keep running there are not moved.
         rsc.mark_blocked()
-        rsc.awaits_join = on_fail is OnFail.IGNORE
+        rsc.serves_while_blocked = on_fail is OnFail.IGNORE
     original_on_fail = on_fail
     if node.unclean:
         on_fail = OnFail.IGNORE

@@ -43,7 +43,7 @@ def hold_guests_of_joining_targets(ws: WorkingSet) -> None:
             is_sent = op.task == "migrate_to" and op.xml.get("migrate_target") in joining_names
             if is_sent and source in rsc.running_on and _is_healthy(source) and _is_healthy_guest(rsc):
                 rsc.mark_blocked()
-                rsc.awaits_join = True
+                rsc.serves_while_blocked = True
                 rsc.partial_migration_source = rsc.partial_migration_target = None
 
 

@@ -13,10 +13,11 @@ from quorate.model.cib.holdings import ARRIVING_FROM_ATTRIBUTE, may_be_running
 from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_OK, OCF_UNKNOWN, OP_STATUS_COMPLETE, OP_STATUS_PENDING
 
 from ..working_set import Node, Operation, Resource, Role, WorkingSet
-from .activity import record_running_on
+from .activity import record_running_on, require_stop_of
 from .failcounts import parse_score_integer
 from .history_entries import compare_operations, parse_operation
 from .in_flight import is_written_by_quorate
+from .nodes import is_quorate_cib
 
 
 class MigrationReader:
@@ -133,6 +134,8 @@ class MigrationReader:
         elif not is_pending or not is_source_newer:
             rsc.mark_failed()
             rsc.migratable = False
+        if not is_target_newer:
+            self._await_fencing_of(target)
 
     def on_migrate_to_failed(self, op: Operation) -> None:
         endpoints = self._record_failed_migration(op)
@@ -142,6 +145,7 @@ class MigrationReader:
         arrival = _if_succeeded(self._arrival(op, source, target))
         if not self._is_unknown_on(target) and not self._has_newer_state(target, op, arrival):
             self._mark_running_on(target)
+            self._await_fencing_of(target)
         elif not self._has_acted_after(source, op):
             # The target has newer history, or none and will be probed. So only the stop on the source is left to
             # schedule.
@@ -184,6 +188,12 @@ class MigrationReader:
         )
         histories = (history for state in states for history in state.iterfind("lrm/lrm_resources/lrm_resource"))
         return any(history.get("id") == connection.history_id and may_be_running(history) for history in histories)
+
+    def _await_fencing_of(self, target: str) -> None:
+        """Keep a frozen partition from restarting a guest that may have arrived on a lost node, which it cannot fence."""
+        node = self.ws.node_by_name.get(target)
+        if node is not None and node.unclean and not self.ws.has_quorum and is_quorate_cib(self.ws):
+            require_stop_of(self.ws, self.rsc, node)
 
     def _mark_running_on(self, node_name: str) -> None:
         node = self._online_node(node_name)

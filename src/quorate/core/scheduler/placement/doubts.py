@@ -14,7 +14,7 @@ The node in doubt is also fenced if the agent keeps failing, or if the node want
 would erase the record of the doubt. An instance that runs elsewhere is never stopped because of a doubt. Source:
 docs/decisions/0260-what-a-node-left-holds.md.
 
-Holds also delay a switchover while a node joins, and block a clone instance beneath a blocked service (decision 0951).
+Holds also delay a switchover while a node joins, and block the resources beneath a blocked service (decision 0951).
 """
 
 from __future__ import annotations
@@ -63,8 +63,8 @@ def tightened_holds(ws: WorkingSet, graph: Graph) -> HoldsByOperation:
     for clone in ws.resources:
         if clone.promotable and is_quorate_cib(ws) and _is_promotion_premature(clone):
             new_holds[clone.id, "promote"] = HoldLevel.CURRENT_NODE_ONLY
-    for stop in ws.withheld_stops:  # Placement must not count on an instance that can neither move nor restart.
-        if stop.rsc is not None and not stop.optional and stop.rsc.enclosing_clone and not stop.rsc.top.promotable:
+    for stop in ws.withheld_stops:  # Nothing may count on a move or restart that cannot happen.
+        if stop.rsc is not None and not stop.optional and not stop.rsc.top.promotable:
             new_holds[stop.rsc.id, "stop"] = HoldLevel.BLOCKED_EVERYWHERE
     return new_holds
 
@@ -90,7 +90,9 @@ def apply_holds_and_fence(ws: WorkingSet) -> None:
     """
     for name, hold_kind in ws.holds:
         if hold_kind == "stop":
-            ws.resource_by_id[name].mark_blocked()
+            rsc = ws.resource_by_id[name]
+            rsc.serves_while_blocked |= not (rsc.failed or rsc.blocked)
+            rsc.mark_blocked()
     doubts = list(_doubts(ws))
     for doubt in doubts:
         _hold_starts(ws, doubt.rsc)

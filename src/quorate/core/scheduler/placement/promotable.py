@@ -294,7 +294,7 @@ def _can_promote(rsc: Resource, clone: Resource, slots: _PromotionSlots) -> bool
         or not all(_can_promote(part, clone, slots) for part in rsc.children)
     ):
         return False
-    if not rsc.managed or any(part.awaits_join for part in rsc.children):
+    if not rsc.managed or any(part.serves_while_blocked for part in rsc.children):
         return _highest_role(rsc, True) is Role.PROMOTED
     return rsc.priority >= 0 and _can_host(node) and slots.has_free_slot(node)
 

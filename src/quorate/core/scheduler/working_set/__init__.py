@@ -267,7 +267,7 @@ class Resource(msgspec.Struct, eq=False):
     # flags
     managed: bool = True
     blocked: bool = False  # No action may be scheduled for it, as after a failed stop.
-    awaits_join: bool = False  # It is blocked only until a node has joined, and serves its dependents meanwhile.
+    serves_while_blocked: bool = False  # It is healthy, and only waits for a joining node or a blocked dependent.
     removed: bool = False  # formerly "orphan": no longer configured
     maintenance: bool = False
     critical: bool = True
@@ -542,7 +542,7 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
     # The stops beneath a blocked resource. See `actions/providers`.
     withheld_stops: list[Action] = msgspec.field(default_factory=list)
     # The starts and promotions that are withheld because the resource's state on another node is in doubt. The key is
-    # (resource ID, "start" or "promote"). With "stop", it names a blocked clone instance. See `placement/doubts`.
+    # (resource ID, "start" or "promote"). With "stop", it names a resource to block. See `placement/doubts`.
     holds: Mapping[tuple[str, str], HoldLevel] = msgspec.field(default_factory=dict)
     # The migrations that must finish first, by resource ID. See `facts/begun_migrations`.
     begun_migrations: dict[str, BegunMigration] = msgspec.field(default_factory=dict)

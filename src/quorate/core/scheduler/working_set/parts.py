@@ -101,7 +101,7 @@ def is_descendant_of(rsc: Resource, ancestor: Resource) -> bool:
 
 def is_blocked(rsc: Resource) -> bool:
     """Return whether the resource or any descendant is blocked by a failure."""
-    return (rsc.blocked and not rsc.awaits_join) or any(is_blocked(child) for child in rsc.children)
+    return (rsc.blocked and not rsc.serves_while_blocked) or any(is_blocked(child) for child in rsc.children)
 
 
 def current_role(rsc: Resource) -> Role:
