@@ -21,11 +21,16 @@ from quorate.core.scheduler.facts.nodes import DC_VERSION_PREFIX
 from quorate.tools.invocation import Invocation
 from quorate.tools.pacemaker_commands.crm_simulate import main
 from tests.conformance.shared import has_judge, judge, shared
+from tests.reworded import reword
 
 COUNT = 662
 CORPUS = shared() / "corpus" / "scheduler"
 DIFFERENCES = tomllib.loads(Path(__file__).with_name("scheduler_differences.toml").read_text())
 LISTED_LEVELS = {name: levels for entry in DIFFERENCES.values() for name, levels in entry["cases"].items()}
+REWORDED = {
+    'Schema validation of configuration is disabled (support for validate-with set to "none" is deprecated and will be '
+    "removed in a future release)": 'warning: this CIB has validate-with="none"; name a schema there, such as pacemaker-3.9'
+}
 
 load_judge = cache(judge)
 needs_corpus = pytest.mark.skipif(
@@ -65,7 +70,10 @@ def find_differing_levels(name: str, source: Path, graph: Path) -> str:
     graph.unlink(missing_ok=True)
     summary = simulate(["-x", str(source), "-S", *read_cases()[name]])
     scores = simulate(["-x", str(source), "-G", str(graph), "-sSQ", *read_cases()[name]])
-    verdict, _ = load_judge("judge").compare_case(CORPUS, name, graph, scores, summary)
+    checker = load_judge("judge")
+    verdict, _ = checker.compare_case(CORPUS, name, graph, scores, summary)
+    expected_summary, _ = reword((CORPUS / "summary" / f"{name}.summary").read_text(), REWORDED)
+    verdict["summary"] = checker.text_lines(summary) == checker.text_lines(expected_summary)
     return " ".join(level for level, agrees in verdict.items() if not agrees)
 
 

@@ -44,7 +44,7 @@ DIFFERENCES = (
     Difference(
         "stop-in-flight",
         "A stop or demotion in flight will take effect, which Pacemaker's scheduler ignores.",
-        predicates.is_effect_of_restated_stop,
+        predicates.is_effect_of_stop_in_flight,
         restatements.require_stops_in_flight,
     ),
     Difference(

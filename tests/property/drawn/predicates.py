@@ -9,6 +9,7 @@ from quorate.campaigns.plan_checker.configuration import reachable_ids
 from quorate.core.scheduler.working_set import QuorumPolicy, Resource
 from tests.property.drawn.plans import ABSENT, Case, Deviation, Plan, Step
 
+_NOTIFICATIONS_WHILE_DOWN = ("post stopped", "post stonith", "pre start")
 _NOTIFIED_TASKS = {"running": "start", "stopped": "stop", "promoted": "promote", "demoted": "demote"}
 
 
@@ -77,11 +78,13 @@ def _is_provider_restarted(case: Case, step: Step) -> bool:
 
 
 def is_restart_of_dependent(case: Case, deviation: Deviation) -> bool:
-    return deviation.kind == "extra" and any(
+    """Accept a further restart above a provider that restarts. An instance gets no notification while it is down."""
+    is_missed_notification = deviation.kind == "missing" and deviation.step.detail in _NOTIFICATIONS_WHILE_DOWN
+    return (deviation.kind == "extra" or is_missed_notification) and any(
         _has_steps(case.ours, step.resource, step.node, "stop", "start")
         and not _has_steps(case.theirs, step.resource, step.node, "stop")
         and _is_provider_restarted(case, step)
-        for step in _list_subjects(case, case.ours, deviation.step)
+        for step in ([deviation.step] if is_missed_notification else _list_subjects(case, case.ours, deviation.step))
     )
 
 
@@ -129,15 +132,22 @@ def is_in_flight(case: Case, deviation: Deviation) -> bool:
     return step.detail.startswith("pre ") and bool(pending) and all(pending)
 
 
-def is_effect_of_restated_stop(case: Case, deviation: Deviation) -> bool:
-    """Accept what the outdated parameters of `require_stops_in_flight` cause besides a stop: Pacemaker clears the fail
-    count, and does not restart the resource in a frozen partition.
+def is_effect_of_stop_in_flight(case: Case, deviation: Deviation) -> bool:
+    """Accept what `require_stops_in_flight` cannot express.
+
+    A demoted instance is promoted again, and a stopped one is not notified. For outdated parameters Pacemaker also
+    clears the fail count, and does not restart the resource in a frozen partition.
     """
     step = deviation.step
+    if deviation.kind == "extra" and any(
+        subject.task == "promote" and _is_pending(case, subject._replace(task="demote"))
+        for subject in _list_subjects(case, case.ours, step)
+    ):
+        return True
     if not _is_pending(case, step._replace(task="stop")):
         return False
     if deviation.kind == "missing":
-        return step.task == "clear_failcount"
+        return step.task == "clear_failcount" or step.detail in _NOTIFICATIONS_WHILE_DOWN
     is_frozen = not case.ws.has_quorum and case.ws.quorum_policy is QuorumPolicy.FREEZE
     return is_frozen and deviation.kind == "extra" and step.task in ("start", "monitor")
 
