@@ -79,7 +79,7 @@ class Configuration:
         return id in reachable_ids(successors(id), successors)
 
     def has_colocation_cycle(self, id: str) -> bool:
-        """Return whether the resource follows itself through colocations with positive scores."""
+        """Return whether the resource follows itself through colocations, unless they all just mean "together"."""
 
         def primaries(id: str) -> list[str]:
             return [
@@ -89,7 +89,12 @@ class Configuration:
                 for primary in colocation.primaries
             ]
 
-        return id in reachable_ids(primaries(id), primaries)
+        ids = reachable_ids(primaries(id), primaries)
+        return id in ids and any(
+            colocation.score < INFINITY or self.resources[other].clone
+            for other in ids
+            for colocation in self.colocations[other]
+        )
 
     def colocated_ids(self, id: str) -> list[str]:
         """Return the resource and all that colocations connect it with, in either direction."""

@@ -42,7 +42,7 @@ def judge_colocations(plan: Plan, state: State, instance: Instance, role: Role) 
         )
         if any(step.instance.resource in primaries for step in plan.external_steps):
             finding = Unjudged.NEXT_PLAN
-        elif follows_clone and cluster.configuration.has_colocation_cycle(instance.resource):
+        elif colocation.score > 0 and cluster.configuration.has_colocation_cycle(instance.resource):
             finding = Unjudged.CYCLE
         elif follows_clone and any(plan.is_group_incomplete(Instance(id, instance.node)) for id in primaries):
             finding = Exemption.PART_OF_CLONED_GROUP
