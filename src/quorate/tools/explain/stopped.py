@@ -315,6 +315,8 @@ def why_blocked(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
         )
     elif rsc.blocked and not rsc.failures and (freeze_cause := _freeze_cause(rsc)) is not None:
         yield freeze_cause
+    elif rsc.blocked and (obstacle := _format_awaited(ws, rsc)):
+        yield ExplainedCause(kind=cause_kind(Cause.BLOCKED), resource=rsc.id, detail=obstacle)
     elif rsc.blocked:
         last_failure = rsc.failures[-1] if rsc.failures else None
         if last_failure is None:
@@ -333,6 +335,15 @@ def why_blocked(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
             resource=rsc.id,
             detail=", ".join(node.name for node in rsc.running_on),
         )
+
+
+def _format_awaited(ws: WorkingSet, rsc: Resource) -> str:
+    """Return the dependent or the joining node for which a blocked resource waits, or "" if its own failure blocks it."""
+    dependent = next((cause for stop, cause in ws.withheld_stops.items() if stop.rsc is rsc), None)
+    if dependent is not None:
+        return f"{dependent.history_id} needs it, and cannot be stopped"
+    joining_names = [node.name for node in ws.nodes if node.pending] if rsc.serves_while_blocked else []
+    return f"it waits for {', '.join(joining_names)} to join" if joining_names else ""
 
 
 def why_unmanaged(ws: WorkingSet, rsc: Resource) -> ExplainedCause | None:

@@ -3,8 +3,10 @@
 import pytest
 
 from quorate.core.replication.apply import apply_entry
+from quorate.core.scheduler import schedule
 from quorate.model.entries import HistoryCleared
-from tests.build import clone, device, meta, monitored, parameters, primitive
+from quorate.tools.explain.stopped import why_blocked
+from tests.build import NOW, clone, device, meta, monitored, parameters, primitive
 from tests.unit.core.scheduler.stepping_helpers import RULES, SteppedCluster, location, on_top_of
 
 GUEST = primitive("vm", meta("vm", allow_migrate="true"))
@@ -202,3 +204,7 @@ def test_a_provider_that_a_blocked_service_holds_keeps_serving_its_other_depende
     cluster.set_on_node("n1", "standby", "on")
     cluster.fail("app_stop_0", "n1")
     assert cluster.run() == []
+    ws = schedule(cluster.state.cib.root, NOW).working_set
+    assert [cause.detail for cause in why_blocked(ws, ws.resource_by_id["db"])] == [
+        "app needs it, and cannot be stopped"
+    ]

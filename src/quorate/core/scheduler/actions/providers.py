@@ -24,7 +24,7 @@ def block_stops_beneath_blocked(ws: WorkingSet) -> None:
     stops = [
         stop
         for rsc in ws.all_resources
-        if rsc.blocked and (rsc.failed or rsc.serves_while_blocked)
+        if rsc.blocked and (rsc.failed or rsc.serves_while_blocked) and (rsc.id, "stop") not in ws.holds
         for stop in rsc.actions_by_task.get("stop", ())
         if stop.node is not None and stop.node.online and not stop.node.unclean and not stop.node.pending
     ]
@@ -34,7 +34,7 @@ def block_stops_beneath_blocked(ws: WorkingSet) -> None:
             if not provider_stop.pseudo and provider_stop not in stops:
                 provider_stop.block(f"unrunnable {stop.rsc.id} stop")
                 stops.append(provider_stop)
-                ws.withheld_stops.append(provider_stop)
+                ws.withheld_stops[provider_stop] = ws.withheld_stops.get(stop, stop.rsc)
 
 
 def settle_migrations(ws: WorkingSet) -> bool:

@@ -539,8 +539,8 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
     # The instances that have lost their node after placement, because an interleaved clone has no instance there.
     # Each entry has the instance's clone, that other clone, and the node.
     unsupported_instances: list[tuple[Resource, Resource, Node]] = msgspec.field(default_factory=list)
-    # The stops beneath a blocked resource. See `actions/providers`.
-    withheld_stops: list[Action] = msgspec.field(default_factory=list)
+    # The stops beneath a blocked resource, each with that resource. See `actions/providers`.
+    withheld_stops: dict[Action, Resource] = msgspec.field(default_factory=dict)
     # The starts and promotions that are withheld because the resource's state on another node is in doubt. The key is
     # (resource ID, "start" or "promote"). With "stop", it names a resource to block. See `placement/doubts`.
     holds: Mapping[tuple[str, str], HoldLevel] = msgspec.field(default_factory=dict)
