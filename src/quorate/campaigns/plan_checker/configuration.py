@@ -65,8 +65,8 @@ class Configuration:
         resource = self.resources.get(history_id.partition(":")[0])
         return resource.id if resource is not None and resource.clone else history_id
 
-    def has_order_cycle(self, id: str) -> bool:
-        """Return whether the start of the resource is ordered after itself."""
+    def later_ids(self, id: str) -> list[str]:
+        """Return all resources whose start is ordered after this one, also indirectly."""
         orderings = [
             ordering
             for ordering in self.constraints.orderings
@@ -76,7 +76,7 @@ class Configuration:
         def successors(id: str) -> list[str]:
             return [then for ordering in orderings if id in ordering.first for then in ordering.then]
 
-        return id in reachable_ids(successors(id), successors)
+        return reachable_ids(successors(id), successors)
 
     def has_colocation_cycle(self, id: str) -> bool:
         """Return whether the resource follows itself through colocations, unless they all just mean "together"."""

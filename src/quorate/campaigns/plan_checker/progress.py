@@ -50,11 +50,17 @@ def check_progress(plan: Plan, state: State, verdict: Verdict) -> None:
 
 
 def check_stuck_steps(plan: Plan, verdict: Verdict) -> None:
-    if any(plan.cluster.configuration.has_order_cycle(step.instance.resource) for step in plan.stuck_steps):
+    if any(_waits_for_itself(plan.cluster, step.instance) for step in plan.stuck_steps):
         verdict.unjudged[Unjudged.CYCLE] += 1
         return
     for step in plan.stuck_steps:
         verdict.record(Rule.PROGRESS, step.instance, f"has a {step.operation} that can never begin")
+
+
+def _waits_for_itself(cluster: Cluster, instance: Instance) -> bool:
+    """Return whether the instance is ordered before itself, or before the bundle on whose node it is to run."""
+    later_ids = cluster.configuration.later_ids(instance.resource)
+    return any(id == instance.resource or instance.node in cluster.resources[id].bundle_nodes for id in later_ids)
 
 
 def _is_waiting(plan: Plan) -> bool:
