@@ -92,7 +92,8 @@ class SimulatedAgentRunner:
             key=effect.key, resource=effect.resource, operation=effect.operation, began_at=now, manager_run=manager_run
         )
         if effect.operation == "migrate_to":
-            action.target_boot = self._cluster.boot_count_of(effect.meta.get("migrate_target", ""))
+            action.target = effect.meta.get("migrate_target", "")
+            action.target_boot = self._cluster.boot_count_of(action.target)
         self._machine.running_actions[effect.key] = action
         return action
 
@@ -142,9 +143,7 @@ class SimulatedAgentRunner:
                         self._node.set_promotion_score(effect, None)
                 return
             case "migrate_to":
-                self._cluster.migrate_service(
-                    self._node_name, effect.meta.get("migrate_target", ""), resource, action.target_boot
-                )
+                self._cluster.migrate_service(self._node_name, action.target, resource, action.target_boot)
                 return
         if service is None:
             return

@@ -75,6 +75,7 @@ class RunningAction(msgspec.Struct):
     operation: str
     began_at: int
     manager_run: int  # identifies the run of the manager process that started the action
+    target: str = ""  # for a live migration, the node to which it goes
     target_boot: int = 0  # for a live migration, the boot of its target when the action began
 
 

@@ -494,6 +494,7 @@ class SimulatedNode(SimulatedSupervisor):
             root = deepcopy(root)  # A subclass may have returned the manager's own document.
             self.edit_scheduler_input(root)
         graph = scheduler.schedule(root, self.wall_time).graph
+        self.environment.notify(lambda observer: observer.on_plan(self.name, root, graph))
         self.deliver_later(
             self.environment.random_between(*SCHEDULER_RUN_RANGE_NS),
             ev.SchedulerFinished(key=effect.key, graph=graph),

@@ -8,8 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from lxml import etree
+
 from quorate.core import effects as fx
 from quorate.model.arbiters import Arbiter
+from quorate.model.graph import Graph
 
 from .world import World
 
@@ -19,6 +22,9 @@ class Observer:
 
     def on_report(self, node: str, report: fx.Report) -> None:
         """Called when a manager writes a report to its log."""
+
+    def on_plan(self, node: str, cib: etree._Element, graph: Graph) -> None:
+        """Called when a node's scheduler has computed a transition graph from this CIB."""
 
     def on_agent_requested(self, node: str, effect: fx.RunAgent | fx.RunFenceAgent) -> None:
         """Called when a manager requests an agent run."""

@@ -9,6 +9,7 @@ of the cluster's configuration, such as a database (see `configuration`).
 from __future__ import annotations
 
 import functools
+import random
 import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
@@ -40,10 +41,12 @@ from . import (
     reload_scenarios,
     remote_scenarios,
     scenarios,
+    stack_scenarios,
     update_scenarios,
 )
 from .run import DayOutcome, ScenarioCatalog, Shell, SimulatedDay
 
+STACK_DAY_SHARE = 0.15  # The share of days that belong to one of the scenarios with overlapping events.
 FAULT_SCENARIOS = {
     name: functools.partial(SimulatedDay.inject_fault, fault_class=row.fault_class)
     for name, row in FAULTS.items()
@@ -54,6 +57,7 @@ ON_REQUEST_SCENARIOS = (
     update_scenarios.SCENARIOS
     | bundle_scenarios.SCENARIOS
     | fencing_scenarios.SCENARIOS
+    | stack_scenarios.SCENARIOS
     | dlm_scenarios.SCENARIOS
     | external_writer_scenarios.ON_REQUEST_SCENARIOS
 )
@@ -105,6 +109,9 @@ def run_seed(
     mutant: ScenarioMutant | None = None,
 ) -> DayOutcome:
     """Simulate one day, optionally with a mutant (a bug that is patched in on purpose)."""
+    rng = random.Random(f"{seed}/stack")  # A separate random stream, so that it does not shift the seed's other choices.
+    if not scenario_names and not required_pieces and rng.random() < STACK_DAY_SHARE:
+        scenario_names = (rng.choice(list(stack_scenarios.SCENARIOS)),)
     with bug_applied(mutant):
         return run_day(SimulatedDay(seed, shell, scenario_names, required_pieces))
 

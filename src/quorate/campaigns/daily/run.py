@@ -41,6 +41,7 @@ from .checkers import (
     StopChecker,
     TransitionLoopChecker,
 )
+from .stacks import STACKS, draw_stack
 from .unexplained_outage import UnexplainedOutageChecker
 
 STARTUP_TIMEOUT_NS = 120 * SECOND  # A slow service may start twice, because it is moved when other nodes join.
@@ -123,6 +124,8 @@ class SimulatedDay:
             )
             for name in node_names
         ]
+        if fixed_cib is None and (stacks := [name for name in scenario_names if name in STACKS]):
+            fixed_cib = draw_stack(self.rng.choice(stacks), node_names, self.rng)
         # The remote node is drawn from a separate random stream, so that it does not shift the seed's other choices.
         is_remote_requested = "remote" in required_pieces or any(
             scenario_name.startswith("remote-") for scenario_name in scenario_names

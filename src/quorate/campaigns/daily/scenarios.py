@@ -74,7 +74,7 @@ def _resource_ids(day: SimulatedDay, *tags: str) -> list[str]:
     return ids
 
 
-def _pick_resource(day: SimulatedDay, *tags: str) -> str | None:
+def pick_resource(day: SimulatedDay, *tags: str) -> str | None:
     resources = _resource_ids(day, *tags)
     return day.rng.choice(resources) if resources else None
 
@@ -83,7 +83,7 @@ STOP_TIMEOUT_NS = 60 * SECOND  # Longer than it takes to stop anything.
 LEAVE_TIMEOUT_S = 90  # A leaving node may have to wait for a slow start, which takes almost a minute.
 
 
-def _ask_to_stop(day: SimulatedDay, name: str) -> None:
+def ask_to_stop(day: SimulatedDay, name: str) -> None:
     """Ask a node to leave the cluster.
 
     If no other member sees it leave, nodes that join later know nothing of it, so they are allowed to fence it.
@@ -96,7 +96,7 @@ def _ask_to_stop(day: SimulatedDay, name: str) -> None:
 def _upgrade(day: SimulatedDay, name: str) -> None:
     """Stop a node's cluster software and start it again, as for an upgrade, while its services keep running."""
     node = day.cluster.nodes[name]
-    _ask_to_stop(day, name)
+    ask_to_stop(day, name)
     day.wait(1_000, 6_000)
     deadline = day.world.now + LEAVE_TIMEOUT_S * SECOND
     while node.machine.is_on and not node.has_departed and day.world.now < deadline:
@@ -160,7 +160,7 @@ def maintenance_ends_too_early(day: SimulatedDay) -> str:
 @scenario
 def unmanaged_upgrade(day: SimulatedDay) -> str:
     """Restart a node's cluster software while one resource is unmanaged."""
-    resource, name = _pick_resource(day), day.pick_node(joined=True)
+    resource, name = pick_resource(day), day.pick_node(joined=True)
     if resource is None or name is None or day.crm(f"resource unmanage {resource}"):
         return ""
     day.wait_idle(10 * SECOND)
@@ -178,7 +178,7 @@ def leave(day: SimulatedDay) -> str:
     if name is None:
         return ""
     node = day.cluster.nodes[name]
-    _ask_to_stop(day, name)
+    ask_to_stop(day, name)
     day.world.after(day.rng.randint(5, 25) * SECOND, node.start_software)
     return f"{name} is asked to leave"
 
@@ -186,7 +186,7 @@ def leave(day: SimulatedDay) -> str:
 @scenario
 def stop_and_start(day: SimulatedDay) -> str:
     """Stop a resource of any kind, and start it a moment later."""
-    resource = _pick_resource(day, "primitive", "group", "clone", "member")
+    resource = pick_resource(day, "primitive", "group", "clone", "member")
     if resource is None:
         return ""
     day.crm(f"resource stop {resource}")
@@ -198,7 +198,7 @@ def stop_and_start(day: SimulatedDay) -> str:
 @scenario
 def stop_while_looked_at(day: SimulatedDay) -> str:
     """Stop and start a service, and then stop it again while its first monitor is running."""
-    resource = _pick_resource(day, "primitive")
+    resource = pick_resource(day, "primitive")
     if (
         resource is None
         or day.crm(f"resource stop {resource}")
@@ -225,7 +225,7 @@ def stop_while_looked_at(day: SimulatedDay) -> str:
 @scenario
 def stop_whole(day: SimulatedDay) -> str:
     """Stop a top-level resource, and check that all its members stop."""
-    resource = _pick_resource(day, "primitive", "group", "clone")
+    resource = pick_resource(day, "primitive", "group", "clone")
     configuration = configuration_of(day)
     if resource is None or configuration is None or not day.wait_healthy():
         return ""
@@ -290,7 +290,7 @@ def stop_group(day: SimulatedDay) -> str:
     groups = _resource_ids(day, "group")
     if not groups:
         return ""
-    member = _pick_resource(day, "member")
+    member = pick_resource(day, "member")
     day.crm(f"resource stop {member}")
     day.wait(0, 3_000)
     day.crm(f"resource start {member}")
@@ -315,7 +315,7 @@ def standby(day: SimulatedDay) -> str:
 @scenario
 def move(day: SimulatedDay) -> str:
     """Move a resource to a random node, and clear that constraint a moment later."""
-    resource, name = _pick_resource(day, "primitive", "group"), day.pick_node()
+    resource, name = pick_resource(day, "primitive", "group"), day.pick_node()
     if resource is None:
         return ""
     day.crm(f"resource move {resource} {name}")
@@ -327,7 +327,7 @@ def move(day: SimulatedDay) -> str:
 @non_disruptive_scenario
 def refresh(day: SimulatedDay) -> str:
     """Run `crm resource refresh`, for one resource or for all."""
-    resource = _pick_resource(day)
+    resource = pick_resource(day)
     if "ms" in _resource_ids(day):
         # "ms" is the promotable clone. A refresh restarts the resources that are ordered after its promotion, as in
         # Pacemaker, so stops are allowed.
@@ -369,7 +369,7 @@ def set_parameter(day: SimulatedDay) -> str:
 @scenario
 def clone_the_running(day: SimulatedDay) -> str:
     """Clone a resource that is already running, with anonymous or unique instances."""
-    resource = _pick_resource(day, "primitive")
+    resource = pick_resource(day, "primitive")
     if resource is None:
         return ""
     meta = day.rng.choice(("", " meta globally-unique=true", " meta clone-max=2"))
@@ -391,7 +391,7 @@ def address_then_clone(day: SimulatedDay) -> str:
 @scenario
 def delete(day: SimulatedDay) -> str:
     """Delete a resource, either after stopping it or while it runs."""
-    resource = _pick_resource(day, "primitive")
+    resource = pick_resource(day, "primitive")
     if resource is None or len(_resource_ids(day)) < 2:
         return ""
     if day.rng.random() < 0.5:
@@ -404,7 +404,7 @@ def delete(day: SimulatedDay) -> str:
 @scenario
 def rename(day: SimulatedDay) -> str:
     """Rename a primitive without stopping it first."""
-    resource = _pick_resource(day, "primitive")
+    resource = pick_resource(day, "primitive")
     if resource is None:
         return ""
     day.crm(f"-F configure rename {resource} {resource}x")
