@@ -184,7 +184,7 @@ def test_the_services_of_a_virtual_machine_in_maintenance_fail_over_once_its_hos
         cluster.wait(30 * SECOND)
         assert cluster.owners("site") in (["n2"], ["n3"]), "stays down"
 
-    assert_catches(disable(fencing_actions, "_is_lost_with_host"), scenario, "stays down")
+    assert_catches(disable(fencing_actions, "_is_lost_with_host"), scenario, "stopped-in-vain: site")
 
 
 def test_the_daemon_of_a_node_in_maintenance_is_stopped_and_started():

@@ -24,7 +24,7 @@ class Observer:
         """Called when a manager writes a report to its log."""
 
     def on_plan(self, node: str, cib: etree._Element, graph: Graph) -> None:
-        """Called when a node's scheduler has computed a transition graph from this CIB."""
+        """Called when a node's scheduler has computed a transition graph from this CIB, which may change afterwards."""
 
     def on_agent_requested(self, node: str, effect: fx.RunAgent | fx.RunFenceAgent) -> None:
         """Called when a manager requests an agent run."""

@@ -7,6 +7,7 @@ from functools import partial
 
 from quorate.campaigns.daily.run import Shell
 from quorate.campaigns.runner import ScenarioMutant, bug_applied, parse_options, print_totals, run_campaign
+from quorate.campaigns.service_rules import Tally
 
 from .coverage import PairCoverage
 from .mutants import BUGS
@@ -21,6 +22,20 @@ def run_seed(
         return CrossedRun(seed, draw_plan(seed, scenario_names), shell).run()
 
 
+def print_with_tally(command: str, outcomes: Iterable[CrossedOutcome], trace_lines: int, options: str) -> int:
+    """Print the totals and what the rules about services have judged, and return the exit code."""
+    tally = Tally()
+
+    def add_tallies() -> Iterator[CrossedOutcome]:
+        for outcome in outcomes:
+            tally.update(outcome.tally)
+            yield outcome
+
+    exit_code = print_totals(command, add_tallies(), trace_lines, options)
+    print(tally.format_report())
+    return exit_code
+
+
 def _print_with_coverage(outcomes: Iterable[CrossedOutcome], trace_lines: int, options: str) -> int:
     coverage = PairCoverage()
 
@@ -29,7 +44,7 @@ def _print_with_coverage(outcomes: Iterable[CrossedOutcome], trace_lines: int, o
             coverage.add(outcome.scenario_counts)
             yield outcome
 
-    exit_code = print_totals("--crossed", count_pairs(), trace_lines, options)
+    exit_code = print_with_tally("--crossed", count_pairs(), trace_lines, options)
     print(coverage.format_report())
     return exit_code
 

@@ -10,12 +10,12 @@ from quorate.campaigns.addresses.plan import ADDRESS
 from quorate.campaigns.daily.checkers import (
     ExclusiveResourceChecker,
     FenceRaceChecker,
-    OrderChecker,
     TransitionLoopChecker,
 )
 from quorate.campaigns.daily.configuration import REMOTE_NODE_NAME, format_cib, format_fence_device
 from quorate.campaigns.daily.run import Shell
 from quorate.campaigns.random_faults.promise_checkers import PromiseChecker
+from quorate.campaigns.service_rules import ServiceChecker
 from quorate.core import effects as fx
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.cluster import LINKS, SimulatedCluster
@@ -89,10 +89,11 @@ class CrossedCluster(SimulatedCluster):
         self.resets = ResetCauseChecker(self, self.token_ns, is_fencing_enabled=self.fencing.is_enabled)
         owners = ExclusiveResourceChecker(self)
         owners.cloned_resources.add(ADDRESS)  # A harmless address may run twice.
+        self.service_checker = ServiceChecker(self)
         self.observers += [
             owners,
             self.resets,
-            OrderChecker(self),
+            self.service_checker,
             TransitionLoopChecker(self, owners),
             FenceRaceChecker(self),
             PromiseChecker(self, harmless_resources=(ADDRESS,)),

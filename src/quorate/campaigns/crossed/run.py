@@ -7,6 +7,7 @@ from collections import Counter
 import msgspec
 
 from quorate.campaigns.daily.run import Shell
+from quorate.campaigns.service_rules import Tally
 from quorate.core import effects as fx
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
@@ -37,6 +38,7 @@ class CrossedOutcome(msgspec.Struct):
     violation: str = ""
     # The values that were reached. A command that was refused, or a fault that found nothing to break, is missing.
     scenario_counts: Counter[str] = msgspec.field(default_factory=Counter)
+    tally: Tally = msgspec.field(default_factory=Tally)
     trace: tuple[str, ...] = ()
 
 
@@ -49,7 +51,7 @@ class CrossedRun(Observer):
         self.cluster = CrossedCluster(seed, plan, shell)
         self.cluster.observers.append(self)
         self._plan, self._world, self._rng = plan, self.cluster.world, self.cluster.rng
-        self._outcome = CrossedOutcome(seed)
+        self._outcome = CrossedOutcome(seed, tally=self.cluster.service_checker.tally)
         self._waiting_faults = list(plan.faults)
         self._lasting_faults: list[Fault] = []
         self._faults_end_at = 0
@@ -63,6 +65,7 @@ class CrossedRun(Observer):
             self._form()
             self._disturb()
             self._recover()
+            self.cluster.service_checker.check_plans()
         except Exception as error:
             values = ",".join((*plan.setup, plan.moment, plan.command, *plan.faults))
             outcome.violation, outcome.trace = f"{format_violation(error)} [{values}]", tuple(world.trace)
@@ -193,6 +196,7 @@ class CrossedRun(Observer):
             cluster.wait(2 * cluster.token_ns)
             if cluster.wait_until(lambda: not self._describe_problem(), RECOVERY_ROUND_NS):
                 idle.check_idle_cluster(cluster)
+                cluster.service_checker.check_idle()
                 return
         raise Violation("no-rest", f"at the end not all is well: {self._describe_problem()}")
 

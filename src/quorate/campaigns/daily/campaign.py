@@ -26,6 +26,7 @@ from quorate.campaigns.runner import (
     run_mutants,
     run_seeds,
 )
+from quorate.campaigns.service_rules import Tally
 from quorate.model.ids import SECOND
 from quorate.simulation.faults.table import FAULTS, Campaign
 
@@ -109,7 +110,9 @@ def run_seed(
     mutant: ScenarioMutant | None = None,
 ) -> DayOutcome:
     """Simulate one day, optionally with a mutant (a bug that is patched in on purpose)."""
-    rng = random.Random(f"{seed}/stack")  # A separate random stream, so that it does not shift the seed's other choices.
+    rng = random.Random(
+        f"{seed}/stack"
+    )  # A separate random stream, so that it does not shift the seed's other choices.
     if not scenario_names and not required_pieces and rng.random() < STACK_DAY_SHARE:
         scenario_names = (rng.choice(list(stack_scenarios.SCENARIOS)),)
     with bug_applied(mutant):
@@ -159,9 +162,10 @@ def _run_campaign(
     simulate_seed: Callable[[int], DayOutcome], seeds: Sequence[int], jobs: int, trace_lines: int, replay_flags: str
 ) -> int:
     start_ns = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
-    totals = CampaignTotals()
+    totals, tally = CampaignTotals(), Tally()
     for outcome in run_seeds(simulate_seed, seeds, jobs):
         is_first_of_its_kind = totals.add(outcome)
+        tally.update(outcome.tally)
         if outcome.violation:
             report_violation(outcome, trace_lines if is_first_of_its_kind else 0, replay_flags)
         if sys.stderr.isatty() and totals.seeds % 10 == 0:
@@ -172,6 +176,7 @@ def _run_campaign(
     elapsed_s = (time.clock_gettime_ns(time.CLOCK_BOOTTIME) - start_ns) / SECOND
     print(f"{totals.format_headline()} in {elapsed_s:.0f} s, digest {totals.digest:08x}")
     print(f"acts: {format_counts(totals.scenario_counts)}")
+    print(tally.format_report())
     if totals.failed_seeds:
         print(f"violations: {format_counts(totals.violations)}")
         print("seeds with violations: " + " ".join(map(str, totals.failed_seeds)))

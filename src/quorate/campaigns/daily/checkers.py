@@ -10,7 +10,6 @@ from collections import deque
 from typing import TYPE_CHECKING, Any
 
 from quorate.core import effects as fx
-from quorate.core.quorum.conditions import Presence
 from quorate.model.ids import SECOND
 from quorate.simulation.containers import ContainerNode
 from quorate.simulation.expected import expected_resources, is_in_standby
@@ -79,75 +78,6 @@ class ExclusiveResourceChecker(Observer):
         ]
         if len(promoted_nodes) > 1 and not self.is_split_brain_accepted:
             raise Violation("two-promoted", f"{resource} is promoted on {' and '.join(promoted_nodes)}")
-
-
-class OrderChecker(Observer):
-    """Checks order constraints: a resource may start only when the start or promotion that it depends on has really
-    finished, whoever requested that action.
-
-    The operator may decide that a lost node counts as off without fencing. Actions that still run on such a node are
-    ignored.
-    """
-
-    def __init__(self, cluster: SimulatedCluster) -> None:
-        self._cluster = cluster
-
-    def on_action_started(self, node: str, effect: fx.RunAgent) -> None:
-        if effect.operation != "start":
-            return
-        manager = _manager(self._cluster, node)
-        if manager is None:
-            return
-        for first_primitives, action, is_same_node in start_prerequisites(
-            manager.state.cib.configuration, effect.resource
-        ):
-            for name, simulated_node in self._cluster.all_nodes.items():
-                # `PRESUMED_OFF`: lost, and counted as off without fencing
-                if (is_same_node and name != node) or manager.state.presence(name) is Presence.PRESUMED_OFF:
-                    continue
-                for running_action in simulated_node.machine.running_actions.values():
-                    if (
-                        running_action.operation == action
-                        and running_action.resource.partition(":")[0] in first_primitives
-                    ):
-                        raise Violation(
-                            "begun-too-early",
-                            f"{effect.resource} starts on {node} while {running_action.resource} {action} runs on {name}",
-                        )
-
-
-def start_prerequisites(configuration: Any, resource: str) -> list[tuple[set[str], str, bool]]:
-    """Return the actions that must finish before this primitive starts, as (primitives, action, on the same node only).
-
-    These are the start of its predecessor in a group, and mandatory order constraints. For clones, only promotions
-    count.
-    """
-    name = resource.partition(":")[0]
-    prerequisites: list[tuple[set[str], str, bool]] = []
-    for group in configuration.iterfind("resources//group"):
-        members = [member.get("id") for member in group.iterfind("primitive")]
-        if name in members and members.index(name):
-            prerequisites.append(({members[members.index(name) - 1]}, "start", group.getparent().tag != "resources"))
-    for constraint in configuration.iterfind("constraints/rsc_order"):
-        if constraint.get("kind", "Mandatory") != "Mandatory" or constraint.get("then-action", "start") != "start":
-            continue
-        if name not in _primitives_in(configuration, constraint.get("then")):
-            continue
-        action = constraint.get("first-action", "start")
-        first_primitives = _primitives_in(configuration, constraint.get("first"))
-        if action == "promote" or (
-            action == "start"
-            and not any(is_anonymous_instance(configuration, primitive) for primitive in first_primitives)
-        ):
-            prerequisites.append((first_primitives, action, False))
-    return prerequisites
-
-
-def _primitives_in(configuration: Any, id: str | None) -> set[str]:
-    for element in configuration.find("resources").iter("primitive", "group", "clone"):
-        if element.get("id") == id:
-            return {member.get("id") for member in element.iter("primitive")}
-    return set()
 
 
 class FencingChecker(Observer):

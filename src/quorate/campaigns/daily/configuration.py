@@ -211,7 +211,7 @@ def with_uppercase_hosts(cib: bytes) -> bytes:
 INITIAL_OPTIONS = {
     "have-watchdog": "false",
     "dc-version": f"quorate-{__version__}",
-    "cluster-infrastructure": "quorate",
+    "cluster-infrastructure": "corosync",
     "cluster-name": "daily",
 }
 

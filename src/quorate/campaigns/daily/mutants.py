@@ -24,6 +24,7 @@ from unittest import mock
 
 import msgspec
 
+from quorate.campaigns import scheduler_mutants
 from quorate.campaigns.runner import ScenarioMutant, register_mutant
 from quorate.core.controller import Controller, firing, scheduler_runs
 from quorate.core.controller import requests as store_requests
@@ -638,3 +639,10 @@ def dlm_asks_as_operator() -> list[Any]:
 def dlm_node_spared() -> list[Any]:
     """Ignore a node's report that it has lockspaces."""
     return [mock.patch.object(dlm, "has_lockspaces", lambda cib, node: False)]
+
+
+mutant("layers of clones restart beneath a running service", "busy-layers")(scheduler_mutants.single_ordering_pass)
+mutant("a joining replica stops what needs the promoted instance", "busy-replicas")(
+    scheduler_mutants.probe_blocks_standing_promotion
+)
+mutant("a new plan ignores where a migrating guest is going", "busy-guests")(scheduler_mutants.migration_abandoned)

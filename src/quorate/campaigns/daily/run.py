@@ -15,6 +15,7 @@ from typing import Protocol
 
 import msgspec
 
+from quorate.campaigns.service_rules import ServiceChecker, Tally
 from quorate.core import effects as fx
 from quorate.core.manager import ManagerConfiguration
 from quorate.model.cib import parse_fragment
@@ -37,7 +38,6 @@ from .checkers import (
     FencingChecker,
     FreezePolicyChecker,
     MonitorChecker,
-    OrderChecker,
     StopChecker,
     TransitionLoopChecker,
 )
@@ -68,6 +68,7 @@ class DayOutcome(msgspec.Struct):
     digest: int = 0  # a digest of the trace, by which two runs can be compared
     violation: str = ""
     scenario_counts: Counter[str] = msgspec.field(default_factory=Counter)  # how often each scenario ran, by name
+    tally: Tally = msgspec.field(default_factory=Tally)
     trace: tuple[str, ...] = ()
 
 
@@ -126,6 +127,8 @@ class SimulatedDay:
         ]
         if fixed_cib is None and (stacks := [name for name in scenario_names if name in STACKS]):
             fixed_cib = draw_stack(self.rng.choice(stacks), node_names, self.rng)
+            cores = self.rng.choice((1, 2, 8))  # On small nodes, actions wait for a free slot.
+            settings = [msgspec.structs.replace(node_settings, cores=cores) for node_settings in settings]
         # The remote node is drawn from a separate random stream, so that it does not shift the seed's other choices.
         is_remote_requested = "remote" in required_pieces or any(
             scenario_name.startswith("remote-") for scenario_name in scenario_names
@@ -159,9 +162,10 @@ class SimulatedDay:
             MonitorChecker(self.cluster),
         )
         cluster = self.cluster
+        self.service_checker = ServiceChecker(cluster, lambda: self.owner_checker.is_split_brain_accepted)
         self.cluster.observers += [
             self.owner_checker,
-            OrderChecker(cluster),
+            self.service_checker,
             self.fencing_checker,
             self.stop_checker,
             TransitionLoopChecker(cluster, self.owner_checker),
@@ -175,7 +179,7 @@ class SimulatedDay:
         self._shell = shell
         self._scenario_names = scenario_names
         self._active_faults: list[Fault] = []  # Faults from the table that have not ended yet.
-        self.outcome = DayOutcome(seed=seed, node_count=node_count)
+        self.outcome = DayOutcome(seed=seed, node_count=node_count, tally=self.service_checker.tally)
 
     @property
     def node_names(self) -> list[str]:
@@ -303,6 +307,7 @@ class SimulatedDay:
             self._start_cluster()
             self._run_scenarios(catalog)
             self._recover(catalog)
+            self.service_checker.check_plans()
         except Exception as error:
             self.outcome.violation = format_violation(error)
         outcome, world = self.outcome, self.world
@@ -341,6 +346,7 @@ class SimulatedDay:
             is_idle = self.rng.random() < 0.6 and self.wait_idle()
             if is_idle:
                 idle.check_status_complete(self.cluster)
+                self.service_checker.check_idle()
             name = self.rng.choice(selection)
             self.stop_checker.active_scenario = ""
             if is_idle and name in catalog.non_disruptive and self.is_healthy():
@@ -365,7 +371,7 @@ class SimulatedDay:
         catalog.undo_changes(self)
         self.owner_checker.is_split_brain_accepted = False
         deadline, next_restore_at = self.world.now + RECOVERY_TIMEOUT_NS, self.world.now + 40 * SECOND
-        while reason := idle.busy_reason(self.cluster) or idle.describe_wrong_service(self.cluster):
+        while reason := self._describe_problem():
             if self.world.now > deadline:
                 # the cluster has not become idle and healthy
                 raise Violation("no-rest", f"at the end not all is well: {reason}")
@@ -374,7 +380,17 @@ class SimulatedDay:
                 catalog.undo_changes(self)
             self.world.run_until(self.world.now + POLL_NS)
         idle.check_idle_cluster(self.cluster)
+        self.service_checker.check_idle()
         self._check_monitors()
+
+    def _describe_problem(self) -> str:
+        """Return why the cluster has not recovered, or "" if it has."""
+        dc = idle.find_dc(self.cluster)
+        if dc is not None and has_unmanaged(dc.state.cib.configuration):
+            return (
+                "a maintenance has not ended"  # A node whose disk was full refuses the command until it has caught up.
+            )
+        return idle.busy_reason(self.cluster) or idle.describe_wrong_service(self.cluster)
 
     def _check_monitors(self) -> None:
         self.world.run_until(self.world.now + MONITOR_GAP_NS + SECOND)

@@ -38,7 +38,8 @@ class _Series:
             event(self)
             self._wait_until(self._busy_nodes, ACTION_TIMEOUT_NS)
             day.wait(0, day.rng.choice((300, 1_500, 4_000)))
-        day.wait_idle(SETTLE_TIMEOUT_NS)
+        if day.wait_idle(SETTLE_TIMEOUT_NS):
+            day.service_checker.check_idle()
         while self._undo_commands:
             self.undo()
         return ", ".join(event.__name__ for event in events)

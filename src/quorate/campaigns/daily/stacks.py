@@ -1,6 +1,6 @@
 """Configurations for `quorate simulate --daily` in which many resources depend on each other.
 
-The resources and the constraints are defined in random order, because a scheduler's result must not depend on it.
+The resources and the constraints are defined from the bottom up, as people do, or in random order.
 `stack_scenarios` has the events that happen to these clusters.
 """
 
@@ -71,8 +71,9 @@ def _draw_replicas(stack: _Stack) -> None:
     rng = stack.rng
     operations = format_operation("db", "monitor", 11, 20, role="Promoted")
     meta = {"promotable": "true", "notify": rng.choice(("true", "false")), "interleave": "true"}
+    base = stack.add_layers(rng.choice((0, 0, 1, 2)))
     stack.add_clone("ms", format_primitive("db", "Database", PARAMETERS, operations=operations), meta)
-    stack.place_on(stack.add_layers(rng.choice((0, 0, 1, 2))), "ms")
+    stack.place_on(base, "ms")
     for service in ("front", "batch")[: rng.randint(1, 2)]:
         stack.resources.append(stack.draw_service(service))
         stack.add_constraint("rsc_order", f'first="ms" first-action="promote" then="{service}" then-action="start"')
@@ -111,8 +112,9 @@ def draw_stack(name: str, node_names: Sequence[str], rng: random.Random) -> byte
     """Draw a CIB of one of the kinds in `STACKS`."""
     stack = _Stack(node_names, rng)
     STACKS[name](stack)
-    rng.shuffle(stack.resources)
-    rng.shuffle(stack.constraints)
+    for definitions in (stack.resources, stack.constraints):
+        if rng.random() < 0.5:
+            rng.shuffle(definitions)
     piece = ConfigurationPiece(id=name, xml="".join(stack.resources), constraints="".join(stack.constraints))
     cib = format_cib(node_names, [piece], stack.options, rng.choice((0, 100, 100, 100))).decode()
     for node in node_names if stack.node_capacity else ():

@@ -9,10 +9,11 @@ from functools import partial
 import msgspec
 
 from quorate.campaigns.crossed import plan as crossed
+from quorate.campaigns.crossed.campaign import print_with_tally
 from quorate.campaigns.crossed.protections import PLAIN_PAIR
 from quorate.campaigns.crossed.run import CrossedOutcome
 from quorate.campaigns.daily.run import Shell
-from quorate.campaigns.runner import ScenarioMutant, bug_applied, parse_options, print_totals, run_campaign
+from quorate.campaigns.runner import ScenarioMutant, bug_applied, parse_options, run_campaign
 
 from .mutants import BUGS
 from .run import EXTENTS, TROUBLES, DiskRun
@@ -53,4 +54,4 @@ def main(arguments: Sequence[str], shell: Shell) -> int:
         "--acts narrows only the dimensions of which it names a value."
     )
     options, values = parse_options(arguments, "--disks", description, VALUES, BUGS)
-    return run_campaign(options, values, BUGS, partial(run_seed, shell=shell), partial(print_totals, "--disks"))
+    return run_campaign(options, values, BUGS, partial(run_seed, shell=shell), partial(print_with_tally, "--disks"))
