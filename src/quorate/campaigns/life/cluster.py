@@ -40,7 +40,8 @@ def initial_cib(remote_piece: ConfigurationPiece | None = None) -> bytes:
     )
     defaults = format_nvset("stay", "meta_attributes", {"resource-stickiness": "100"})
     return f"""<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0"><configuration>
-<crm_config><cluster_property_set id="cib-bootstrap-options"/></crm_config><nodes/><resources>
+<crm_config><cluster_property_set id="cib-bootstrap-options">
+<nvpair id="stack" name="cluster-infrastructure" value="corosync"/></cluster_property_set></crm_config><nodes/><resources>
 {format_fence_device([*(f"{letter}{i}" for letter in "nm" for i in range(1, 40)), *hosts])}
 {format_primitive("vip", "Service")}{format_primitive("db", "Service")}{extra_resources}</resources><constraints>{constraints}</constraints>
 <rsc_defaults>{defaults}</rsc_defaults></configuration><status/></cib>""".encode()

@@ -409,6 +409,7 @@ def _configuration_xml(
     nodes = "".join(f'<node id="{i + 1}" uname="{name}"/>' for i, name in enumerate(node_names))
     return (
         '<configuration><crm_config><cluster_property_set id="cib-bootstrap-options">'
+        '<nvpair id="stack" name="cluster-infrastructure" value="corosync"/>'
         f'<nvpair id="o-stonith" name="stonith-enabled" value="{str(stonith).lower()}"/>'
         f'<nvpair id="o-policy" name="no-quorum-policy" value="{policy}"/>'
         + ('<nvpair id="o-word" name="two-nodes-without-defence" value="accepted"/>' if accepts_no_defence else "")
