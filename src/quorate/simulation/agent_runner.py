@@ -159,7 +159,8 @@ class SimulatedAgentRunner:
                     return
             case "demote":
                 service.is_promoted = False
-            case "reload" | "reload-agent":
+            # As in Pacemaker, a migration takes the place of the restart that a changed parameter calls for.
+            case "reload" | "reload-agent" | "migrate_from":
                 service.parameters = effect.parameters
             case "notify":
                 apply_notification(service, self._node_name, effect.meta)

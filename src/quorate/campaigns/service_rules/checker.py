@@ -178,8 +178,9 @@ class ServiceChecker(Observer):
         role, phases = ROLE_LEFT_BY[operation], read_phases(self._cluster)
         subject = f"{instance} gets a {operation}"
         if instance in phases or instance in self._lost_at:
-            for dependent in self._find_dependents(decision, instance, role) or [None]:
-                finding = dependent and _judge_dependent(decision, instance, operation, dependent)
+            dependents = self._find_dependents(decision, instance, role)
+            findings = [_judge_dependent(decision, instance, operation, dependent) for dependent in dependents]
+            for finding in findings or [None]:
                 self._record(Rule.DEPENDENTS, subject, finding)
         if instance in phases:
             self._record(Rule.CAUSE, subject, judge_cause(decision, decision.resolve(instance), role))
