@@ -147,7 +147,7 @@ def bundle_shrinks(day: SimulatedDay) -> str:
     is_deleted = day.rng.random() < 0.5
     day.cluster.observers.append(checker := _StopOrderChecker(day))
     if is_deleted:
-        day.crm(f"configure delete --force box {BUNDLED_RESOURCE}")  # "box" is the bundle's id
+        day.crm(f"-F configure delete --force box {BUNDLED_RESOURCE}")  # "box" is the bundle's id
     else:
         day.write_section("resources", bundle_xml.replace('replicas="2"', 'replicas="1"'))
     day.wait(1_000, 1_000)

@@ -10,7 +10,7 @@ from .plan import Plan, Span, Step
 from .precedence import peak_weight
 from .resources import Resource
 from .state import Instance, Role
-from .verdict import Exemption, Finding, Rule, Verdict
+from .verdict import Exemption, Finding, Rule, Unjudged, Verdict
 
 
 def check_exclusion(plan: Plan, verdict: Verdict) -> None:
@@ -51,6 +51,9 @@ def _judge_limits(plan: Plan, resource: Resource, span: Span, step: Step) -> Fin
                 and all(rival.closers or is_frozen(plan.cluster, rival.instance) for rival in rivals)
             ):
                 return Exemption.SIBLING_ON_NODE
+            if resource.bundle_nodes and span.role is Role.STARTED:
+                if any(rival.closers and rival.instance.node not in plan.cluster.resources for rival in rivals):
+                    return Unjudged.BUNDLE  # Nothing says whether a replica that is being removed still counts.
             names = ", ".join(str(rival.instance) for rival in rivals)
             return f"can be {span.role} beside {names}, although the limit is {limit}"
     return None
@@ -111,6 +114,8 @@ def _is_discoverable(cluster: Cluster, resource: Resource, node: Node) -> bool:
     ):
         return False
     if node.is_remote:
+        if node.name not in cluster.resources:
+            return False  # Its connection was deleted, as with a replica that a bundle no longer has.
         if resource.needs_cluster_node or not is_true(node.attributes.get("resource-discovery-enabled"), True):
             return False
     modes = discovery_modes(cluster, resource, node)

@@ -84,6 +84,9 @@ def _judge_remaining(plan: Plan, state: State, instance: Instance) -> Finding:
         return None
     if any(step.is_in_flight for step in plan.find_steps(instance.resource, "migrate_to", "migrate_from")):
         return Unjudged.NEXT_PLAN
+    migration = cluster.migrations.get(instance.resource)
+    if migration is not None and plan.find_steps(instance.resource, "probe", node=migration.target.node):
+        return Unjudged.NEXT_PLAN  # Only the probe shows whether the guest has arrived.
     return Exemption.BLOCKED_BY_DEPENDENT if has_frozen_dependent(cluster, state, instance) else problem
 
 
@@ -161,6 +164,8 @@ def _find_doubt(plan: Plan, state: State, instance: Instance, role: Role) -> Fin
     resource = cluster.resources[instance.resource]
     if has_frozen_dependent(cluster, state, instance):
         return Exemption.BLOCKED_BY_DEPENDENT
+    if cluster.is_live and role is Role.PROMOTED and plan.find_steps(resource.id, "probe", node=instance.node):
+        return Unjudged.NEXT_PLAN  # The promotion score of an instance that has not been probed may be outdated.
     if instance in cluster.duplicates:
         return Unjudged.UNCLEAR_HISTORY
     if resource.is_implicit and resource.is_in_bundle:
