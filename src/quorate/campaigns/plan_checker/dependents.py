@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from .cluster import Cluster, Presence
 from .configuration import active_dependents, reachable_ids
-from .placement import is_frozen, is_unmanaged
+from .placement import is_frozen, is_unmanaged, loss_policies
 from .plan import During, Plan, Step
 from .state import ROLE_LEFT_BY, Instance, Role, State
 from .verdict import Exemption, Finding, Rule, Unjudged, Verdict
@@ -45,9 +45,8 @@ def judge_dependent(plan: Plan, step: Step, dependent: Instance) -> Finding:
         return Exemption.PROMOTION_MOVES_ELSEWHERE
     if _is_bystander_of_restart(plan, step.instance.resource, dependent) and step.operation in ("start", "stop"):
         return Exemption.CLONE_RESTARTS_ELSEWHERE
-    if step.operation in ("demote", "promote") or (step.operation == "stop" and step.instance.node != dependent.node):
-        if _cannot_stop(plan, dependent):
-            return Exemption.DEPENDENT_CANNOT_STOP
+    if _cannot_stop(plan, dependent) and not _is_planned_stop_beneath_failed_stop(plan, step, dependent):
+        return Exemption.DEPENDENT_CANNOT_STOP
     is_unsettled = plan.cluster.nodes[dependent.node].is_awaited or plan.is_migration_unconfirmed(dependent.resource)
     if is_unsettled and step.operation == "start":
         return Unjudged.NEXT_PLAN
@@ -85,6 +84,23 @@ def _cannot_stop(plan: Plan, instance: Instance) -> bool:
     cluster = plan.cluster
     is_blocked = is_frozen(cluster, instance) or has_frozen_dependent(cluster, plan.final_state, instance)
     return (is_blocked and _is_untouched(plan, instance)) or cluster.nodes[instance.node].presence is Presence.JOINING
+
+
+def _is_planned_stop_beneath_failed_stop(plan: Plan, step: Step, dependent: Instance) -> bool:
+    """Return whether the step is on the dependent's node, where a stop has failed and nothing has to be recovered."""
+    cluster = plan.cluster
+    provider = cluster.resources.get(step.instance.resource)
+    failed_operations = {
+        history.failure.record.operation
+        for instance, history in cluster.histories.items()
+        if instance.node == dependent.node and history.has_failed and history.failure is not None
+    }
+    return (
+        (step.operation, step.instance.node, failed_operations) == ("stop", dependent.node, {"stop"})
+        and provider is not None
+        and Role.PROMOTED not in provider.roles
+        and not any(loss_policies(cluster, id, Role.PROMOTED) for id in cluster.resources)
+    )
 
 
 def has_frozen_dependent(cluster: Cluster, state: State, instance: Instance) -> bool:

@@ -58,7 +58,7 @@ class Exemption(enum.Enum):
         "As in Pacemaker, a dependent on a node without an instance outlasts the clone's restart."
     )
     DEPENDENT_CANNOT_STOP = (
-        "As in Pacemaker, a dependent that cannot be stopped holds back only the stops on its own node."
+        "A dependent that cannot be stopped delays no recovery. It holds back only planned stops on its own node."
     )
     PRIMARY_WAITS_FOR_JOIN = (
         "As in Pacemaker, a colocation is met by a clone whose start only waits for a joining node."

@@ -6,7 +6,7 @@ from quorate.core.replication.apply import apply_entry
 from quorate.core.scheduler import schedule
 from quorate.model.entries import HistoryCleared
 from quorate.tools.explain.stopped import why_blocked
-from tests.build import NOW, clone, device, meta, monitored, parameters, primitive
+from tests.build import NOW, clone, device, meta, monitored, op, operations, parameters, primitive
 from tests.unit.core.scheduler.stepping_helpers import RULES, SteppedCluster, location, on_top_of
 
 GUEST = primitive("vm", meta("vm", allow_migrate="true"))
@@ -208,3 +208,15 @@ def test_a_provider_that_a_blocked_service_holds_keeps_serving_its_other_depende
     assert [cause.detail for cause in why_blocked(ws, ws.resource_by_id["db"])] == [
         "app needs it, and cannot be stopped"
     ]
+
+
+@pytest.mark.parametrize("node", ["n1", "n3"])
+def test_a_blocked_service_does_not_delay_the_stops_after_a_lost_lock(node):
+    constraints = order("fs-clone", "app") + on_top_of("lock-clone", "fs-clone") + location("app", node, 50)
+    cluster = SteppedCluster(layer("lock") + layer("fs") + primitive("app"), constraints)
+    cluster.run()
+    cluster.add("primitive[@id='app']", meta("app", target_role="Stopped"))
+    cluster.fail("app_stop_0", node)
+    cluster.add("primitive[@id='lock']", operations(op("lock")))
+    cluster.fail("lock_monitor_10000", "n1")
+    assert cluster.run()[:2] == ["fs stop n1", "lock stop n1"]

@@ -14,19 +14,22 @@ from ..working_set.terms import CLONE, INTERMEDIATE_STOP, MIGRATABLE, THEN_IMPLI
 
 
 def block_stops_beneath_blocked(ws: WorkingSet) -> None:
-    """Block the stops of all direct and indirect providers of a resource that a failure or a join has blocked.
+    """Block the planned stops of the direct and indirect providers of a resource that cannot stop, on its node.
 
-    Of a clone, only the instance on the same node is held. Nothing is held after the loss of quorum or of a ticket,
-    because another node is about to take over.
+    No recovery is held up. So nothing is held on a node where another resource, such as a lock, has failed, nor after
+    the loss of quorum or of a ticket. A promotable clone is not held either, because its promotion must be able to move.
     """
-    if not ws.has_quorum or any(not ticket.granted or ticket.standby for ticket in ws.tickets.values()):
+    tickets = (constraint.ticket for rsc in ws.all_resources for constraint in rsc.tickets)
+    if not ws.has_quorum or any(not ticket.granted or ticket.standby for ticket in tickets):
         return
     stops = [
         stop
         for rsc in ws.all_resources
-        if rsc.blocked and (rsc.failed or rsc.serves_while_blocked) and (rsc.id, "stop") not in ws.holds
+        if rsc.blocked and (rsc.id, "stop") not in ws.holds
+        if rsc.serves_while_blocked or any(failure.task == "stop" for failure in rsc.failures)
         for stop in rsc.actions_by_task.get("stop", ())
-        if stop.node is not None and stop.node.online and not stop.node.unclean and not stop.node.pending
+        if (node := stop.node) is not None and node.online and not node.unclean and not node.pending
+        if not any(other.failed and not other.blocked for other in node.running_resources)
     ]
     for stop in stops:  # The list grows during the loop.
         assert stop.rsc is not None
@@ -81,7 +84,7 @@ def _list_provider_stops(stop: Action) -> Iterator[Action]:
                 continue
             for provider in primitives_below(then.rsc):
                 stops = provider.actions_by_task.get("stop", ())
-                yield from (other for other in stops if provider.top.kind is not CLONE or other.node is stop.node)
+                yield from (other for other in stops if other.node is stop.node and not provider.top.promotable)
 
 
 def _list_provider_clones(rsc: Resource) -> Iterator[Resource]:

@@ -64,7 +64,7 @@ def tightened_holds(ws: WorkingSet, graph: Graph) -> HoldsByOperation:
         if clone.promotable and is_quorate_cib(ws) and _is_promotion_premature(clone):
             new_holds[clone.id, "promote"] = HoldLevel.CURRENT_NODE_ONLY
     for stop in ws.withheld_stops:  # Nothing may count on a move or restart that cannot happen.
-        if stop.rsc is not None and not stop.optional and not stop.rsc.top.promotable:
+        if stop.rsc is not None and not stop.optional:
             new_holds[stop.rsc.id, "stop"] = HoldLevel.BLOCKED_EVERYWHERE
     return new_holds
 
@@ -91,7 +91,7 @@ def apply_holds_and_fence(ws: WorkingSet) -> None:
     for name, hold_kind in ws.holds:
         if hold_kind == "stop":
             rsc = ws.resource_by_id[name]
-            rsc.serves_while_blocked |= not (rsc.failed or rsc.blocked)
+            rsc.serves_while_blocked |= not rsc.blocked
             rsc.mark_blocked()
     doubts = list(_doubts(ws))
     for doubt in doubts:
