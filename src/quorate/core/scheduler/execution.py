@@ -11,6 +11,7 @@ import msgspec
 from lxml import etree
 
 from quorate.model.cib.digests import parameters_digest
+from quorate.model.cib.holdings import ARRIVING_FROM_ATTRIBUTE
 from quorate.model.graph import Action, ActionKind, Graph, Synapse
 from quorate.model.values import add_scores, format_score, parse_digits, parse_integer, parse_score
 
@@ -217,6 +218,8 @@ class TransitionSimulator:
         state = self._node_state(node)
         element = self._lrm_resource(state, action)
         name = str(element.get("id"))
+        if not interval and ARRIVING_FROM_ATTRIBUTE in element.attrib and task != "monitor":
+            del element.attrib[ARRIVING_FROM_ATTRIBUTE]  # The target of a live migration has now reported.
         # A successful reload proves that the resource runs with its current parameters, so it is recorded as a start. A
         # failed one is recorded as a monitor.
         if task in ("reload", "reload-agent"):

@@ -53,7 +53,7 @@ def explain_placement(plan: Schedule, rsc: Resource, visited_indexes: frozenset[
     placement = Explanation(
         resource=rsc.id,
         role=rsc.role.text,
-        running_on=[node.name for node in rsc.running_on],
+        running_on=[node.name for node in ws.present_nodes(rsc)],
         next_role=rsc.next_role.text,
         has_failed=rsc.failed and bool(rsc.running_on),
         is_starting=rsc.start_pending,

@@ -115,7 +115,8 @@ def overview_lines(plan: Schedule) -> Iterator[OverviewLine]:
 def _overview_line(plan: Schedule, rsc: Resource, state: OverallState) -> OverviewLine:
     parts = list(primitives(rsc))
     promoted_nodes = {node.name for part in parts if part.role is Role.PROMOTED for node in part.running_on}
-    names = dict.fromkeys(node.name for part in parts for node in part.running_on)
+    assert plan.working_set is not None
+    names = dict.fromkeys(node.name for part in parts for node in plan.working_set.present_nodes(part))
     nodes = tuple(f"{name} (promoted)" if name in promoted_nodes else name for name in names)
     failed_on = dict.fromkeys(
         failure.node.name for part in parts for failure in part.failures if failure.node.name not in names

@@ -3,6 +3,7 @@
 import pytest
 
 from quorate.core.scheduler import schedule
+from quorate.core.scheduler.execution import TransitionSimulator
 from quorate.tools.simulate.summary import resource_changes
 from tests.build import NOW, attribute_set, clone, device, meta, parameters, primitive
 from tests.unit.core.scheduler.stepping_helpers import SteppedCluster, location, on_top_of
@@ -156,3 +157,34 @@ def test_a_frozen_source_does_not_start_a_guest_that_it_has_sent_to_a_lost_node(
         cluster.set_state(node, in_ccm="false", crmd="offline", join="down")
     cluster.state.cib.root.set("have-quorum", "0")
     assert "vm start n1" not in cluster.run() + cluster.run()
+
+
+def test_the_second_guest_of_a_group_keeps_running_if_the_move_is_cleared(moment):
+    cluster = settled(f'<group id="guests">{guest()}{guest("second")}</group>')
+    migrate(cluster, moment)
+    cluster.remove(MOVE)
+    assert not [call for call in cluster.run() if " start " in call]
+    assert cluster.run() == []
+
+
+@pytest.mark.parametrize("fencing", ["true", "false"])
+def test_a_guest_node_and_its_service_outlast_a_new_plan(moment, fencing):
+    resources = guest(remote_node="inner", resource_stickiness=100) + primitive("app") + device("power")
+    cluster = SteppedCluster(
+        resources, location("vm", "n1", 10) + location("app", "inner", 50), stonith_enabled=fencing
+    )
+    assert "app start inner" in cluster.run()
+    cluster.run()
+    remaining = migrate(cluster, moment)
+    cluster.remove(MOVE)
+    assert [call for call in cluster.run() if not call.startswith("power")] == [*remaining, "inner start n2"]
+
+
+def test_a_prediction_comes_to_an_end(moment):
+    cluster = settled(guest())
+    migrate(cluster, moment)
+    cluster.remove(MOVE)
+    root = cluster.state.cib.root
+    result = schedule(root, NOW)
+    TransitionSimulator(root, result.working_set, lambda _: None, (), NOW).run(result.graph)
+    assert cluster.plan().actions == []

@@ -197,7 +197,9 @@ def add_group_constraints(ws: WorkingSet, group: Resource) -> None:
 
 def _order_members(ws: WorkingSet, previous: Resource, member: Resource) -> None:
     order_starts(ws, previous, member, FIRST_IMPLIES_THEN | UNRUNNABLE_FIRST_BLOCKS)
-    order_stops(ws, member, previous, ORDERED | INTERMEDIATE_STOP)
+    # A guest that has not left yet keeps running if the one before it returns from a begun migration.
+    is_split = member.migratable and ws.counts_guests_as_arrived and previous.id in ws.begun_migrations
+    order_stops(ws, member, previous, ORDERED | (THEN_IMPLIES_FIRST if is_split else INTERMEDIATE_STOP))
     if member.running_on and not previous.running_on:
         order_tasks(ws, member, "stop", previous, "start", THEN_IMPLIES_FIRST | UNRUNNABLE_FIRST_BLOCKS)
     if member.top.promotable:

@@ -21,7 +21,10 @@ from quorate.model.values import INFINITY, add_scores
 from ..working_set import Discovery, MultipleActive, Node, OnFail, Requires, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.reasons import Cause, Reason
 from .fencing import fence_node
-from .nodes import is_guest_being_probed, is_quorate_cib
+from .nodes import is_guest_being_probed, is_guest_migrating, is_quorate_cib
+
+# If a plan stops a migrating guest node, no new connection causes the plan that recovers its services.
+GUEST_RECHECK_SECONDS = 2
 
 
 def set_next_role(rsc: Resource, role: Role, reason: str) -> None:
@@ -57,6 +60,10 @@ def apply_history(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail) ->
         reason = say("reasons.active", resource=rsc.id)
         if node.is_guest and (is_guest_being_probed(ws, node) or _is_unfenceable_guest(ws, node)):
             rsc.mark_blocked()
+        elif is_guest_migrating(ws, node):
+            rsc.mark_blocked()
+            rsc.serves_while_blocked = on_fail is OnFail.IGNORE
+            ws.request_recheck(ws.now + GUEST_RECHECK_SECONDS)
         elif node.is_guest:
             rsc.mark_failed()
             fence_node(ws, node, reason)

@@ -128,6 +128,16 @@ def is_guest_being_probed(ws: WorkingSet, node: Node) -> bool:
     return bool(unknown_parts) and all(part.id in probed_names for part in unknown_parts)
 
 
+def is_guest_migrating(ws: WorkingSet, node: Node) -> bool:
+    """Return whether a guest node only appears to be offline, because its connection is stopped for a live migration."""
+    connection = node.remote_resource
+    machine = connection.container if connection is not None else None
+    if connection is None or machine is None or connection.failed or connection.role is not Role.STOPPED:
+        return False
+    is_healthy = not machine.failed and all(host.online and not host.unclean for host in machine.running_on)
+    return machine.migratable and machine.managed and bool(machine.running_on) and is_healthy and is_quorate_cib(ws)
+
+
 def runs_quorate_daemon(ws: WorkingSet, info: BundleInfo) -> bool:
     """Return whether `quorate remote` is the main process of the bundle's containers."""
     return (

@@ -26,7 +26,7 @@ from . import history
 from .activity import require_stop_of, set_next_role
 from .failcounts import parse_score_integer
 from .fencing import fence_node
-from .nodes import is_fenced_remote, is_guest_being_probed, is_quorate_cib, read_node_attributes
+from .nodes import is_fenced_remote, is_guest_being_probed, is_guest_migrating, is_quorate_cib, read_node_attributes
 from .options import ms_to_seconds
 
 if TYPE_CHECKING:
@@ -271,7 +271,12 @@ def _unpack_histories(ws: WorkingSet, states: list[tuple[Node | None, etree._Ele
         pending_states = deferred_states
     history.unpack_unseen_histories(ws)
     for node, element in pending_states:  # Whatever may run on a lost guest or remote node must be recovered.
-        if node is not None and (ws.fencing_enabled or is_guest_being_probed(ws, node) or _needs_proof(ws, node)):
+        if node is not None and (
+            ws.fencing_enabled
+            or is_guest_being_probed(ws, node)
+            or is_guest_migrating(ws, node)
+            or _needs_proof(ws, node)
+        ):
             _unpack_history(ws, node, element)
     history.unpack_unseen_histories(ws)
     history.assume_active_on_lost_nodes(ws)

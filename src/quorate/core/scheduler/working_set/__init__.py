@@ -267,7 +267,7 @@ class Resource(msgspec.Struct, eq=False):
     # flags
     managed: bool = True
     blocked: bool = False  # No action may be scheduled for it, as after a failed stop.
-    serves_while_blocked: bool = False  # It is healthy, and only waits for a joining node or a blocked dependent.
+    serves_while_blocked: bool = False  # It is healthy, and only waits for a node or a blocked dependent.
     removed: bool = False  # formerly "orphan": no longer configured
     maintenance: bool = False
     critical: bool = True
@@ -552,6 +552,11 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
         """Return the resource's migration if the resource counts as running on a target that has yet to receive it."""
         migration = self.begun_migrations.get(rsc.id) if self.counts_guests_as_arrived else None
         return migration if migration is not None and migration.next_task != "stop" else None
+
+    def present_nodes(self, rsc: Resource) -> list[Node]:
+        """Return where the resource really runs. A guest that counts as arrived may not have left yet."""
+        migration = self.assumed_arrival(rsc)
+        return [migration.source] if migration is not None and migration.next_task == "migrate_to" else rsc.running_on
 
     def request_recheck(self, recheck_time: int | None) -> None:
         """Request another scheduler run at the given wall-clock second, when the result may change. The earliest future
