@@ -16,15 +16,12 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from quorate import __version__
-from quorate.core.scheduler.facts.nodes import DC_VERSION_PREFIX
 from quorate.tools.invocation import Invocation
 from quorate.tools.pacemaker_commands.crm_simulate import main
-from tests.conformance.shared import has_judge, judge, shared
+from tests.conformance.scheduler_corpus import CORPUS, COUNT, needs_corpus, read_as_live, read_cases
+from tests.conformance.shared import judge
 from tests.reworded import reword
 
-COUNT = 662
-CORPUS = shared() / "corpus" / "scheduler"
 DIFFERENCES = tomllib.loads(Path(__file__).with_name("scheduler_differences.toml").read_text())
 LISTED_LEVELS = {name: levels for entry in DIFFERENCES.values() for name, levels in entry["cases"].items()}
 REWORDED = {
@@ -33,28 +30,6 @@ REWORDED = {
 }
 
 load_judge = cache(judge)
-needs_corpus = pytest.mark.skipif(
-    not (CORPUS / "cases.tsv").is_file() or not has_judge("judge"),
-    reason=f"{COUNT} cases of the scheduler corpus are not here (set QUORATE_SHARED)",
-)
-
-
-@cache
-def read_cases() -> dict[str, list[str]]:
-    """Return the further arguments of crm_simulate for each case."""
-    rows = [line.split("\t") for line in (CORPUS / "cases.tsv").read_text().splitlines() if line]
-    assert len(rows) == COUNT
-    return {name: arguments for name, *arguments in rows}
-
-
-def read_as_live(name: str) -> etree._ElementTree:
-    """Return a case with quorate's `dc-version`. Its history stays Pacemaker's, as after an import."""
-    cib = etree.parse(CORPUS / "xml" / f"{name}.xml")
-    for pair in cib.findall("configuration/crm_config/*/nvpair[@name='dc-version']"):
-        pair.getparent().remove(pair)
-    options = etree.SubElement(cib.find("configuration/crm_config"), "cluster_property_set", id="live-options")
-    etree.SubElement(options, "nvpair", id="live-version", name="dc-version", value=DC_VERSION_PREFIX + __version__)
-    return cib
 
 
 def simulate(args: list[str]) -> str:

@@ -46,19 +46,20 @@ def judge_input(cib: etree._Element) -> Outcome:
 
 def _judge_source(source: int | Path) -> Outcome:
     """Judge a saved input, or that of a seed, which is saved if it fails. An exception fails only this input."""
+    drawn = None
     try:
         if isinstance(source, Path):
             return judge_input(etree.parse(source, etree.XMLParser(remove_blank_text=True)).getroot())
-        cib, story = draw_input(source)
-        outcome = judge_input(cib)
+        drawn = draw_input(source)
+        outcome = judge_input(drawn.cib)
     except Exception:
-        return Outcome([traceback.format_exc()], Counter())
-    if outcome.failures:
-        cib.set("execution-date", str(NOW))
+        outcome = Outcome([traceback.format_exc()], Counter())
+    if outcome.failures and drawn is not None:
+        drawn.cib.set("execution-date", str(NOW))
         FAILURES_DIRECTORY.mkdir(parents=True, exist_ok=True)
         path = FAILURES_DIRECTORY / f"{source}.xml"
-        path.write_bytes(etree.tostring(cib, pretty_print=True))
-        outcome.failures.insert(0, f"{path}: {'; '.join(story)}")
+        path.write_bytes(etree.tostring(drawn.cib, pretty_print=True))
+        outcome.failures.insert(0, f"{path}: {'; '.join(drawn.story)}")
     return outcome
 
 

@@ -104,12 +104,20 @@ def is_migration_deadlock(case: Case, deviation: Deviation) -> bool:
 
 
 def is_beneath_blocked(case: Case, deviation: Deviation) -> bool:
-    """Accept the lack of a stop beneath a resource whose own stop has failed, and of what would follow it."""
-    providers = _list_providers(case, [rsc.history_id for rsc in case.ws.all_resources if rsc.blocked and rsc.failed])
-    if deviation.kind != "missing":
+    """Accept the lack of a stop beneath a resource whose own stop has failed, and of what prepares or follows it."""
+    is_notified_instead = deviation.kind == "extra" and deviation.step.detail in _NOTIFICATIONS_WHILE_DOWN
+    if deviation.kind != "missing" and not is_notified_instead:
         return False
-    steps = (*_list_subjects(case, case.theirs, deviation.step), *case.theirs[deviation.step])
-    return any(step.task == "stop" and step.resource in providers and step not in case.ours for step in steps)
+    providers = _list_providers(case, [rsc.history_id for rsc in case.ws.all_resources if rsc.blocked and rsc.failed])
+    omitted = case.theirs.keys() - case.ours.keys()
+    withheld = {step for step in omitted if step.task == "stop" and step.resource in providers}
+    withheld |= {first for step in withheld for first in case.theirs[step] & omitted}
+    held = {step.resource for step in withheld}
+    withheld |= {step for step in omitted if step.task == "stop" and held & set(_list_providers(case, [step.resource]))}
+    if is_notified_instead:
+        return deviation.step._replace(task="stop", detail="") in withheld
+    steps = (deviation.step, *_list_subjects(case, case.theirs, deviation.step))
+    return any(step in withheld or withheld & case.theirs[step] for step in steps)
 
 
 def is_rest_of_migration(case: Case, deviation: Deviation) -> bool:

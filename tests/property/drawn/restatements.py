@@ -151,11 +151,13 @@ def separate_clones(case: Case, cib: etree._Element) -> None:
 
 
 def forbid_deadlocked_migrations(case: Case, cib: etree._Element) -> None:
-    """Forbid the migration of each guest that is stopped and started, on a node where a clone instance starts first."""
-    clones = set(cib.xpath("configuration//clone//primitive/@id"))
+    """Forbid the migration of a guest that starts after a clone's restart, if that is on its node or has begun."""
+    stopping = {step.resource for step in case.ours if step.task == "stop"}
+    stopping &= set(cib.xpath("configuration//clone//primitive/@id"))
+    begun = case.ws.cib.xpath("status//lrm_resource[*[@operation='stop'][@op-status='-1']]/@id")
     for step, earlier_steps in case.ours.items():
-        starting = {first.resource for first in earlier_steps if (first.task, first.node) == ("start", step.node)}
-        if step.task == "start" and starting & clones & {other.resource for other in case.ours if other.task == "stop"}:
+        starts = (first for first in earlier_steps if first.task == "start" and first.resource in stopping)
+        if step.task == "start" and any(first.node == step.node or first.resource in begun for first in starts):
             _forbid_migration(cib, step.resource)
 
 
