@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from .cluster import Cluster, Presence
 from .configuration import active_dependents, reachable_ids
+from .constraints import Dependency
 from .placement import is_frozen, is_unmanaged, loss_policies
 from .plan import During, Plan, Step
 from .state import ROLE_LEFT_BY, Instance, Role, State
@@ -43,6 +44,12 @@ def judge_dependent(plan: Plan, step: Step, dependent: Instance) -> Finding:
         return Exemption.STOP_WITHOUT_QUORUM
     if step.operation in ("promote", "demote") and _is_bystander_of_promotion(plan, step.instance.resource, dependent):
         return Exemption.PROMOTION_MOVES_ELSEWHERE
+    if step.operation == "demote" and resource is not None:
+        needs = [
+            need for need in plan.cluster.configuration.needs[resource.id] if step.instance.resource in need.providers
+        ]
+        if needs and all(outlasts_other_promotion(plan, need, dependent) for need in needs):
+            return Exemption.PROMOTION_STANDS
     if _is_bystander_of_restart(plan, step.instance.resource, dependent) and step.operation in ("start", "stop"):
         return Exemption.CLONE_RESTARTS_ELSEWHERE
     if _cannot_stop(plan, dependent) and not _is_planned_stop_beneath_failed_stop(plan, step, dependent):
@@ -54,6 +61,12 @@ def judge_dependent(plan: Plan, step: Step, dependent: Instance) -> Finding:
         if step.instance.resource in plan.cluster.configuration.group_members.get(resource.id, ()):
             return Exemption.BUNDLE_ADDRESS_RESTARTS
     return f"can {step.operation} while {dependent}, which needs it, is active"
+
+
+def outlasts_other_promotion(plan: Plan, need: Dependency, dependent: Instance) -> bool:
+    """Return whether a standing promotion is ordered after one that the plan never has on the dependent's node."""
+    is_beside = any(plan.spans_of(Instance(id, dependent.node), Role.PROMOTED) for id in need.providers)
+    return need.role is need.provider_role is Role.PROMOTED and not is_beside and _is_untouched(plan, dependent)
 
 
 def _is_bystander_of_promotion(plan: Plan, provider: str, dependent: Instance) -> bool:

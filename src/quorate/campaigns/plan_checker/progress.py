@@ -9,7 +9,7 @@ from .capacity import demand_of, has_room
 from .cluster import Cluster, Presence
 from .configuration import rival_instances, unmet_needs
 from .definitions import has_changed_definition
-from .dependents import has_frozen_dependent
+from .dependents import has_frozen_dependent, outlasts_other_promotion
 from .fencing import has_fencing_cause, is_fencing_due
 from .needs import judge_colocations
 from .placement import (
@@ -109,6 +109,8 @@ def _find_reason_to_stop(plan: Plan, state: State, instance: Instance) -> Findin
         for need in unmet_needs(cluster.configuration, state, instance, role):
             if need.is_local and is_in_foreign_bundle(cluster, instance):
                 finding = Exemption.LOCATION_OPENS_BUNDLE_NODE
+            elif need.is_lasting and outlasts_other_promotion(plan, need, instance):
+                finding = Exemption.PROMOTION_STANDS
             elif need.is_lasting:
                 return (
                     f"stays {role} although {' or '.join(need.providers)} is not {need.provider_role} ({need.source})"

@@ -28,6 +28,7 @@ class Exemption(enum.Enum):
     PROMOTION_MOVES_ELSEWHERE = (
         "As in Pacemaker, a dependent that is not colocated keeps running while the promotion moves."
     )
+    PROMOTION_STANDS = "As in Pacemaker, an order between two promotions demotes nothing on a node without the first."
     UNMANAGED_DEPENDENT = "The administrator has taken the dependent out of management, and answers for it."
     CONNECTION_RECOVERY = (
         "A remote node accepts one connection, so a new one need not wait for the fencing of the old host."
