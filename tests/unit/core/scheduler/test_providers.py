@@ -220,3 +220,12 @@ def test_a_blocked_service_does_not_delay_the_stops_after_a_lost_lock(node):
     cluster.add("primitive[@id='lock']", operations(op("lock")))
     cluster.fail("lock_monitor_10000", "n1")
     assert cluster.run()[:2] == ["fs stop n1", "lock stop n1"]
+
+
+def test_a_provider_stops_only_after_the_probe_of_a_refreshed_clone_above_it():
+    cluster = SteppedCluster(layer("locks") + layer("fs"), on_top_of("locks-clone", "fs-clone"))
+    cluster.run()
+    apply_entry(cluster.state, HistoryCleared(request_id="refresh", node="n1", resource="fs", history=True), RULES)
+    cluster.set_on_node("n1", "standby", "on")
+    plan = cluster.plan()
+    assert plan.waits(plan.get("locks_stop_0", "n1"), plan.get("fs_monitor_0", "n1"))

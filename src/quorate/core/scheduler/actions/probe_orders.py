@@ -185,6 +185,8 @@ def _order_probes_like_stops(ws: WorkingSet) -> None:
             elif ordering.then_key is not None and ordering.then_key.endswith("_stop_0"):
                 continue
         probes = find_actions(ordering.first_rsc, op_key(ordering.first_rsc.id, "monitor"))
+        if ordering.constraint and ordering.first_rsc.children and "doubted" in ws.stage_cache and is_quorate_cib(ws):
+            probes = _list_refresh_probes(ws, ordering.first_rsc)
         if ws.have_remote_nodes and is_quorate_cib(ws):
             probes = [probe for probe in probes if not _is_in_new_container(probe)]
         if not probes:
@@ -208,6 +210,17 @@ def _order_probes_like_stops(ws: WorkingSet) -> None:
             for then in then_actions:
                 if _can_precede(probe_action, then):
                     order_actions(probe_action, then, flags)
+
+
+def _list_refresh_probes(ws: WorkingSet, collective: Resource) -> list[Action]:
+    """Return the probes of the members that may still run, except those that wait for a connection or for unfencing."""
+    return [
+        probe
+        for rsc in primitives_below(collective)
+        for probe in find_actions(rsc, op_key(rsc.id, "monitor"))
+        if probe.node is not None and is_refreshed_on(ws, rsc, probe.node)
+        if all(relation.action.optional for relation in probe.before)
+    ]
 
 
 def _is_in_new_container(probe_action: Action) -> bool:
