@@ -16,7 +16,7 @@ from quorate.core.scheduler import schedule
 from quorate.model.dates.time import parse_moment
 from quorate.model.graph import Graph
 from tests.conformance.plan_checker_damage import DAMAGES
-from tests.conformance.test_scheduler_corpus import CORPUS, needs_corpus, read_as_live, read_cases
+from tests.conformance.scheduler_corpus import CORPUS, needs_corpus, read_as_live, read_cases
 
 pytestmark = needs_corpus
 DEFAULT_TIME = 1_790_000_000  # For a case without a time of its own. All its failures are older.
