@@ -86,10 +86,12 @@ LEAVE_TIMEOUT_S = 90  # A leaving node may have to wait for a slow start, which 
 def ask_to_stop(day: SimulatedDay, name: str) -> None:
     """Ask a node to leave the cluster.
 
-    If no other member sees it leave, nodes that join later know nothing of it, so they are allowed to fence it.
+    If no other member sees it leave, nodes that join later know nothing of it, so they are allowed to fence it. The
+    same holds for the nodes that have left before it.
     """
     if not any(day.has_joined(other_node) for other_node in day.cluster.nodes if other_node != name):
-        day.fencing_checker.allow_fencing(name)
+        departed_nodes = [node.name for node in day.cluster.nodes.values() if node.has_departed]
+        day.fencing_checker.allow_fencing(name, *departed_nodes)
     day.cluster.nodes[name].ask_to_stop()
 
 
