@@ -12,8 +12,8 @@ from lxml import etree
 from quorate.core.scheduler.facts.nodes import is_quorate_cib
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.model.graph import to_element
-from tests.property.drawn.differences import DIFFERENCES, Difference
-from tests.property.drawn.plans import ABSENT, Case, Deviation, plan_with_pacemaker, read_plan
+from tests.property.drawn.differences import DIFFERENCES, SCHEDULER_CRASH, Difference
+from tests.property.drawn.plans import ABSENT, Case, Deviation, PacemakerCrashError, plan_with_pacemaker, read_plan
 
 
 class Comparison(NamedTuple):
@@ -57,7 +57,10 @@ def _restate(case: Case, *differences: Difference) -> etree._Element:
 def compare(result: Schedule) -> Comparison:
     """Compare a plan with Pacemaker's, after as few restatements as possible. If none suffice, return the closest result."""
     cib = result.working_set.cib
-    case = Case(result.working_set, read_plan(to_element(result.graph)), plan_with_pacemaker(cib))
+    try:
+        case = Case(result.working_set, read_plan(to_element(result.graph)), plan_with_pacemaker(cib))
+    except PacemakerCrashError:
+        return Comparison({SCHEDULER_CRASH}, [])
     differences = [entry for entry in DIFFERENCES if is_quorate_cib(case.ws) or not entry.is_live_only]
     closest = _explain(case, differences)
     if not closest.unexplained:

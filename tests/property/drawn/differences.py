@@ -13,9 +13,11 @@ from lxml import etree
 from tests.property.drawn import predicates, restatements
 from tests.property.drawn.plans import Case, Deviation
 
+SCHEDULER_CRASH = "scheduler-crash"
+
 
 class Difference(NamedTuple):
-    """`explains` accepts single deviations, and `restate` edits Pacemaker's input. An entry has at least one of them."""
+    """`explains` accepts single deviations, and `restate` edits Pacemaker's input."""
 
     name: str
     reason: str
@@ -133,6 +135,25 @@ DIFFERENCES = (
         predicates.is_needless_wait,
         is_live_only=False,
     ),
+    Difference(
+        "lost-promotion",
+        "Pacemaker can leave a dependent running although nothing is promoted any more.",
+        predicates.is_stop_without_promotion,
+        is_live_only=False,
+    ),
+    Difference(
+        "instance-order",
+        "The instances of an anonymous clone are equal, so any order of their nodes will do.",
+        predicates.is_other_instance_order,
+        is_live_only=False,
+    ),
+    Difference(
+        "group-in-bundle",
+        "Pacemaker can split a group across the nodes of a bundle.",
+        predicates.is_member_on_bundle_node,
+        is_live_only=False,
+    ),
+    Difference(SCHEDULER_CRASH, "Pacemaker's scheduler fails an assertion, so only the checker judges the plan."),
     Difference(
         "clone-ban",
         "Clones that must never share a node do not, even if they are interleaved.",

@@ -19,6 +19,10 @@ from tests.waiting import PATIENCE_SECONDS
 PEER = Path(__file__).resolve().parents[3] / "build/pacemaker3/crm_simulate"  # tests/machines/pacemaker3.sh writes it.
 
 
+class PacemakerCrashError(AssertionError):
+    """Pacemaker's scheduler has failed an assertion of its own."""
+
+
 class Step(NamedTuple):
     """A call of an agent, a fencing, or another action that is not a mere point in the ordering."""
 
@@ -125,5 +129,7 @@ def _run_pacemaker(cib: bytes) -> Plan:
             text=True,
             timeout=PATIENCE_SECONDS,
         )
+        if "fatal assertion" in result.stderr:
+            raise PacemakerCrashError(result.stderr)
         assert result.returncode == 0, result.stderr
         return read_plan(etree.parse(graph).getroot())

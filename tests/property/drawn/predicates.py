@@ -6,7 +6,7 @@ from lxml import etree
 
 from quorate.campaigns.plan_checker import Dependency, Role, read_configuration
 from quorate.campaigns.plan_checker.configuration import reachable_ids
-from quorate.core.scheduler.working_set import QuorumPolicy, Resource
+from quorate.core.scheduler.working_set import QuorumPolicy, Resource, ResourceVariant
 from tests.property.drawn.plans import ABSENT, Case, Deviation, Plan, Step
 
 _NOTIFICATIONS_WHILE_DOWN = ("post stopped", "post stonith", "pre start")
@@ -108,9 +108,11 @@ def is_beneath_blocked(case: Case, deviation: Deviation) -> bool:
     is_notified_instead = deviation.kind == "extra" and deviation.step.detail in _NOTIFICATIONS_WHILE_DOWN
     if deviation.kind != "missing" and not is_notified_instead:
         return False
-    providers = _list_providers(case, [rsc.history_id for rsc in case.ws.all_resources if rsc.blocked and rsc.failed])
+    blocked = [rsc for rsc in case.ws.all_resources if rsc.blocked and rsc.failed]
+    providers = _list_providers(case, [rsc.history_id for rsc in blocked])
+    nodes = {node.name for rsc in blocked for node in rsc.running_on}
     omitted = case.theirs.keys() - case.ours.keys()
-    withheld = {step for step in omitted if step.task == "stop" and step.resource in providers}
+    withheld = {step for step in omitted if step.task == "stop" and step.resource in providers and step.node in nodes}
     withheld |= {first for step in withheld for first in case.theirs[step] & omitted}
     held = {step.resource for step in withheld}
     withheld |= {step for step in omitted if step.task == "stop" and held & set(_list_providers(case, [step.resource]))}
@@ -242,3 +244,31 @@ def is_needless_wait(case: Case, deviation: Deviation) -> bool:
         if any(rsc.assigned_node is None for rsc in _list_instances(case, first._replace(resource=name)))
         for need in _list_needs(case, name)
     )
+
+
+def is_stop_without_promotion(case: Case, deviation: Deviation) -> bool:
+    """Accept a stop above a promotion that ends, and that no instance takes over."""
+    step = deviation.step
+    needs = [need for name in _list_providers(case, [step.resource]) for need in _list_needs(case, name)]
+    promotables = {name for need in needs if need.provider_role is Role.PROMOTED for name in need.providers}
+    role_changes = {other.task for other in case.ours if other.resource in promotables} & {"promote", "demote"}
+    is_restarted = any((other.resource, other.task) == (step.resource, "start") for other in case.ours)
+    return (deviation.kind, step.task) == ("extra", "stop") and role_changes == {"demote"} and not is_restarted
+
+
+def is_other_instance_order(case: Case, deviation: Deviation) -> bool:
+    """Accept that two instances of an ordered anonymous clone take their turns the other way round."""
+    step, first, top = deviation.step, deviation.first, _find_top(case, deviation.step)
+    if first is None or top is None or top.clone is None or not top.clone.ordered or top.unique:
+        return False
+    is_sibling = _find_top(case, first) is top and first.task == step.task and first.node != step.node
+    return is_sibling and step in case.ours[first]
+
+
+def is_member_on_bundle_node(case: Case, deviation: Deviation) -> bool:
+    """Accept another node for a later member of a group that a location rule has put into a bundle."""
+    top = _find_top(case, deviation.step)
+    if top is None or top.kind is not ResourceVariant.GROUP or top.children[0].id == deviation.step.resource:
+        return False
+    node = top.children[0].assigned_node
+    return node is not None and node.is_bundle_node and all(rsc.assigned_node in (node, None) for rsc in top.children)

@@ -82,12 +82,7 @@ class Configuration:
         """Return whether the resource follows itself through colocations, unless they all just mean "together"."""
 
         def primaries(id: str) -> list[str]:
-            return [
-                primary
-                for colocation in self.colocations[id]
-                if colocation.score > 0
-                for primary in colocation.primaries
-            ]
+            return [primary for colocation in self.colocations[id] for primary in colocation.primaries]
 
         ids = reachable_ids(primaries(id), primaries)
         return id in ids and any(

@@ -36,6 +36,8 @@ def judge_dependent(plan: Plan, step: Step, dependent: Instance) -> Finding:
     resource = plan.cluster.resources.get(dependent.resource)
     if plan.is_doomed(dependent.node) and plan.cluster.nodes[dependent.node].container == step.instance.resource:
         return None  # This stop is how the guest node is fenced.
+    if is_reset_with_container(plan, dependent):
+        return None
     if is_unmanaged(plan.cluster, dependent):
         return Exemption.UNMANAGED_DEPENDENT
     if plan.is_doomed(dependent.node) and resource is not None and not resource.needs_fencing:
@@ -61,6 +63,14 @@ def judge_dependent(plan: Plan, step: Step, dependent: Instance) -> Finding:
         if step.instance.resource in plan.cluster.configuration.group_members.get(resource.id, ()):
             return Exemption.BUNDLE_ADDRESS_RESTARTS
     return f"can {step.operation} while {dependent}, which needs it, is active"
+
+
+def is_reset_with_container(plan: Plan, instance: Instance) -> bool:
+    """Return whether this is a connection that has failed to stop, and ends with the stop of its guest node."""
+    guest, history = plan.cluster.nodes.get(instance.resource), plan.cluster.histories.get(instance)
+    if guest is None or not guest.container or history is None or history.failure is None:
+        return False
+    return history.failure.record.operation == "stop" and bool(plan.find_steps(guest.container, "stop"))
 
 
 def outlasts_other_promotion(plan: Plan, need: Dependency, dependent: Instance) -> bool:

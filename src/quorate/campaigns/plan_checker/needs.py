@@ -5,7 +5,8 @@ from __future__ import annotations
 from .capacity import capacity_of, demand_of
 from .cluster import Presence
 from .configuration import unmet_needs
-from .placement import broken_colocations, find_ban, is_in_foreign_bundle, is_unmanaged
+from .dependents import is_reset_with_container
+from .placement import broken_colocations, find_ban, is_frozen, is_in_foreign_bundle, is_unmanaged
 from .plan import CHANGING_OPERATIONS, During, Plan, Span, Step
 from .precedence import peak_weight
 from .state import Instance, Role, State
@@ -78,11 +79,15 @@ def _judge_capacity(plan: Plan, span: Span, step: Step) -> Finding:
         for other in plan.all_spans()
         if other.instance.node == node and other.role is Role.STARTED and plan.may_overlap(other, step)
     ]
+
+    def ends_before(first: int, then: int) -> bool:
+        return plan.ends_before(spans[first], spans[then].opener)
+
     capacity = capacity_of(cluster, node)
     for name in demand:
         weights = [demand_of(cluster, other.instance.resource)[name] for other in spans]
         if sum(weights) > capacity[name]:
-            peak = peak_weight(weights, lambda first, then: plan.ends_before(spans[first], spans[then].opener))
+            peak = peak_weight(weights, ends_before)
             if peak > capacity[name]:
                 staying = [
                     weight
@@ -95,6 +100,9 @@ def _judge_capacity(plan: Plan, span: Span, step: Step) -> Finding:
                     and any(_crosses(plan, other, step) for other in spans)
                 ):
                     return Exemption.MIGRATIONS_CROSS
+                managed = [0 if is_frozen(cluster, other.instance) else weights[i] for i, other in enumerate(spans)]
+                if peak_weight(managed, ends_before) <= capacity[name]:
+                    return Exemption.CAPACITY_OF_BLOCKED
                 return f"can raise the node's use of {name} to {peak}, above its capacity of {capacity[name]}"
     return None
 
@@ -142,6 +150,8 @@ def _judge_life_cycle(plan: Plan, step: Step) -> Finding:
     spans = plan.spans_of(step.instance, Role.STARTED)
     history = plan.cluster.histories.get(step.instance)
     if operation == "start" and any(span.completer is step and span.opener is not step for span in spans):
+        if is_reset_with_container(plan, step.instance):
+            return None
         if history is None or (history.pending is None and (history.failure is None or history.has_failed)):
             return Unjudged.NEXT_PLAN if plan.is_migration_unconfirmed(resource) else "is started again without a stop"
     if operation == "migrate_from":

@@ -47,6 +47,8 @@ def judge_preference(plan: Plan, instance: Instance, role: Role) -> Finding:
             plan.find_steps(id, "start", "promote", "migrate_from", node=instance.node) for id in related_ids
         ):
             return Unjudged.SCORES
+        if cluster.has_joining_node and not all(plan.spans[id, Role.STARTED] for id in related_ids):
+            return Unjudged.NEXT_PLAN  # It may give way to a resource whose start waits for the join.
     if not successors:
         return f"is {'stopped' if role is Role.STARTED else 'demoted'} without a cause"
     if preferred_nodes(cluster.cib) or (role is Role.STARTED and len(resource.siblings) > 1):

@@ -49,6 +49,7 @@ class Exemption(enum.Enum):
     MIGRATIONS_CROSS = (
         "As in Pacemaker, guests that trade full nodes migrate, although one arrives before the other leaves."
     )
+    CAPACITY_OF_BLOCKED = "As in Pacemaker, what is placed before a blocked or unmanaged resource ignores its capacity."
     INCOMPLETE_GROUP = (
         "As in Pacemaker, a start that can do without it does not wait for a group that starts only in part."
     )
