@@ -89,6 +89,7 @@ ROWS: dict[str, Row] = {
     "attrd_updater --node": Row("attrd_updater -N {node} -n rack -U a", 0, ACCEPTED, ACCEPTED),
     "attrd_updater --delay": Row("attrd_updater -N {node} -n rack -U a -d 1", 0, ACCEPTED, ACCEPTED),
     "crm_attribute --node": Row("crm_attribute -N {node} -n rack -v a", 105, ACCEPTED, ACCEPTED),
+    "crm_attribute --uuid": Row("crm_attribute -u {node} -n rack -v a", 105, ACCEPTED, ACCEPTED),
     "crm_attribute --lifetime": Row("crm_attribute -N {node} -l reboot -n rack -v a", 105, ACCEPTED, ACCEPTED),
     "crm_failcount --node": Row("crm_failcount -N {node} -r web -G", 105, ACCEPTED, ACCEPTED),
     "crm_failcount --resource": Row("crm_failcount -N n1 -r {resource} -D", 105),

@@ -75,7 +75,7 @@ def test_an_unknown_name_is_refused_and_leaves_nothing(site: Site, key: str, kin
     assert code == row.unknown, output
     assert "nosuch" in output or not row.is_named
     if row.is_stored:
-        assert "does not exist" in output and site.run("crm configure delete on-nosuch")[0] == 0
+        assert "has no node nosuch" in output and site.run("crm configure delete on-nosuch")[0] == 0
     wait(site.cluster, 1)  # A delayed attribute would be written by now.
     assert b"nosuch" not in (status(site.cluster).cib or b"nosuch")
 

@@ -7,8 +7,6 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from quorate.core.controller.slots import ActionSlots
-from quorate.core.controller.waves import assign_waves
 from quorate.model.cib.cores import recorded_cores
 
 from .events import PlannedEvent
@@ -49,6 +47,10 @@ def estimate_outages(
     """
     durations = recorded_durations(state.cib.root)  # the live CIB still has the history of a node that will be fenced
     begin_ms: dict[tuple[str, str], int] = {}  # by (service, operation)
+    # The console loads this module, and needs the controller only for an estimate.
+    from quorate.core.controller.slots import ActionSlots
+    from quorate.core.controller.waves import assign_waves
+
     end_ms: dict[tuple[str, str], int] = {}
     for transition in transitions:
         assert transition.working_set is not None

@@ -9,12 +9,14 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Collection, Mapping
+from typing import TYPE_CHECKING
 
-from quorate.core.controller.slots import ActionSlots
-from quorate.core.controller.transition import InFlightAction, Transition
 from quorate.model.cib.document import Element
 from quorate.model.graph import Action, ActionKind, Graph
 from quorate.model.values import parse_digits
+
+if TYPE_CHECKING:
+    from quorate.core.controller.slots import ActionSlots
 
 DEFAULT_ACTION_MS = 1_000
 FENCING_MS = 5_000  # the assumed duration of a fencing
@@ -30,6 +32,9 @@ class Timetable:
     """
 
     def __init__(self, graph: Graph, durations: RecordedDurations, slots: ActionSlots | None = None) -> None:
+        # The console loads this module, and needs the controller only for an estimate.
+        from quorate.core.controller.transition import InFlightAction, Transition
+
         self._timed_operations: list[tuple[str, str, int, int]] = []  # resource, operation, start time, end time
         transition, now_ms = Transition(graph, 0, "", slots), 0
         running: list[tuple[int, int, Action]] = []  # a heap of end time, ID and action
