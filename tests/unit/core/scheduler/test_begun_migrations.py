@@ -188,3 +188,13 @@ def test_a_prediction_comes_to_an_end(moment):
     result = schedule(root, NOW)
     TransitionSimulator(root, result.working_set, lambda _: None, (), NOW).run(result.graph)
     assert cluster.plan().actions == []
+
+
+def test_a_partition_without_quorum_stops_the_guest_at_both_ends(moment):
+    cluster = settled(guest())
+    migrate(cluster, moment)
+    cluster.state.cib.root.set("have-quorum", "0")
+    calls = cluster.run()
+    if moment == MOMENTS[0]:  # The result of migrate_to causes another plan.
+        calls += cluster.run()
+    assert {"vm stop n1", "vm stop n2"} <= set(calls)

@@ -229,3 +229,14 @@ def test_a_provider_stops_only_after_the_probe_of_a_refreshed_clone_above_it():
     cluster.set_on_node("n1", "standby", "on")
     plan = cluster.plan()
     assert plan.waits(plan.get("locks_stop_0", "n1"), plan.get("fs_monitor_0", "n1"))
+
+
+def test_the_remaining_replica_of_a_bundle_is_left_alone():
+    bundle = (
+        f'<bundle id="box"><podman image="x" replicas="2"/><network control-port="3124"/>{primitive("app")}</bundle>'
+    )
+    cluster = SteppedCluster(bundle)
+    assert "app start box-1" in cluster.run()
+    cluster.find("status").append(cluster.find("node_state[@uname='box-0']"))
+    cluster.find("podman").set("replicas", "1")
+    assert not [action.key for action in cluster.plan().actions if action.node == "box-0"]

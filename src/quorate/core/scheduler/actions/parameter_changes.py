@@ -61,6 +61,10 @@ def _check_resource(
     entries: list[Operation],
 ) -> None:
     if rsc.removed:
+        if node.is_bundle_node and any(
+            other.history_id == rsc.history_id and not other.removed for other in node.running_resources
+        ):
+            return  # This is the history of a replica that remains.
         # keep the history of a removed resource that may still run there and must be probed first
         if (rsc.top.kind is not ResourceVariant.CLONE or rsc.top.unique) and not needs_removed_resource_probe(
             ws, rsc, node

@@ -12,7 +12,7 @@ from ..constraints.orders import order_tasks
 from ..facts.activity import departed_node_running, is_left_running, set_next_role
 from ..facts.fencing import fence_action
 from ..facts.nodes import is_quorate_cib
-from ..working_set import Action, MultipleActive, Node, Requires, Resource, Role, WorkingSet
+from ..working_set import Action, MultipleActive, Node, QuorumPolicy, Requires, Resource, Role, WorkingSet
 from ..working_set.actions import find_actions, op_key, order_actions
 from ..working_set.parts import current_node_and_counts
 from ..working_set.terms import (
@@ -247,6 +247,14 @@ def _schedule_demote(ws: WorkingSet, rsc: Resource, optional: bool) -> None:
 def _can_migrate(ws: WorkingSet, rsc: Resource, current_node: Node) -> bool:
     if not rsc.migratable or not rsc.managed or rsc.failed or rsc.start_pending:
         return False
+    must_stop = not ws.has_quorum and ws.quorum_policy in (QuorumPolicy.STOP, QuorumPolicy.DEMOTE)
+    if (
+        rsc.partial_migration_target is not None
+        and must_stop
+        and rsc.requires > Requires.NOTHING
+        and is_quorate_cib(ws)
+    ):
+        return False  # A plan that counted on finishing the migration would have no stop on its target.
     return not current_node.unclean and rsc.assigned_node is not None and not rsc.assigned_node.unclean
 
 

@@ -20,6 +20,7 @@ from ..working_set import Node, NodeKind, Operation, Requires, Resource, Resourc
 from . import nodes
 from .activity import require_removed_resource_probe
 from .failcounts import parse_score_integer, strip_instance_number
+from .nodes import is_quorate_cib
 from .options import ms_to_seconds
 from .resources import create_clone_instance, unpack_resource
 
@@ -188,6 +189,8 @@ def primitive_by_name(ws: WorkingSet, identifier: str) -> Resource | None:
 def find_resource_for_history(ws: WorkingSet, node: Node, identifier: str) -> Resource | None:
     """Return the configured resource that a node's history of this name belongs to, and set its `history_id`."""
     rsc = primitive_by_name(ws, identifier)
+    if rsc is not None and rsc.removed and node.is_bundle_node and is_quorate_cib(ws):
+        rsc = ws.resource_by_id.get(f"{identifier}:0", rsc)  # The orphan of a deleted replica has taken the name.
     top_rsc = rsc.top if rsc is not None else None
     if top_rsc is not None and top_rsc.kind is ResourceVariant.CLONE and not top_rsc.unique:
         assert rsc is not None
