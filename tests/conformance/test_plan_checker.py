@@ -51,6 +51,7 @@ EXCEPTIONS_MAX = {
     Exemption.NO_FENCING_REQUIRED: 12,
     Exemption.OPTIONAL_ORDER_OF_MIGRATION: 8,
     Exemption.PROVIDER_MOVES: 1,
+    Exemption.DEPENDENT_CANNOT_STOP: 1,
     Exemption.MIGRATION_ADDS_NO_COPY: 1,
     Exemption.CONNECTION_RECOVERY: 6,
 }
@@ -67,7 +68,7 @@ REJECTED_MIN = {
     "drop_action": 497,
     "change_node": 412,
     "add_fencing": 642,
-    "add_stop": 401,
+    "add_stop": 400,
     "add_restart": 404,
     "drop_edge": 252,
 }

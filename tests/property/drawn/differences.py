@@ -35,7 +35,7 @@ DIFFERENCES = (
     ),
     Difference(
         "possible-arrival",
-        "A guest may reach its target before its source is fenced.",
+        "A guest may reach its target before its source is fenced, or quorum is lost.",
         predicates.is_stop_of_possible_arrival,
     ),
     Difference(

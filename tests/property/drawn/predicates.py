@@ -63,7 +63,7 @@ def _is_restarted(case: Case, stop: Step, task: str) -> bool:
 
 
 def _is_provider_restarted(case: Case, step: Step) -> bool:
-    """Return whether something restarts that the step's resource needs. Of a clone, only the local instance counts,
+    """Return whether something restarts, or is still starting, that the step's resource needs. Of a clone, only the local instance counts,
     unless the dependent is a clone that is not interleaved.
     """
     resources = read_configuration(case.ws.cib, case.ws.now).resources
@@ -73,6 +73,8 @@ def _is_provider_restarted(case: Case, step: Step) -> bool:
             is_local = need.is_local or resources[provider].clone and not resources[step.resource].clone
             nodes = [step.node] if is_local else case.ws.node_by_name
             if any(_is_restarted(case, Step(provider, undoing_task, node), task) for node in nodes):
+                return True
+            if any(_is_pending(case, Step(provider, task, node)) for node in nodes):
                 return True
     return False
 
@@ -163,8 +165,10 @@ def is_effect_of_stop_in_flight(case: Case, deviation: Deviation) -> bool:
 
 
 def is_stop_of_possible_arrival(case: Case, deviation: Deviation) -> bool:
-    """Accept a stop on the target of a migration in flight, after the fencing of its source."""
+    """Accept a stop on the target of a migration in flight, after the fencing of its source or without quorum."""
     step = deviation.step
+    if not case.ws.has_quorum and (deviation.kind, step.task) == ("extra", "stop"):
+        return bool(_list_records(case, step, "../@arriving-from"))
     return (deviation.kind, step.task) == ("extra", "stop") and any(
         _list_records(case, step._replace(node=first.node), f"@op-status='-1' and @migrate_target='{step.node}'")
         for first in case.ours[step]

@@ -42,7 +42,9 @@ def judge_dependent(plan: Plan, step: Step, dependent: Instance) -> Finding:
         return Exemption.UNMANAGED_DEPENDENT
     if plan.is_doomed(dependent.node) and resource is not None and not resource.needs_fencing:
         return Exemption.NO_FENCING_REQUIRED
-    if not plan.cluster.has_quorum and (plan.cluster.is_lost(dependent.node) or _cannot_stop(plan, dependent)):
+    if not plan.cluster.has_quorum and (
+        plan.cluster.is_lost(dependent.node) or _has_failed_stop(plan, dependent) or _cannot_stop(plan, dependent)
+    ):
         return Exemption.STOP_WITHOUT_QUORUM
     if step.operation in ("promote", "demote") and _is_bystander_of_promotion(plan, step.instance.resource, dependent):
         return Exemption.PROMOTION_MOVES_ELSEWHERE
@@ -56,8 +58,11 @@ def judge_dependent(plan: Plan, step: Step, dependent: Instance) -> Finding:
         return Exemption.CLONE_RESTARTS_ELSEWHERE
     if _cannot_stop(plan, dependent) and not _is_planned_stop_beneath_failed_stop(plan, step, dependent):
         return Exemption.DEPENDENT_CANNOT_STOP
-    is_unsettled = plan.cluster.nodes[dependent.node].is_awaited or plan.is_migration_unconfirmed(dependent.resource)
-    if is_unsettled and step.operation == "start":
+    is_unconfirmed = plan.is_migration_unconfirmed(dependent.resource)
+    if step.operation == "start" and (is_unconfirmed or plan.cluster.nodes[dependent.node].is_awaited):
+        return Unjudged.NEXT_PLAN
+    probes = plan.find_steps(dependent.resource, "probe", node=dependent.node) if is_unconfirmed else []
+    if any(plan.is_before(probe, step) for probe in probes):
         return Unjudged.NEXT_PLAN
     if resource is not None and resource.is_implicit and resource.clone and step.instance in plan.final_state.phases:
         if step.instance.resource in plan.cluster.configuration.group_members.get(resource.id, ()):
@@ -67,10 +72,15 @@ def judge_dependent(plan: Plan, step: Step, dependent: Instance) -> Finding:
 
 def is_reset_with_container(plan: Plan, instance: Instance) -> bool:
     """Return whether this is a connection that has failed to stop, and ends with the stop of its guest node."""
-    guest, history = plan.cluster.nodes.get(instance.resource), plan.cluster.histories.get(instance)
-    if guest is None or not guest.container or history is None or history.failure is None:
+    guest = plan.cluster.nodes.get(instance.resource)
+    if guest is None or not guest.container:
         return False
-    return history.failure.record.operation == "stop" and bool(plan.find_steps(guest.container, "stop"))
+    return _has_failed_stop(plan, instance) and bool(plan.find_steps(guest.container, "stop"))
+
+
+def _has_failed_stop(plan: Plan, instance: Instance) -> bool:
+    history = plan.cluster.histories.get(instance)
+    return history is not None and history.failure is not None and history.failure.record.operation == "stop"
 
 
 def outlasts_other_promotion(plan: Plan, need: Dependency, dependent: Instance) -> bool:
@@ -105,8 +115,12 @@ def _is_bystander_of_restart(plan: Plan, provider: str, dependent: Instance) -> 
 
 def _cannot_stop(plan: Plan, instance: Instance) -> bool:
     cluster = plan.cluster
+    migration = cluster.migrations.get(instance.resource)
+    nodes = (instance.node,) if migration is None else (instance.node, migration.source.node)
     is_blocked = is_frozen(cluster, instance) or has_frozen_dependent(cluster, plan.final_state, instance)
-    return (is_blocked and _is_untouched(plan, instance)) or cluster.nodes[instance.node].presence is Presence.JOINING
+    return (is_blocked and _is_untouched(plan, instance)) or any(
+        cluster.nodes[name].presence is Presence.JOINING for name in nodes
+    )
 
 
 def _is_planned_stop_beneath_failed_stop(plan: Plan, step: Step, dependent: Instance) -> bool:

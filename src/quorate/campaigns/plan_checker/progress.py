@@ -59,6 +59,8 @@ def check_stuck_steps(plan: Plan, verdict: Verdict) -> None:
 
 def _waits_for_itself(cluster: Cluster, instance: Instance) -> bool:
     """Return whether the instance is ordered before itself, or before the bundle on whose node it is to run."""
+    if instance.resource and cluster.nodes[instance.node].container == instance.resource:
+        return True  # A location rule has put a container on its own node.
     later_ids = cluster.configuration.later_ids(instance.resource)
     return any(id == instance.resource or instance.node in cluster.resources[id].bundle_nodes for id in later_ids)
 
@@ -168,6 +170,9 @@ def _find_doubt(plan: Plan, state: State, instance: Instance, role: Role) -> Fin
         return Exemption.BLOCKED_BY_DEPENDENT
     if cluster.is_live and role is Role.PROMOTED and plan.find_steps(resource.id, "probe", node=instance.node):
         return Unjudged.NEXT_PLAN  # The promotion score of an instance that has not been probed may be outdated.
+    node = cluster.nodes[instance.node]
+    if cluster.is_live and node.is_remote and not node.container and plan.find_steps(node.name, "start"):
+        return Unjudged.NEXT_PLAN  # A remote node that was fenced gets nothing until it is connected.
     if instance in cluster.duplicates:
         return Unjudged.UNCLEAR_HISTORY
     if resource.is_implicit and resource.is_in_bundle:
