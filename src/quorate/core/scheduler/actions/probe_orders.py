@@ -188,7 +188,7 @@ def _order_probes_like_stops(ws: WorkingSet) -> None:
         if ordering.constraint and ordering.first_rsc.children and "doubted" in ws.stage_cache and is_quorate_cib(ws):
             probes = _list_refresh_probes(ws, ordering.first_rsc)
         if ws.have_remote_nodes and is_quorate_cib(ws):
-            probes = [probe for probe in probes if not _is_in_new_container(probe)]
+            probes = [probe for probe in probes if not _awaits_bundle_node(probe)]
         if not probes:
             continue
         if ordering.then is not None:
@@ -223,12 +223,13 @@ def _list_refresh_probes(ws: WorkingSet, collective: Resource) -> list[Action]:
     ]
 
 
-def _is_in_new_container(probe_action: Action) -> bool:
-    """Return whether the probe waits for a start of its bundle's container. A stop that waited for it would deadlock."""
+def _awaits_bundle_node(probe_action: Action) -> bool:
+    """Return whether the probe waits for its bundle's node to come up. A stop that waited for it could deadlock."""
     node = probe_action.node
     connection = node.remote_resource if node is not None and node.is_bundle_node else None
     container = connection.container if connection is not None else None
-    return container is not None and any(not start.optional for start in container.actions_by_task.get("start", ()))
+    parts = filter(None, (connection, container))
+    return any(not start.optional for part in parts for start in part.actions_by_task.get("start", ()))
 
 
 def _can_precede(probe_action: Action, then: Action) -> bool:

@@ -575,6 +575,8 @@ class _HistoryReader:
         target = self.ws.node_by_name.get(op.xml.get("migrate_target") or "")
         if op.task == "migrate_to" and self.node.unclean and target is not None:
             require_stop_of(self.ws, self.rsc, target)
+        elif op.task == "migrate_to" and target is not None:
+            self.migrations.await_fencing_of(target.name)
 
     def _record_pending_for_display(self, op: Operation) -> None:
         """Record a pending operation for the status display."""

@@ -135,7 +135,7 @@ class MigrationReader:
             rsc.mark_failed()
             rsc.migratable = False
         if not is_target_newer:
-            self._await_fencing_of(target)
+            self.await_fencing_of(target)
 
     def on_migrate_to_failed(self, op: Operation) -> None:
         endpoints = self._record_failed_migration(op)
@@ -145,7 +145,7 @@ class MigrationReader:
         arrival = _if_succeeded(self._arrival(op, source, target))
         if not self._is_unknown_on(target) and not self._has_newer_state(target, op, arrival):
             self._mark_running_on(target)
-            self._await_fencing_of(target)
+            self.await_fencing_of(target)
         elif not self._has_acted_after(source, op):
             # The target has newer history, or none and will be probed. So only the stop on the source is left to
             # schedule.
@@ -189,7 +189,7 @@ class MigrationReader:
         histories = (history for state in states for history in state.iterfind("lrm/lrm_resources/lrm_resource"))
         return any(history.get("id") == connection.history_id and may_be_running(history) for history in histories)
 
-    def _await_fencing_of(self, target: str) -> None:
+    def await_fencing_of(self, target: str) -> None:
         """Keep a frozen partition from restarting a guest that may have arrived on a lost node, which it cannot fence."""
         node = self.ws.node_by_name.get(target)
         if node is not None and node.unclean and not self.ws.has_quorum and is_quorate_cib(self.ws):
