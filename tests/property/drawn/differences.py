@@ -148,9 +148,9 @@ DIFFERENCES = (
         is_live_only=False,
     ),
     Difference(
-        "group-in-bundle",
-        "Pacemaker can split a group across the nodes of a bundle.",
-        predicates.is_member_on_bundle_node,
+        "rule-in-bundle",
+        "Pacemaker can split a group, or demote an instance, that a rule admits to a bundle's nodes.",
+        predicates.is_collective_on_bundle_node,
         is_live_only=False,
     ),
     Difference(SCHEDULER_CRASH, "Pacemaker's scheduler fails an assertion, so only the checker judges the plan."),

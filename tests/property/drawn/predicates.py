@@ -6,7 +6,8 @@ from lxml import etree
 
 from quorate.campaigns.plan_checker import Dependency, Role, read_configuration
 from quorate.campaigns.plan_checker.configuration import reachable_ids
-from quorate.core.scheduler.working_set import QuorumPolicy, Resource, ResourceVariant
+from quorate.core.scheduler.working_set import QuorumPolicy, Resource
+from quorate.core.scheduler.working_set.parts import assigned_nodes
 from tests.property.drawn.plans import ABSENT, Case, Deviation, Plan, Step
 
 _NOTIFICATIONS_WHILE_DOWN = ("post stopped", "post stonith", "pre start")
@@ -139,6 +140,8 @@ def is_in_flight(case: Case, deviation: Deviation) -> bool:
     pending = [_is_pending(case, subject) for subject in _list_subjects(case, case.ours, step)]
     if deviation.kind != "missing":
         return any(pending) and not step.detail.startswith("pre ")
+    if step.task in ("start", "monitor") and not case.ws.has_quorum:  # The start ends, although no plan adopts it.
+        return _is_pending(case, step._replace(task="start"))
     if step.task == "notify" and _is_pending(case, step._replace(task="start")):
         return step.detail not in ("post running", "pre promote", "post promoted")
     return step.detail.startswith("pre ") and bool(pending) and all(pending)
@@ -148,7 +151,7 @@ def is_effect_of_stop_in_flight(case: Case, deviation: Deviation) -> bool:
     """Accept what `require_stops_in_flight` cannot express.
 
     A demoted instance is promoted again, and a stopped one is not notified. For outdated parameters Pacemaker also
-    clears the fail count, and does not restart the resource in a frozen partition.
+    clears the fail count, and does not restart the resource in a frozen partition, or as part of a bundle.
     """
     step = deviation.step
     if deviation.kind == "extra" and any(
@@ -161,14 +164,16 @@ def is_effect_of_stop_in_flight(case: Case, deviation: Deviation) -> bool:
     if deviation.kind == "missing":
         return step.task == "clear_failcount" or step.detail in _NOTIFICATIONS_WHILE_DOWN
     is_frozen = not case.ws.has_quorum and case.ws.quorum_policy is QuorumPolicy.FREEZE
-    return is_frozen and deviation.kind == "extra" and step.task in ("start", "monitor")
+    is_bundled = any(rsc.is_bundled for rsc in _list_instances(case, step))
+    return (is_frozen or is_bundled) and deviation.kind == "extra" and step.task in ("start", "monitor")
 
 
 def is_stop_of_possible_arrival(case: Case, deviation: Deviation) -> bool:
     """Accept a stop on the target of a migration in flight, after the fencing of its source or without quorum."""
     step = deviation.step
-    if not case.ws.has_quorum and (deviation.kind, step.task) == ("extra", "stop"):
-        return bool(_list_records(case, step, "../@arriving-from"))
+    if not case.ws.has_quorum:  # The guest then starts nowhere.
+        is_arriving = bool(case.ws.cib.xpath(f"status//lrm_resource[@id='{step.resource}'][@arriving-from]"))
+        return is_arriving and deviation.kind == ("extra" if step.task == "stop" else "missing")
     return (deviation.kind, step.task) == ("extra", "stop") and any(
         _list_records(case, step._replace(node=first.node), f"@op-status='-1' and @migrate_target='{step.node}'")
         for first in case.ours[step]
@@ -269,10 +274,9 @@ def is_other_instance_order(case: Case, deviation: Deviation) -> bool:
     return is_sibling and step in case.ours[first]
 
 
-def is_member_on_bundle_node(case: Case, deviation: Deviation) -> bool:
-    """Accept another node for a later member of a group that a location rule has put into a bundle."""
+def is_collective_on_bundle_node(case: Case, deviation: Deviation) -> bool:
+    """Accept other steps for a group or clone that a location rule has put on a bundle's node."""
     top = _find_top(case, deviation.step)
-    if top is None or top.kind is not ResourceVariant.GROUP or top.children[0].id == deviation.step.resource:
+    if top is None or top.bundle is not None or not top.children:
         return False
-    node = top.children[0].assigned_node
-    return node is not None and node.is_bundle_node and all(rsc.assigned_node in (node, None) for rsc in top.children)
+    return any(node.is_bundle_node for node in assigned_nodes(top))

@@ -102,14 +102,20 @@ def _is_bystander_of_promotion(plan: Plan, provider: str, dependent: Instance) -
 
 
 def _is_bystander_of_restart(plan: Plan, provider: str, dependent: Instance) -> bool:
-    """Return whether the provider is a clone that runs in the end, but never on the node of the uncloned dependent."""
+    """Return whether the provider is a clone that runs in the end, but not on the node of the uncloned dependent."""
     resources = plan.cluster.resources
     if provider not in resources or not resources[provider].clone or resources[dependent.resource].clone:
+        return False
+    if any(
+        need.is_local and provider in need.providers for need in plan.cluster.configuration.needs[dependent.resource]
+    ):
         return False
     spans = [span for id in resources[provider].siblings for span in plan.spans[id, Role.STARTED]]
     is_restored = any(span.is_working and not span.closers for span in spans)
     return (
-        is_restored and _is_untouched(plan, dependent) and all(span.instance.node != dependent.node for span in spans)
+        is_restored
+        and _is_untouched(plan, dependent)
+        and all(span.instance.node != dependent.node or span.closers for span in spans)
     )
 
 

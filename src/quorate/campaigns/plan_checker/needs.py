@@ -152,6 +152,9 @@ def _judge_life_cycle(plan: Plan, step: Step) -> Finding:
     if operation == "start" and any(span.completer is step and span.opener is not step for span in spans):
         if is_reset_with_container(plan, step.instance):
             return None
+        for name, other_history in plan.cluster.histories_of(resource).items():
+            if plan.cluster.is_lost(name) and other_history.pending and other_history.pending.operation == "start":
+                return Exemption.REPEATED_START
         if history is None or (history.pending is None and (history.failure is None or history.has_failed)):
             return Unjudged.NEXT_PLAN if plan.is_migration_unconfirmed(resource) else "is started again without a stop"
     if operation == "migrate_from":

@@ -21,7 +21,7 @@ from .placement import (
 )
 from .plan import Plan
 from .state import Instance, Role
-from .verdict import Finding, Unjudged
+from .verdict import Exemption, Finding, Unjudged
 
 
 def judge_preference(plan: Plan, instance: Instance, role: Role) -> Finding:
@@ -47,8 +47,9 @@ def judge_preference(plan: Plan, instance: Instance, role: Role) -> Finding:
             plan.find_steps(id, "start", "promote", "migrate_from", node=instance.node) for id in related_ids
         ):
             return Unjudged.SCORES
-        if cluster.has_joining_node and not all(plan.spans[id, Role.STARTED] for id in related_ids):
-            return Unjudged.NEXT_PLAN  # It may give way to a resource whose start waits for the join.
+        has_waiting_rival = not all(plan.spans[id, Role.STARTED] for id in related_ids)
+        if has_waiting_rival and (cluster.has_joining_node or not cluster.has_quorum):
+            return Exemption.AVOIDS_WAITING_PRIMARY
     if not successors:
         return f"is {'stopped' if role is Role.STARTED else 'demoted'} without a cause"
     if preferred_nodes(cluster.cib) or (role is Role.STARTED and len(resource.siblings) > 1):

@@ -173,6 +173,10 @@ def _find_doubt(plan: Plan, state: State, instance: Instance, role: Role) -> Fin
     node = cluster.nodes[instance.node]
     if cluster.is_live and node.is_remote and not node.container and plan.find_steps(node.name, "start"):
         return Unjudged.NEXT_PLAN  # A remote node that was fenced gets nothing until it is connected.
+    for need in configuration.needs[resource.id]:
+        has_provider = any(Instance(id, instance.node) in state.phases for id in need.providers)
+        if role is Role.STARTED and need.role is Role.PROMOTED and need.is_local and not has_provider:
+            return Exemption.PROMOTION_ORDER_BANS
     if instance in cluster.duplicates:
         return Unjudged.UNCLEAR_HISTORY
     if resource.is_implicit and resource.is_in_bundle:

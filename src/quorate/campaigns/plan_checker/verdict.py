@@ -57,7 +57,7 @@ class Exemption(enum.Enum):
     INSTANCES_SHIFT = "As in Pacemaker, an instance on a disfavoured node restarts when another one leaves its node."
     SIBLING_ON_NODE = "As in Pacemaker, an instance that is blocked or leaving does not count towards its node's limit."
     CLONE_RESTARTS_ELSEWHERE = (
-        "As in Pacemaker, a dependent on a node without an instance outlasts the clone's restart."
+        "As in Pacemaker, a dependent on a node that keeps no instance outlasts the clone's restart."
     )
     DEPENDENT_CANNOT_STOP = (
         "A dependent that cannot be stopped delays no recovery. It holds back only planned stops on its own node."
@@ -65,7 +65,9 @@ class Exemption(enum.Enum):
     PRIMARY_WAITS_FOR_JOIN = (
         "As in Pacemaker, a colocation is met by a clone whose start only waits for a joining node."
     )
-    AVOIDS_WAITING_PRIMARY = "As in Pacemaker, a resource avoids the node where its rival waits for a provider."
+    AVOIDS_WAITING_PRIMARY = "As in Pacemaker, a resource avoids the node where its rival waits to start."
+    PROMOTION_ORDER_BANS = "As in Pacemaker, an interleaved order of promotions also keeps the instance from starting."
+    REPEATED_START = "As in Pacemaker, a start that is pending on a lost node is repeated where the resource runs."
 
 
 class Unjudged(enum.Enum):
