@@ -153,6 +153,7 @@ def separate_clones(case: Case, cib: etree._Element) -> None:
 def forbid_deadlocked_migrations(case: Case, cib: etree._Element) -> None:
     """Forbid the migration of a guest that starts after a clone's restart, if that is on its node or has begun."""
     stopping = {step.resource for step in case.ours if step.task == "stop"}
+    stopping |= {rsc.history_id for node in case.ws.nodes if node.unclean for rsc in node.running_resources}
     stopping &= set(cib.xpath("configuration//clone//primitive/@id"))
     begun = case.ws.cib.xpath("status//lrm_resource[*[@operation='stop'][@op-status='-1']]/@id")
     for step, earlier_steps in case.ours.items():

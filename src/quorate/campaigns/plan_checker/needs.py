@@ -56,6 +56,8 @@ def judge_colocations(plan: Plan, state: State, instance: Instance, role: Role) 
 
 def _judge_providers(plan: Plan, span: Span, step: Step) -> Finding:
     for need in unmet_needs(plan.cluster.configuration, During(plan, step), span.instance, span.role):
+        if need.is_local and plan.cluster.configuration.has_colocation_cycle(span.instance.resource):
+            return Unjudged.CYCLE
         return f"can be {span.role} while {' or '.join(need.providers)} is not {need.provider_role} ({need.source})"
     return None
 

@@ -47,7 +47,9 @@ def judge_preference(plan: Plan, instance: Instance, role: Role) -> Finding:
             plan.find_steps(id, "start", "promote", "migrate_from", node=instance.node) for id in related_ids
         ):
             return Unjudged.SCORES
-        has_waiting_rival = not all(plan.spans[id, Role.STARTED] for id in related_ids)
+        has_waiting_rival = any(
+            all(cluster.is_lost(span.instance.node) for span in plan.spans[id, Role.STARTED]) for id in related_ids
+        )
         if has_waiting_rival and (cluster.has_joining_node or not cluster.has_quorum):
             return Exemption.AVOIDS_WAITING_PRIMARY
     if not successors:

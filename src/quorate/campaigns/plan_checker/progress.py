@@ -111,6 +111,8 @@ def _find_reason_to_stop(plan: Plan, state: State, instance: Instance) -> Findin
         for need in unmet_needs(cluster.configuration, state, instance, role):
             if need.is_local and is_in_foreign_bundle(cluster, instance):
                 finding = Exemption.LOCATION_OPENS_BUNDLE_NODE
+            elif need.is_local and cluster.configuration.has_colocation_cycle(instance.resource):
+                finding = Unjudged.CYCLE
             elif need.is_lasting and outlasts_other_promotion(plan, need, instance):
                 finding = Exemption.PROMOTION_STANDS
             elif need.is_lasting:

@@ -54,7 +54,7 @@ class Exemption(enum.Enum):
         "As in Pacemaker, a start that can do without it does not wait for a group that starts only in part."
     )
     PART_OF_CLONED_GROUP = "As in Pacemaker, a colocation with a cloned group is met by its first members."
-    INSTANCES_SHIFT = "As in Pacemaker, an instance on a disfavoured node restarts when another one leaves its node."
+    INSTANCES_SHIFT = "As in Pacemaker, an instance on a node with a negative score can be replaced by another."
     SIBLING_ON_NODE = "As in Pacemaker, an instance that is blocked or leaving does not count towards its node's limit."
     CLONE_RESTARTS_ELSEWHERE = (
         "As in Pacemaker, a dependent on a node that keeps no instance outlasts the clone's restart."
