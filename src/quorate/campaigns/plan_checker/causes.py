@@ -44,7 +44,9 @@ def _judge_interruption(plan: Plan, span: Span) -> Finding:
     if instance.node not in plan.final_state.active_nodes(resource.id, role):
         return judge_preference(plan, instance, role)
     if resource.is_anonymous and is_discouraged(cluster, instance, role):
-        return Exemption.INSTANCES_SHIFT
+        is_any_leaving = any(other.instance not in plan.final_state.phases for other in plan.spans[resource.id, role])
+        if is_any_leaving or (resource.promoted_max and cluster.configuration.followers[resource.id]):
+            return Exemption.INSTANCES_SHIFT
     return f"is {'restarted' if role is Role.STARTED else 'demoted and promoted again'} without a cause"
 
 
