@@ -150,7 +150,7 @@ def _follows_stranded_primary(plan: Plan, instance: Instance) -> bool:
 
 
 def judge_migration(plan: Plan, span: Span) -> Finding:
-    """A wish to run elsewhere is no cause to reboot a healthy resource that can migrate, or is migrating already."""
+    """A preference for another node is no cause to reboot a healthy resource that can migrate, or is migrating already."""
     cluster, id = plan.cluster, span.instance.resource
     resource, starts = cluster.resources[id], plan.find_steps(id, "start")
     if not resource.is_migratable or resource.clone or not starts or span.opener is not None:

@@ -240,3 +240,16 @@ def test_the_remaining_replica_of_a_bundle_is_left_alone():
     cluster.find("status").append(cluster.find("node_state[@uname='box-0']"))
     cluster.find("podman").set("replicas", "1")
     assert not [action.key for action in cluster.plan().actions if action.node == "box-0"]
+
+
+def test_a_guest_migrates_after_a_switchover_that_it_optionally_follows():
+    constraint = (
+        '<rsc_order id="later" kind="Optional" first="db-clone" first-action="promote" then="vm" then-action="start"/>'
+    )
+    cluster = SteppedCluster(layer("db", promotable="true") + GUEST, constraint)
+    cluster.set_on_node("n1", "master-db", 10)
+    cluster.set_on_node("n2", "master-db", 5)
+    cluster.run()
+    cluster.set_on_node("n1", "standby", "on")
+    calls = cluster.run()
+    assert calls.index("db promote n2") < calls.index("vm migrate_to n1")

@@ -303,10 +303,10 @@ class _GraphBuilder:
             flags == ORDERED
             and first.task == "stop"
             and first.flags & MIGRATABLE
-            and action.task == "stop"
+            and action.task in ("stop", "demote")
             and (first.rsc is not action.rsc)
         ):
-            return False  # An optional ordering does not make a stop wait for a resource that live-migrates.
+            return False  # An optional ordering does not wait for the stop that ends a live migration.
         return bool(first.flags & ADDED_TO_GRAPH) or self.should_add_action(first)
 
     # -- attributes
