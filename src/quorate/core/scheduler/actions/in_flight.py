@@ -91,13 +91,16 @@ def is_unmanaged_action_in_flight(ws: WorkingSet, rsc: Resource, task: str) -> b
 
 
 def stop_on_targets_of_doomed_migrations(ws: WorkingSet) -> None:
-    """Stop a guest on its target once the member that is sending it has been fenced, because it may have arrived.
+    """Stop a guest on its target once the node that is sending it has been fenced, because it may have arrived.
 
-    The history covers a source that is lost. That a member must be fenced can turn out at any later stage.
+    The history covers a source that is lost unexpectedly. That a member must be fenced, or a node that was lost during
+    its shutdown, can turn out at any later stage.
     """
     for pending in pending_operations(ws):
         source, target = pending.node, pending.migration_target(ws)
-        if target is not None and source.online and source.unclean and target.online and not target.unclean:
+        if target is None or not source.unclean or not target.online or target.unclean:
+            continue
+        if source.online or not find_actions(pending.rsc, op_key(pending.rsc.id, "stop"), target):
             stop = stop_action(ws, pending.rsc, target, False)
             order_actions(fence_action(ws, source, None, True, None), stop, ORDERED)
 

@@ -15,6 +15,7 @@ from ..working_set import Action, Ordering, Resource, Role, WorkingSet
 from ..working_set.actions import find_actions, is_simple_key_of, op_key, order_actions, split_resource_key
 from ..working_set.parts import current_role
 from ..working_set.terms import DANGLING_MIGRATION_STOP, FIRST_IMPLIES_THEN, RUNNABLE
+from .absent_providers import block_without_providers
 from .probe_orders import order_probes
 from .providers import block_stops_beneath_blocked, settle_migrations
 from .updating import RelationUpdater, block_colocation_dependents
@@ -32,7 +33,7 @@ def apply_orderings(ws: WorkingSet) -> None:
     if is_quorate_cib(ws):
         block_stops_beneath_blocked(ws)
     updater.run(ws.actions[::-1])
-    while is_quorate_cib(ws) and settle_migrations(ws):
+    while is_quorate_cib(ws) and (block_without_providers(ws, updater) or settle_migrations(ws)):
         updater.run(ws.actions[::-1])
 
 

@@ -123,11 +123,17 @@ def _update_runnable(ws: WorkingSet, action: Action, rsc: Resource) -> None:
         action.flags &= ~RUNNABLE
         action.reason = "no quorum"
     elif policy is QuorumPolicy.FREEZE:
-        if not is_active_now(rsc) or rsc.next_role > rsc.role:
+        if not is_active_now(rsc) or rsc.next_role > rsc.role or _has_failed_probe(ws, rsc):
             action.flags &= ~RUNNABLE
             action.reason = "quorum freeze"
     else:
         action.flags |= RUNNABLE
+
+
+def _has_failed_probe(ws: WorkingSet, rsc: Resource) -> bool:
+    """Return whether a failed probe makes the resource count as active. Its real owner may be another partition."""
+    probes = (op for op in rsc.failures if op.task == "monitor" and not op.interval_ms)
+    return rsc.failed and is_quorate_cib(ws) and any(probe.node in rsc.running_on for probe in probes)
 
 
 def _is_exclusive_activation(ws: WorkingSet, action: Action, rsc: Resource) -> bool:

@@ -37,14 +37,34 @@ def hold_guests_of_joining_targets(ws: WorkingSet) -> None:
     """Leave a guest alone while the target of its migration rejoins, because nothing can be asked or done there."""
     joining_names = {node.name for node in ws.nodes if node.pending and node.online and not node.unclean}
     for rsc in ws.all_resources if joining_names and _may_finish_migrations(ws) else ():
-        # The operations of each node are sorted by time.
-        last_operations = {op.node: op for op in rsc.operations if op.task != "monitor" and not op.interval_ms}
-        for source, op in last_operations.items():
-            is_sent = op.task == "migrate_to" and op.xml.get("migrate_target") in joining_names
-            if is_sent and source in rsc.running_on and _is_healthy(source) and _is_healthy_guest(rsc):
+        for source, target_name in _list_departures(rsc):
+            if target_name in joining_names and _is_healthy(source) and _is_healthy_guest(rsc):
                 rsc.mark_blocked()
                 rsc.serves_while_blocked = True
                 rsc.partial_migration_source = rsc.partial_migration_target = None
+
+
+def list_held_arrivals(ws: WorkingSet) -> list[tuple[Resource, str]]:
+    """Return the guests that migrate away from a joining node, each with the name of its target."""
+    sources = [ws.nodes[index] for index in sorted(ws.stage_cache.get("joining", ()))]
+    return [
+        (rsc, target_name)
+        for node in sources
+        for rsc in node.running_resources
+        for source, target_name in _list_departures(rsc)
+        if source is node
+    ]
+
+
+def _list_departures(rsc: Resource) -> list[tuple[Node, str]]:
+    """Return the nodes whose last operation sends the resource away, each with the name of the target."""
+    # The operations of each node are sorted by time.
+    last_operations = {op.node: op for op in rsc.operations if op.task != "monitor" and not op.interval_ms}
+    return [
+        (source, op.xml.get("migrate_target", ""))
+        for source, op in last_operations.items()
+        if op.task == "migrate_to" and source in rsc.running_on
+    ]
 
 
 def count_as_arrived(ws: WorkingSet) -> None:

@@ -15,7 +15,7 @@ from quorate.model.values import INFINITY
 
 from ..constraints.colocations import with_this_colocations
 from ..facts.nodes import is_quorate_cib
-from ..working_set import Action, Resource, ResourceVariant, WorkingSet
+from ..working_set import Action, Node, Resource, ResourceVariant, WorkingSet
 from ..working_set.parts import instances_of, is_active_now
 from ..working_set.terms import CLONE, OPTIONAL, RUNNABLE
 
@@ -47,10 +47,15 @@ def futile_placements(ws: WorkingSet, graph: Graph) -> CloneBans:
         nodes = [action.node for action in starts if action.node is not None]
         bans += sorted({(rsc.id, node.name) for node in nodes})
         harms_dependent = harms_dependent or any(
-            colocation.score >= INFINITY and colocation.dependent.assigned_node in nodes
+            colocation.score >= INFINITY and _is_assigned_to(ws, colocation.dependent, nodes)
             for colocation in with_this_colocations(rsc)
         )
     return tuple(bans) if harms_dependent or (bans and count_restarts(graph)) else ()
+
+
+def _is_assigned_to(ws: WorkingSet, rsc: Resource, nodes: list[Node]) -> bool:
+    members = rsc.children if rsc.kind is ResourceVariant.GROUP and is_quorate_cib(ws) else [rsc]
+    return any(member.assigned_node in nodes for member in members)
 
 
 def _ban_unsupported(ws: WorkingSet) -> CloneBans:

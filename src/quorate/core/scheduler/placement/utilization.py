@@ -10,6 +10,7 @@ from __future__ import annotations
 from quorate.model.values import INFINITY, parse_score
 
 from ..constraints.colocations import this_with_colocations, with_this_colocations
+from ..facts.begun_migrations import list_held_arrivals
 from ..working_set import Node, Resource, ResourceVariant, UtilizationRecord, WorkingSet
 from ..working_set.parts import is_colocated
 from .colocations import ColocationEffect, colocation_effect, is_node_available
@@ -33,6 +34,7 @@ def record_capacities(ws: WorkingSet, comment: str) -> None:
 def init_capacities(ws: WorkingSet) -> None:
     for node in ws.nodes:
         node.capacity = {name: parse_score(text, 0) or 0 for name, text in node.utilization.items()}
+    ws.stage_cache["held_arrivals"] = list_held_arrivals(ws)
     record_capacities(ws, "Original")
 
 
@@ -72,8 +74,13 @@ def release_capacity(ws: WorkingSet, node: Node, rsc: Resource) -> None:
             node.capacity[name] += amount
 
 
-def _has_capacity_for(node: Node, required_capacity: dict[str, int]) -> bool:
-    return all(amount <= node.capacity.get(name, 0) for name, amount in required_capacity.items())
+def _has_capacity_for(ws: WorkingSet, rsc: Resource, node: Node, required_capacity: dict[str, int]) -> bool:
+    """Return whether the amounts fit. A guest that is held in mid-migration keeps newcomers out, but displaces nothing."""
+    capacity = node.capacity
+    for guest, target_name in ws.stage_cache.get("held_arrivals", ()):
+        if target_name == node.name and guest.assigned_node is not node and node not in rsc.running_on:
+            capacity = {name: amount - guest.utilization.get(name, 0) for name, amount in capacity.items()}
+    return all(amount <= capacity.get(name, 0) for name, amount in required_capacity.items())
 
 
 def colocated_resources(
@@ -155,8 +162,8 @@ def ban_insufficient_capacity(ws: WorkingSet, rsc: Resource) -> Node | None:
     for node in candidates:
         if emptiest_node is None or compare_capacity(node, emptiest_node) < 0:
             emptiest_node = node
-    fits_together = any(_has_capacity_for(node, required_capacity) for node in candidates)
+    fits_together = any(_has_capacity_for(ws, rsc, node, required_capacity) for node in candidates)
     for node in candidates:
-        if not _has_capacity_for(node, required_capacity if fits_together else rsc.utilization):
+        if not _has_capacity_for(ws, rsc, node, required_capacity if fits_together else rsc.utilization):
             rsc.allowed_node_scores[node.index] = -INFINITY
     return None if fits_together else emptiest_node
