@@ -142,6 +142,11 @@ def test_the_run_time_rules_alone_catch_a_mutant(name, code):
     assert run_seed(caught.seed, run_crm, mutant.scenarios).violation == ""
 
 
+def test_a_clone_that_starts_on_the_node_of_its_dependent_is_a_cause():
+    outcome = run_seed(9000092, run_crm, ())
+    assert outcome.violation == "" and outcome.tally.counts["run time, exceptions"]["provider-arrives"]
+
+
 def test_the_report_counts_what_was_judged_and_what_was_not(capsys):
     assert main(["--seeds", "1", "--jobs", "1", "--acts", "move"], run_crm, BUGS) == 0
     output = capsys.readouterr().out

@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections import deque
 from typing import TYPE_CHECKING, Any
 
+from quorate.campaigns.plan_checker import Cluster
+from quorate.campaigns.plan_checker.configuration import reachable_ids
 from quorate.core import effects as fx
 from quorate.model.ids import SECOND
 from quorate.simulation.containers import ContainerNode
@@ -245,7 +247,8 @@ class FenceRaceChecker(Observer):
 class FreezePolicyChecker(Observer):
     """Checks no-quorum-policy=freeze, in any letter case: a node without quorum stops nothing that runs as configured.
 
-    A node in standby is still evacuated, because an operator has asked for that.
+    A node in standby is still evacuated, because an operator has asked for that. As in Pacemaker, a service also stops
+    if it is ordered after one that the partition has lost.
     """
 
     def __init__(self, cluster: SimulatedCluster) -> None:
@@ -269,8 +272,21 @@ class FreezePolicyChecker(Observer):
             or not expectation.parameters.items() <= service.parameters.items()
         ):
             return
-        if policy.lower() == "freeze" and not is_in_standby(configuration, node):
+        if policy.lower() != "freeze" or is_in_standby(configuration, node):
+            return
+        status = Cluster(manager.state.cib.root, self._cluster.nodes[node].wall_time)
+        if not _has_lost_provider(status, effect.resource):
             raise Violation("not-frozen", f"{node} has no quorum, and stops {effect.resource} in spite of {policy}")
+
+
+def _has_lost_provider(status: Cluster, resource: str) -> bool:
+    """Return whether something that the resource needs, directly or not, runs nowhere in the partition."""
+    needs = status.configuration.needs
+    ids = reachable_ids(
+        [status.configuration.resource_id(resource)],
+        lambda id: (first for need in needs[id] for first in need.providers),
+    )
+    return any(all(map(status.is_lost, nodes)) for nodes in map(status.active_nodes, ids[1:]))
 
 
 class MonitorChecker(Observer):

@@ -80,7 +80,8 @@ class _CauseSearch:
                 yield Exemption.RECORDED_FAILURE
         for rival in rival_instances(self._configuration, self._plan.initial_state, instance, role):
             history = cluster.histories.get(rival)
-            if history is not None and any(failure.record.is_probe for failure in history.failures):
+            records = [] if history is None else [failure.record for failure in history.failures]
+            if any(record.is_probe or record.operation == "stop" for record in records):
                 yield Exemption.POSSIBLE_RIVAL
 
     def _find_node_causes(self, instance: Instance) -> Iterator[Finding]:
@@ -105,6 +106,10 @@ class _CauseSearch:
                     nodes = [instance.node]
                 for node in nodes:
                     yield from self.find_causes(Instance(provider, node), need.provider_role)
+                if nodes and instance.node not in nodes and self._cluster.resources[provider].clone:
+                    spans = self._plan.spans_of(Instance(provider, instance.node), need.provider_role)
+                    if need.provider_role is Role.STARTED and any(span.opener for span in spans):
+                        yield Exemption.PROVIDER_ARRIVES
                 if not need.is_local and self._cluster.resources[instance.resource].clone:
                     if any(span.completer or span.closers for span in self._plan.spans[provider, need.provider_role]):
                         yield Exemption.NOT_INTERLEAVED

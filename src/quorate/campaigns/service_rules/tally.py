@@ -18,8 +18,9 @@ class Exemption(enum.Enum):
     UNNOTICED_LOSS = "What the instance needs has died, but the cluster did not know that when it made the plan."
     OUT_OF_REACH = "A node that stops its services without a plan cannot wait for a dependent on another node."
     FENCING_DISABLED = "With `stonith-enabled=false`, a dependent on a lost node counts as stopped."
-    POSSIBLE_RIVAL = "A probe has failed on another node, so the resource may be active there too."
+    POSSIBLE_RIVAL = "A probe or a stop has failed on another node, so the resource may be active there too."
     RECORDED_FAILURE = "The service runs, but one of its operations has failed or its result was lost."
+    PROVIDER_ARRIVES = "A service that is ordered after a clone restarts when that clone first starts on its node."
     NOT_INTERLEAVED = "Without `interleave`, a clone depends on every instance of the clone before it."
 
 
