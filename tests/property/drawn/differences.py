@@ -37,6 +37,7 @@ DIFFERENCES = (
         "possible-arrival",
         "A guest may reach its target before its source is fenced, or quorum is lost.",
         predicates.is_stop_of_possible_arrival,
+        restatements.show_arrivals_as_starts,
     ),
     Difference(
         "action-in-flight",
@@ -151,6 +152,24 @@ DIFFERENCES = (
         "rule-in-bundle",
         "Pacemaker can split a group, or demote an instance, that a rule admits to a bundle's nodes.",
         predicates.is_collective_on_bundle_node,
+        is_live_only=False,
+    ),
+    Difference(
+        "lost-provider",
+        "Pacemaker can leave a dependent running although the last instance beneath it stops.",
+        predicates.is_stop_without_provider,
+        is_live_only=False,
+    ),
+    Difference(
+        "equal-nodes",
+        "Nothing says which of two equal nodes is taken after another resource has found none.",
+        restate=restatements.break_ties_alike,
+        is_live_only=False,
+    ),
+    Difference(
+        "colocation-cycle",
+        "Colocations that form a cycle have no documented meaning.",
+        predicates.is_in_colocation_cycle,
         is_live_only=False,
     ),
     Difference(SCHEDULER_CRASH, "Pacemaker's scheduler fails an assertion, so only the checker judges the plan."),

@@ -6,6 +6,7 @@ from lxml import etree
 
 from quorate.campaigns.plan_checker import Dependency, Role, read_configuration
 from quorate.campaigns.plan_checker.configuration import reachable_ids
+from quorate.core.scheduler.constraints.colocations import this_with_colocations
 from quorate.core.scheduler.working_set import QuorumPolicy, Resource
 from quorate.core.scheduler.working_set.parts import assigned_nodes
 from tests.property.drawn.plans import ABSENT, Case, Deviation, Plan, Step
@@ -280,3 +281,30 @@ def is_collective_on_bundle_node(case: Case, deviation: Deviation) -> bool:
     if top is None or top.bundle is not None or not top.children:
         return False
     return any(node.is_bundle_node for node in assigned_nodes(top))
+
+
+def is_stop_without_provider(case: Case, deviation: Deviation) -> bool:
+    """Accept a stop above a provider that Pacemaker too stops on all its nodes, and starts nowhere."""
+    step = deviation.step
+    started = {other.resource for other in case.theirs if other.task in ("start", "migrate_from")}
+    return (deviation.kind, step.task) == ("extra", "stop") and any(
+        hosts and all(_has_steps(case.theirs, name, node, "stop") for node in hosts)
+        for name in set(_list_providers(case, [step.resource])) - started - {step.resource}
+        for hosts in [_list_hosts(case, step._replace(resource=name))]
+    )
+
+
+def is_in_colocation_cycle(case: Case, deviation: Deviation) -> bool:
+    """Accept other steps for a resource that is colocated with itself by way of others."""
+
+    def list_primaries(name: str) -> list[str]:
+        return [
+            colocation.primary.top_with_bundle.id for colocation in this_with_colocations(case.ws.resource_by_id[name])
+        ]
+
+    top = _find_top(case, deviation.step)
+    return (
+        deviation.kind != "unordered"
+        and top is not None
+        and top.id in reachable_ids(list_primaries(top.id), list_primaries)
+    )

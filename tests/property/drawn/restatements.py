@@ -12,7 +12,7 @@ from quorate.core.scheduler import unpack
 from quorate.core.scheduler.facts.operations import operation_parameters
 from quorate.core.scheduler.working_set import Role
 from quorate.model.cib.digests import parameters_digest
-from tests.property.drawn.plans import Case, without_live_marks
+from tests.property.drawn.plans import Case, Step, without_live_marks
 from tests.property.scheduler_helpers import NOW
 
 _LATEST_CALL = 100_000
@@ -151,11 +151,20 @@ def separate_clones(case: Case, cib: etree._Element) -> None:
 
 
 def forbid_deadlocked_migrations(case: Case, cib: etree._Element) -> None:
-    """Forbid the migration of a guest that starts after a clone's restart, if that is on its node or has begun."""
+    """Forbid the migration of a guest that starts after a clone's restart, if that is on its node, is
+    everywhere, or has begun.
+    """
     stopping = {step.resource for step in case.ours if step.task == "stop"}
     stopping |= {rsc.history_id for node in case.ws.nodes if node.unclean for rsc in node.running_resources}
     stopping &= set(cib.xpath("configuration//clone//primitive/@id"))
     begun = case.ws.cib.xpath("status//lrm_resource[*[@operation='stop'][@op-status='-1']]/@id")
+    lasting = {
+        rsc.history_id
+        for node in case.ws.nodes
+        for rsc in node.running_resources
+        if not node.unclean and Step(rsc.history_id, "stop", node.name) not in case.ours
+    }
+    begun += stopping - lasting
     for step, earlier_steps in case.ours.items():
         starts = (first for first in earlier_steps if first.task == "start" and first.resource in stopping)
         if step.task == "start" and any(first.node == step.node or first.resource in begun for first in starts):
@@ -175,3 +184,24 @@ def show_demotions_as_starts(case: Case, cib: etree._Element) -> None:
     """Both leave an instance unpromoted, but Pacemaker compares only the parameters of a start."""
     for record in cib.findall("status//lrm_rsc_op[@operation='demote'][@rc-code='0']"):
         _record_success(record, "start", int(record.get("call-id")))
+
+
+def break_ties_alike(case: Case, cib: etree._Element) -> None:
+    """Give one point to quorate's choice among equal nodes, if a resource or an instance has found no node."""
+    ws = case.ws
+    is_short = ws.placement_strategy != "default" and any(
+        rsc.utilization and rsc.assigned_node is None for rsc in ws.all_resources if not rsc.children
+    )
+    for top in ws.resources if is_short or ws.futile_bans else ():
+        rsc = top.children[0] if top.children else top
+        if top.clone is None and top.bundle is None and (node := rsc.assigned_node) is not None:
+            _add_constraint(cib, "rsc_location", {"rsc": top.id, "node": node.name, "score": "1"})
+
+
+def show_arrivals_as_starts(case: Case, cib: etree._Element) -> None:
+    """Show a `migrate_from` in flight as a start in flight, if its source has lost its history."""
+    for record in cib.findall("status//lrm_rsc_op[@operation='migrate_from'][@op-status='-1']"):
+        history = record.getparent()
+        if _find_history(cib, record.get("migrate_source"), history.get("id")) is None:
+            record.attrib.update({"operation": "start", "operation_key": f"{history.get('id')}_start_0"})
+            history[:] = [record]

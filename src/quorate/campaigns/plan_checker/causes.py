@@ -168,7 +168,7 @@ def judge_migration(plan: Plan, span: Span) -> Finding:
     if plan.is_migration_unconfirmed(id):
         return Unjudged.NEXT_PLAN
     for provider in (provider for need in cluster.configuration.needs[id] for provider in need.providers):
-        if plan.find_steps(provider, "stop") and plan.find_steps(provider, "start"):
+        if any(other.closers for other in plan.spans[provider, Role.STARTED]) and plan.find_steps(provider, "start"):
             return Exemption.PROVIDER_MOVES
     if id in cluster.migrations:
         return "is stopped and started again although its live migration is healthy"

@@ -2,7 +2,8 @@
 
 import pytest
 
-from quorate.core.replication.apply import apply_entry
+from quorate.core.quorum.conditions import Presence
+from quorate.core.replication.apply import apply_entry, mark_stopped
 from quorate.core.scheduler import schedule
 from quorate.model.entries import HistoryCleared
 from quorate.tools.explain.stopped import why_blocked
@@ -253,3 +254,28 @@ def test_a_guest_migrates_after_a_switchover_that_it_optionally_follows():
     cluster.set_on_node("n1", "standby", "on")
     calls = cluster.run()
     assert calls.index("db promote n2") < calls.index("vm migrate_to n1")
+
+
+def test_a_guest_stops_if_its_storage_restarts_on_all_nodes_but_its_target():
+    cluster = SteppedCluster(
+        layer("fs") + GUEST,
+        order("fs-clone", "vm") + location("fs-clone", "n2", "-INFINITY") + location("vm", "n1", 10),
+    )
+    cluster.run()
+    cluster.add("constraints", location("vm", "n2", 500))
+    cluster.add("primitive[@id='fs']", parameters("fs", device="new"))
+    calls = cluster.run()
+    assert (calls[0], calls[-1]) == ("vm stop n1", "vm start n2")
+
+
+@pytest.mark.parametrize("preferred", ["n2", "n3"])
+def test_an_arriving_guest_gets_no_second_copy_after_its_source_is_fenced(preferred):
+    cluster = SteppedCluster(GUEST)
+    cluster.run()
+    cluster.add("constraints", location("vm", "n2", 500))
+    cluster.run(until="begin vm migrate_from n2")
+    mark_stopped(cluster.state, "n1", Presence.DOWN)
+    cluster.add("constraints", location("vm", preferred, 900))
+    moves = {"n2": ["vm start n2"], "n3": ["vm stop n2", "vm start n3"]}
+    assert cluster.run() == ["vm migrate_from n2", *moves[preferred]]
+    assert cluster.run() == []

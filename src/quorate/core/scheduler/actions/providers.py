@@ -44,8 +44,8 @@ def settle_migrations(ws: WorkingSet) -> bool:
     """Resolve the migrations that cannot run as planned. Return whether a stop and a start now replace one of them.
 
     A provider clone that both stops and starts would stop after the migration and start before it, which is a cycle.
-    If no instance starts on the target, the migration need not wait. Otherwise it is called off. So is one whose
-    `migrate_to` is blocked, as by a restart of the connection to the target.
+    If an instance keeps running and none starts on the target, the migration need not wait. Otherwise it is called off.
+    So is one whose `migrate_to` is blocked, as by a restart of the connection to the target.
     """
     is_any_called_off = False
     for start in ws.actions:
@@ -56,10 +56,11 @@ def settle_migrations(ws: WorkingSet) -> bool:
             start.flags &= ~MIGRATABLE
             is_any_called_off = True
         for clone in _list_provider_clones(start.rsc):
-            clone_starts = _list_required(clone, "start")
-            if not clone_starts or not _list_required(clone, "stop"):
+            clone_starts, clone_stops = _list_required(clone, "start"), _list_required(clone, "stop")
+            if not clone_starts or not clone_stops:
                 continue
-            if any(clone_start.node is start.node for clone_start in clone_starts):
+            is_interrupted = {stop.node for stop in clone_stops}.issuperset(clone.running_on)
+            if is_interrupted or any(clone_start.node is start.node for clone_start in clone_starts):
                 start.flags &= ~MIGRATABLE
                 is_any_called_off = True
             for departure in departures:

@@ -67,6 +67,9 @@ def record_pending(ws: WorkingSet, rsc: Resource, node: Node, op: Operation) -> 
     pending_operations(ws).append(PendingOperation(rsc, node, op))
     if op.task == "migrate_to" and rsc.role is Role.UNKNOWN:  # The rest of the history has been cleared.
         set_active_role(rsc)
+    if op.task == "migrate_from" and not _has_departure_record(ws, op):
+        set_active_role(rsc)
+        rsc.start_pending = True  # Its dependents wait for a start, which follows the arrival.
     if op.task in ("monitor", "migrate_to", "migrate_from"):
         return False  # The state is unknown, or follows from the other history entries.
     if op.task == "stop" and node in rsc.dangling_migration_nodes and rsc.role is Role.STOPPED:
@@ -80,3 +83,10 @@ def record_pending(ws: WorkingSet, rsc: Resource, node: Node, op: Operation) -> 
     if op.task == "stop":
         rsc.migratable = False
     return op.task in UNDOING_TASKS
+
+
+def _has_departure_record(ws: WorkingSet, arrival: Operation) -> bool:
+    """Return whether the source still has its record of the migration. Its fencing or a refresh erases that."""
+    path = "status/node_state[@uname=$node]//lrm_resource[@id=$resource]/*[@operation='migrate_to']"
+    resource = str(arrival.xml.xpath("string(../@id)"))
+    return bool(ws.cib.xpath(path, node=arrival.xml.get("migrate_source", ""), resource=resource))
