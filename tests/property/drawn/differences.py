@@ -172,6 +172,12 @@ DIFFERENCES = (
         predicates.is_in_colocation_cycle,
         is_live_only=False,
     ),
+    Difference(
+        "blocked-rival",
+        "Pacemaker can move a healthy resource onto the node of a rival whose stop has failed.",
+        restate=restatements.ignore_blocked_rivals,
+        is_live_only=False,
+    ),
     Difference(SCHEDULER_CRASH, "Pacemaker's scheduler fails an assertion, so only the checker judges the plan."),
     Difference(
         "clone-ban",

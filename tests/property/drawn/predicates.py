@@ -143,6 +143,12 @@ def is_in_flight(case: Case, deviation: Deviation) -> bool:
         return any(pending) and not step.detail.startswith("pre ")
     if step.task in ("start", "monitor") and not case.ws.has_quorum:  # The start ends, although no plan adopts it.
         return _is_pending(case, step._replace(task="start"))
+    if step.task == "probe":  # Nothing runs yet in a container that is still starting.
+        connection = case.ws.node_by_name[step.node].remote_resource
+        container = connection and connection.container
+        return bool(container) and any(
+            _is_pending(case, Step(container.id, "start", node.name)) for node in case.ws.nodes
+        )
     if step.task == "notify" and _is_pending(case, step._replace(task="start")):
         return step.detail not in ("post running", "pre promote", "post promoted")
     return step.detail.startswith("pre ") and bool(pending) and all(pending)

@@ -90,7 +90,12 @@ def hold_promotions(case: Case, cib: etree._Element) -> None:
         return
     ws = unpack(case.ws.cib, NOW)
     for clone in (rsc for rsc in ws.resources if rsc.promotable):
-        holders = {node.name for rsc in clone.children if rsc.role is Role.PROMOTED for node in rsc.running_on}
+        holders = {
+            node.name
+            for rsc in clone.children
+            if rsc.role is Role.PROMOTED and not rsc.failed
+            for node in rsc.running_on
+        }
         for node in ws.nodes:
             if node.name not in holders:
                 _ban(cib, clone.id, node.name, role="Promoted")
@@ -205,3 +210,9 @@ def show_arrivals_as_starts(case: Case, cib: etree._Element) -> None:
         if _find_history(cib, record.get("migrate_source"), history.get("id")) is None:
             record.attrib.update({"operation": "start", "operation_key": f"{history.get('id')}_start_0"})
             history[:] = [record]
+
+
+def ignore_blocked_rivals(case: Case, cib: etree._Element) -> None:
+    for colocation in cib.xpath("configuration/constraints/rsc_colocation[@rsc][starts-with(@score, '-')]"):
+        if any(rsc.id == colocation.get("rsc") and rsc.blocked for rsc in case.ws.all_resources):
+            colocation.set("influence", "false")

@@ -114,7 +114,10 @@ def _is_bystander_of_restart(plan: Plan, provider: str, dependent: Instance) -> 
     is_restored = any(span.is_working and not span.closers for span in spans)
     return (
         is_restored
-        and _is_untouched(plan, dependent)
+        and all(
+            not span.closers and (span.opener is None or span.opener.is_in_flight)
+            for span in plan.spans_of(dependent, Role.STARTED)
+        )
         and all(span.instance.node != dependent.node or span.closers for span in spans)
     )
 

@@ -42,3 +42,18 @@ def test_a_failover_waits_for_the_probe(database):
     assert cluster.run() == []
     cluster.set_state("n3", join="member")
     assert cluster.run()[-2:] == ["db promote n2", "front start n2"]
+
+
+def test_a_dependent_leaves_a_failed_instance_whose_new_promotion_has_to_wait(database):
+    resources = clone("ms", database, promotable="true", promoted_max=2) + primitive("front")
+    cluster = SteppedCluster(resources, on_top_of("ms", "front", "promote", "Promoted"))
+    for node in ("n1", "n2"):
+        cluster.set_on_node(node, "master-db", 10)
+    assert "front start n1" in cluster.run()
+    cluster.add(
+        "primitive[@id='db']", '<operations><op id="m" name="monitor" interval="9s" role="Promoted"/></operations>'
+    )
+    cluster.fail("db_monitor_9000", "n1")
+    cluster.remove("node_state[@uname='n3']/lrm")
+    cluster.set_state("n3", join="pending")
+    assert "front start n1" not in cluster.run()

@@ -279,3 +279,12 @@ def test_an_arriving_guest_gets_no_second_copy_after_its_source_is_fenced(prefer
     moves = {"n2": ["vm start n2"], "n3": ["vm stop n2", "vm start n3"]}
     assert cluster.run() == ["vm migrate_from n2", *moves[preferred]]
     assert cluster.run() == []
+
+
+def test_nothing_moves_to_make_room_for_a_rival_that_failed_to_stop():
+    apart = '<rsc_colocation id="apart" rsc="test" with-rsc="db" score="-INFINITY"/>'
+    cluster = SteppedCluster(primitive("db") + primitive("test"), apart + location("test", "n3", "-INFINITY"))
+    assert sorted(cluster.run()) == ["db start n1", "test start n2"]
+    cluster.add("primitive[@id='test']", parameters("test", port="81"))
+    cluster.fail("test_stop_0", "n2")
+    assert cluster.run() == []

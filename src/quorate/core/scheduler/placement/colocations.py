@@ -222,9 +222,9 @@ def _can_displace_primary(constraint: Colocation, score: int) -> bool:
     score.
 
     Moving the primary there makes room for the dependent. That is done only if the dependent has a single allowed node
-    left and the score outweighs the primary's stickiness.
+    left and the score outweighs the primary's stickiness. A blocked dependent cannot use the room.
     """
-    if constraint.primary.stickiness >= -score or not has_influence(constraint):
+    if constraint.primary.stickiness >= -score or constraint.dependent.blocked or not has_influence(constraint):
         return False
     return sum(allowed >= 0 for allowed in constraint.dependent.allowed_node_scores.values()) == 1
 

@@ -78,7 +78,7 @@ def _is_promotion_premature(clone: Resource) -> bool:
     monitors = (action for part in parts for action in part.actions_by_task.get("monitor", ()))
     return (
         any(part.role is Role.PROMOTED for part in parts)
-        and any(part.role < part.next_role == Role.PROMOTED for part in parts)
+        and any(part.next_role is Role.PROMOTED and (part.failed or part.role < Role.PROMOTED) for part in parts)
         and any(action.node is not None and action.node.pending and action.key.endswith("_0") for action in monitors)
     )
 

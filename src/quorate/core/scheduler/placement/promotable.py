@@ -24,7 +24,7 @@ from ..facts.activity import set_next_role
 from ..facts.failcounts import strip_instance_number
 from ..facts.nodes import is_quorate_cib
 from ..working_set import CloneInfo, Colocation, Node, QuorumPolicy, Resource, Role, WorkingSet
-from ..working_set.parts import is_blocked, sole_node
+from ..working_set.parts import is_blocked, primitives_below, sole_node
 from ..working_set.reasons import Cause, Reason
 from . import assignment
 from .colocations import (
@@ -177,7 +177,8 @@ def choose_promoted_instances(ws: WorkingSet, clone: Resource) -> None:
         is_eligible = node is not None and instance.promotion_rank >= 0 and has_slot
         if is_eligible:
             is_promoted = _highest_role(instance, True) is Role.PROMOTED
-            is_held = is_promotion_held(ws, clone, is_promoted=is_promoted)
+            is_failed = any(part.failed for part in primitives_below(instance))
+            is_held = is_promotion_held(ws, clone, is_promoted=is_promoted and not is_failed)
             is_eligible = not is_held and (is_promoted or not has_unknown_role)
         if node is None or not is_eligible or not _can_promote(instance, clone, slots) or _is_frozen(ws, instance):
             _set_instance_role(instance, Role.UNPROMOTED, "not chosen for promotion")
