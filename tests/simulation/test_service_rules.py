@@ -12,6 +12,7 @@ from quorate.campaigns.daily.run import SimulatedDay
 from quorate.campaigns.service_rules import ServiceChecker
 from quorate.core import effects as fx
 from quorate.model.graph import Graph
+from quorate.model.ids import SECOND
 from quorate.simulation import idle
 from quorate.simulation.world import Violation
 
@@ -143,8 +144,16 @@ def test_the_run_time_rules_alone_catch_a_mutant(name, code):
 
 
 def test_a_clone_that_starts_on_the_node_of_its_dependent_is_a_cause():
-    outcome = run_seed(9000092, run_crm, ())
-    assert outcome.violation == "" and outcome.tally.counts["run time, exceptions"]["provider-arrives"]
+    xml = format_primitive("store", "Service") + format_primitive("shop", "Service")
+    constraints = (
+        '<rsc_order id="order" first="store" then="shop"/><rsc_location id="home" rsc="shop" node="n3" score="500"/>'
+    )
+    piece = ConfigurationPiece(id="shop", xml=xml, constraints=constraints)
+    day = SimulatedDay(1, run_crm, fixed_cib=format_cib(["n1", "n2", "n3"], [piece], {}, 100))
+    day._start_cluster()
+    assert day.crm("-F configure clone stores store") == 0
+    day.cluster.world.run_until(day.cluster.world.now + 30 * SECOND)
+    assert day.outcome.tally.counts["run time, exceptions"]["provider-arrives"]
 
 
 def test_the_report_counts_what_was_judged_and_what_was_not(capsys):
