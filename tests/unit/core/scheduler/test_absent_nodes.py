@@ -80,6 +80,14 @@ def test_a_provider_that_is_stopping_on_a_joining_node_lets_nothing_start():
     assert cluster.plan().find("shop_start_0") is None
 
 
+def test_an_arriving_guest_waits_for_storage_that_is_found_stopped_on_its_target():
+    cluster = begin_migration()
+    cluster.add("resources", clone("disks", primitive("disk")))
+    cluster.add("constraints", '<rsc_order id="order" first="disks" then="vm"/>')
+    plan = cluster.plan()
+    assert plan.get("disks_running_0").id in plan.inputs[plan.get("vm_migrate_from_0", "n2").id]
+
+
 def test_a_frozen_partition_does_not_start_a_service_whose_probe_has_failed():
     cluster = SteppedCluster(primitive("app") + device("power"), stonith_enabled="true", no_quorum_policy="freeze")
     for node in ("n2", "n3"):

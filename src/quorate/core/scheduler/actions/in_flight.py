@@ -120,9 +120,19 @@ def adopt_in_flight(ws: WorkingSet) -> None:
         action = _matching_action(pending)
         if action is not None:
             adopted[action.id] = pending.op.xml.get("transition-key") or ""
+            if action.task == "migrate_to":
+                _order_arrival_after_providers(pending.rsc, action)
     for pending in pending_operations(ws):
         if pending.op.task == "promote" and (clone := pending.rsc.enclosing_clone) is not None:
             _order_after_adopted_promotions(adopted, _primitive_actions(clone, "promote"))
+
+
+def _order_arrival_after_providers(rsc: Resource, departure: Action) -> None:
+    """Let `migrate_from` wait for what the guest needs, because a `migrate_to` in flight can no longer wait for it."""
+    for arrival in rsc.actions_by_task.get("migrate_from", ()):
+        for relation in departure.before:
+            if relation.flags and relation.action.task in ("start", "running") and relation.action.rsc is not rsc:
+                order_actions(relation.action, arrival, relation.flags)
 
 
 def _order_after_adopted_promotions(adopted: dict[int, str], promotions: list[Action]) -> None:
