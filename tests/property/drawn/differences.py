@@ -178,6 +178,12 @@ DIFFERENCES = (
         restate=restatements.ignore_blocked_rivals,
         is_live_only=False,
     ),
+    Difference(
+        "skipped-step",
+        "Pacemaker can promote an instance that it has not started, or stop one that it has not demoted.",
+        predicates.is_skipped_step,
+        is_live_only=False,
+    ),
     Difference(SCHEDULER_CRASH, "Pacemaker's scheduler fails an assertion, so only the checker judges the plan."),
     Difference(
         "clone-ban",

@@ -314,3 +314,11 @@ def is_in_colocation_cycle(case: Case, deviation: Deviation) -> bool:
         and top is not None
         and top.id in reachable_ids(list_primaries(top.id), list_primaries)
     )
+
+
+def is_skipped_step(case: Case, deviation: Deviation) -> bool:
+    """Accept the start that Pacemaker omits before a promotion, and the demotion that it omits before a stop."""
+    step = deviation.step
+    is_running = step.node in _list_hosts(case, step)
+    following_task = {("start", False): "promote", ("demote", True): "stop"}.get((step.task, is_running))
+    return deviation.kind == "extra" and Step(step.resource, following_task, step.node) in case.theirs

@@ -207,7 +207,8 @@ def show_arrivals_as_starts(case: Case, cib: etree._Element) -> None:
     """Show a `migrate_from` in flight as a start in flight, if its source has lost its history."""
     for record in cib.findall("status//lrm_rsc_op[@operation='migrate_from'][@op-status='-1']"):
         history = record.getparent()
-        if _find_history(cib, record.get("migrate_source"), history.get("id")) is None:
+        source = case.ws.node_by_name[record.get("migrate_source")]
+        if _find_history(cib, source.name, history.get("id")) is None or not (source.online or case.ws.fencing_enabled):
             record.attrib.update({"operation": "start", "operation_key": f"{history.get('id')}_start_0"})
             history[:] = [record]
 

@@ -55,6 +55,8 @@ def _needs_recovery(plan: Plan, span: Span) -> bool:
     cluster, instance = plan.cluster, span.instance
     resource, migration = cluster.resources[instance.resource], cluster.migrations.get(instance.resource)
     ends = [instance] if migration is None else [instance, migration.source, migration.target]
+    if resource.is_connection and cluster.has_broken_connection(resource.id):
+        return True
     for end in ends:
         history = cluster.histories.get(end)
         if plan.is_doomed(end.node) or cluster.nodes[end.node].presence is Presence.OFFLINE:
@@ -67,6 +69,9 @@ def _needs_recovery(plan: Plan, span: Span) -> bool:
         rival not in ends for rival in rival_instances(cluster.configuration, plan.initial_state, instance, span.role)
     ):
         return True
+    starts = plan.find_steps(resource.id, "start") if resource.limit(Role.STARTED) == 1 else []
+    if any(step.is_in_flight and step.instance != instance for step in starts):
+        return True  # A second copy is starting, as after a split without fencing.
     if migration is not None and (arrival := cluster.histories.get(migration.target)) is not None:
         if arrival.pending is not None and arrival.pending.operation == "stop":
             return True  # An earlier plan has given the migration up.

@@ -13,6 +13,7 @@ from quorate.model.cib.document import Element
 from quorate.model.cib.holdings import ARRIVING_FROM_ATTRIBUTE, HOLDING_ATTRIBUTE, RETURN_AWAITED_ATTRIBUTE
 from quorate.model.cib.resolved import Resolver, builtin_node_attributes
 from quorate.model.cib.update_marks import drained_node
+from quorate.model.return_codes import OP_STATUS_NOT_CONNECTED
 from quorate.model.values import is_true
 
 from .configuration import read_configuration
@@ -121,6 +122,15 @@ class Cluster:
     def is_lost(self, node: str) -> bool:
         return self.nodes[node].presence is Presence.LOST
 
+    def has_broken_connection(self, node: str) -> bool:
+        """Return whether an operation could not reach this remote node. The connection's monitor reports that later."""
+        failures = (history.failure for instance, history in self.histories.items() if instance.node == node)
+        return any(failure is not None and failure.record.status == OP_STATUS_NOT_CONNECTED for failure in failures)
+
+    def is_idle(self, node: Node) -> bool:
+        """Return whether the node's history shows nothing active."""
+        return all(history.role is None for _, history in self._parse_histories(node))
+
     def _read_nodes(self) -> dict[str, Node]:
         entries = {entry.get("uname", ""): entry for entry in self.cib.iterfind("configuration/nodes/node")}
         states = {state.get("uname", ""): state for state in self.cib.iterfind("status/node_state")}
@@ -175,8 +185,7 @@ class Cluster:
         may_run = self.options.stonith_enabled and not is_fenced
         if not self.active_nodes(node.name):
             is_off = not carriers if node.container else not may_run
-            is_idle = all(history.role is None for _, history in self._parse_histories(node))
-            return Presence.OFFLINE if is_off or is_idle else Presence.LOST
+            return Presence.OFFLINE if is_off or self.is_idle(node) else Presence.LOST
         for carrier in carriers:
             if self.histories[carrier].has_failed or (
                 carrier.resource == node.container and self.is_lost(carrier.node)

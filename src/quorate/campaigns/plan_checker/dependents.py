@@ -20,10 +20,17 @@ def check_dependents(plan: Plan, verdict: Verdict) -> None:
             dependents = active_dependents(plan.cluster.configuration, During(plan, step), span.instance, span.role)
             if step is span.opener:
                 dependents = [other for other in dependents if _is_untouched(plan, other)]
+                dependents = [other for other in dependents if not _arrives_after(plan, other, step)]
             for finding in [judge_dependent(plan, step, dependent) for dependent in dependents] or [None]:
                 verdict.record(Rule.DEPENDENTS, span.instance, finding)
             if step.operation in ROLE_LEFT_BY and span.instance.resource in plan.cluster.nodes and span.is_working:
                 verdict.record(Rule.DEPENDENTS, span.instance, _judge_disconnection(plan, step))
+
+
+def _arrives_after(plan: Plan, guest: Instance, step: Step) -> bool:
+    """Return whether the guest is already migrating to its node, and is taken over there only after the step."""
+    arrivals = plan.find_steps(guest.resource, "migrate_from", node=guest.node)
+    return any(plan.is_before(step, arrival) for arrival in arrivals)
 
 
 def _is_untouched(plan: Plan, instance: Instance) -> bool:
@@ -43,7 +50,9 @@ def judge_dependent(plan: Plan, step: Step, dependent: Instance) -> Finding:
     if plan.is_doomed(dependent.node) and resource is not None and not resource.needs_fencing:
         return Exemption.NO_FENCING_REQUIRED
     if not plan.cluster.has_quorum and (
-        plan.cluster.is_lost(dependent.node) or _has_failed_stop(plan, dependent) or _cannot_stop(plan, dependent)
+        _is_out_of_reach(plan.cluster, dependent.node)
+        or _has_failed_stop(plan, dependent)
+        or _cannot_stop(plan, dependent)
     ):
         return Exemption.STOP_WITHOUT_QUORUM
     if step.operation in ("promote", "demote") and _is_bystander_of_promotion(plan, step.instance.resource, dependent):
@@ -76,6 +85,12 @@ def is_reset_with_container(plan: Plan, instance: Instance) -> bool:
     if guest is None or not guest.container:
         return False
     return _has_failed_stop(plan, instance) and bool(plan.find_steps(guest.container, "stop"))
+
+
+def _is_out_of_reach(cluster: Cluster, node: str) -> bool:
+    """Return whether the node is lost, or the node that holds the connection to it."""
+    hosts = cluster.active_nodes(node) if cluster.nodes[node].is_remote else []
+    return any(map(cluster.is_lost, (node, *hosts)))
 
 
 def _has_failed_stop(plan: Plan, instance: Instance) -> bool:
@@ -160,6 +175,8 @@ def _judge_disconnection(plan: Plan, step: Step) -> Finding:
     """Everything on a remote or guest node depends on the connection to it."""
     node = plan.cluster.nodes[step.instance.resource]
     if not node.is_remote or During(plan, step).ready_nodes(node.name, Role.STARTED):
+        return None
+    if plan.cluster.has_broken_connection(node.name):
         return None
     for span in plan.all_spans():
         if span.instance.node == node.name and plan.may_overlap(span, step) and not plan.is_doomed(node.name):

@@ -89,6 +89,8 @@ def _has_doomed_carrier(plan: Plan, name: str) -> bool:
     if node.container and not plan.cluster.active_nodes(node.container):
         return True
     if node.is_remote and node.presence is Presence.OFFLINE:
+        if node.state is None and plan.cluster.options.startup_fencing and not plan.find_steps(name, "start"):
+            return True  # It has never been seen, and no node can connect to it.
         return any(history.failures for history in plan.cluster.histories_of(name).values())
     if not node.is_remote or not any(map(plan.is_doomed, plan.cluster.active_nodes(node.container or name))):
         return False

@@ -198,6 +198,7 @@ class Plan:
             span.completer, span.is_working = step, True
             if operation == "start":
                 span.origin = None
+                self._regain_remote_node(step)
         elif operation == "migrate_to" and step.target in self.cluster.nodes:
             if step.is_in_flight and self.cluster.nodes[step.target].presence is Presence.OFFLINE:
                 return  # Nothing arrives on a node that is off.
@@ -223,6 +224,15 @@ class Plan:
             for span in self.all_spans():
                 if span.instance.node in names:
                     span.closers.append(step)
+
+    def _regain_remote_node(self, start: Step) -> None:
+        """Count the healthy services of a lost remote node as ready again, if this start reconnects it unfenced."""
+        node = self.cluster.nodes.get(start.instance.resource)
+        if node is None or not node.is_remote or node.container or node.presence is not Presence.LOST:
+            return
+        for span in self.all_spans():
+            if span.instance.node == node.name and not span.closers and not self.cluster.has_failure(span.instance):
+                span.completer, span.is_working = start, True
 
     def _current_state(self) -> State:
         phases = {}

@@ -74,6 +74,8 @@ def _is_waiting(plan: Plan) -> bool:
         if node.is_remote and cluster.is_live and not cluster.options.stonith_enabled:
             if any(history.has_failed for history in cluster.histories_of(node.name).values()):
                 return True  # Without fencing, only a new connection shows what the node runs.
+            if cluster.options.have_watchdog and node.presence is Presence.OFFLINE and not cluster.is_idle(node):
+                return True  # No watchdog proves that a remote node has stopped its services.
         if has_fencing_cause(cluster, node.name) and not plan.find_steps("", "fence", node=node.name):
             return True
     return bool(plan.external_steps) or any(history.is_in_doubt for history in cluster.histories.values())

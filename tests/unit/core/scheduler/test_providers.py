@@ -269,12 +269,15 @@ def test_a_guest_stops_if_its_storage_restarts_on_all_nodes_but_its_target():
 
 
 @pytest.mark.parametrize("preferred", ["n2", "n3"])
-def test_an_arriving_guest_gets_no_second_copy_after_its_source_is_fenced(preferred):
+@pytest.mark.parametrize("is_fenced", [True, False])
+def test_an_arriving_guest_gets_no_second_copy_after_its_source_is_gone(preferred, is_fenced):
     cluster = SteppedCluster(GUEST)
     cluster.run()
     cluster.add("constraints", location("vm", "n2", 500))
     cluster.run(until="begin vm migrate_from n2")
-    mark_stopped(cluster.state, "n1", Presence.DOWN)
+    cluster.set_state("n1", in_ccm="false", crmd="offline", join="down")
+    if is_fenced:
+        mark_stopped(cluster.state, "n1", Presence.DOWN)
     cluster.add("constraints", location("vm", preferred, 900))
     moves = {"n2": ["vm start n2"], "n3": ["vm stop n2", "vm start n3"]}
     assert cluster.run() == ["vm migrate_from n2", *moves[preferred]]
@@ -288,3 +291,15 @@ def test_nothing_moves_to_make_room_for_a_rival_that_failed_to_stop():
     cluster.add("primitive[@id='test']", parameters("test", port="81"))
     cluster.fail("test_stop_0", "n2")
     assert cluster.run() == []
+
+
+def test_a_stop_on_a_guest_node_waits_for_a_connection_that_is_starting():
+    cluster = SteppedCluster(
+        primitive("vm", meta("vm", remote_node="inner")) + primitive("app"), location("app", "inner", 50)
+    )
+    assert "app start inner" in cluster.run()
+    cluster.run()
+    cluster.remove("node_state[@uname='n1']//lrm_resource[@id='inner']")
+    cluster.run(until="begin inner start n1")
+    cluster.add("primitive[@id='app']", parameters("app", port="81"))
+    assert cluster.run() == ["inner start n1", "app stop inner", "app start inner"]

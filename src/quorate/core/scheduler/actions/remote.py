@@ -14,6 +14,7 @@ from quorate.model.sentences import say
 from ..constraints.orders import add_ordering
 from ..facts.activity import is_awaited_remote
 from ..facts.fencing import fence_node
+from ..facts.in_flight import pending_operations
 from ..facts.nodes import is_quorate_cib
 from ..working_set import Action, Node, Resource, Role, WorkingSet
 from ..working_set.actions import cluster_action, find_action, op_key
@@ -130,7 +131,11 @@ def _order_guest_action(ws: WorkingSet, action: Action, node: Node, connection: 
         _order_start_then_action(ws, container, action, FIRST_IMPLIES_THEN)
         _order_start_then_action(ws, connection, action, 0)
     elif action.task in _STOP_LIKE_TASKS or action.task == "demote":
-        if not container.failed:
+        if any(
+            each.rsc is connection and each.is_reverted and each.op.task == "start" for each in pending_operations(ws)
+        ):
+            _order_start_then_action(ws, connection, action, 0)
+        elif not container.failed:
             _order_action_then_stop(ws, action, connection, 0)
     elif _is_recurring(action):
         if action.task != "cancel":

@@ -86,7 +86,13 @@ def record_pending(ws: WorkingSet, rsc: Resource, node: Node, op: Operation) -> 
 
 
 def _has_departure_record(ws: WorkingSet, arrival: Operation) -> bool:
-    """Return whether the source still has its record of the migration. Its fencing or a refresh erases that."""
+    """Return whether the source still has its record of the migration. Its fencing or a refresh erases that.
+
+    Without fencing, the records of a lost source are not read.
+    """
+    source = ws.node_by_name.get(arrival.xml.get("migrate_source", ""))
+    if source is None or not (source.online or source.is_remote_or_guest or ws.fencing_enabled):
+        return False
     path = "status/node_state[@uname=$node]//lrm_resource[@id=$resource]/*[@operation='migrate_to']"
     resource = str(arrival.xml.xpath("string(../@id)"))
-    return bool(ws.cib.xpath(path, node=arrival.xml.get("migrate_source", ""), resource=resource))
+    return bool(ws.cib.xpath(path, node=source.name, resource=resource))
