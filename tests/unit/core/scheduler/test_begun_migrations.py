@@ -198,3 +198,15 @@ def test_a_partition_without_quorum_stops_the_guest_at_both_ends(moment):
     if moment == MOMENTS[0]:  # The result of migrate_to causes another plan.
         calls += cluster.run()
     assert {"vm stop n1", "vm stop n2"} <= set(calls)
+
+
+def test_a_target_without_quorum_stops_the_guest_while_its_source_is_awaited(moment):
+    cluster = SteppedCluster(guest() + device("power"), stonith_enabled="true")
+    cluster.run()
+    migrate(cluster, moment)
+    for node in ("n1", "n3"):
+        cluster.set_state(node, in_ccm="false", crmd="offline", join="down", **{"return-awaited": "true"})
+    cluster.state.cib.root.attrib.update({"have-quorum": "0", "dc-uuid": "2"})
+    assert [(action.key, action.node) for action in cluster.plan().actions if action.resource != "power"] == [
+        ("vm_stop_0", "n2")
+    ]

@@ -18,7 +18,18 @@ from __future__ import annotations
 from quorate.model.sentences import say
 from quorate.model.values import INFINITY, add_scores
 
-from ..working_set import Discovery, MultipleActive, Node, OnFail, Requires, Resource, ResourceVariant, Role, WorkingSet
+from ..working_set import (
+    Discovery,
+    MultipleActive,
+    Node,
+    OnFail,
+    QuorumPolicy,
+    Requires,
+    Resource,
+    ResourceVariant,
+    Role,
+    WorkingSet,
+)
 from ..working_set.reasons import Cause, Reason
 from .fencing import fence_node
 from .nodes import is_guest_being_probed, is_guest_migrating, is_quorate_cib
@@ -44,6 +55,14 @@ def _is_unfenceable_guest(ws: WorkingSet, node: Node) -> bool:
     return any(not host.unclean for host in container.running_on)
 
 
+def _must_stop_on_target(ws: WorkingSet, rsc: Resource, source: Node) -> bool:
+    """Return whether the source has sent the guest into this partition, which must stop it for lack of quorum."""
+    if ws.has_quorum or ws.quorum_policy in (QuorumPolicy.IGNORE, QuorumPolicy.FREEZE):
+        return False
+    targets = {op.xml.get("migrate_target") for op in rsc.operations if op.node is source and op.task == "migrate_to"}
+    return any(node.online and node.name in targets for node in ws.nodes)
+
+
 def apply_history(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail) -> None:
     """Update the working set from one resource's history on one node. `on_fail` is the most severe recovery that its
     failures require.
@@ -67,7 +86,7 @@ def apply_history(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail) ->
         elif node.is_guest:
             rsc.mark_failed()
             fence_node(ws, node, reason)
-        elif node.index in ws.stage_cache.get("awaited", ()):
+        elif node.index in ws.stage_cache.get("awaited", ()) and not _must_stop_on_target(ws, rsc, node):
             # The node may be about to return, so the resource is not moved. This includes fence devices, because any
             # node can use a fence device no matter where the device's resource runs.
             rsc.mark_blocked()
