@@ -18,32 +18,55 @@ from typing import TypeVar
 from quorate.host import clock
 
 PATIENCE_SECONDS = 120.0  # also the timeout for commands and processes that should exit by themselves
+LONGEST_PAUSE_SECONDS = 1.0
 
 T = TypeVar("T")
 
 
-def until(ready: Callable[[], T], explain: Callable[[], object] | object = "", *, pause: float = 0.02) -> T:
-    """Poll `ready` and return its first true result. `explain` is the failure message, or a function that builds it."""
-    deadline = clock.now() + int(PATIENCE_SECONDS * 1e9)
+def until(
+    ready: Callable[[], T],
+    explain: Callable[[], object] | object = "",
+    *,
+    pause: float = 0.02,
+    seconds: float = PATIENCE_SECONDS,
+) -> T:
+    """Poll `ready` for up to `seconds`, and return its first true result.
+
+    `explain` is the failure message, or a function that builds it. `pause` is the shortest pause between two polls.
+    """
+    began = polled_at = clock.now()
     while not (answer := ready()):
-        if clock.now() > deadline:
-            raise AssertionError(
-                f"not so after {PATIENCE_SECONDS:.0f} s: {explain() if callable(explain) else explain}"
-            )
-        time.sleep(pause)
+        time.sleep(max(pause, _back_off(began, polled_at, seconds, explain)))
+        polled_at = clock.now()
     return answer
 
 
-async def come(ready: Callable[[], T], explain: Callable[[], object] | object = "", *, pause: float = 0.01) -> T:
+async def async_until(
+    ready: Callable[[], T],
+    explain: Callable[[], object] | object = "",
+    *,
+    pause: float = 0.01,
+    seconds: float = PATIENCE_SECONDS,
+) -> T:
     """Poll like `until`, without blocking the event loop."""
-    deadline = clock.now() + int(PATIENCE_SECONDS * 1e9)
+    began = polled_at = clock.now()
     while not (answer := ready()):
-        if clock.now() > deadline:
-            raise AssertionError(
-                f"not so after {PATIENCE_SECONDS:.0f} s: {explain() if callable(explain) else explain}"
-            )
-        await asyncio.sleep(pause)
+        await asyncio.sleep(max(pause, _back_off(began, polled_at, seconds, explain)))
+        polled_at = clock.now()
     return answer
+
+
+def _back_off(began: int, polled_at: int, seconds: float, explain: Callable[[], object] | object) -> float:
+    """Return the seconds to pause after a poll that failed, or raise AssertionError if the time is up.
+
+    The pause grows to a tenth of the time waited, but not beyond ten times what the poll took. Polls that start a
+    command thus leave the CPU to the cluster, and cheap ones still see a state that passes quickly.
+    """
+    now = clock.now()
+    waited_s, poll_s = (now - began) / 1e9, (now - polled_at) / 1e9
+    if waited_s > seconds:
+        raise AssertionError(f"timed out after {seconds:.0f} s: {explain() if callable(explain) else explain}")
+    return min(waited_s / 10, poll_s * 10, LONGEST_PAUSE_SECONDS)
 
 
 def growing(timeout_ms: int) -> Iterator[int]:

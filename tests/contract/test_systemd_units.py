@@ -15,7 +15,7 @@ import pytest
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.agents import AgentRunner, AgentSettings
-from tests.waiting import come, growing
+from tests.waiting import async_until, growing
 
 from .systemd_stand_in import Daemon, StandIn, Unit
 
@@ -211,7 +211,7 @@ def test_units_that_start_together_share_a_daemon_reload(rig: SystemdRig) -> Non
         for number in range(8):
             rig.begin("start", f"u{number}")
         assert [(await rig.end()).rc for _ in range(8)] == [0] * 8
-        await come(lambda: "Reload" in rig.systemd.calls)
+        await async_until(lambda: "Reload" in rig.systemd.calls)
         await asyncio.sleep(0.5)
         assert 1 <= rig.systemd.calls.count("Reload") <= 3
 

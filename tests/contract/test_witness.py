@@ -25,7 +25,7 @@ from quorate.host.arbiters.witness import Driver, NodeFacts
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Operation, Question, Verdict
 from tests.ports import free_port
 from tests.unit.host.arbiters.surroundings import surroundings
-from tests.waiting import PATIENCE_SECONDS, come, make_punctual, until
+from tests.waiting import PATIENCE_SECONDS, async_until, make_punctual, until
 
 from .lock_service import write_certificate
 
@@ -187,7 +187,7 @@ def test_exactly_one_partition_wins_and_the_loser_is_powered_off(service: Servic
             lost, won = await contest(one, two)
             assert (lost.verdict, won.verdict) == (Verdict.HELD, Verdict.GRANTED)  # n2 runs the services
             assert won.token > 0 and won.holder == "n2"
-            await come(service.switched)
+            await async_until(service.switched)
             assert service.switched() == ["reboot n1"]
             renewed = await two.ask(question("n2", Operation.RENEW, token=won.token))
             assert (renewed.verdict, renewed.token) == (Verdict.GRANTED, won.token)
@@ -273,13 +273,13 @@ def test_a_failed_fencing_is_retried_while_the_grant_lasts(service: Service) -> 
             await one._send_state(NodeFacts(members=("n1", "n2"), active_resources=1))
             await two._send_state(NodeFacts(members=("n1", "n2")))
             won, _ = await contest(one, two)
-            await come(lambda: "cut-failed" in service.log(), service.log)
+            await async_until(lambda: "cut-failed" in service.log(), service.log)
             assert service.switched() == ["reboot n2"]
             failed = service.fence("n1", "off", "n2")
             assert failed.returncode == 1 and "fence_fake off: exit 1" in failed.stderr
             (service.directory / "broken").unlink()
             await one.ask(question("n1", Operation.RENEW, token=won.token))
-            await come((service.directory / "off-n2").exists, service.switched)
+            await async_until((service.directory / "off-n2").exists, service.switched)
             assert service.switched() == ["reboot n2", "off n2", "reboot n2"]
             assert service.fence("n1", "status", "n2").returncode == 2
 

@@ -11,7 +11,7 @@ import pytest
 from quorate.host.linux.accounts import DirectoryUnavailable, NoSuchUser, groups_of, name_of
 from quorate.peer_requests.visitors import judge
 from quorate.peer_requests.visitors.judge import CACHE_FALLBACK_NS, LOOKUP_INTERVAL_NS, UserGroupCache
-from tests.waiting import come
+from tests.waiting import async_until
 
 
 class Directory:
@@ -76,7 +76,7 @@ def test_a_directory_that_hangs_is_asked_once_and_holds_up_nobody_else(monkeypat
         assert {type(result) for result in await asyncio.gather(*lookups, return_exceptions=True)} == {
             DirectoryUnavailable
         }
-        assert await come(lambda: directory.asked) == 1
+        assert await async_until(lambda: directory.asked) == 1
         assert await directory.accounts.groups_of("root") == () and await directory.accounts.groups_of("12345") == ()
         never.set()
         while directory.accounts._lookups:

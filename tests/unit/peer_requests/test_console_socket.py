@@ -26,7 +26,7 @@ from quorate.model.state.console import ApiToken, Book
 from tests.unit.console.standing import BEGAN, Standing, cluster
 from tests.unit.console.visiting import Courier
 from tests.unit.core.manager.arbitration_inputs_helpers import PERSON
-from tests.waiting import come
+from tests.waiting import async_until
 
 NEW = b'<primitive id="new" class="ocf" provider="heartbeat" type="anything"/>'
 ADDED = protocol.CibChange(
@@ -315,7 +315,7 @@ def test_console_requests_cannot_exhaust_memory(tmp_path: Path, monkeypatch: pyt
         for _, writer in connections:
             writer.write(half)
         reads = [asyncio.create_task(reader.read(1)) for reader, _ in connections]
-        await come(lambda: sum(read.done() for read in reads) >= 2)
+        await async_until(lambda: sum(read.done() for read in reads) >= 2)
         ended = await asyncio.wait(reads, timeout=0.5)
         assert [len(tasks) for tasks in ended] == [2, 3], "there is room for three"
         assert isinstance(await courier.ask(protocol.StatusQuery(serial=1)), protocol.StatusReply)

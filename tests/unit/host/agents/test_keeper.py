@@ -19,7 +19,7 @@ from quorate.host.services import lifecycle, survey
 from quorate.host.services.clearing import ProcessCleanup
 from quorate.host.services.groups import CgroupsUnavailable, Groups
 from quorate.host.services.processes import Process, program_of
-from tests.waiting import come, until
+from tests.waiting import async_until, until
 
 from .conftest import AgentRig, agent
 from .keeper_helpers import is_gone, needs_groups
@@ -160,7 +160,7 @@ def test_processes_left_by_a_killed_start_are_still_tracked(daemon: AgentRig) ->
     daemon.ocf(f"case $1 in start) {sys.executable} daemon.py pids; sleep 600;; {STOP} esac")
 
     async def kill_when_it_runs(runner: object) -> None:
-        await come(lambda: len(pids(daemon)) == 3)
+        await async_until(lambda: len(pids(daemon)) == 3)
         runner.perform(fx.KillAgent(key="k"))  # type: ignore[attr-defined]
 
     assert daemon.exited(agent("start"), after=kill_when_it_runs).killed

@@ -23,7 +23,7 @@ from quorate.host.agents.ledger import ActionLedger
 from quorate.host.services import keeper_copy, keeper_program
 from quorate.host.services.processes import children
 from quorate.model.return_codes import OCF_REFUSED
-from tests.waiting import PATIENCE_SECONDS, come, growing, until
+from tests.waiting import PATIENCE_SECONDS, async_until, growing, until
 
 from .conftest import AgentRig, agent
 from .keeper_helpers import is_gone, needs_groups
@@ -90,7 +90,9 @@ def test_a_loaded_keeper_that_dies_or_hangs_is_replaced(
         async def start() -> str:
             answers.clear()
             runner.perform(agent("start"))
-            return (await come(lambda: [answer for answer in answers if isinstance(answer, ev.AgentExited)]))[0].output
+            return (await async_until(lambda: [answer for answer in answers if isinstance(answer, ev.AgentExited)]))[
+                0
+            ].output
 
         runner.prepare()
         try:
@@ -99,7 +101,7 @@ def test_a_loaded_keeper_that_dies_or_hangs_is_replaced(
             with monkeypatch.context() as impatient:
                 impatient.setattr(loaded_keeper, "FORK_TIMEOUT_S", 0.05)
                 assert await start() == "new\n"
-            await come(lambda: not Path(f"/proc/{first_pid}").exists() and runner._launcher._loaded_keeper.pid)
+            await async_until(lambda: not Path(f"/proc/{first_pid}").exists() and runner._launcher._loaded_keeper.pid)
             assert await start() == "forked\n"
         finally:
             runner.close()
@@ -133,7 +135,7 @@ def test_the_next_manager_finds_the_keeper_that_replaced_a_dead_one(
     rig: AgentRig, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def restart_manager(runner: AgentRunner) -> None:
-        await come(lambda: run_count(rig))
+        await async_until(lambda: run_count(rig))
         (entry,) = runner.ledger.directory.iterdir()
         action = ActionLedger(runner.ledger.directory)._read_entry(entry)
         keeper = runner._launcher._running_processes["k"].pid
@@ -195,7 +197,9 @@ def test_an_action_that_is_forbidden_while_its_keeper_is_forked_never_runs(
             elif fault == "forked keeper dies":
                 monkeypatch.setattr(loaded_keeper.ForkedKeeper, "begin", fail_to_begin)
             runner.perform(agent(operation))
-            assert await come(lambda: [answer for answer in answers if isinstance(answer, ev.AgentExited)]) == [refusal]
+            assert await async_until(lambda: [answer for answer in answers if isinstance(answer, ev.AgentExited)]) == [
+                refusal
+            ]
             assert runner.running_count == 0 and not any(runner.ledger.directory.iterdir())
         finally:
             runner.close()

@@ -10,7 +10,7 @@ import msgspec
 
 from quorate.host.services.processes import Process, read_process, read_stat
 from quorate.host.services.records import RECORD_FORMAT, KeeperRecord, KeeperRecords
-from tests.waiting import come
+from tests.waiting import async_until
 
 from .conftest import AgentRig, agent
 from .watching_helpers import ALONE, Node, on_node
@@ -48,7 +48,7 @@ def test_a_service_with_a_record_of_format_1_is_watched_and_gets_its_session(rig
             0,
         )
         os.kill(pid, signal.SIGKILL)
-        await come(lambda: node.news)
+        await async_until(lambda: node.news)
 
     records.path_of("r").write_bytes(FORMAT_1.replace(b"9499,4468631", b"%d,%d" % read_process(pid)[0].key))
     on_node(rig, act)

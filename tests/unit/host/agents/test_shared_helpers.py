@@ -12,7 +12,7 @@ from quorate.core import events as ev
 from quorate.host.agents import AgentRunner
 from quorate.host.services import lifecycle
 from tests.containers import find_growing, measure_containers
-from tests.waiting import come
+from tests.waiting import async_until
 
 from .conftest import AgentRig, agent
 from .keeper_helpers import is_gone, needs_groups
@@ -46,7 +46,7 @@ def with_runner(rig: AgentRig, steps: Callable[[AgentRunner, Callable[..., Await
         async def act(operation: str, resource: str) -> int:
             events.clear()
             runner.perform(agent(operation, key=f"{resource}-{operation}", resource=resource))
-            return (await come(lambda: [event for event in events if isinstance(event, ev.AgentExited)]))[0].rc
+            return (await async_until(lambda: [event for event in events if isinstance(event, ev.AgentExited)]))[0].rc
 
         runner.prepare()
         try:

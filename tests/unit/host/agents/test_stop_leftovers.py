@@ -13,7 +13,7 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.host.services import clearing, left_running, lifecycle, survey
-from tests.waiting import come, until
+from tests.waiting import async_until, until
 
 from .conftest import AgentRig, agent
 from .keeper_helpers import is_gone, needs_groups
@@ -147,9 +147,9 @@ def test_processes_that_a_killed_action_put_into_a_login_session_are_killed(
 
     async def act(node: Node) -> None:
         node.runner.perform(agent(operation))
-        await come(lambda: (rig.root / "main").exists() and (rig.root / "main").read_text())
+        await async_until(lambda: (rig.root / "main").exists() and (rig.root / "main").read_text())
         node.runner.perform(fx.KillAgent(key="k"))
-        await come(lambda: node.answers)
+        await async_until(lambda: node.answers)
         assert (await node.does(agent("stop"))).rc == 0 and is_gone(pid(rig, "main"))
 
     on_node(rig, act)
@@ -184,7 +184,7 @@ def test_a_helper_is_spared_after_the_service_was_restarted_by_hand(rig: AgentRi
     async def act(node: Node) -> None:
         await node.starts()
         node.kill("main")
-        await come(lambda: node.news)
+        await async_until(lambda: node.news)
         assert (
             await node.does(agent("monitor", interval_ms=1000))
         ).rc == 0  # the new process is in the administrator's session
@@ -202,10 +202,10 @@ def test_a_service_that_was_restarted_by_hand_is_known_by_its_pid_file(rig: Agen
     async def act(node: Node) -> None:
         await node.starts()
         node.kill("main")
-        await come(lambda: node.news)
+        await async_until(lambda: node.news)
         by_hand.append(subprocess.Popen(["sleep", "600"] if program == "sleep" else ["tail", "-f", "/dev/null"]))
         (rig.root / "main.pid").write_text(f"{by_hand[0].pid}\n")
-        await come(
+        await async_until(
             lambda: (
                 node.runner.services.on_monitor_success("r")
                 or bool(node.runner.services.main_pids("r")) == (program == "sleep")
@@ -230,7 +230,7 @@ def test_a_side_job_that_has_exited_does_not_pass_for_the_service(rig: AgentRig)
     async def act(node: Node) -> None:
         await node.starts()
         node.kill("job")
-        await come(lambda: node.news)
+        await async_until(lambda: node.news)
         for _ in range(2):  # the first monitor may have started too soon after the exit to count
             assert (await node.does(agent("monitor", interval_ms=1000))).rc == 0
         (rig.root / "main.pid").unlink()
@@ -249,7 +249,7 @@ def test_leftover_processes_are_known_to_the_next_manager_until_they_exit(rig: A
         left.on_change = lambda: changes.append(left.roots)
         assert [process.pid for process in left.roots["r"]] == [pid(rig, "helper")]
         node.kill("helper")
-        assert await come(lambda: changes) == [{}]
+        assert await async_until(lambda: changes) == [{}]
 
     on_node(rig, act)
 

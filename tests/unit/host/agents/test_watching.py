@@ -17,7 +17,7 @@ from quorate.host.services import lifecycle
 from quorate.host.services.exit_status import is_crash, read_wait_status
 from quorate.host.services.processes import read_process
 from quorate.host.services.watching import KernelWatch, removed_addresses
-from tests.waiting import come
+from tests.waiting import async_until
 
 from .conftest import AgentRig, agent
 from .watching_helpers import ALONE, Node, on_node
@@ -39,7 +39,7 @@ def test_the_exit_of_a_main_process_is_reported(rig: AgentRig) -> None:
     async def act(node: Node) -> None:
         await node.starts()
         node.kill("above")
-        news = (await come(lambda: node.news))[0]
+        news = (await async_until(lambda: node.news))[0]
         assert (news.subject_kind, news.name, news.is_supervised) == ("service", "r", False)
 
     on_node(rig, act)
@@ -52,13 +52,13 @@ def test_the_exit_of_a_supervised_child_is_marked_as_supervised(rig: AgentRig) -
         await node.starts()
         former = (rig.root / "below").read_text()
         node.kill("below")
-        assert (await come(lambda: node.news))[0].is_supervised
-        await come(lambda: (rig.root / "below").read_text() not in ("", former))
+        assert (await async_until(lambda: node.news))[0].is_supervised
+        await async_until(lambda: (rig.root / "below").read_text() not in ("", former))
         node.news.clear()
         # After this monitor the new child is watched.
         assert (await node.does(agent("monitor", interval_ms=1000))).rc == 0
         node.kill("below")
-        assert (await come(lambda: node.news))[0].is_supervised
+        assert (await async_until(lambda: node.news))[0].is_supervised
 
     on_node(rig, act)
 
@@ -74,7 +74,7 @@ def test_the_event_says_whether_the_process_crashed(rig: AgentRig, number: int, 
     async def act(node: Node) -> None:
         await node.starts()
         os.kill(int((rig.root / "below").read_text()), number)
-        news = (await come(lambda: node.news))[0]
+        news = (await async_until(lambda: node.news))[0]
         assert (news.has_crashed, news.was_stopped) == (has_crashed, not has_crashed)
 
     on_node(rig, act)
@@ -120,7 +120,7 @@ def test_a_failed_monitor_says_whether_a_supervisor_has_a_new_child(rig: AgentRi
         assert not await is_recovering(7)
         former = (rig.root / "below").read_text()
         node.kill("below")
-        await come(lambda: node.news and (not restarts or (rig.root / "below").read_text() not in ("", former)))
+        await async_until(lambda: node.news and (not restarts or (rig.root / "below").read_text() not in ("", former)))
         assert await is_recovering(7) == restarts
         assert not await is_recovering(0)
         assert not await is_recovering(7)  # the recovery is over, so this is another failure
@@ -139,7 +139,7 @@ def test_a_main_process_that_executes_another_program_is_listed_once(
         await node.starts()
         pid = int((rig.root / "above").read_text())
         (rig.root / "go").write_text("\n")
-        await come(lambda: os.readlink(f"/proc/{pid}/exe").endswith("sleep"))
+        await async_until(lambda: os.readlink(f"/proc/{pid}/exe").endswith("sleep"))
         rig.ocf("exit 0")
         for operation in ("monitor", "start"):
             assert (await node.does(agent(operation))).rc == 0
@@ -161,7 +161,7 @@ def test_a_service_with_very_many_main_processes_does_not_exhaust_descriptors(ri
         try:
             assert len(os.listdir("/proc/self/fd")) < before + 50
             node.kill("above")
-            await come(lambda: node.news)
+            await async_until(lambda: node.news)
         finally:
             for pid in node.runner.services.main_pids("r"):
                 os.kill(pid, signal.SIGKILL)
@@ -189,7 +189,7 @@ def test_the_next_manager_notices_the_exit_too(rig: AgentRig) -> None:
         node.runner.close()
         after = Node(rig)
         after.kill("above")
-        assert await come(lambda: after.news)
+        assert await async_until(lambda: after.news)
         after.runner.close()
 
     async def main() -> None:

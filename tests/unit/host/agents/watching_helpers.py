@@ -10,7 +10,7 @@ from collections.abc import Callable
 from quorate.core import events as ev
 from quorate.core.effects import RunAgent
 from quorate.host.agents import AgentRunner
-from tests.waiting import come
+from tests.waiting import async_until
 
 from .conftest import AgentRig, agent
 
@@ -36,11 +36,11 @@ class Node:
     async def does(self, effect: RunAgent) -> ev.AgentExited:
         self.answers.clear()
         self.runner.perform(effect)
-        return (await come(lambda: self.answers))[0]
+        return (await async_until(lambda: self.answers))[0]
 
     async def starts(self) -> None:
         assert (await self.does(agent("start"))).rc == 0
-        await come(lambda: self.runner.services.is_watched("r"))
+        await async_until(lambda: self.runner.services.is_watched("r"))
 
     def kill(self, name: str) -> None:
         os.kill(int((self.root / name).read_text()), signal.SIGKILL)

@@ -35,7 +35,7 @@ from quorate.model import alerts
 from quorate.model.alerts import answers
 from tests.conformance.shared import shared
 from tests.messages import has_message
-from tests.waiting import PATIENCE_SECONDS, come, growing, until
+from tests.waiting import PATIENCE_SECONDS, async_until, growing, until
 
 VECTORS = shared() / "vectors/alert_samples.json"
 SAMPLES = Path("/usr/share/pacemaker/alerts")
@@ -350,12 +350,12 @@ def test_a_directory_service_that_hangs_holds_up_alerts_only(rig: AlertRunnerRig
             )
 
         perform("late", 1)
-        await come(lambda: bool(ended))
+        await async_until(lambda: bool(ended))
         assert (ended[0].key, ended[0].timed_out) == ("late", True) and "getent passwd hacluster" in ended[0].reason
         for key in ("second", "third"):
             perform(key, 60_000)
         is_back.set()
-        await come(lambda: len(ended) == 3)
+        await async_until(lambda: len(ended) == 3)
         assert [(each.key, each.rc) for each in sorted(ended[1:], key=lambda each: each.key)] == [
             ("second", 0),
             ("third", 0),
@@ -444,7 +444,7 @@ def test_a_changed_account_is_used_without_a_restart(monkeypatch: pytest.MonkeyP
         cache, found = runner._AccountCache(asyncio.get_running_loop(), ""), []
         for _ in range(3):
             cache.find(found.append, PATIENCE_SECONDS)
-            await come(lambda: not cache._lookup_running)
+            await async_until(lambda: not cache._lookup_running)
         assert found == ["old", "old", "new"]
 
     asyncio.run(main())

@@ -11,7 +11,7 @@ import pytest
 from quorate.core import events
 from quorate.host.arbiters import Driver, Surroundings, arbiter_client
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Question, Verdict
-from tests.waiting import come
+from tests.waiting import async_until
 
 from .surroundings import arbiter, look, surroundings
 
@@ -42,9 +42,9 @@ def test_a_witness_whose_token_appears_late_is_opened_without_a_request(
             (arbiter("witness"), arbiter("lock")), lambda: surroundings(tmp_path), posted.append, open_
         )
         one.start()
-        await come(lambda: len(tried) >= 2)
+        await async_until(lambda: len(tried) >= 2)
         token.touch()
-        await come(lambda: tried[-1])
+        await async_until(lambda: tried[-1])
         count = len(tried)
         await asyncio.sleep(0.05)
         assert (len(tried), posted) == (count, []), "opened once, and only what is written to"
@@ -83,8 +83,8 @@ def test_an_arbiter_is_contacted_at_its_current_url(tmp_path: Path) -> None:
         for count, url in enumerate(("https://a", "https://a", "https://b"), 1):
             party = arbiter("lock", url=url)
             one.ask(msgspec.structs.replace(look(key=count, name="my-lock"), party=party))
-            await come(lambda count=count: len(posted) == count)  # type: ignore[misc]
-        await come(lambda: closed == ["https://a"])
+            await async_until(lambda count=count: len(posted) == count)  # type: ignore[misc]
+        await async_until(lambda: closed == ["https://a"])
         await one.close()
 
     asyncio.run(scenario())

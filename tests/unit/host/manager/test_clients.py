@@ -25,7 +25,7 @@ from quorate.host.sockets import listen
 from quorate.model.cib import Cib
 from quorate.model.engine import group
 from quorate.model.graph import Graph
-from tests.waiting import PATIENCE_SECONDS, come, growing
+from tests.waiting import PATIENCE_SECONDS, async_until, growing
 
 GRAPH = Graph(synapses=())
 
@@ -255,7 +255,7 @@ def test_a_run_that_takes_too_long_is_killed_with_its_process(tmp_path: Path) ->
             process = dead_end(path, "hang")
             rig = Scheduling(path, limit=timeout_ms / 1000)
             rig.run(1)
-            await come(rig.posted.copy)
+            await async_until(rig.posted.copy)
             if "no scheduler process" not in rig.posted[0].error:
                 break
             process.kill()

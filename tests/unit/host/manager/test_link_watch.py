@@ -18,7 +18,7 @@ from quorate.model.engine import group
 from quorate.model.ids import SECOND, NodeId
 from quorate.model.settings import Settings
 from tests import build
-from tests.waiting import come
+from tests.waiting import async_until
 
 TEXT = (
     build.settings_toml()
@@ -169,14 +169,14 @@ def test_a_duplicate_local_address_is_reported_once_while_it_lasts(monkeypatch: 
         rig.watch.start()
         for _ in range(3):
             await rig.turn()
-            await come(lambda: rig._waiting)  # the interface is looked up in a thread
+            await async_until(lambda: rig._waiting)  # the interface is looked up in a thread
         assert [code for code, _ in rig.told] == ["cause-own-address-twice"]
         former, found = found, frozenset()
         await rig.turn()
-        await come(lambda: len(rig.told) == 2)
+        await async_until(lambda: len(rig.told) == 2)
         found = former
         await rig.turn()
-        await come(lambda: len(rig.told) == 3)
+        await async_until(lambda: len(rig.told) == 3)
 
     rig = scenario(monkeypatch, act)
     assert [code for code, _ in rig.told] == ["cause-own-address-twice", "address-single", "cause-own-address-twice"]
