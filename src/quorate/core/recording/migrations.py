@@ -11,7 +11,7 @@ class, do the following:
 | add a part, or an attribute of a part or of the log's replica | nothing: it is taken from a new manager |
 | add an attribute that depends on the recorded state, or to an object that a new manager does not have | add it to `ADDED_ATTRIBUTES` |
 | add a field to a struct | give it a default |
-| reorder fields; add or remove a timer | nothing |
+| add a cluster option; reorder fields; add or remove a timer | nothing |
 | remove an attribute or a field | add it to `REMOVED_ATTRIBUTES` |
 | rename a field of a struct | keep its encoded name with `msgspec.field(name=...)` |
 | rename an attribute | add it to `RENAMED_ATTRIBUTES` |

@@ -26,6 +26,7 @@ from typing import Any
 
 import msgspec
 
+from quorate.model.options.reading import DEFAULT_CLUSTER_OPTIONS, ClusterOptions
 from quorate.model.sentences import say
 from quorate.model.words import LocalizedError
 
@@ -302,6 +303,8 @@ class PickleReader:
         struct = _require_struct_class(cls)
         attribute_names = dict(zip(struct.__struct_encode_fields__, struct.__struct_fields__, strict=True))
         values = migrate_names(CLASS_TAGS.get(cls, ""), fields)
+        if struct is ClusterOptions:  # An option that is newer than the recording has its default.
+            values = {**msgspec.structs.asdict(DEFAULT_CLUSTER_OPTIONS), **values}
         try:
             return struct(**{attribute_names.get(name, name): value for name, value in values.items()})
         except TypeError:

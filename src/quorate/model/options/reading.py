@@ -70,8 +70,7 @@ class ClusterOptions(msgspec.Struct, frozen=True, kw_only=True):
     stonith_action: str
     stonith_timeout_ms: int
     stonith_watchdog_timeout_ms: int
-    # Scheduler inputs that an older release recorded lack this field. It has a default so that they can still be read.
-    failover_time_ms: int | str = "clean-stop"
+    failover_time_ms: int | str
     concurrent_fencing: bool
     startup_fencing: bool
     priority_fencing_delay_ms: int | None

@@ -18,7 +18,9 @@ from quorate.core.quorum.conditions import Presence
 from quorate.core.recording import checkpoint
 from quorate.core.recording.reading import CheckpointError, PickleReader
 from quorate.core.recording.restoring import restore_manager
+from quorate.core.recording.tags import StructFields
 from quorate.model.entries import FenceResult, Position
+from quorate.model.options.reading import DEFAULT_CLUSTER_OPTIONS, ClusterOptions
 from quorate.model.sentences import say
 from quorate.model.words import in_words
 
@@ -164,3 +166,8 @@ def test_a_method_needs_its_owner():
             msgspec.msgpack.encode((pickle.dumps(Call(checkpoint.BoundMethod, "Manager._serves", 3), 5), ()))
         )
     assert refused.value.localized_message == say("recordings.method", name="Manager._serves")
+
+
+def test_options_that_a_recording_lacks_have_their_defaults() -> None:
+    data = pickle.dumps(Call(StructFields, ClusterOptions, {"batch_limit": 7}))
+    assert PickleReader(data, {}).read() == msgspec.structs.replace(DEFAULT_CLUSTER_OPTIONS, batch_limit=7)
