@@ -1,8 +1,8 @@
 """Find the tests of a source file, for `make test-of FILE=...`.
 
-The tests of a module are those that import it, directly or through test helpers. If there are none, the tests of the
-modules that import it are used. Test files that are named after the module always count. A program or agent is not
-imported, so its tests are those that mention its name.
+The tests of a module are those in its directory of `tests/unit`, and those that import it, directly or through test
+helpers. If no quick test imports it, the tests of the modules that import it are added. Test files that are named
+after the module always count. A program or agent is not imported, so its tests are those that mention its name.
 
 `python -m tests.find FILE...` prints the quick tests, one per line, and lists the slower ones on standard error.
 """
@@ -16,6 +16,7 @@ from functools import cache
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
+PACKAGE = ROOT / "src/quorate"
 QUICK = ("tests/unit/", "tests/property/", "tests/golden/")
 IMPORT = re.compile(
     r"^[ \t]*(?:from[ \t]+(\.*[\w.]*)[ \t]+import[ \t]+(\([^)]*\)|[^\n#]+)|import[ \t]+([\w., \t]+))", re.MULTILINE
@@ -27,13 +28,22 @@ def tests_of(path: str) -> list[str]:
     """Return the tests of a file, or of all files in a directory. `path` is relative to the repository root."""
     target = ROOT / path
     if target.is_dir():
-        files = (file for file in target.rglob("*") if file.is_file() and "__" not in relative(file))
+        files = (file for file in target.rglob("*") if file.is_file() and "__pycache__" not in file.parts)
         return sorted({test for file in files for test in tests_of(relative(file))})
     if is_test(path):
         return [path]
     if path not in sources():
         return sorted(naming(target.name))
-    return sorted({*(nearest(path) or by_name(target)), *namesakes(target)})
+    return sorted({*(nearest(path) or by_name(target)), *namesakes(target), *list_own_tests(target)})
+
+
+def list_own_tests(module: Path) -> list[str]:
+    """Return the tests in the directory that mirrors the module's package, or else the nearest package above it."""
+    if module.is_relative_to(PACKAGE):
+        for package in module.relative_to(PACKAGE).parents:
+            if tests := list((ROOT / "tests/unit" / package).glob("test_*.py")):
+                return [relative(test) for test in tests]
+    return []
 
 
 def by_name(place: Path) -> Iterable[str]:
@@ -43,14 +53,17 @@ def by_name(place: Path) -> Iterable[str]:
 
 
 def nearest(path: str) -> list[str]:
-    """Return the tests that reach the file through the shortest chain of imports."""
+    """Return the tests that reach the file through no more imports than the nearest quick test does.
+
+    The campaigns import much of the core only to mutate it, so no chain leads from there through them.
+    """
     level, seen = {path}, {path}
-    while level:
+    while level and not any(is_test(file) and file.startswith(QUICK) for file in seen):
         level = importers(level) - seen
         seen |= level
-        if tests := [file for file in level if is_test(file)]:
-            return tests
-    return []
+        if path.startswith("src/quorate/core/"):
+            level = {file for file in level if not file.startswith("src/quorate/campaigns/")}
+    return [file for file in seen if is_test(file)]
 
 
 def importers(files: set[str]) -> set[str]:
