@@ -29,6 +29,9 @@ OF_THE_PRODUCT = (
     "/var/lib/quorate-arbiter",
     "/var/lib/quorate-witness",
 )
+# These limits only end a test that hangs. They include its fixtures.
+QUICK_TIME_LIMIT_S = 300
+TIME_LIMITS_S = {"long": 900, "extended": 1800, "soak": 4 * 3600}  # by marker
 SLOW = (hypothesis.HealthCheck.too_slow,)  # a busy machine must not fail a test
 # Only `make properties` searches at random. Every other run tries the same examples, so that its result is no chance.
 hypothesis.settings.register_profile(
@@ -112,13 +115,16 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 
 @pytest.hookimpl(tryfirst=True)  # run before `-m` selects tests by marker
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Mark the long tests, and skip the tests that need namespaces, with the reason, if they cannot be created."""
+    """Mark the long tests, limit the time of each test, and skip those that need namespaces if there are none."""
     problem = missing_prerequisite()
     for item in items:
         if is_long(item.nodeid):
             item.add_marker("long")
         if is_extended(item.nodeid):
             item.add_marker("extended")
+        if "PYTEST_TIMEOUT" not in os.environ and not item.get_closest_marker("timeout"):
+            limits = (seconds for marker, seconds in TIME_LIMITS_S.items() if item.get_closest_marker(marker))
+            item.add_marker(pytest.mark.timeout(max(limits, default=QUICK_TIME_LIMIT_S)))
         if problem and item.get_closest_marker("namespaces"):
             item.add_marker(pytest.mark.skip(reason=problem))
 

@@ -27,7 +27,7 @@ if ! cmp -s requirements-dev.lock "$work/requirements-dev.lock"; then
     version=$(readlink "$root/usr/bin/python3")
     "$python" -Im uv pip install -q --python "$python" --python-version "${version#python}" --only-binary :all: \
         --python-platform aarch64-manylinux_2_28 --link-mode copy --target "$root/usr/lib/python3/dist-packages" \
-        -c requirements-dev.lock -r requirements.lock pytest pytest-xdist hypothesis
+        -c requirements-dev.lock -r requirements.lock pytest pytest-timeout pytest-xdist hypothesis
     echo "$PWD/src" >"$root/usr/lib/python3/dist-packages/quorate.pth"
     # Python takes this script for its executable, so that a test can start another Python.
     printf '#!/bin/sh\nexec "%s" -cpu cortex-a72 -L "%s" -0 "$0" "%s" "$@"\n' \
