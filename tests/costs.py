@@ -18,7 +18,7 @@ from pathlib import Path
 from tests import REPO_ROOT
 
 STORED_FILE = Path(__file__).with_suffix(".json")
-STORE_COMMAND = ".venv/bin/python -m tests.costs --store"
+STORE_COMMAND = "make generate"
 PYTHON_VERSION = f"{sys.implementation.name} {sys.version_info.major}.{sys.version_info.minor}"
 GROWTH_PERCENT_MAX = 3
 FALL_PERCENT_MAX = 5  # A larger gain must be stored, or a later change could use it up unnoticed.

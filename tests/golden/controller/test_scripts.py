@@ -2,7 +2,7 @@
 
 A script is a text file in which lines that begin with ">" are events and those with "#" are comments. The node's
 effects follow each event, indented and in order: log entries, requests to the driver, timers and messages.
-`QUORATE_GOLDEN=write` rewrites the effects, and the change is then reviewed as a diff.
+`make generate` rewrites the effects, and the change is then reviewed as a diff.
 """
 
 from __future__ import annotations

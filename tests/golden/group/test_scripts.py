@@ -1,7 +1,7 @@
 """Group scenarios as readable scripts: each command is followed by what the cluster then did.
 
 A script is a text file in this folder. Lines that begin with a command run it; indented lines are the expected
-outcome. With QUORATE_REGENERATE=1 the outcomes are written anew; read the diff before you commit it.
+outcome. `make generate` writes the outcomes anew; read the diff before you commit it.
 
     nodes 3 lan,ring 1000     three nodes, two links, token 1000 ms (links and token may be left out)
     start 1 2 | crash 1 | stop 1 | pause 1 | resume 1 | join 1 | leave 1 | kill-manager 1
@@ -91,7 +91,7 @@ def outcome(path: Path) -> str:
 @pytest.mark.parametrize("path", SCRIPTS, ids=lambda path: path.stem)
 def test_the_group_does_what_the_script_records(path: Path) -> None:
     text = outcome(path)
-    if os.environ.get("QUORATE_REGENERATE"):
+    if os.environ.get("QUORATE_GOLDEN") == "write":
         path.write_text(text)
     assert text == path.read_text()
 

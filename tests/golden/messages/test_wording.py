@@ -3,7 +3,7 @@
 Both files have one line per template: the message code, then the template as a JSON string. A report with several
 templates has a line for each.
 
-- `english.txt` has all templates. `QUORATE_GOLDEN=write` rewrites it, and the change is then reviewed as a diff.
+- `english.txt` has all templates. `make generate` rewrites it, and the change is then reviewed as a diff.
 - `stored.txt` has the templates whose text is stored or read by programs. Nothing rewrites it. Add a line by hand when
   a new message is stored, and never change or remove one.
 """
@@ -56,7 +56,7 @@ def test_the_wording_is_as_recorded() -> None:
     if os.environ.get("QUORATE_GOLDEN") == "write":
         ENGLISH.write_text("\n".join(lines) + "\n", encoding="utf-8")
     recorded = ENGLISH.read_text(encoding="utf-8").splitlines()
-    assert lines == recorded, "If the new wording is intended, run this test with QUORATE_GOLDEN=write."
+    assert lines == recorded, "If the new wording is intended, run `make generate`."
 
 
 def test_stored_texts_never_change() -> None:

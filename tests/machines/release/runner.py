@@ -12,10 +12,11 @@ import time
 from collections.abc import Collection, Sequence
 
 from quorate.lab.kernel import boottime_ns
+from tests.machines.long_runs.table import RUNS, Load
 
 from . import guard
 from .results import Results, Verdict
-from .rows import PACKAGE, Load, Row
+from .rows import PACKAGE, Row
 
 IDLE_LIMIT_FACTOR = 4  # A row at idle priority gets only the CPU time that the live rows leave.
 _VERDICTS = {0: Verdict.PASSED, guard.EXIT_TIMED_OUT: Verdict.TIMED_OUT}
@@ -34,14 +35,11 @@ def choose_next(waiting: Sequence[Row], running: Collection[Row], jobs: int) -> 
     return next((row for row in waiting if row.load is Load.CPU), None)
 
 
-def needs_package(row: Row, makefile: str) -> bool:
-    return re.search(rf"^{row.target}:.* {PACKAGE.target}\b", makefile, re.MULTILINE) is not None
-
-
 def make_environment(makefile: str) -> dict[str, str]:
     """Return the environment of a row, in which a skipped test fails and the caller's ONLY or JOBS is not seen."""
     hidden = {"MAKEFLAGS", "MFLAGS", "MAKELEVEL", "MAKEOVERRIDES", "PYTHONDONTWRITEBYTECODE"}
     hidden |= set(re.findall(r"\$\(([A-Z]+)\)", makefile))
+    hidden |= {"BUILT", "RATE"}.union(*(run.variables for run in RUNS.values()))
     return {name: value for name, value in os.environ.items() if name not in hidden} | {
         "PATH": f"{os.environ['PATH']}:/usr/sbin:/sbin",
         "PYTEST_ADDOPTS": "-p tests.skips",
@@ -58,7 +56,7 @@ class Runner:
     def run(self, rows: Sequence[Row]) -> None:
         """Run the rows. The package is built first if any needs it, because dist/ may be from other source."""
         waiting = list(rows)
-        if PACKAGE not in rows and any(needs_package(row, self._makefile) for row in rows):
+        if PACKAGE not in rows and any(row.needs_package for row in rows):
             waiting.insert(0, PACKAGE)
         try:
             while waiting or self._running:
@@ -77,11 +75,11 @@ class Runner:
     def _start(self, row: Row) -> None:
         results = self._results
         command = shlex.split(row.format_command(results.seed))
-        if needs_package(row, self._makefile):
+        if row.needs_package:
             if not results.has_passed(PACKAGE, keeps_older=True):
                 results.record(row, Verdict.NO_PACKAGE)
                 return
-            command.append(f"--old-file={PACKAGE.target}")
+            command.append(f"BUILT={PACKAGE.target}")
         is_idle = row.load is Load.CPU and self._jobs > 1
         options = ["--idle", str(row.limit_s * IDLE_LIMIT_FACTOR)] if is_idle else [str(row.limit_s)]
         results.record(row, Verdict.UNFINISHED)

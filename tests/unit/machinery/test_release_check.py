@@ -12,9 +12,10 @@ from pathlib import Path
 import pytest
 
 from tests import REPO_ROOT
+from tests.machines.long_runs.table import Load
 from tests.machines.release import guard, runner
 from tests.machines.release.__main__ import main
-from tests.machines.release.rows import PACKAGE, Load, Row
+from tests.machines.release.rows import PACKAGE, Row
 from tests.waiting import until
 
 COMMIT = "git -c user.name=test -c user.email=test@example.org -c commit.gpgsign=false commit -qam test --allow-empty"
@@ -23,9 +24,7 @@ good:
 \techo $@$(ONLY)$(SEED) >>calls
 fragile deb:
 \techo $@ >>calls; test ! -e broken
-first: deb
-\techo $@ >>calls
-second: deb
+first second: $(filter-out $(BUILT),deb)
 \techo $@ >>calls
 stuck:
 \texec sleep 600
@@ -46,7 +45,12 @@ class Checkout:
 
     def check(self, commands: list[str], *options: str) -> int:
         """Run a release check, and note the table's verdicts and what the targets wrote."""
-        rows = [PACKAGE if command == "deb" else Row("all", Load.ALONE, 1, command) for command in commands]
+        rows = [
+            PACKAGE
+            if command == "deb"
+            else Row("all", Load.ALONE, 1, command, needs_package=command in ("first", "second"))
+            for command in commands
+        ]
         (self.path / "calls").write_text("")
         code = main(options, rows, self.path)
         self.verdicts = re.findall(r"^(?:all|packages) +\S+ +(.+?)  ", self._capsys.readouterr().out, re.MULTILINE)

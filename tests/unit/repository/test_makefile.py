@@ -6,18 +6,27 @@ import fnmatch
 import re
 import shlex
 import subprocess
+import sys
 
 from tests import REPO_ROOT
-from tests.machines.release.rows import LEFT_OUT, PACKAGE, ROWS, Load
-from tests.machines.release.runner import make_environment, needs_package
+from tests.machines.long_runs.table import RUNS, Load
+from tests.machines.release.rows import LEFT_OUT, PACKAGE, ROWS
+from tests.machines.release.runner import make_environment
 
 MAKEFILE = (REPO_ROOT / "Makefile").read_text()
-TARGETS = {name for names in re.findall(r"^([a-z][\w -]*):", MAKEFILE, re.MULTILINE) for name in names.split()}
+TARGETS = {name for names in re.findall(r"^([a-z][\w -]*):", MAKEFILE, re.MULTILINE) for name in names.split()} | set(
+    RUNS
+)
 
 
 def test_the_help_describes_every_target() -> None:
-    output = subprocess.check_output(["make", "help-all"], cwd=REPO_ROOT, env=make_environment(MAKEFILE), text=True)
-    assert [line.split()[1] for line in output.splitlines()] == sorted(TARGETS)
+    output = subprocess.check_output(
+        ["make", "help-all", "--old-file=.venv/.ready", f"PYTHON={sys.executable}"],
+        cwd=REPO_ROOT,
+        env=make_environment(MAKEFILE),
+        text=True,
+    )
+    assert sorted(re.findall(r"^make (\S+)", output, re.MULTILINE)) == sorted(TARGETS)
 
 
 def test_every_target_is_a_row_or_has_a_reason() -> None:
@@ -28,9 +37,8 @@ def test_every_target_is_a_row_or_has_a_reason() -> None:
 
 def test_a_row_sets_only_variables_that_its_target_reads() -> None:
     for row in ROWS:
-        rules = "".join(re.findall(rf"^{row.target}:.*\n(?:.+\n)*", MAKEFILE, re.MULTILINE))
         for assignment in shlex.split(row.arguments)[1:]:
-            assert f"$({assignment.partition('=')[0]})" in rules, row
+            assert assignment.partition("=")[0] in RUNS[row.target].variables, row
 
 
 def test_every_row_can_be_chosen_alone() -> None:
@@ -40,4 +48,4 @@ def test_every_row_can_be_chosen_alone() -> None:
 
 def test_no_row_that_needs_the_package_can_start_before_it_is_built() -> None:
     assert (ROWS[0], PACKAGE.load) == (PACKAGE, Load.ALONE)
-    assert [row for row in ROWS if row.load is Load.CPU and needs_package(row, MAKEFILE)] == []
+    assert [row for row in ROWS if row.load is Load.CPU and row.needs_package] == []

@@ -40,7 +40,7 @@ REMOVALS = {
 
 def test_every_released_name_is_offered_and_the_list_is_current() -> None:
     is_current = gate.format_names(gate.extract_names(), gate.released_names()) == gate.NAMES_FILE.read_text()
-    assert is_current, "Run `python -m tests.surface`, and commit tests/surface/names.txt."
+    assert is_current, "Run `make generate`, and commit tests/surface/names.txt."
 
 
 def test_the_list_has_all_names_of_the_releases_before_it() -> None:

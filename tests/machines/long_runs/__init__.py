@@ -1,0 +1,1 @@
+"""The soak tests, simulations and benchmarks that CI leaves out."""
