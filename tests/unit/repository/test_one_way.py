@@ -58,7 +58,6 @@ JOBS = {
             **dict.fromkeys(
                 (
                     "host/engine/corosync_process.py",
-                    "host/manager/storage.py",
                     "host/remote/container.py",
                     "base/package_managers/apt.py",
                     "base/package_managers/runner.py",

@@ -99,6 +99,7 @@ class StateStorage:
         self._position = NO_POSITION
         self._promise = EpochPromise()
         self._lone_starts = 0
+        self._damaged_names: set[str] = set()
         self._journal_fd: int | None = None
         self._journal_bytes = 0
         self._append_error = ""  # after a failed append, the error with which further appends are refused
@@ -353,7 +354,7 @@ class StateStorage:
             generation = decode_generation(number, self._read(name) or b"")
             if generation is not None:
                 return generation
-            damaged_name = self._rename_damaged_file(name)
+            damaged_name = self._keep_damaged_file(name)
             problems.append(
                 f"{self.directory / name} is damaged: it was skipped in favour of the previous generation "
                 f"and kept as {damaged_name}; check the disk"
@@ -368,7 +369,7 @@ class StateStorage:
         promise = parse_promise(data)
         if promise is not None:
             return promise, False
-        damaged_name = self._rename_damaged_file("promise")
+        damaged_name = self._keep_damaged_file("promise")
         path = self.directory / "promise"
         problems.append(f"{path} is damaged and kept as {damaged_name}; epochs continue after a gap; check the disk")
         return EpochPromise(), True
@@ -403,7 +404,7 @@ class StateStorage:
             position = journal.records[-1][0] if journal.records else position
             valid_bytes = journal.valid_bytes
             if journal.is_damaged:
-                damaged_name = self._rename_damaged_file(name)
+                damaged_name = self._keep_damaged_file(name)
                 lost_bytes = journal.file_bytes - journal.valid_bytes
                 problems.append(
                     f"{self.directory / name} is damaged at byte {journal.valid_bytes}: the {len(journal.records)} "
@@ -434,6 +435,11 @@ class StateStorage:
         self.save_promise(
             promised_epoch, position.lineage, dirty=self._promise.is_dirty, forked=self._promise.fork_name
         )
+        for name in sorted(self._damaged_names - {"promise"}):  # That one has just been replaced.
+            try:
+                atomic_file.remove(self.directory / name)
+            except OSError as error:
+                raise _storage_error("remove", self.directory / name, error) from error
 
     def _read(self, name: str) -> bytes | None:
         try:
@@ -443,14 +449,15 @@ class StateStorage:
         except OSError as error:
             raise _storage_error("read", self.directory / name, error) from error
 
-    def _rename_damaged_file(self, name: str) -> str:
-        """Rename a damaged file, and return its new name."""
+    def _keep_damaged_file(self, name: str) -> str:
+        """Copy a damaged file, and return the name of the copy.
+
+        The original stays until the repair is stored. A start after an interrupted repair must find the damage again,
+        or it would omit the gap in the epochs.
+        """
         damaged_name = f"damaged-{name}"
-        try:
-            os.replace(self.directory / name, self.directory / damaged_name)
-            atomic_file.sync_directory(self.directory)
-        except OSError as error:
-            raise _storage_error("rename", self.directory / name, error) from error
+        self._write_atomically(damaged_name, self._read(name) or b"")
+        self._damaged_names.add(name)
         _delete_all_but_newest(self.directory, "damaged-*", DAMAGED_FILES_MAX, damaged_name)
         return damaged_name
 
