@@ -59,6 +59,13 @@ def create(path: Path, data: bytes, mode: int) -> None:
     _remove_stale_temporaries(path)
 
 
+def remove(path: Path) -> None:
+    """Remove a file, if it exists, so that a power failure does not bring it back. Raises OSError."""
+    with contextlib.suppress(FileNotFoundError):
+        path.unlink()
+        sync_directory(path.parent)
+
+
 def copy_permissions(original: os.stat_result) -> Callable[[int], None]:
     """Return a function for `prepare` that gives the new file the owner and mode of `original`. Use it for files that
     users maintain.

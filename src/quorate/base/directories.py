@@ -13,17 +13,21 @@ import os
 import stat
 from pathlib import Path
 
+from quorate.base import atomic_file
+
 _PERMISSIONS_UNSUPPORTED = (
     errno.EPERM,
     errno.EROFS,
     errno.ENOTSUP,
 )  # Errors from a file system that has no owners or is mounted read-only.
+# A file system such as cgroupfs has nothing to flush, and a confined process may not read every directory.
+_FLUSH_UNSUPPORTED = (errno.EINVAL, errno.EACCES, *_PERMISSIONS_UNSUPPORTED)
 
 
 def make(path: Path, mode: int) -> None:
     """Create a directory with `mode`, regardless of the umask. An existing one is left as it is.
 
-    Missing parents are created too, with mode 0755. Raises OSError.
+    Missing parents are created too, with mode 0755. New directories survive a power failure. Raises OSError.
     """
     if path.is_dir():
         return
@@ -37,6 +41,11 @@ def make(path: Path, mode: int) -> None:
     except FileExistsError:
         if not path.is_dir():
             raise  # If it is a directory, another process created it first.
+    try:
+        atomic_file.sync_directory(path.parent)
+    except OSError as error:
+        if error.errno not in _FLUSH_UNSUPPORTED:
+            raise
 
 
 def own(path: Path, mode: int) -> None:

@@ -168,7 +168,7 @@ class SecretStore:
             if secret.value is None:
                 _write_versioned_file(tombstone, b"", secret.changed_at)
                 path.unlink(missing_ok=True)
-                path.with_name(secret.parameter + _DIGEST_SUFFIX).unlink(missing_ok=True)
+                atomic_file.remove(path.with_name(secret.parameter + _DIGEST_SUFFIX))
             else:
                 path.with_name(secret.parameter + _DIGEST_SUFFIX).unlink(
                     missing_ok=True
@@ -177,7 +177,7 @@ class SecretStore:
                 _write_versioned_file(
                     path.with_name(secret.parameter + _DIGEST_SUFFIX), digest(secret.value).encode(), secret.changed_at
                 )
-                tombstone.unlink(missing_ok=True)
+                atomic_file.remove(tombstone)
         except OSError as error:
             problem = say("secrets.unkept", parameter=secret.parameter, resource=secret.resource, error=str(error))
             raise SecretError(problem) from None

@@ -10,6 +10,7 @@ import json
 import os
 from pathlib import Path
 
+from quorate.base import atomic_file
 from quorate.host import clock
 
 FILE_NAME = "witness.record"
@@ -24,6 +25,7 @@ class AuditLog:
         """Open the audit log. Raises OSError."""
         self._path = directory / FILE_NAME
         self._descriptor = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
+        atomic_file.sync_directory(directory)
 
     def write(self, event: str, cluster: str, **fields: str | int) -> None:
         """Append an event. Raises OSError if it cannot be made durable."""
@@ -34,6 +36,7 @@ class AuditLog:
             os.replace(self._path, self._path.with_suffix(".record.old"))
             os.close(self._descriptor)
             self._descriptor = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
+            atomic_file.sync_directory(self._path.parent)
 
     def close(self) -> None:
         os.close(self._descriptor)

@@ -197,6 +197,8 @@ def _append(path: Path, data: bytes, *, durable: bool) -> None:
                 written += os.write(fd, data[written:])
             if durable:
                 os.fdatasync(fd)
+                if not size:
+                    atomic_file.sync_directory(path.parent)
         except OSError:
             with contextlib.suppress(OSError):
                 os.ftruncate(fd, size)

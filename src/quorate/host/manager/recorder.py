@@ -21,7 +21,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from quorate._version import FULL_VERSION
-from quorate.base import directories
+from quorate.base import atomic_file, directories
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import Manager
@@ -203,6 +203,7 @@ class _FileRing:
         self._directory = directory
         self._descriptor = -1
         self._frame_encoder = FrameEncoder()
+        self._is_name_flushed = False
         self._older_file_sizes: dict[Path, int] = {}
         self._began_at = self._header_bytes = self._written_bytes = 0
 
@@ -214,6 +215,7 @@ class _FileRing:
         number = int(files[-1].stem) + 1 if files else 1
         path = self._directory / f"{number:08}.rec"
         self._descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
+        self._is_name_flushed = False
         self._frame_encoder = FrameEncoder()
         self._began_at, self._written_bytes = header.boottime_ns, 0
         self._write(self._frame_encoder.encode_header(header))
@@ -259,6 +261,9 @@ class _FileRing:
     def flush(self) -> None:
         if self._descriptor >= 0:
             os.fdatasync(self._descriptor)
+            if not self._is_name_flushed:
+                atomic_file.sync_directory(self._directory)
+                self._is_name_flushed = True
 
     def close(self) -> None:
         if self._descriptor >= 0:

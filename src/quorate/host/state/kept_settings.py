@@ -101,7 +101,7 @@ def store_engine_switch(state_dir: Path, engines: tuple[str, ...]) -> None:
 def _write_or_delete(state_dir: Path, name: str, data: bytes | None) -> None:
     path = state_dir / name
     if data is None:
-        path.unlink(missing_ok=True)
+        atomic_file.remove(path)
         return
     atomic_file.write(path, data, 0o600)
 

@@ -21,7 +21,7 @@ def set_removal_mark(state_dir: Path, *, is_removed: bool) -> None:
     if is_removed:
         atomic_file.write(path, b"", 0o600)
     elif os.path.exists(path):
-        path.unlink()
+        atomic_file.remove(path)
 
 
 def refuse_if_removed(state_dir: Path) -> None:
