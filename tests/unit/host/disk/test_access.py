@@ -1,0 +1,91 @@
+"""A quorum disk or an SBD disk is read and written past every cache."""
+
+from __future__ import annotations
+
+import errno
+import os
+import stat
+from contextlib import closing
+from types import SimpleNamespace
+
+import pytest
+
+from quorate.host.disk import access
+from quorate.host.disk.access import DiskError, DiskFile
+from tests.power_cuts import assert_durable
+
+BLOCK = 4096
+
+
+class Kernel:
+    """Stands in for `os`, and shows a file as one of another type."""
+
+    def __init__(self, file_type, direct_errno=0):
+        self.file_type, self.direct_errno, self.flags = file_type, direct_errno, []
+
+    def __getattr__(self, name):
+        return getattr(os, name)
+
+    def stat(self, path):
+        return SimpleNamespace(st_mode=self.file_type)
+
+    def open(self, path, flags):
+        if self.direct_errno and flags & os.O_DIRECT:
+            raise OSError(self.direct_errno, os.strerror(self.direct_errno))
+        self.flags.append(flags)
+        return os.open(path, flags & ~os.O_DIRECT)
+
+
+@pytest.fixture
+def path(tmp_path):
+    (tmp_path / "device").write_bytes(bytes(BLOCK))
+    return tmp_path / "device"
+
+
+@pytest.mark.parametrize("file_type", [stat.S_IFBLK, stat.S_IFREG])
+@pytest.mark.parametrize(("writable", "mode"), [(True, os.O_RDWR), (False, os.O_RDONLY)])
+def test_a_disk_is_opened_for_direct_and_synchronous_io(path, monkeypatch, file_type, writable, mode):
+    monkeypatch.setattr(access, "os", kernel := Kernel(file_type))
+    DiskFile(path, writable=writable).close()
+    assert kernel.flags == [mode | os.O_DIRECT | os.O_DSYNC | os.O_CLOEXEC]
+
+
+def test_a_file_system_without_direct_io_still_gets_synchronous_writes(path, monkeypatch):
+    monkeypatch.setattr(access, "os", kernel := Kernel(stat.S_IFREG, errno.EINVAL))
+    DiskFile(path).close()
+    assert kernel.flags == [os.O_RDWR | os.O_DSYNC | os.O_CLOEXEC]
+
+
+@pytest.mark.parametrize(
+    ("file_type", "code"), [(stat.S_IFBLK, errno.EINVAL), (stat.S_IFREG, errno.EIO), (stat.S_IFCHR, 0)]
+)
+def test_nothing_else_is_opened_through_the_cache(path, monkeypatch, file_type, code):
+    monkeypatch.setattr(access, "os", Kernel(file_type, code))
+    with pytest.raises(DiskError):
+        DiskFile(path)
+
+
+def test_a_short_write_is_an_error(path, monkeypatch):
+    monkeypatch.setattr(os, "pwrite", lambda *_: 512)
+    with closing(DiskFile(path)) as file, pytest.raises(OSError, match="only 512"):
+        file.write(0, bytes(BLOCK))
+
+
+def test_a_short_read_returns_nothing_of_an_earlier_one(path):
+    with closing(DiskFile(path)) as file:
+        assert (file.read(0, BLOCK), file.read(BLOCK, BLOCK)) == (bytes(BLOCK), b"")
+
+
+def test_a_written_block_survives_a_power_cut(tmp_path):
+    def write(root):
+        (root / "device").write_bytes(bytes(BLOCK))
+        yield bytes(BLOCK)
+        with closing(DiskFile(root / "device")) as file:
+            file.write(0, b"x" * BLOCK)
+            yield b"x" * BLOCK
+
+    def read(root):
+        with closing(DiskFile(root / "device")) as file:
+            return file.read(0, BLOCK)
+
+    assert_durable("host/disk/access.py", tmp_path, write, read)
