@@ -7,10 +7,11 @@ import os
 import stat
 from contextlib import closing
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
-from quorate.host.disk import access
+from quorate.host.disk import access, setup
 from quorate.host.disk.access import DiskError, DiskFile
 from tests.power_cuts import assert_durable
 
@@ -89,3 +90,11 @@ def test_a_written_block_survives_a_power_cut(tmp_path):
             return file.read(0, BLOCK)
 
     assert_durable("host/disk/access.py", tmp_path, write, read)
+
+
+def test_a_mounted_device_is_recognised_by_an_exclusive_open(monkeypatch):
+    monkeypatch.setattr(setup, "os", kernel := Kernel(stat.S_IFBLK))
+    kernel.open = Mock(side_effect=OSError(errno.EBUSY, "Device or resource busy"))
+    with pytest.raises(DiskError):
+        setup._refuse_busy_device(SimpleNamespace(is_block_device=lambda: True))
+    assert kernel.open.call_args.args[1] & os.O_EXCL
