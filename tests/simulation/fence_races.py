@@ -19,6 +19,7 @@ from quorate.campaigns.daily.configuration import format_primitive
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
+from quorate.model.settings.options import TOKEN_MS_DEFAULT
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.engines.corosync_node import CorosyncEngines
 from quorate.simulation.engines.heartbeat import HeartbeatEngines
@@ -29,7 +30,7 @@ from tests.simulation.pair_race import NODES, boot_ids, split, survivors
 from tests.unit.tools.served_cluster import format_settings, status
 
 ENGINES = {"views": ViewsEngines, "heartbeat": HeartbeatEngines, "corosync": CorosyncEngines}
-LONG_TOKEN_MS = 6_500
+LONG_TOKEN_MS = TOKEN_MS_DEFAULT
 PASSWORD = "right"
 PAUSE_S_MAX = 14  # This is long enough for the supervisor to restart the manager.
 CRASH_SHARE = 0.25

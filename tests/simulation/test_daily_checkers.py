@@ -10,7 +10,7 @@ import pytest
 from lxml import etree
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.daily.checkers import FAULT_DETECTION_NS, FreezePolicyChecker
+from quorate.campaigns.daily.checkers import FreezePolicyChecker
 from quorate.campaigns.daily.configuration import (
     ConfigurationPiece,
     blocking,
@@ -211,7 +211,7 @@ def test_an_undetected_fault_still_counts(one: SimulatedDay) -> None:
     assert one.is_healthy()
     one.fencing_checker.allow_fencing("n2")
     assert not one.is_healthy()
-    one.world.run_until(one.world.now + FAULT_DETECTION_NS)
+    one.world.run_until(one.world.now + one.fencing_checker.detection_ns)
     assert one.is_healthy()
 
 

@@ -122,6 +122,15 @@ class World:
             action()
         self.now = max(self.now, end_at)
 
+    def wait_for(self, condition: Callable[[], object], timeout_ns: int, poll_ns: int) -> bool:
+        """Let time pass until the condition holds, and return whether it did so in time."""
+        deadline = self.now + timeout_ns
+        while not condition():
+            if self.now >= deadline:
+                return False
+            self.run_until(self.now + poll_ns)
+        return True
+
     def note(self, source: object, text: str) -> None:
         """Append one line to the trace."""
         line = f"{self.now / 1e6:10.3f} {source} {text}"

@@ -6,7 +6,10 @@ import random
 from collections.abc import Sequence
 from functools import partial
 
+import msgspec
+
 from quorate.campaigns.runner import ScenarioMutant, bug_applied, parse_options, print_totals, run_campaign
+from quorate.campaigns.shipped import choose_token_ms
 
 from .mutants import BUGS
 from .plan import draw_plan
@@ -15,8 +18,11 @@ from .scenarios import SCENARIOS
 
 
 def run_seed(seed: int, scenario_names: tuple[str, ...] = (), mutant: ScenarioMutant | None = None) -> AddressOutcome:
+    plan = draw_plan(random.Random(f"{seed}/plan"))
+    if plan.database:  # Any other plan already has the token of `quorate init --virtual-ip`.
+        plan = msgspec.structs.replace(plan, token_ms=choose_token_ms(seed))
     with bug_applied(mutant):
-        return AddressRun(seed, draw_plan(random.Random(f"{seed}/plan")), scenario_names).run()
+        return AddressRun(seed, plan, scenario_names).run()
 
 
 def main(arguments: Sequence[str]) -> int:

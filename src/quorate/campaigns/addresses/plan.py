@@ -19,6 +19,7 @@ from quorate.core.manager import ManagerConfiguration
 from quorate.model.arbiters import Arbiter
 from quorate.model.settings import ConfiguredNode, Quorum, UdpLink
 from quorate.model.settings.agreed import AgreedSettings
+from quorate.model.settings.options import TOKEN_MS_VIRTUAL_IP
 from quorate.simulation.addresses.lan import Proxy, network_of
 from quorate.simulation.cluster import LINKS
 
@@ -52,6 +53,7 @@ class AddressClusterPlan(msgspec.Struct, frozen=True, kw_only=True):
     is_blind: bool = False
     proxy: Proxy = Proxy.NONE
     engine: Literal["views", "heartbeat"] = "views"
+    token_ms: int = TOKEN_MS_VIRTUAL_IP
     stock_meta: dict[str, str] | None = None  # if it is set, the address is an IPaddr2 with these meta attributes
 
     @property
@@ -83,7 +85,7 @@ class AddressClusterPlan(msgspec.Struct, frozen=True, kw_only=True):
                 for i, link in enumerate(self.links)
             ),
             engine="heartbeat",
-            token_ms=1000,
+            token_ms=self.token_ms,
             quorum=Quorum(two_node=two_node, wait_for_all=two_node),
             arbiters=arbiters,
             watchdog_ms=WATCHDOG_MS if has_watchdog else 0,

@@ -120,12 +120,7 @@ class CrossedCluster(SimulatedCluster):
 
     def wait_until(self, is_done: Callable[[], object], timeout_ns: int) -> bool:
         """Let time pass until the condition holds, and return whether it did so in time."""
-        deadline = self.world.now + timeout_ns
-        while not is_done():
-            if self.world.now >= deadline:
-                return False
-            self.wait(POLL_NS)
-        return True
+        return self.world.wait_for(is_done, timeout_ns, POLL_NS)
 
     def has_joined(self, name: str) -> bool:
         manager = self.nodes[name].manager

@@ -6,10 +6,12 @@ import itertools
 import random
 from collections.abc import Collection
 
+from quorate.campaigns.shipped import has_shipped_settings
+
 from .cluster import ENGINES, CrossedPlan
 from .commands import COMMANDS
 from .faults import FAULTS
-from .protections import FAILOVER_TIMES, FENCINGS, TOKENS_MS, VOTERS
+from .protections import FAILOVER_TIMES, FENCINGS, SHIPPED_TOKEN, TOKENS_MS, VOTERS
 from .workloads import WORKLOADS
 
 NO_FAULT = "no-fault"
@@ -37,7 +39,7 @@ _WEIGHTS = {
     "watchdog": 3,
     "token-1s": 2,
     "time-auto": 5,
-    "views": 40,
+    "views": 2.5,
     NO_FAULT: 2,
     "power-cut": 2,
     "isolation": 2,
@@ -65,6 +67,8 @@ def draw_plan(seed: int, chosen_values: Collection[str] = ()) -> CrossedPlan:
         dimension: [value for value in values if value in chosen_values] or list(values)
         for dimension, values in DIMENSIONS.items()
     }
+    tokens = candidates["token"]
+    candidates["token"] = [name for name in tokens if (name == SHIPPED_TOKEN) == has_shipped_settings(seed)] or tokens
 
     def draw(values: list[str]) -> str:
         return rng.choices(values, [_WEIGHTS.get(value, 1) for value in values])[0]

@@ -10,6 +10,7 @@ from quorate.model.arbiters import Arbiter
 from quorate.model.self_fencing.promises import AUTO, CLEAN_STOP, COMPATIBLE
 from quorate.model.settings import ConfiguredNode, Quorum, UdpLink
 from quorate.model.settings.agreed import AgreedSettings
+from quorate.model.settings.options import TOKEN_MS_DEFAULT
 from quorate.simulation.cluster import LINKS
 
 
@@ -63,7 +64,8 @@ FENCINGS = {
     "device-watchdog": Fencing(has_device=True),
     "device": Fencing(has_device=True, watchdog_ms=0),
 }
-TOKENS_MS = {"token-1s": 1_000, "token-3s": 3_000, "token-6s": 6_000}
+SHIPPED_TOKEN = "token-default"
+TOKENS_MS = {"token-1s": 1_000, "token-3s": 3_000, "token-6s": 6_000, SHIPPED_TOKEN: TOKEN_MS_DEFAULT}
 FAILOVER_TIMES = {f"time-{value or 'unset'}": value for value in (AUTO, "", CLEAN_STOP, COMPATIBLE, "10s", "30s")}
 
 

@@ -27,6 +27,7 @@ from quorate.campaigns.runner import (
     run_seeds,
 )
 from quorate.campaigns.service_rules import Tally
+from quorate.campaigns.shipped import choose_token_ms
 from quorate.model.ids import SECOND
 from quorate.simulation.faults.table import FAULTS, Campaign
 
@@ -116,7 +117,7 @@ def run_seed(
     if not scenario_names and not required_pieces and rng.random() < STACK_DAY_SHARE:
         scenario_names = (rng.choice(list(stack_scenarios.SCENARIOS)),)
     with bug_applied(mutant):
-        return run_day(SimulatedDay(seed, shell, scenario_names, required_pieces))
+        return run_day(SimulatedDay(seed, shell, scenario_names, required_pieces, token_ms=choose_token_ms(seed)))
 
 
 def find_catching_seed(mutant: ScenarioMutant, seeds: Sequence[int], shell: Shell, jobs: int) -> DayOutcome | None:

@@ -11,8 +11,9 @@ from typing import TYPE_CHECKING, Any
 
 from quorate.campaigns.plan_checker import Cluster
 from quorate.campaigns.plan_checker.configuration import reachable_ids
+from quorate.campaigns.shipped import SHORT_TOKEN_MS
 from quorate.core import effects as fx
-from quorate.model.ids import SECOND
+from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.containers import ContainerNode
 from quorate.simulation.expected import expected_resources, is_in_standby
 from quorate.simulation.observers import Observer
@@ -23,7 +24,7 @@ if TYPE_CHECKING:
     from quorate.core.manager import Manager
     from quorate.simulation.cluster import SimulatedCluster
 
-FAULT_DETECTION_NS = 5 * SECOND  # The cluster has noticed a fault after this long.
+DETECTION_MARGIN_NS = 4 * SECOND  # The cluster has noticed a fault this long after the token timeout.
 LOOP_WINDOW_NS = 30 * SECOND  # LOOP_TRANSITIONS transitions within this time count as an endless loop.
 MUTUAL_FENCING_WINDOW_NS = 8 * SECOND
 FENCING_DURATION_MAX_NS = 5 * SECOND  # Longer than a fence device takes.
@@ -88,10 +89,11 @@ class FencingChecker(Observer):
     A scenario calls `allow_fencing` for a node that has had a fault for which it may be fenced. Such a node is *excused*.
     """
 
-    def __init__(self, cluster: SimulatedCluster) -> None:
+    def __init__(self, cluster: SimulatedCluster, token_ms: int = SHORT_TOKEN_MS) -> None:
         self._cluster = cluster
         self._excused_nodes: set[str] = set()  # Never iterated.
-        self._last_fault_at = -FAULT_DETECTION_NS
+        self.detection_ns = token_ms * MILLISECOND + DETECTION_MARGIN_NS
+        self._last_fault_at = -self.detection_ns
         # Nodes that left cleanly, after which all other nodes left too. Nobody remembers that their exit was clean.
         # Never iterated.
         self._forgotten_nodes: set[str] = set()
@@ -104,7 +106,7 @@ class FencingChecker(Observer):
     @property
     def is_last_fault_noticed(self) -> bool:
         """Whether the last fault is long enough ago for the cluster to have noticed it."""
-        return self._cluster.world.now - self._last_fault_at >= FAULT_DETECTION_NS
+        return self._cluster.world.now - self._last_fault_at >= self.detection_ns
 
     def forbid_fencing(self) -> None:
         """Allow no node to be fenced any more, because the cluster is healthy again."""

@@ -16,6 +16,7 @@ from typing import Protocol
 import msgspec
 
 from quorate.campaigns.service_rules import ServiceChecker, Tally
+from quorate.campaigns.shipped import SHORT_TOKEN_MS
 from quorate.core import effects as fx
 from quorate.core.manager import ManagerConfiguration
 from quorate.model.cib import parse_fragment
@@ -31,7 +32,6 @@ from quorate.simulation.world import Violation, World, format_violation
 
 from . import configuration
 from .checkers import (
-    FAULT_DETECTION_NS,
     MONITOR_GAP_NS,
     ExclusiveResourceChecker,
     FenceRaceChecker,
@@ -103,6 +103,7 @@ class SimulatedDay:
         scenario_names: tuple[str, ...] = (),
         required_pieces: tuple[str, ...] = (),
         fixed_cib: bytes | None = None,
+        token_ms: int = SHORT_TOKEN_MS,
     ) -> None:
         """Set up the cluster.
 
@@ -110,6 +111,7 @@ class SimulatedDay:
         configuration must have. `fixed_cib` replaces the random configuration.
         """
         self.seed = seed
+        self.token_ms = token_ms
         self.rng = random.Random(f"{seed}/day")
         self.world = World(seed)
         node_count = self.rng.choice((2, 3, 3, 3)) if fixed_cib is None else fixed_cib.count(b"<node ")
@@ -122,6 +124,7 @@ class SimulatedDay:
                 two_node=node_count == 2,
                 wait_for_all=node_count == 2,
                 settings_digest="daily",
+                token_ms=token_ms,
             )
             for name in node_names
         ]
@@ -157,7 +160,7 @@ class SimulatedDay:
         add_containers(self.cluster, parse_fragment(cib))
         self.owner_checker, self.fencing_checker, self.stop_checker, self.monitor_checker = (
             ExclusiveResourceChecker(self.cluster),
-            FencingChecker(self.cluster),
+            FencingChecker(self.cluster, token_ms),
             StopChecker(),
             MonitorChecker(self.cluster),
         )
@@ -265,12 +268,7 @@ class SimulatedDay:
 
     def wait_idle(self, timeout_ns: int = IDLE_TIMEOUT_NS) -> bool:
         """Wait up to `timeout_ns` for the cluster to become idle, and return whether it did."""
-        deadline = self.world.now + timeout_ns
-        while idle.busy_reason(self.cluster):
-            if self.world.now >= deadline:
-                return False
-            self.world.run_until(self.world.now + POLL_NS)
-        return True
+        return self.world.wait_for(lambda: not idle.busy_reason(self.cluster), timeout_ns, POLL_NS)
 
     def has_joined(self, name: str) -> bool:
         manager = self.cluster.nodes[name].manager
@@ -294,7 +292,7 @@ class SimulatedDay:
     def wait_healthy(self) -> bool:
         """Wait for the cluster to become idle. Return whether it is healthy and allowed to manage all its services."""
         if not self.fencing_checker.is_last_fault_noticed:
-            self.world.run_until(self.world.now + FAULT_DETECTION_NS)
+            self.world.run_until(self.world.now + self.fencing_checker.detection_ns)
         dc = idle.find_dc(self.cluster) if self.wait_idle() and self.is_healthy() else None
         return dc is not None and not has_unmanaged(dc.state.cib.configuration)
 

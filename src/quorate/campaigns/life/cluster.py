@@ -17,6 +17,7 @@ from quorate.campaigns.daily.configuration import (
     format_nvset,
     format_primitive,
 )
+from quorate.campaigns.shipped import SHORT_TOKEN_MS
 from quorate.core.manager import ManagerConfiguration
 from quorate.model.arbiters import Arbiter
 from quorate.model.ids import MILLISECOND, SECOND
@@ -56,7 +57,9 @@ def node_address(name: str) -> str:
     return f"10.0.0.{node_id_of(name)}"
 
 
-def initial_settings(names: Sequence[str], arbiters: tuple[Arbiter, ...] = ()) -> Settings:
+def initial_settings(
+    names: Sequence[str], arbiters: tuple[Arbiter, ...] = (), token_ms: int = SHORT_TOKEN_MS
+) -> Settings:
     """Return the settings of the first of these nodes, as `quorate init` writes them."""
     is_pair = len(names) == 2 and not arbiters
     return Settings(
@@ -64,7 +67,7 @@ def initial_settings(names: Sequence[str], arbiters: tuple[Arbiter, ...] = ()) -
         node=names[0],
         key_file="",
         engine="heartbeat",
-        token_ms=1_000,
+        token_ms=token_ms,
         state_dir="/",
         run_dir="/",
         manager_stall_ms=10_000,
@@ -90,8 +93,9 @@ class AdministeredCluster(SimulatedCluster):
         names: Sequence[str],
         arbiters: tuple[Arbiter, ...] = (),
         remote_piece: ConfigurationPiece | None = None,
+        token_ms: int = SHORT_TOKEN_MS,
     ) -> None:
-        self._settings = initial_settings(names, arbiters)
+        self._settings = initial_settings(names, arbiters, token_ms)
         super().__init__(
             world,
             manager_configurations(self._settings),
@@ -132,12 +136,7 @@ class AdministeredCluster(SimulatedCluster):
 
     def wait(self, condition: Callable[[], bool], timeout_ns: int) -> bool:
         """Run until `condition` holds or the timeout expires. Return whether it holds."""
-        deadline = self.world.now + timeout_ns
-        while not condition():
-            if self.world.now >= deadline:
-                return False
-            self.world.run_until(self.world.now + POLL_NS)
-        return True
+        return self.world.wait_for(condition, timeout_ns, POLL_NS)
 
     def wait_until_idle(self, timeout_ns: int = 60 * SECOND) -> bool:
         """Run until the cluster is idle and all services run. Return False on a timeout."""

@@ -23,6 +23,7 @@ import msgspec
 from quorate.campaigns.daily.checkers import ExclusiveResourceChecker, FencingChecker, StopChecker
 from quorate.campaigns.daily.configuration import remote_site
 from quorate.campaigns.daily.unexplained_outage import UnexplainedOutageChecker
+from quorate.campaigns.shipped import choose_token_ms
 from quorate.core.manager import Manager
 from quorate.core.quorum.agreement import electorate_of
 from quorate.model.arbiters import Arbiter
@@ -72,10 +73,12 @@ class LifecycleSimulation:
         self.world = World(seed)
         names = [f"n{i + 1}" for i in range(self.rng.choice((1, 2, 2, 3, 3)))]
         remote_piece = remote_site(random.Random(f"{seed}/site")) if has_remote else None
+        token_ms = choose_token_ms(seed)
         self.cluster = AdministeredCluster(
-            self.world, names, (LOCK_ARBITER,) if has_arbiter and len(names) > 1 else (), remote_piece
+            self.world, names, (LOCK_ARBITER,) if has_arbiter and len(names) > 1 else (), remote_piece, token_ms
         )
-        self.owner_checker, self.fencing_checker = ExclusiveResourceChecker(self.cluster), FencingChecker(self.cluster)
+        self.owner_checker = ExclusiveResourceChecker(self.cluster)
+        self.fencing_checker = FencingChecker(self.cluster, token_ms)
         self.stop_checker = StopChecker()
         self.cluster.observers += [self.owner_checker, self.fencing_checker, self.stop_checker]
         self.acknowledged_settings: dict[

@@ -20,7 +20,9 @@ from collections.abc import Callable, Sequence
 import msgspec
 
 from quorate.campaigns.runner import run_seeds
+from quorate.campaigns.shipped import has_shipped_settings
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.settings.options import TOKEN_MS_DEFAULT
 from quorate.simulation.ground_truth import DISK_DELAY_RANGE_NS
 from quorate.simulation.world import format_violation
 
@@ -74,7 +76,7 @@ def plan_for(
     stonith = rng.random() < 0.9
     token_ms = rng.choice((1000, 2000, 3000))
     if token_ms == 3000 and engine == "heartbeat" and random.Random(f"patience/{seed}").random() < 0.7:
-        token_ms = 6500
+        token_ms = TOKEN_MS_DEFAULT
     recipe = _recipe_for(seed, size, engine)
     if recipes is not None:
         recipe = RECIPES[recipes[seed % len(recipes)]] if recipes else None
@@ -124,6 +126,8 @@ def run_seed(
         plan = self_fencing.draw_seed_plan(seed, sizes, kinds, engine, recipes or ())
     else:
         plan = plan_for(seed, sizes, kinds, engine=engine, recipes=recipes)
+        if has_shipped_settings(seed) and not mutant:  # A long token would outlast the faults that expose a mutant.
+            plan = msgspec.structs.replace(plan, token_ms=TOKEN_MS_DEFAULT, token_min_ms=0)
     if not mutant:
         return run_plan(PlannedCluster(seed, plan))
     if MUTANTS[mutant].needs_calm:

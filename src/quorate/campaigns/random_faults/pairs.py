@@ -17,6 +17,9 @@ import zlib
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
+import msgspec
+
+from quorate.campaigns.shipped import choose_token_ms
 from quorate.model.ids import SECOND
 
 from .campaign import ProgressDisplay, run_plan
@@ -68,7 +71,9 @@ def plan_for_script(script: FaultScript) -> SeedPlan:
 
 def run_script(script: FaultScript) -> SeedOutcome:
     name, faults = script
-    return run_plan(PlannedCluster(zlib.crc32(f"{name}/{'/'.join(faults)}".encode()), plan_for_script(script)))
+    seed = zlib.crc32(f"{name}/{'/'.join(faults)}".encode())
+    plan = msgspec.structs.replace(plan_for_script(script), token_ms=choose_token_ms(seed))
+    return run_plan(PlannedCluster(seed, plan))
 
 
 def interleave_by_recipe(selected_scripts: Sequence[FaultScript]) -> list[FaultScript]:

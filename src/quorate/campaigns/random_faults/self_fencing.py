@@ -23,6 +23,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 import msgspec
 
+from quorate.campaigns.shipped import choose_token_ms
 from quorate.core.fencing.device_times import ASSUMED_POWER_OFF_MS
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.self_fencing.promises import AUTO, CLEAN_STOP, COMPATIBLE
@@ -541,7 +542,7 @@ def draw_seed_plan(
         two_node=recipe.two_node,
         no_quorum_policy="stop",
         stonith=recipe.stonith,
-        token_ms=rng.choice((1_000, 1_000, 1_000, 3_000)),
+        token_ms=choose_token_ms(seed, rng.choice((1_000, 1_000, 1_000, 3_000))),
         engine=drawn_engine if engine == "both" else engine,
         failover_time=rng.choice((AUTO, AUTO, AUTO, "20s", "")),
     )

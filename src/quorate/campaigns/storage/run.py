@@ -21,6 +21,7 @@ from collections.abc import Callable, Mapping
 
 import msgspec
 
+from quorate.campaigns.shipped import choose_token_ms
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.world import Violation, World, format_violation
 from quorate.storage.core.interface import ExportState
@@ -69,7 +70,10 @@ class ControllerPair:
         first, second = (controller.kernel for controller in self.controllers.values())
         first.peer, second.peer, second.wires = second, first, first.wires
         self.client.controllers = self.controllers
-        self.scheduler = Scheduler(self.world, self.controllers, self.shelf, self.rng, fences=self.rng.random() < 0.8)
+        token_ns = choose_token_ms(seed, otherwise_ms=3_500) * MILLISECOND
+        self.scheduler = Scheduler(
+            self.world, self.controllers, self.shelf, self.rng, token_ns, fences=self.rng.random() < 0.8
+        )
         self.outcome = StorageOutcome(seed=seed)
         self._scenario_names = kinds
         # for how many seconds each controller has been holding requests

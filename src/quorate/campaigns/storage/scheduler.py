@@ -22,7 +22,6 @@ from .controller import Controller
 from .shelf import DiskShelf
 
 POLL_NS = 50 * MILLISECOND
-NODE_LOSS_TIMEOUT_NS = 3_500 * MILLISECOND  # the time until a silent node is declared lost
 FENCING_DURATION_NS = SECOND
 MONITOR_INTERVAL_NS = 10 * SECOND
 ACTION_TIMEOUT_NS = 30 * SECOND
@@ -38,9 +37,17 @@ class Scheduler:
     """
 
     def __init__(
-        self, world: World, controllers: Mapping[str, Controller], shelf: DiskShelf, rng: random.Random, *, fences: bool
+        self,
+        world: World,
+        controllers: Mapping[str, Controller],
+        shelf: DiskShelf,
+        rng: random.Random,
+        token_ns: int,
+        *,
+        fences: bool,
     ) -> None:
         self.world, self.controllers, self.shelf, self.rng, self.fences = world, controllers, shelf, rng, fences
+        self.token_ns = token_ns  # the time until a silent node is declared lost
         self.preferred_node = next(iter(controllers))  # the controller on which the set should run
         self.on_step: Callable[[str], None] = lambda name: None  # called before each step of a transition
         self.down_until = 0  # no scheduler runs until this time
@@ -115,7 +122,7 @@ class Scheduler:
                 self.world.note("cluster", f"{name} is {'fenced' if self.fences else 'taken for off'}")
 
     def _is_recently_seen(self, name: str) -> bool:
-        return self.world.now - self._seen_at[name] < NODE_LOSS_TIMEOUT_NS
+        return self.world.now - self._seen_at[name] < self.token_ns
 
     def _monitor(self, online_nodes: list[str]) -> SchedulerSteps:
         if self.world.now - self._monitored_at < MONITOR_INTERVAL_NS and all(

@@ -17,20 +17,19 @@ from __future__ import annotations
 import functools
 import random
 
-from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.ids import MILLISECOND
 from quorate.model.store.peer_messages import EntryProposal, StorePeerMessage, decode, encode
 from quorate.simulation.world import World
 from quorate.store.core.events import MessageDelivered, ProposalDeliveryUnknown, ViewStarted
 
 from .interfaces import Node
 
-TOKEN_TIMEOUT_NS = SECOND  # the time after which a lost node is noticed
-
 
 class GroupLayer:
     """Orders and delivers the messages of the two nodes, and forms their views."""
 
-    def __init__(self, world: World, rng: random.Random) -> None:
+    def __init__(self, world: World, rng: random.Random, token_ns: int) -> None:
+        self.token_ns = token_ns  # the time after which a lost node is noticed
         self._world, self._rng = world, rng
         self.nodes: tuple[Node, ...] = ()
         self.is_linked = True  # whether the cable between the nodes works
@@ -60,7 +59,7 @@ class GroupLayer:
                 self._deliver_message(peer, sender, data)  # held back while the cable is cut
             return
         self._world.after(
-            TOKEN_TIMEOUT_NS, lambda: self._order_message(sender, view, process_generation, data)
+            self.token_ns, lambda: self._order_message(sender, view, process_generation, data)
         )  # it waits for the next view
 
     def _resend_or_drop(self, sender: Node, data: bytes) -> None:
@@ -109,7 +108,7 @@ class GroupLayer:
             follower.first_held_arrival = min(
                 follower.first_held_arrival, follower.arrival_count - self._rng.randint(0, 2)
             )
-        delay = 2 * MILLISECOND if is_noticed_at_once else TOKEN_TIMEOUT_NS
+        delay = 2 * MILLISECOND if is_noticed_at_once else self.token_ns
         for node in self.nodes:
             jitter_ns = self._rng.randint(0, 300) * MILLISECOND * (not self.is_linked)
             self._world.after(delay + jitter_ns, functools.partial(self._update_view, node))

@@ -17,14 +17,17 @@ from quorate.store.core.events import ManagerReport
 
 from .interfaces import Node, StorePair
 
-DETECTION_DELAY_NS = 1500 * MILLISECOND
+DETECTION_MARGIN_NS = 500 * MILLISECOND  # A manager reacts at least this long after the token timeout.
 
 
 class Managers:
     """The managers of both nodes, as far as the store needs them."""
 
-    def __init__(self, pair: StorePair, world: World, rng: random.Random, *, waits_for_all: bool) -> None:
+    def __init__(
+        self, pair: StorePair, world: World, rng: random.Random, token_ns: int, *, waits_for_all: bool
+    ) -> None:
         self._pair, self._world, self._rng = pair, world, rng
+        self._detection_ns = token_ns + DETECTION_MARGIN_NS
         self._waits_for_all = waits_for_all
         self.is_fence_device_working = True  # False while the fence device is broken
         # boot ID of a node -> the newest boot ID of its peer that it has seen
@@ -36,7 +39,7 @@ class Managers:
         """React when a node was powered on or off, or the cable was cut or restored."""
         for node in self._pair.nodes:
             node.call_later(
-                DETECTION_DELAY_NS + self._rng.randint(0, 500) * MILLISECOND, functools.partial(self._check_peer, node)
+                self._detection_ns + self._rng.randint(0, 500) * MILLISECOND, functools.partial(self._check_peer, node)
             )
 
     def on_node_left(self, node: Node) -> None:

@@ -12,6 +12,7 @@ from collections.abc import Callable, Mapping
 
 import msgspec
 
+from quorate.campaigns.shipped import choose_token_ms, has_shipped_settings
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.world import Violation, World, format_violation
 
@@ -46,11 +47,12 @@ class StorePair:
 
     def __init__(self, seed: int, kinds: tuple[str, ...] = ()) -> None:
         self.world, self.rng = World(seed), random.Random(f"{seed}/store")
-        self.group = GroupLayer(self.world, self.rng)
+        token_ns = choose_token_ms(seed) * MILLISECOND
+        self.group = GroupLayer(self.world, self.rng, token_ns)
         self.nodes = (Node("n1", self), Node("n2", self))
         self.group.nodes = self.nodes
-        self.waits_for_all = self.rng.random() < 0.8
-        self.manager = Managers(self, self.world, self.rng, waits_for_all=self.waits_for_all)
+        self.waits_for_all = self.rng.random() < 0.8 or has_shipped_settings(seed)
+        self.manager = Managers(self, self.world, self.rng, token_ns, waits_for_all=self.waits_for_all)
         self.checker = StoreChecker(self)
         self.clients = {node.name: Client(node, self, self.rng) for node in self.nodes}
         self.outcome = StoreOutcome(seed=seed)
@@ -138,8 +140,8 @@ class StorePair:
                         node.switch_on_later(self.rng.randint(*BOOT_DELAY_RANGE_NS))
                     elif not node.is_running and node.has_left:
                         node.start_process()
-            # The two extra seconds give the nodes time to notice the last membership change.
-            if self.world.now - up_since > OPEN_TIMEOUT_NS + 2 * SECOND:
+            # The two token timeouts give the nodes time to notice the last membership change.
+            if self.world.now - up_since > OPEN_TIMEOUT_NS + 2 * self.group.token_ns:
                 raise Violation("does-not-open", f"{context}: {self._format_states()}")
             self.world.run_until(self.world.now + 250 * MILLISECOND)
 

@@ -52,7 +52,13 @@ class ServiceEventCluster(SimulatedCluster, Observer):
         is_pair = plan.node_count == 2
         settings = [
             ManagerConfiguration(
-                cluster="daily", node=name, nodes=nodes, two_node=is_pair, wait_for_all=is_pair, settings_digest="daily"
+                cluster="daily",
+                node=name,
+                nodes=nodes,
+                two_node=is_pair,
+                wait_for_all=is_pair,
+                settings_digest="daily",
+                token_ms=plan.token_ms,
             )
             for name in plan.node_names
         ]

@@ -19,6 +19,7 @@ from quorate.campaigns.daily.configuration import (
     format_operation,
     format_primitive,
 )
+from quorate.campaigns.shipped import SHORT_TOKEN_MS, choose_token_ms
 from quorate.model.ids import MILLISECOND, SECOND
 
 ADDRESS, MOUNT, SERVER = "address", "mount", "server"
@@ -62,6 +63,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     disk_full_ns: int = msgspec.field(name="full_ns")  # how long the directories of the serving node are full
     # the disk space that the node has reserved for its state is enough for all of `disk_full_ns`
     has_reserve: bool
+    token_ms: int = SHORT_TOKEN_MS
 
     @property
     def node_names(self) -> list[str]:
@@ -127,6 +129,7 @@ def draw_plan(seed: int, scenarios: Sequence[str] = ()) -> Plan:
         gap_ns=gap_ms * MILLISECOND,
         disk_full_ns=rng.randint(2, 70) * SECOND if writes_fail else 0,
         has_reserve=not writes_fail or scenario == "failing-writes" or rng.random() < 0.6,
+        token_ms=choose_token_ms(seed),
     )
     # After an event, a node waits a limited time for the service to return. A gap can outlast that wait only if the
     # monitor interval is long, so some seeds get a long interval and a longer gap.

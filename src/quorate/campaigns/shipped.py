@@ -1,0 +1,20 @@
+"""Chooses the seeds of a campaign that have the settings which `quorate init` writes.
+
+The other seeds mostly have a short token timeout, with which more of their faults lead to a failover.
+"""
+
+from __future__ import annotations
+
+from quorate.model.settings.options import TOKEN_MS_DEFAULT
+
+SHORT_TOKEN_MS = 1_000
+
+
+def has_shipped_settings(seed: int) -> bool:
+    """Return True for three of any seven consecutive seeds. This shifts none of a seed's random choices."""
+    return seed % 7 >= 4
+
+
+def choose_token_ms(seed: int, otherwise_ms: int = SHORT_TOKEN_MS) -> int:
+    """Return the token timeout of a seed whose cluster has data."""
+    return TOKEN_MS_DEFAULT if has_shipped_settings(seed) else otherwise_ms
