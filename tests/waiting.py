@@ -23,6 +23,10 @@ LONGEST_PAUSE_SECONDS = 1.0
 T = TypeVar("T")
 
 
+class WaitTimeout(AssertionError):
+    """A condition has not become true in time."""
+
+
 def until(
     ready: Callable[[], T],
     explain: Callable[[], object] | object = "",
@@ -45,7 +49,7 @@ async def async_until(
     ready: Callable[[], T],
     explain: Callable[[], object] | object = "",
     *,
-    pause: float = 0.01,
+    pause: float = 0.002,
     seconds: float = PATIENCE_SECONDS,
 ) -> T:
     """Poll like `until`, without blocking the event loop."""
@@ -57,7 +61,7 @@ async def async_until(
 
 
 def _back_off(began: int, polled_at: int, seconds: float, explain: Callable[[], object] | object) -> float:
-    """Return the seconds to pause after a poll that failed, or raise AssertionError if the time is up.
+    """Return the seconds to pause after a poll that failed, or raise WaitTimeout if the time is up.
 
     The pause grows to a tenth of the time waited, but not beyond ten times what the poll took. Polls that start a
     command thus leave the CPU to the cluster, and cheap ones still see a state that passes quickly.
@@ -65,7 +69,7 @@ def _back_off(began: int, polled_at: int, seconds: float, explain: Callable[[], 
     now = clock.now()
     waited_s, poll_s = (now - began) / 1e9, (now - polled_at) / 1e9
     if waited_s > seconds:
-        raise AssertionError(f"timed out after {seconds:.0f} s: {explain() if callable(explain) else explain}")
+        raise WaitTimeout(f"timed out after {seconds:.0f} s: {explain() if callable(explain) else explain}")
     return min(waited_s / 10, poll_s * 10, LONGEST_PAUSE_SECONDS)
 
 

@@ -9,11 +9,10 @@ import socket
 import subprocess
 import sys
 import time
-from collections.abc import Callable
 from pathlib import Path
 
 from quorate.migration.keepalived import addresses, daemon
-from tests.waiting import make_punctual
+from tests.waiting import make_punctual, until
 
 CLIENT = """
 import select, socket, sys, time
@@ -56,11 +55,6 @@ def configure(number: int, prefix: tuple[str, ...] = ()) -> None:
     subprocess.run([*prefix, "ip", "-batch", "-"], input=commands, text=True, check=True)
 
 
-def wait_until(condition: Callable[[], object]) -> None:
-    while not condition():  # The test has the timeout.
-        time.sleep(0.05)
-
-
 def main(directory: Path, address: str) -> None:
     ip = address.partition("/")[0]
     nics = {ip: "net0"}
@@ -75,7 +69,7 @@ def main(directory: Path, address: str) -> None:
     configure(1, ("nsenter", "--net", "--target", str(client.pid)))
     (directory / "conf").write_text(CONF.format(directory=directory, address=address))
     subprocess.run(f"keepalived -f {directory}/conf -p {directory}/pid -r {directory}/vrrp.pid".split(), check=True)
-    wait_until(lambda: addresses.held_addresses(nics))
+    until(lambda: addresses.held_addresses(nics), pause=0.05)
     with socket.create_server(("::", 80), family=socket.AF_INET6, dualstack_ipv6=True, backlog=4096):
         print(file=client.stdin, flush=True)
         client.stdout.readline()
@@ -92,7 +86,7 @@ def main(directory: Path, address: str) -> None:
         time.sleep(0.3)
         print(client.communicate("\n")[0])
     subprocess.run(["kill", (directory / "pid").read_text().strip()], check=True)
-    wait_until(lambda: not addresses.held_addresses(nics))  # The new keepalived owns the address.
+    until(lambda: not addresses.held_addresses(nics), pause=0.05)  # The new keepalived owns the address.
 
 
 if __name__ == "__main__":

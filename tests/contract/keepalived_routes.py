@@ -14,8 +14,7 @@ from quorate.migration.keepalived import addresses, daemon, director, routes
 from quorate.migration.keepalived.local_agents import run_local_agent
 from quorate.tools.failure import CommandFailed
 from tests.unit.migration.keepalived_pairs import IP, instance, plan_of
-
-from .keepalived_handover import wait_until
+from tests.waiting import until
 
 NETWORK = """link set lo up
 link add eth0 type veth peer name eth1
@@ -102,7 +101,7 @@ def check_options() -> None:
 def check_handover(directory: Path) -> None:
     original, cib = list_entries(), plan_of(directory, instance(100, ENTRIES), instance(90, ENTRIES)).initial_cib
     subprocess.run(["keepalived", "-f", directory / "n1/keepalived.conf"], check=True)
-    wait_until(lambda: run_ip("rule show table 6", "-6"))
+    until(lambda: run_ip("rule show table 6", "-6"), pause=0.05)
     expected, startup = list_entries(), daemon.inspect_startup()
     daemon.kill_processes(startup)
     routes.adopt_routes(cib, "n1")
@@ -126,7 +125,7 @@ def check_handover(directory: Path) -> None:
         assert addresses.wait_for_election(nics, IPS) == []
     expect_entries(expected)
     subprocess.run(["kill", Path("/run/keepalived.pid").read_text().strip()], check=True)
-    wait_until(lambda: not daemon.find_processes())
+    until(lambda: not daemon.find_processes(), pause=0.05)
     expect_entries(original)  # The new keepalived has owned them all.
 
 

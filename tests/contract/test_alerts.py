@@ -31,10 +31,10 @@ from tests.messages import has_message
 from tests.ports import free_port
 from tests.supervisors import kill_node
 from tests.unit.core.alerts.sinks import HttpSink, SmtpSink, running
-from tests.waiting import PATIENCE_SECONDS, wait_ns
+from tests.waiting import PATIENCE_SECONDS, until, wait_ns
 
 from .real_engines import RealCluster
-from .whole_nodes_helpers import STALL_MS, WholeNode, until
+from .whole_nodes_helpers import STALL_MS, WholeNode, logs_of
 
 PROBE = Path("/usr/lib/ocf/resource.d/heartbeat/Dummy")
 pytestmark = pytest.mark.skipif(not PROBE.exists(), reason="needs ocf:heartbeat:Dummy: apt-get install resource-agents")
@@ -64,14 +64,14 @@ class Pair:
     def start(self, configuration: str) -> None:
         for node in self.nodes:
             node.start()
-        self.until(
-            lambda: all((s := node.status()) is not None and s.quorate and s.dc is not None for node in self.nodes)
+        until(
+            lambda: all((s := node.status()) is not None and s.quorate and s.dc is not None for node in self.nodes),
+            logs_of(self.nodes),
         )
-        self.until(lambda: all(facts.synced for node in self.nodes for facts in self.status(node).nodes))
+        until(
+            lambda: all(facts.synced for node in self.nodes for facts in self.status(node).nodes), logs_of(self.nodes)
+        )
         self.change("configuration", configuration)
-
-    def until(self, ready: Callable[[], bool]) -> None:
-        until(ready, self.nodes)
 
     def status(self, node: WholeNode) -> protocol.StatusReply:
         status = node.status()
@@ -104,7 +104,7 @@ class Pair:
         for node in self.nodes:
             if node.process is not None and node.process.poll() is None:
                 kill_node(node.process)
-        self.until(lambda: not self._kill_survivors())
+        until(lambda: not self._kill_survivors(), logs_of(self.nodes))
 
     def _kill_survivors(self) -> bool:
         """Kill the processes that name this pair's directory, and return whether there were any.
@@ -198,7 +198,7 @@ def test_an_agent_gets_every_event_even_if_the_manager_is_killed(pairs: Callable
     pair = pairs()
     pair.start(configuration(OPTIONS, dummy(pair, "n1"), f"<alerts>{alert(pair.writer(), 'one two')}</alerts>"))
     state = pair.root / "web.state"
-    pair.until(lambda: ("resource", "monitor") in pair.kinds())
+    until(lambda: ("resource", "monitor") in pair.kinds(), logs_of(pair.nodes))
     first = next(
         call for call in pair.told() if call["CRM_alert_kind"] == "resource" and call["CRM_alert_task"] == "start"
     )
@@ -209,24 +209,31 @@ def test_an_agent_gets_every_event_even_if_the_manager_is_killed(pairs: Callable
         "ok",
     )
     state.unlink()  # the service fails
-    pair.until(lambda: any(call.get("CRM_alert_desc") == "not running" for call in pair.told()))
-    pair.until(state.exists)
+    until(lambda: any(call.get("CRM_alert_desc") == "not running" for call in pair.told()), logs_of(pair.nodes))
+    until(state.exists, logs_of(pair.nodes))
     slow = pair.root / "slow"
     slow.write_text(f"#!/bin/sh\nsleep 0.3\nexec {pair.root}/writer\n")
     slow.chmod(0o755)
     pair.change("alerts", f"<alerts>{alert(slow, 'one two')}</alerts>")
     state.unlink()
-    pair.until(lambda: len([call for call in pair.told() if call.get("CRM_alert_desc") == "not running"]) >= 3)
+    until(
+        lambda: len([call for call in pair.told() if call.get("CRM_alert_desc") == "not running"]) >= 3,
+        logs_of(pair.nodes),
+    )
     killed = pair.first.kill("quorated")  # while alerts are being sent
     pair.power_off(pair.nodes[1])
-    pair.until(lambda: pair.first.children().get("quorated", killed) != killed)
-    pair.until(lambda: ("node", "lost") in pair.kinds())
-    pair.until(state.exists)
-    pair.until(lambda: not (pair.first.node.directory / "run" / "ledger").exists() or len(pair.kinds()) > 12)
+    until(lambda: pair.first.children().get("quorated", killed) != killed, logs_of(pair.nodes))
+    until(lambda: ("node", "lost") in pair.kinds(), logs_of(pair.nodes))
+    until(state.exists, logs_of(pair.nodes))
+    until(
+        lambda: not (pair.first.node.directory / "run" / "ledger").exists() or len(pair.kinds()) > 12,
+        logs_of(pair.nodes),
+    )
     for recipient in ("one", "two"):
-        pair.until(lambda recipient=recipient: has_every_number(pair.told(), recipient))  # type: ignore[misc]
-    pair.until(
-        lambda: "lost" in {call["CRM_alert_desc"] for call in pair.told() if call["CRM_alert_recipient"] == "one"}
+        until(lambda recipient=recipient: has_every_number(pair.told(), recipient), logs_of(pair.nodes))  # type: ignore[misc]
+    until(
+        lambda: "lost" in {call["CRM_alert_desc"] for call in pair.told() if call["CRM_alert_recipient"] == "one"},
+        logs_of(pair.nodes),
     )
     members = [
         call for call in pair.told() if call["CRM_alert_kind"] == "node" and call["CRM_alert_recipient"] == "one"
@@ -316,7 +323,7 @@ def tasks(hook: HttpSink) -> list[str]:
 def lose_n2(pair: Pair) -> None:
     """Simulate a power loss of the active node n2, including its service."""
     state = pair.root / "web.state"
-    pair.until(state.exists)
+    until(state.exists, logs_of(pair.nodes))
     pair.power_off(pair.nodes[1])
     state.unlink(missing_ok=True)
 
@@ -328,7 +335,9 @@ def test_s10_s12_a_person_decides_by_answering_the_alert_once(pairs: Callable[..
     with running(smtp), running(hook):
         pair.start(configuration(OPTIONS, dummy(pair), duty(smtp, hook)))
         lose_n2(pair)
-        pair.until(lambda: len(questions(smtp)) >= 2)  # without an answer, the alert escalates to the next recipient
+        until(
+            lambda: len(questions(smtp)) >= 2, logs_of(pair.nodes)
+        )  # without an answer, the alert escalates to the next recipient
         links = dict(questions(smtp)[:2])  # mails may arrive out of order
         assert set(links) == {"anna@example.com", "bob@example.com"}
         assert not state.exists(), "nothing is taken over before a person says so"
@@ -339,11 +348,11 @@ def test_s10_s12_a_person_decides_by_answering_the_alert_once(pairs: Callable[..
             assert response.status == 200, "a filter that looks at the link"
         assert not state.exists() and "decided-now" not in tasks(hook)
         assert use(anna["now"])[0] == 200
-        pair.until(state.exists)
+        until(state.exists, logs_of(pair.nodes))
         first, second = use(anna["now"]), use(bob["no"])
         assert (first[0], second[0]) == (409, 409), (first, second)
-        pair.until(lambda: "decided-now" in tasks(hook))
-        pair.until(lambda: len(decided(smtp)) >= 2)
+        until(lambda: "decided-now" in tasks(hook), logs_of(pair.nodes))
+        until(lambda: len(decided(smtp)) >= 2, logs_of(pair.nodes))
         before = len(questions(smtp))
         time.sleep(1.5)  # longer than the escalation delay
         assert len(questions(smtp)) == before, "who has an answer asks nobody any more"
@@ -358,7 +367,7 @@ def test_s9_the_alarm_comes_first_no_holds_the_takeover_and_now_begins_it(pairs:
     with running(smtp), running(hook):
         pair.start(configuration(OPTIONS, dummy(pair), duty(smtp, hook)))
         lose_n2(pair)
-        pair.until(lambda: bool(questions(smtp)))
+        until(lambda: bool(questions(smtp)), logs_of(pair.nodes))
         assert not state.exists()
         asked_at = clock.now()
         token = questions(smtp)[0][1]["no"].partition("t=")[2]
@@ -368,7 +377,7 @@ def test_s9_the_alarm_comes_first_no_holds_the_takeover_and_now_begins_it(pairs:
         wait_ns(asked_at + (ANSWERED_SECONDS + 2) * SECOND)
         assert not state.exists(), "the time of the takeover is over, and a person has said no"
         assert command(pair, "takeover", "now", "n2")[0] == 0
-        pair.until(state.exists)
+        until(state.exists, logs_of(pair.nodes))
 
 
 def test_s9_without_an_answer_the_failover_comes_after_the_delay(pairs: Callable[..., Pair]) -> None:
@@ -379,11 +388,11 @@ def test_s9_without_an_answer_the_failover_comes_after_the_delay(pairs: Callable
         pair.start(configuration(OPTIONS, dummy(pair), duty(smtp, hook)))
         fault_at = time.time()
         lose_n2(pair)
-        pair.until(lambda: "postponed" in tasks(hook))
-        pair.until(state.exists)
+        until(lambda: "postponed" in tasks(hook), logs_of(pair.nodes))
+        until(state.exists, logs_of(pair.nodes))
         assert state.stat().st_mtime - fault_at > UNANSWERED_SECONDS - 0.1, "when it was started here"
         late = questions(smtp)[0][1]["no"]
-        pair.until(lambda: use(late)[0] == 410)
+        until(lambda: use(late)[0] == 410, logs_of(pair.nodes))
         assert has_message(use(late)[1], "answers.late")
 
 
@@ -395,8 +404,8 @@ def test_a_test_alert_reaches_everybody_and_failures_are_logged(pairs: Callable[
         both = alert(pair.writer(), "one", "quorate-kinds=none") + alert("http", hook.url, id="hook")
         pair.start(configuration(OPTIONS, f"<alerts>{both}</alerts>"))
         assert command(pair, "alert") == (0, "sent to 2 recipients\n")
-        pair.until(lambda: ("test", "test") in pair.kinds())
-        pair.until(lambda: "answers 404" in pair.first.node.said())
+        until(lambda: ("test", "test") in pair.kinds(), logs_of(pair.nodes))
+        until(lambda: "answers 404" in pair.first.node.said(), logs_of(pair.nodes))
     assert pair.first.process is not None
     pair.first.process.send_signal(signal.SIGTERM)
     assert pair.first.process.wait(PATIENCE_SECONDS) == 0

@@ -24,7 +24,7 @@ from quorate.host.engine.local_socket import CONNECTIONS_MAX
 from quorate.model.engine import applications, group
 from quorate.model.engine import control as engine_control
 from quorate.model.ids import SECOND
-from tests.waiting import PATIENCE_SECONDS
+from tests.waiting import PATIENCE_SECONDS, async_until
 
 from . import real_corosync
 from .real_corosync import CorosyncCluster
@@ -142,8 +142,7 @@ def test_the_largest_message_arrives_intact_beside_manager_traffic(trio: RealClu
         assert await messages(two, 20) == [("n1", payload)] * 20
         with pytest.raises(groups.MessageLost, match="split it"):
             await one.send(payload + b"x")
-        while not all(node.delivered for node in trio.nodes):
-            await asyncio.sleep(0.05)
+        await async_until(lambda: all(node.delivered for node in trio.nodes))
         assert [node.delivered for node in trio.nodes] == [[(1, b"the manager's")]] * 3
         await one.leave()
         await two.leave()
@@ -167,13 +166,10 @@ def test_the_example_counters_agree_although_a_node_is_killed(trio: RealCluster,
             command = [sys.executable, str(EXAMPLE), "--config", str(node.config), "--add", "40", "--pause", "0.02"]
             with open(output, "wb") as file:
                 programs.append(subprocess.Popen(command, stdout=file, stderr=file))
-            while f"by n{node.number}" not in output.read_text():
-                await asyncio.sleep(0.02)
+            await async_until(lambda node=node, output=output: f"by n{node.number}" in output.read_text())
         trio.nodes[2].kill()
-        while not all("done" in output.read_text() for output in outputs[:2]):
-            await asyncio.sleep(0.05)
-        while programs[2].poll() is None or not same_end():
-            await asyncio.sleep(0.05)
+        await async_until(lambda: all("done" in output.read_text() for output in outputs[:2]))
+        await async_until(lambda: programs[2].poll() is not None and same_end())
 
     try:
         run(trio, scenario)

@@ -27,6 +27,7 @@ from quorate.host.sockets.manager_client import ask
 from quorate.model.messages import protocol
 from quorate.model.store import requests as rq
 from quorate.model.store.entries import Compare, Delete, Put, Transaction
+from tests.waiting import PATIENCE_SECONDS, until
 
 from .lock_history import Call, first_impossible
 from .real_engines import RealCluster, RealNode
@@ -226,11 +227,12 @@ async def is_open(node: StoreNode) -> bool:
     return isinstance(state, rq.StoreState) and not state.why
 
 
-async def both_open(nodes: list[StoreNode]) -> None:
+async def wait_open(nodes: list[StoreNode]) -> None:
     for node in nodes:
-        while not await is_open(node):
-            assert node.process is not None and node.process.poll() is None, node.node.said()[-3000:]
-            await asyncio.sleep(0.2)
+        async with asyncio.timeout(PATIENCE_SECONDS):
+            while not await is_open(node):
+                assert node.process is not None and node.process.poll() is None, node.node.said()[-3000:]
+                await asyncio.sleep(0.2)
 
 
 async def lose_power(nodes: list[StoreNode], victim: StoreNode, ahead: int) -> None:
@@ -246,14 +248,12 @@ async def lose_power(nodes: list[StoreNode], victim: StoreNode, ahead: int) -> N
             member.name == victim.name and member.presence == "lost" for member in reply.nodes
         )
 
-    while not await asyncio.to_thread(is_lost):
-        await asyncio.sleep(0.2)
+    await asyncio.to_thread(until, is_lost, other.node.said, pause=0.2)
     confirmed = protocol.ConfirmFencingRequest(
         serial=2, user="", request=f"{victim.name}-{victim.boot}", target=victim.name, forced=True
     )
     await asyncio.to_thread(other.ask, confirmed)
-    while not await is_open(other):
-        await asyncio.sleep(0.2)
+    await wait_open([other])
     victim.start(ahead)
 
 
@@ -261,14 +261,14 @@ async def trouble(nodes: list[StoreNode], rounds: int, luck: random.Random) -> N
     for number in range(rounds):
         await asyncio.sleep(luck.uniform(0.5, 2.0))
         luck.choice(nodes).hit_store(signal.SIGKILL)
-        await both_open(nodes)
+        await wait_open(nodes)
         frozen = luck.choice(nodes)
         frozen.hit_store(signal.SIGSTOP)
         await asyncio.sleep(luck.uniform(0.3, 2.5))
         frozen.hit_store(signal.SIGCONT)
-        await both_open(nodes)
+        await wait_open(nodes)
         await lose_power(nodes, luck.choice(nodes), BOOT_STEPS[number % len(BOOT_STEPS)])
-        await both_open(nodes)
+        await wait_open(nodes)
 
 
 @pytest.fixture
@@ -288,7 +288,7 @@ def examine(pair: list[StoreNode], rounds: int, seed: int, least: int = 0) -> in
     """
 
     async def scenario() -> list[Client]:
-        await both_open(pair)
+        await wait_open(pair)
         clients = [Client(f"c{number}", pair[number % 2], seed) for number in range(8)]
         over = asyncio.Event()
         tasks = [asyncio.create_task(client.work(over)) for client in clients]
@@ -337,9 +337,10 @@ async def claimed(node: StoreNode, names: list[str]) -> dict[str, str]:
     async def program() -> None:
         talk = Talk(node)
         for name in left:
-            while not isinstance(answer := await talk.ask(rq.ClaimRequest(name)), rq.ClaimStatus):
-                assert isinstance(answer, rq.UnavailableReply), answer  # too many at once
-                await asyncio.sleep(0.1)
+            async with asyncio.timeout(PATIENCE_SECONDS):
+                while not isinstance(answer := await talk.ask(rq.ClaimRequest(name)), rq.ClaimStatus):
+                    assert isinstance(answer, rq.UnavailableReply), answer  # too many at once
+                    await asyncio.sleep(0.1)
             owners[name] = answer.node
         talk.close()
 
@@ -349,7 +350,7 @@ async def claimed(node: StoreNode, names: list[str]) -> dict[str, str]:
 
 def race(pair: list[StoreNode], count: int) -> None:
     async def scenario() -> None:
-        await both_open(pair)
+        await wait_open(pair)
         for batch in range(20):  # A node that is delayed for a moment loses a whole batch.
             names = [f"name-{batch}-{number}" for number in range(count)]
             one, other = await asyncio.gather(*(claimed(node, names) for node in pair))

@@ -17,10 +17,10 @@ from quorate import group
 from quorate.host.services.processes import read_process
 from tests.ports import free_port
 from tests.supervisors import kill_node
-from tests.waiting import PATIENCE_SECONDS
+from tests.waiting import PATIENCE_SECONDS, until
 
 from .real_engines import RealCluster, RealNode
-from .whole_nodes_helpers import STALL_MS, WholeNode, until
+from .whole_nodes_helpers import STALL_MS, WholeNode, logs_of
 
 
 @pytest.fixture
@@ -49,13 +49,13 @@ def is_whole(nodes: list[WholeNode]) -> bool:
 def test_three_nodes_come_up_and_any_process_may_be_killed(nodes: list[WholeNode]) -> None:
     for node in nodes:
         node.start()
-    until(lambda: is_whole(nodes), nodes)
+    until(lambda: is_whole(nodes), logs_of(nodes))
     victim = nodes[1]
     for name in ("quorated", "quorate-engine", "quorate-tools", "quorate-schedul"):
-        until(lambda name=name: name in victim.children(), nodes)  # type: ignore[misc]
+        until(lambda name=name: name in victim.children(), logs_of(nodes))  # type: ignore[misc]
         killed = victim.kill(name)
-        until(lambda name=name, old=killed: victim.children().get(name, old) != old, nodes)  # type: ignore[misc]
-        until(lambda: is_whole(nodes), nodes)
+        until(lambda name=name, old=killed: victim.children().get(name, old) != old, logs_of(nodes))  # type: ignore[misc]
+        until(lambda: is_whole(nodes), logs_of(nodes))
     assert "Traceback" not in victim.node.said()
 
 
@@ -64,7 +64,7 @@ def test_group_members_run_beside_the_manager_and_its_restart_ends_their_members
 ) -> None:
     for node in nodes:
         node.start()
-    until(lambda: is_whole(nodes), nodes)
+    until(lambda: is_whole(nodes), logs_of(nodes))
 
     async def scenario() -> None:
         one, two = [await group.join("app", config=node.node.config) for node in nodes[:2]]
@@ -91,14 +91,14 @@ def test_group_members_run_beside_the_manager_and_its_restart_ends_their_members
             await scenario()
 
     asyncio.run(bounded())
-    until(lambda: is_whole(nodes), nodes)
+    until(lambda: is_whole(nodes), logs_of(nodes))
     assert all("Traceback" not in node.node.said() for node in nodes)
 
 
 def test_nodes_leave_cleanly_by_command_and_by_signal(nodes: list[WholeNode]) -> None:
     for node in nodes:
         node.start()
-    until(lambda: is_whole(nodes), nodes)
+    until(lambda: is_whole(nodes), logs_of(nodes))
     command = [sys.executable, "-m", "quorate.command", "stop", "--config", str(nodes[2].node.config)]
     result = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
     assert (result.returncode, result.stderr) == (0, "")
@@ -118,8 +118,8 @@ def test_a_killed_supervisor_leaves_the_node_to_the_next_one(nodes: list[WholeNo
     with node.node.config.open("a") as file:
         file.write(f'[alerts]\nanswer_listen = "127.0.0.1:{free_port()}"\n')
     node.start()
-    until(lambda: "receiver of answers at" in node.node.said() and node.status() is not None, nodes[:1])
-    until(lambda: len(node.children()) == 6, nodes[:1])
+    until(lambda: "receiver of answers at" in node.node.said() and node.status() is not None, logs_of(nodes[:1]))
+    until(lambda: len(node.children()) == 6, logs_of(nodes[:1]))
     children = node.children()
     assert "quorate-answers" in children and node.process is not None
     if os.geteuid() == 0:  # an attacker who compromises it gains no privileges
@@ -137,14 +137,14 @@ def test_a_killed_supervisor_leaves_the_node_to_the_next_one(nodes: list[WholeNo
         node.process.send_signal(signal.SIGKILL)
         node.process.wait()
         receiver = processes.pop("quorate-answers")
-        until(lambda: not receiver.is_alive(), nodes[:1])
+        until(lambda: not receiver.is_alive(), logs_of(nodes[:1]))
         assert node.status() is not None
         node.start()
-        until(lambda: "quorate-answers" in node.children(), nodes[:1])
+        until(lambda: "quorate-answers" in node.children(), logs_of(nodes[:1]))
         assert len(node.children()) == 1 and all(process.is_alive() for process in processes.values())
         node.process.terminate()
         assert node.process.wait(PATIENCE_SECONDS) == 0
-        until(lambda: not any(process.is_alive() for process in processes.values()), nodes[:1])
+        until(lambda: not any(process.is_alive() for process in processes.values()), logs_of(nodes[:1]))
     finally:
         for process in processes.values():
             process.send_signal(signal.SIGKILL)
@@ -163,7 +163,7 @@ def test_a_port_in_use_ends_the_start_with_one_sentence(nodes: list[WholeNode]) 
 def test_a_second_start_of_one_node_is_refused(nodes: list[WholeNode]) -> None:
     first, second = nodes[0], nodes[0].node
     first.start()
-    until(lambda: first.status() is not None, nodes[:1])
+    until(lambda: first.status() is not None, logs_of(nodes[:1]))
     command = [sys.executable, "-m", "quorate.command", "run", "--config", str(second.config)]
     result = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
     assert result.returncode == 78

@@ -254,8 +254,9 @@ def test_nothing_is_granted_after_a_restart_until_what_may_be_out_has_run_out(tm
         async def after() -> None:
             async with service.drivers() as (one, two):
                 ask = partial(question, lease_ms=SHORT_MS)
-                while (answer := await two.ask(ask("n2", Operation.ACQUIRE, epoch=2))).verdict is Verdict.HELD:
-                    await asyncio.sleep(0.05)
+                async with asyncio.timeout(PATIENCE_SECONDS):
+                    while (answer := await two.ask(ask("n2", Operation.ACQUIRE, epoch=2))).verdict is Verdict.HELD:
+                        await asyncio.sleep(0.05)
                 assert answer.verdict is Verdict.GRANTED and answer.token > token
                 assert clock.now() - started_at >= SHORT_MS * 10**6
                 assert (await one.ask(ask("n1", Operation.ACQUIRE, epoch=1))).verdict is Verdict.STALE

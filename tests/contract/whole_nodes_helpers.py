@@ -12,7 +12,6 @@ from pathlib import Path
 from quorate.host.sockets.exchange import NotRunning
 from quorate.host.sockets.manager_client import ask
 from quorate.model.messages import protocol
-from tests.waiting import until as wait_until
 
 from .real_engines import RealNode
 
@@ -60,5 +59,6 @@ class WholeNode:
         return reply if isinstance(reply, protocol.StatusReply) else None
 
 
-def until(ready: Callable[[], bool], nodes: list[WholeNode]) -> None:
-    wait_until(ready, lambda: "\n".join(node.node.said()[-3000:] for node in nodes))
+def logs_of(nodes: list[WholeNode]) -> Callable[[], str]:
+    """Return a function that explains a timeout with the end of each node's log."""
+    return lambda: "\n".join(node.node.said()[-3000:] for node in nodes)

@@ -27,6 +27,7 @@ from quorate.simulation.engines.views_node import ViewsEngines
 from quorate.simulation.world import World
 from tests.build import cib_xml, device
 from tests.simulation.pair_race import NODES, boot_ids, split, survivors
+from tests.simulation.virtual_time import advance_until
 from tests.unit.tools.served_cluster import format_settings, status
 
 ENGINES = {"views": ViewsEngines, "heartbeat": HeartbeatEngines, "corosync": CorosyncEngines}
@@ -74,8 +75,13 @@ class Pair:
 
     def _await_service(self):
         nodes = self.cluster.nodes
-        self.wait_until(lambda: nodes["n1"].machine.services and all(node.manager for node in nodes.values()))
-        self.wait_until(lambda: all(node.synced for node in status(self.cluster).nodes))
+        advance_until(
+            self.cluster,
+            lambda: nodes["n1"].machine.services and all(node.manager for node in nodes.values()),
+            PATIENCE_S,
+            SECOND,
+        )
+        advance_until(self.cluster, lambda: all(node.synced for node in status(self.cluster).nodes), PATIENCE_S, SECOND)
         self.wait(self._settling_s)
 
     def _device_xml(self, name):
@@ -99,13 +105,6 @@ class Pair:
 
     def wait(self, seconds):
         self.cluster.world.run_until(self.cluster.world.now + round(seconds * SECOND))
-
-    def wait_until(self, condition):
-        for _ in range(PATIENCE_S):
-            if condition():
-                return
-            self.wait(1)
-        raise AssertionError("the pair is stuck:\n" + "\n".join(list(self.cluster.world.trace)[-15:]))
 
     def _run_agent(self, sender, effect, on_exit):
         if effect.action not in ("off", "reboot"):
@@ -142,7 +141,7 @@ class Pair:
         """Fence a node as the manual advises, and wait until it is back."""
         node = self.cluster.nodes[target]
         self._ask_peer_of(target, protocol.FenceNodeRequest, target=target, action="reboot")
-        self.wait_until(lambda: not node.machine.is_on)
+        advance_until(self.cluster, lambda: not node.machine.is_on, PATIENCE_S, SECOND)
         self.wait(self._settling_s)
         node.boot()
         self._await_service()
@@ -170,9 +169,12 @@ class Pair:
 
     def survivors(self):
         """Wait until one node is off and every command has taken effect, and return the nodes that still run."""
-        self.wait_until(lambda: len(boot_ids(self.cluster)) < 2)
-        self.wait_until(
-            lambda: all(at + self.devices[name].power_off < self.elapsed_s for at, _, name in self.commands)
+        advance_until(self.cluster, lambda: len(boot_ids(self.cluster)) < 2, PATIENCE_S, SECOND)
+        advance_until(
+            self.cluster,
+            lambda: all(at + self.devices[name].power_off < self.elapsed_s for at, _, name in self.commands),
+            PATIENCE_S,
+            SECOND,
         )
         return survivors(self.cluster, self.former_boot_ids)
 

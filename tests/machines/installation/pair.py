@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import re
-import time
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
-from quorate.lab.kernel import boottime_ns
+from tests.machines.storage import stack
 from tests.machines.storage.machines import CONTROLLERS, Trouble
 from tests.machines.transcript import BOTH, Block, read_transcript
 
@@ -51,13 +51,7 @@ def read_setup_blocks() -> list[Block]:
     return [block for block in read_transcript(TUTORIAL.read_text()) if block.heading in SETUP_HEADINGS]
 
 
-def until(what: str, condition: Callable[[], bool]) -> None:
-    """Poll `condition` until it is true. Raise `Trouble` on timeout."""
-    deadline = boottime_ns() / 1e9 + TIMEOUT_SECONDS
-    while not condition():
-        if boottime_ns() / 1e9 > deadline:
-            raise Trouble(f"timed out after {TIMEOUT_SECONDS:.0f} s waiting until {what}")
-        time.sleep(_POLL_SECONDS)
+until = partial(stack.until, seconds=TIMEOUT_SECONDS, pause=_POLL_SECONDS)
 
 
 class Pair:

@@ -16,12 +16,11 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from quorate.lab.kernel import boottime_ns
 from tests.machines.storage.machines import CONTROLLERS, TOP, Trouble, make_ready, say
+from tests.machines.storage.stack import until
 
 from . import packages
 from .client import Client
@@ -126,7 +125,7 @@ class Upgrade:
             self._upgrade_second_node()
             self._check_stored(recorded_at)
             answers = client.answers()
-            self._wait("the address answers", lambda: client.answers() > answers)
+            until("the address answers", lambda: client.answers() > answers, _WAIT_SECONDS)
         finally:
             gap = client.end()
         actions = [self._run(node, "cat /var/log/actions").split() for node in CONTROLLERS]
@@ -151,7 +150,7 @@ class Upgrade:
         key = self._run(FIRST, "quorate keygen >/dev/null 2>&1 && base64 -w0 /etc/quorate/authkey")
         self._run(SECOND, f"umask 077; echo {key} | base64 -d >/etc/quorate/authkey")
         pair.run_on(CONTROLLERS, "systemctl enable --now quorate")
-        self._wait("both nodes are online", pair.are_online)
+        until("both nodes are online", pair.are_online, _WAIT_SECONDS)
         self._run(FIRST, f"set -ex\n{_CONFIGURE}")
         pair.say("the release runs")
 
@@ -166,7 +165,9 @@ class Upgrade:
             self._check(FIRST, command)
         self._check(SECOND, "quorate doctor || [ $? -le 2 ]")
         self._run(FIRST, "crm --wait configure delete stray-ban && quorate alert stored-alert")
-        self._wait("the alert is postponed", lambda: self._pair.says(FIRST, "cat /var/log/alerts", "postponed"))
+        until(
+            "the alert is postponed", lambda: self._pair.says(FIRST, "cat /var/log/alerts", "postponed"), _WAIT_SECONDS
+        )
         self._run(FIRST, "quorate reload --timeout 90", f"(before: {RELEASES[self._commit]}")
         self._run(FIRST, "touch /etc/may-deliver")
         self._pair.say(f"{FIRST} is upgraded")
@@ -174,17 +175,29 @@ class Upgrade:
     def _upgrade_second_node(self) -> None:
         self._pair.copy(SECOND, packages.NEXT)
         self._run(SECOND, _INSTALL, f"(before: {RELEASES[self._commit]}")
-        self._wait("the stored alert arrives", lambda: self._pair.says(FIRST, "cat /var/log/alerts", "delivered"))
+        until(
+            "the stored alert arrives",
+            lambda: self._pair.says(FIRST, "cat /var/log/alerts", "delivered"),
+            _WAIT_SECONDS,
+        )
         self._pair.say(f"{SECOND} is upgraded")
 
     def _restart_cluster(self) -> None:
         self._pair.run_on(CONTROLLERS, "systemctl stop quorate")
         self._pair.run_on(CONTROLLERS, "systemctl start quorate")
-        self._wait("the service runs", lambda: self._pair.says(FIRST, "crm resource locate service", "is running on"))
+        until(
+            "the service runs",
+            lambda: self._pair.says(FIRST, "crm resource locate service", "is running on"),
+            _WAIT_SECONDS,
+        )
         self._pair.say("the cluster has started from its disks")
 
     def _check_stored(self, recorded_at: str) -> None:
-        self._wait("the claim is known", lambda: self._pair.says(SECOND, "quorate claim stored-claim --show", FIRST))
+        until(
+            "the claim is known",
+            lambda: self._pair.says(SECOND, "quorate claim stored-claim --show", FIRST),
+            _WAIT_SECONDS,
+        )
         for node in CONTROLLERS:
             for command, expected in _STORED.values():
                 self._check(node, command, expected)
@@ -207,13 +220,6 @@ class Upgrade:
         if expected not in output or any(error in output for error in _PYTHON_ERRORS):
             raise Trouble(f"`{command}` on {node} should print {expected!r} and no error: {output[-2000:]}")
         return output
-
-    def _wait(self, what: str, condition: Callable[[], bool]) -> None:
-        deadline = boottime_ns() / 1e9 + _WAIT_SECONDS
-        while not condition():
-            if boottime_ns() / 1e9 > deadline:
-                raise Trouble(f"timed out after {_WAIT_SECONDS} s waiting until {what}")
-            time.sleep(1)
 
 
 def upgrade_release(commit: str, new_package: Path) -> bool:

@@ -23,6 +23,7 @@ from quorate.host import clock
 from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.stacks import StackError
 from quorate.model.ids import SECOND
+from tests.waiting import WaitTimeout
 
 from . import programs
 from .nodes import plan
@@ -118,7 +119,7 @@ def run(cluster: Cluster, scenarios: Sequence[str], count: int, seed: int, rate:
                     f"{number}/{2 * count} {rounds[-1].format_line()}"
                 )
             lost = len(databases.lost())
-        except (Trouble, LaboratoryError, StackError) as error:
+        except (Trouble, WaitTimeout, LaboratoryError, StackError) as error:
             lost, trouble = sum(round_.lost for round_ in rounds), str(error)
         verdict = Verdict(
             cluster=cluster,

@@ -17,7 +17,7 @@ def documented_cluster() -> Iterator[tuple[Laboratory, Databases]]:
     """Yield the lab and its databases once Debian's Patroni has a primary with the virtual IP, and a standby.
 
     A writer on each node commits whenever its server accepts writes: see `Databases.commits`. Raise
-    `programs.Missing`, `LaboratoryError`, `StackError` or `Trouble` if the cluster does not come up.
+    `programs.Missing`, `LaboratoryError`, `StackError`, `WaitTimeout` or `Trouble` if the cluster does not come up.
     """
     with Laboratory(plan(programs.install("debian", with_etcd=False))) as lab:
         databases = Databases(lab, synchronous=True, with_etcd=False)

@@ -17,12 +17,14 @@ from quorate.lab.stacks.configuration import VIRTUAL_IP, initial_configuration_x
 from quorate.model.ids import SECOND
 from quorate.tools.failure import CommandFailed
 from quorate.tools.store.client import StoreConnection
+from tests.waiting import until
 
 from . import page
 from .commits import Commit, Notes, doubles, pause
 from .nodes import NODES, WRITTEN
 
-TIMEOUT_NS = 600 * SECOND
+TIMEOUT_S, POLL_S = 600, 0.5
+TIMEOUT_NS = TIMEOUT_S * SECOND
 OFFLINE_SECONDS = 12.0  # with etcd there is no fencing, and a node stays off or disconnected for this long
 AFTER_SECONDS = 2.0
 FAILING_SECONDS = 35.0  # how long the fence device fails; longer than Patroni's ttl
@@ -78,7 +80,7 @@ class Databases:
         self._counted: set[int] = set()  # the numbers of commits already counted as lost in an earlier round
 
     def start(self, changes: Sequence[str] = ()) -> None:
-        """Boot the nodes, and wait until both databases work. Raise `Trouble` on timeout.
+        """Boot the nodes, and wait until both databases work. Raise `Trouble` or `WaitTimeout` on timeout.
 
         Fencing is configured as in docs/start/tutorial.md, and the virtual IP as in docs/recipes/patroni.md. `changes` are settings
         for `patronictl edit-config`, each as NAME=VALUE.
@@ -91,7 +93,7 @@ class Databases:
             )
             self._lab.run(NODES[0], ["sh", "-ec", page.address_script()])
         if changes := [*changes, *(() if self._synchronous else ("synchronous_mode=false",))]:
-            self.wait_until(self._has_recent_commit, "no node accepts commits")
+            until(self._has_recent_commit, self.with_logs("no node accepts commits"), pause=POLL_S, seconds=TIMEOUT_S)
             self.patronictl(NODES[0], "edit-config", "--force", *(f"--set={change}" for change in changes))
         self.settle()
         if not self._with_etcd:
@@ -110,16 +112,17 @@ class Databases:
         """Make the standby the primary, wait until both databases work, and return the new primary."""
         standby = other(self.settle()[0])
         self.patronictl(standby, "switchover", "--force", "--candidate", standby)
-        self.wait_until(lambda: self.primary() == standby, f"{standby} is not the primary")
+        until(
+            lambda: self.primary() == standby,
+            self.with_logs(f"{standby} is not the primary"),
+            pause=POLL_S,
+            seconds=TIMEOUT_S,
+        )
         return self.settle()[0]
 
-    def wait_until(self, condition: Callable[[], object], problem: str, timeout_ns: int = TIMEOUT_NS) -> None:
-        """Wait until `condition` holds. On timeout, raise `Trouble` with `problem` and the nodes' logs."""
-        deadline = clock.now() + timeout_ns
-        while not condition():
-            if clock.now() > deadline:
-                raise Trouble(f"{problem} after {timeout_ns // SECOND} s\n{self._logs()}")
-            time.sleep(0.5)
+    def with_logs(self, problem: str) -> Callable[[], str]:
+        """Return a function that explains a timeout with `problem` and the nodes' logs."""
+        return lambda: f"{problem}\n{self._logs()}"
 
     def commits(self) -> list[Commit]:
         self._commits += sorted(commit for notes in self._notes for commit in notes.news())
@@ -174,7 +177,7 @@ class Databases:
             or not (server := self.server_identity(primary))
         ):
             if clock.now() > deadline:
-                raise Trouble(f"the databases are not both back after {TIMEOUT_NS // SECOND} s\n{self._logs()}")
+                raise Trouble(f"the databases are not both back after {TIMEOUT_S} s\n{self._logs()}")
             time.sleep(1.5)
         return primary, server
 
@@ -258,7 +261,7 @@ class Databases:
 
         Until then both run, and a primary without `synchronous_mode` accepts commits.
         """
-        self.wait_until(lambda: self._init_pids() != boots, "no node is fenced")
+        until(lambda: self._init_pids() != boots, self.with_logs("no node is fenced"), pause=POLL_S, seconds=TIMEOUT_S)
 
     def _await_commits(self, injected_at: int) -> None:
         """Wait until the surviving node has been accepting commits for a moment.
@@ -275,7 +278,7 @@ class Databases:
                 return
             time.sleep(0.3)
         if not self._with_etcd:
-            raise Trouble(f"no node accepts commits after {TIMEOUT_NS // SECOND} s\n{self._logs()}")
+            raise Trouble(f"no node accepts commits after {TIMEOUT_S} s\n{self._logs()}")
 
     def _is_too_far_behind(self) -> bool:
         """Return whether Patroni refuses to promote the surviving standby because of `maximum_lag_on_failover`."""

@@ -1,6 +1,7 @@
 """Check what docs/recipes/patroni.md says about a diverged primary, an orderly shutdown and a pause.
 
-Each scenario starts and ends with two working databases. It returns a line for the report, or raises `Trouble`.
+Each scenario starts and ends with two working databases. It returns a line for the report, or raises `Trouble`
+or `WaitTimeout`.
 """
 
 from __future__ import annotations
@@ -15,15 +16,16 @@ from quorate.host import clock
 from quorate.lab import Laboratory
 from quorate.lab.stacks import VIRTUAL_IP
 from quorate.model.ids import SECOND
+from tests.waiting import until
 
 from . import page, units
 from .commits import pause
-from .rounds import PATRONI_LOG, Databases, Trouble, other
+from .rounds import PATRONI_LOG, POLL_S, TIMEOUT_S, Databases, Trouble, other
 
 _TTL_SECONDS = 30  # Patroni's default
 # A leader key that is not given back lives for 20 to 30 s more: `ttl`, less at most one `loop_wait`.
 _SHUTDOWN_PAUSE_NS_MAX = 15 * SECOND
-_REWIND_TIMEOUT_NS = 120 * SECOND
+_REWIND_TIMEOUT_S = 120
 
 
 def rewind_diverged_primary(lab: Laboratory, databases: Databases) -> str:
@@ -34,16 +36,27 @@ def rewind_diverged_primary(lab: Laboratory, databases: Databases) -> str:
     lab.cut(primary, "net0")
     # If both timelines end in the same WAL segment, Patroni may learn the timeline from the WAL receiver.
     databases.query(primary, "SET synchronous_commit = local; CREATE TABLE diverged (); SELECT pg_switch_wal()")
-    databases.wait_until(lambda: databases.server_identity(standby), f"{standby} is not promoted")
+    until(
+        lambda: databases.server_identity(standby),
+        databases.with_logs(f"{standby} is not promoted"),
+        pause=POLL_S,
+        seconds=TIMEOUT_S,
+    )
     # Patroni reads the timeline of a stopped server from its files, which needs no entry in pg_hba.
-    databases.wait_until(lambda: databases.is_standby(primary), f"{primary} does not run as a standby")
+    until(
+        lambda: databases.is_standby(primary),
+        databases.with_logs(f"{primary} does not run as a standby"),
+        pause=POLL_S,
+        seconds=TIMEOUT_S,
+    )
     lab.heal(primary, "net0")
     lab.run(primary, ["systemctl", "start", "quorate"])
     healed_at = clock.now()
-    databases.wait_until(
+    until(
         lambda: databases.query(standby, "SELECT state FROM pg_stat_replication").strip() == "streaming",
-        f"{primary} does not stream",
-        _REWIND_TIMEOUT_NS,
+        databases.with_logs(f"{primary} does not stream"),
+        pause=POLL_S,
+        seconds=_REWIND_TIMEOUT_S,
     )
     duration_ns = clock.now() - healed_at
     databases.settle()
@@ -66,17 +79,34 @@ def shut_down_primary(lab: Laboratory, databases: Databases) -> str:
     began_at = clock.now()
     lab.signal(primary, signal.SIGTERM, page.CONFIG)
     if is_ordered:
-        databases.wait_until(lambda: not lab.pids(primary, page.CONFIG), "Patroni has not exited")
+        until(
+            lambda: not lab.pids(primary, page.CONFIG),
+            databases.with_logs("Patroni has not exited"),
+            pause=POLL_S,
+            seconds=TIMEOUT_S,
+        )
     lab.run(primary, ["systemctl", "stop", "quorate"])
-    databases.wait_until(lambda: not lab.pids(primary, page.CONFIG), "Patroni has not exited")
+    until(
+        lambda: not lab.pids(primary, page.CONFIG),
+        databases.with_logs("Patroni has not exited"),
+        pause=POLL_S,
+        seconds=TIMEOUT_S,
+    )
     lab.power_off(primary)
     standby = other(primary)
-    databases.wait_until(
+    until(
         lambda: (commit := max(databases.commits())).node == standby and commit.began > began_at,
-        f"{standby} accepts no commit",
+        databases.with_logs(f"{standby} accepts no commit"),
+        pause=POLL_S,
+        seconds=TIMEOUT_S,
     )
     pause_ns = pause(databases.commits(), began_at, clock.now())
-    databases.wait_until(lambda: lab.address_holders(VIRTUAL_IP) == [standby], f"{standby} has no virtual IP")
+    until(
+        lambda: lab.address_holders(VIRTUAL_IP) == [standby],
+        databases.with_logs(f"{standby} has no virtual IP"),
+        pause=POLL_S,
+        seconds=TIMEOUT_S,
+    )
     lab.power_on(primary)
     databases.settle()
     report = f"the shutdown of the primary's node cost {pause_ns / SECOND:.1f} s without commits"
@@ -94,7 +124,12 @@ def stop_quorate_during_pause(lab: Laboratory, databases: Databases) -> str:
     if holders := lab.address_holders(VIRTUAL_IP):
         raise Trouble(f"the virtual IP is on {holders[0]}, although the primary's node has left the cluster")
     lab.run(primary, ["systemctl", "start", "quorate"])
-    databases.wait_until(lambda: lab.address_holders(VIRTUAL_IP) == [primary], "the virtual IP is not back")
+    until(
+        lambda: lab.address_holders(VIRTUAL_IP) == [primary],
+        databases.with_logs("the virtual IP is not back"),
+        pause=POLL_S,
+        seconds=TIMEOUT_S,
+    )
     databases.patronictl(primary, "resume", "--wait")
     if databases.settle() != (primary, server):
         raise Trouble("the primary was stopped, although Patroni was paused")

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import json
 import os
-import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
+
+from tests import waiting
 
 from .install import archive, archive_of, install
 from .machines import CONTROLLERS, Machines, Trouble, shell_wait
@@ -91,14 +92,12 @@ read -rd '' -u 3 said; printf %s "$said"
 SetStatus = dict[str, Any]
 
 
-def until(what: str, condition: Callable[[], bool], seconds: float = TIMEOUT_SECONDS) -> float:
-    """Poll `condition` until it is true, and return the seconds that this took. Raise `Trouble` on timeout."""
-    began = time.clock_gettime(time.CLOCK_BOOTTIME)
-    while not condition():
-        if time.clock_gettime(time.CLOCK_BOOTTIME) - began > seconds:
-            raise Trouble(f"timed out after {seconds:.0f} s waiting until {what}")
-        time.sleep(1)
-    return time.clock_gettime(time.CLOCK_BOOTTIME) - began
+def until(what: str, condition: Callable[[], bool], seconds: float = TIMEOUT_SECONDS, pause: float = 1) -> None:
+    """Wait like `tests.waiting.until`, but raise `Trouble`, which the programs that drive machines report."""
+    try:
+        waiting.until(condition, f"waiting until {what}", pause=pause, seconds=seconds)
+    except waiting.WaitTimeout as timeout:
+        raise Trouble(str(timeout)) from None
 
 
 def on_both(action: Callable[[str], object]) -> None:

@@ -24,7 +24,7 @@ from quorate.model.engine import group
 from quorate.model.messages import protocol
 from tests.messages import has_message
 from tests.unit.core.manager.arbitration_inputs_helpers import LOCK, PERSON
-from tests.waiting import PATIENCE_SECONDS
+from tests.waiting import PATIENCE_SECONDS, async_until
 
 from .asking import Answer, asked
 from .reads_helpers import ROOT, app, get, run
@@ -157,8 +157,9 @@ def test_many_why_requests_do_not_delay_an_action(tmp_path: Path, monkeypatch: p
         names = [f"/api/v1/resources/r{number}/why" for number in range(QUEUED_JOBS_MAX)]
         waiting = [asyncio.create_task(asked(app(found), "GET", name)) for name in names]
         try:
-            while found._viewer._unrestricted_cache._scheduler_queue.job_count(ROOT.user) < QUEUED_JOBS_MAX:
-                await asyncio.sleep(0.01)
+            await async_until(
+                lambda: found._viewer._unrestricted_cache._scheduler_queue.job_count(ROOT.user) >= QUEUED_JOBS_MAX
+            )
             one_more = await asked(app(found), "GET", "/api/v1/resources/web/why")
             assert (one_more.status, one_more.json["code"]) == (503, "busy")
             assert (await found.effects(ROOT, Standby(node="n2"))).etag

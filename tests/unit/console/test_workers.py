@@ -23,7 +23,7 @@ from quorate.console.live import workers as module
 from quorate.console.live.workers import Workers
 from quorate.tools.failure import CommandFailed
 from tests.messages import pattern_of
-from tests.waiting import PATIENCE_SECONDS, growing
+from tests.waiting import PATIENCE_SECONDS, async_until, growing
 
 from .reads_helpers import ROOT
 from .standing import cluster, live
@@ -63,11 +63,6 @@ def is_there(process: int) -> bool:
         return False
 
 
-async def until(is_so: Callable[[], object]) -> None:
-    while not is_so():
-        await asyncio.sleep(0.01)
-
-
 def test_work_comes_back_from_its_process(tmp_path: Path) -> None:
     async def work(workers: Workers) -> None:
         assert await workers.run_job(workers.action_queue, "anna", os.getpid) != os.getpid()
@@ -89,14 +84,14 @@ def test_an_endless_job_blocks_only_its_own_user(tmp_path: Path) -> None:
         busy = [
             asyncio.ensure_future(workers.run_job(workers.upload_queue, "anna", endless, str(file))) for _ in range(3)
         ]
-        await until(lambda: file.exists() and file.read_text())
+        await async_until(lambda: file.exists() and file.read_text())
         assert await workers.run_job(workers.action_queue, "anna", len, "abc") == 3, "an act of hers, too"
         assert await workers.run_job(workers.action_queue, "root", len, "abc") == 3
         assert await workers.run_job(workers.decision_queue, "root", len, "abc") == 3
         for task in busy:
             task.cancel()
         await asyncio.wait(busy)
-        await until(lambda: not is_there(int(file.read_text())))
+        await async_until(lambda: not is_there(int(file.read_text())))
         assert await workers.run_job(workers.upload_queue, "root", len, "abc") == 3
 
     run(work)
@@ -112,7 +107,7 @@ def test_work_is_given_up_when_its_time_is_over(tmp_path: Path) -> None:
             assert caught.value.status == 503
             if (tmp_path / "a").read_text():
                 break
-        await until(lambda: not is_there(int((tmp_path / "a").read_text())))
+        await async_until(lambda: not is_there(int((tmp_path / "a").read_text())))
 
     run(work)
 

@@ -79,8 +79,7 @@ def test_a_directory_that_hangs_is_asked_once_and_holds_up_nobody_else(monkeypat
         assert await async_until(lambda: directory.asked) == 1
         assert await directory.accounts.groups_of("root") == () and await directory.accounts.groups_of("12345") == ()
         never.set()
-        while directory.accounts._lookups:
-            await asyncio.sleep(0.001)
+        await async_until(lambda: not directory.accounts._lookups)
         assert await directory.accounts.groups_of("anna") == ("ops",) and directory.asked == 1
 
     asyncio.run(run())

@@ -247,8 +247,7 @@ def test_requests_of_one_user_take_no_slots_from_another(tmp_path: Path, monkeyp
             asyncio.create_task(courier.ask(visits.ForwardedRequest(proof=proof("guest", "configure"), request=wait)))
             for _ in range(2)
         ]
-        while courier.porter._in_flight["guest", protocol.WaitIdle] < 2:
-            await asyncio.sleep(0.001)
+        await async_until(lambda: courier.porter._in_flight["guest", protocol.WaitIdle] >= 2)
         refused = await courier.ask(visits.ForwardedRequest(proof=proof("guest", "configure"), request=wait))
         assert isinstance(refused, protocol.Reply) and refused.rc == 11
         forwarded = visits.ForwardedRequest(proof=proof("guest", "configure"), request=protocol.StatusQuery(serial=1))
@@ -321,7 +320,6 @@ def test_console_requests_cannot_exhaust_memory(tmp_path: Path, monkeypatch: pyt
         assert isinstance(await courier.ask(protocol.StatusQuery(serial=1)), protocol.StatusReply)
         for _, writer in connections:
             writer.close()
-        while courier.porter._in_flight_bytes:
-            await asyncio.sleep(0.001)
+        await async_until(lambda: not courier.porter._in_flight_bytes)
 
     run(backend, tmp_path, work)

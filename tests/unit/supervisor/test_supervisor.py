@@ -7,7 +7,7 @@ import signal
 import socket
 import subprocess
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -177,11 +177,11 @@ class House:
     def pid(self, text: str) -> int:
         return [process for note, process in self.notes() if note == text][-1]
 
-    def until(self, ready: Callable[[], bool]) -> None:
-        until(ready, self.notes, pause=0.005)
-
     def all_started(self) -> None:
-        self.until(lambda: all(self.count(f"{name} started") for name in ("engine", "manager", "tools", "watchdog")))
+        until(
+            lambda: all(self.count(f"{name} started") for name in ("engine", "manager", "tools", "watchdog")),
+            self.notes,
+        )
 
     def code(self) -> int:
         assert self.process is not None
@@ -219,7 +219,7 @@ def test_a_killed_manager_is_back_at_once_and_nothing_else_is_touched(house: Hou
     house.start("returns once")  # any later restart delay is an hour
     house.all_started()
     os.kill(house.pid("manager started"), signal.SIGKILL)
-    house.until(lambda: house.count("manager started") == 2)
+    until(lambda: house.count("manager started") == 2, house.notes, pause=0.005)
     assert house.count("engine started") == house.count("tools started") == 1
 
 
@@ -234,12 +234,12 @@ def has_raised_priority(pid: int) -> bool:
 def test_a_restarted_real_time_process_does_not_wait_for_a_busy_cpu_while_it_loads(house, name, is_raised):
     """A settings change restarts the disk processes of all nodes at once, and no watchdog is fed until they are back."""
     house.start("has a disk")
-    house.until(lambda: house.count(f"{name} started") == 1)
+    until(lambda: house.count(f"{name} started") == 1, house.notes, pause=0.005)
     if name == "disk":
         (house.directory / "new-settings").touch()
     else:
         os.kill(house.pid(f"{name} started"), signal.SIGKILL)
-    house.until(lambda: house.count(f"{name} started") == 2)
+    until(lambda: house.count(f"{name} started") == 2, house.notes, pause=0.005)
     assert has_raised_priority(house.pid(f"{name} started")) == is_raised
 
 
@@ -267,7 +267,7 @@ def test_a_shutdown_request_between_two_managers_goes_to_the_next_one(house: Hou
     house.all_started()
     assert house.process is not None
     os.kill(house.pid("manager started"), signal.SIGKILL)
-    house.until(lambda: "The manager exited" in (house.directory / "log").read_text())
+    until(lambda: "The manager exited" in (house.directory / "log").read_text(), house.notes)
     house.process.send_signal(signal.SIGTERM)
     assert house.code() == 0
     assert house.count("manager started") == 2 and house.count("manager told") == 1
@@ -275,13 +275,13 @@ def test_a_shutdown_request_between_two_managers_goes_to_the_next_one(house: Hou
 
 def test_the_manager_of_a_renamed_node_restarts_under_the_new_name(house: House) -> None:
     house.start("is renamed")
-    house.until(lambda: house.count("renamed manager started") == 1)
+    until(lambda: house.count("renamed manager started") == 1, house.notes, pause=0.005)
     assert (house.count("manager told"), house.count("engine started")) == (0, 1)
 
 
 def test_another_engine_is_ready_before_the_former_one_ends_and_the_manager_lives_on(house: House) -> None:
     house.start("changes its engine")
-    house.until(lambda: house.count("next engine started") == 1)
+    until(lambda: house.count("next engine started") == 1, house.notes, pause=0.005)
     notes = [text for text, _ in house.notes()]
     assert notes.index("spare started") < notes.index("engine told") < notes.index("next engine started")
     assert house.pid("spare started") == house.pid("next engine started")
@@ -290,8 +290,8 @@ def test_another_engine_is_ready_before_the_former_one_ends_and_the_manager_live
 
 def test_a_manager_that_hangs_is_killed_and_started_again(house: House) -> None:
     house.start("hangs")
-    house.until(lambda: house.count("manager started") >= 2)
-    house.until(lambda: "showed no sign of life" in (house.directory / "log").read_text())
+    until(lambda: house.count("manager started") >= 2, house.notes)
+    until(lambda: "showed no sign of life" in (house.directory / "log").read_text(), house.notes)
 
 
 @pytest.mark.parametrize(("code", "expected"), [(0, 0), (3, 0), (75, 75), (78, 78)])
@@ -314,7 +314,7 @@ def test_a_manager_that_keeps_failing_takes_the_node_down_uncleanly(house: House
 @pytest.mark.parametrize("manager_does", ["exits 70 alone", "finds no thread"])
 def test_neither_the_last_node_nor_one_in_a_shortage_gives_up(house: House, manager_does: str) -> None:
     house.start(manager_does)
-    house.until(lambda: house.count("manager started") > 8 and house.count("engine started") == 1)
+    until(lambda: house.count("manager started") > 8 and house.count("engine started") == 1, house.notes, pause=0.005)
     assert alive(house.pid("engine started"))
 
 
@@ -341,9 +341,9 @@ def test_the_next_supervisor_adopts_restarts_and_stops_the_processes(house: Hous
     kill_supervisor(house, "leaves")
     os.kill(house.pid("tools started"), signal.SIGKILL)
     house.start("leaves")
-    house.until(lambda: house.count("tools started") == 2)
+    until(lambda: house.count("tools started") == 2, house.notes, pause=0.005)
     os.kill(house.pid("engine started"), signal.SIGKILL)
-    house.until(lambda: house.count("engine started") == 2)
+    until(lambda: house.count("engine started") == 2, house.notes, pause=0.005)
     assert house.process is not None
     house.process.terminate()
     assert house.code() == 0
@@ -353,14 +353,14 @@ def test_the_next_supervisor_adopts_restarts_and_stops_the_processes(house: Hous
 def test_a_node_without_a_supervisor_still_stops_cleanly(house: House) -> None:
     kill_supervisor(house, "leaves")
     os.kill(house.pid("manager started"), signal.SIGTERM)
-    house.until(lambda: not any(alive(process) for _, process in house.notes()))
+    until(lambda: not any(alive(process) for _, process in house.notes()), house.notes)
     assert house.count("engine told") == house.count("watchdog told") == 1
 
 
 def test_children_that_nobody_could_adopt_die_with_the_supervisor(house: House) -> None:
     kill_supervisor(house, "cannot be listed")
     (house.directory / "run/processes").rmdir()
-    house.until(lambda: not any(alive(process) for _, process in house.notes()))
+    until(lambda: not any(alive(process) for _, process in house.notes()), house.notes)
 
 
 def test_a_failed_restart_after_a_shortage_leaves_the_watchdog_armed(house: House) -> None:

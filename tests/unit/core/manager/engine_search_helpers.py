@@ -5,20 +5,16 @@ from __future__ import annotations
 import msgspec
 
 from quorate.campaigns.life.cluster import AdministeredCluster
-from quorate.model.ids import SECOND
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.simulation import idle
 from quorate.simulation.world import World
+from tests.simulation.virtual_time import advance_until
 
 
 class Life(AdministeredCluster):
     def __init__(self, *names: str) -> None:
         super().__init__(World(1), names)
-        self.until(self.is_calm)
-
-    def until(self, is_so: object, longest_s: int = 120) -> None:
-        assert callable(is_so)
-        assert self.wait(is_so, longest_s * SECOND), "\n".join([*list(self.world.trace)[-60:], idle.busy_reason(self)])
+        advance_until(self, self.is_calm)
 
     def is_calm(self) -> bool:
         all_settings = [self.agreed_settings(name) for name in self.nodes]

@@ -9,6 +9,7 @@ import pytest
 
 from quorate.model.arbiters import Arbiter
 from quorate.model.settings import changes
+from tests.simulation.virtual_time import advance_until
 
 from .changes_while_away_helpers import CHANGES, LOCK
 from .settings_helpers import Life
@@ -47,9 +48,9 @@ def test_the_other_node_continues(change: str, lost: str) -> None:
         life.world.step()
     life.nodes[lost].power_off()
     here = life.nodes[other].manager
-    life.until(lambda: life.owners("vip") == life.owners("db") == [other])
+    advance_until(life, lambda: life.owners("vip") == life.owners("db") == [other])
     assert here.situation.rights.quorate
-    life.until(lambda: life.agreed_settings(other).previous_settings is None)
+    advance_until(life, lambda: life.agreed_settings(other).previous_settings is None)
 
 
 def test_a_node_fails_while_a_quorum_disk_moves() -> None:
@@ -61,6 +62,6 @@ def test_a_node_fails_while_a_quorum_disk_moves() -> None:
         life.world.step()
     life.nodes["n2"].power_off()
     here = life.nodes["n1"].manager
-    life.until(lambda: life.owners("vip") == life.owners("db") == ["n1"])
+    advance_until(life, lambda: life.owners("vip") == life.owners("db") == ["n1"])
     assert here.situation.rights.quorate
-    life.until(lambda: life.agreed_settings("n1").previous_settings is None)
+    advance_until(life, lambda: life.agreed_settings("n1").previous_settings is None)

@@ -10,6 +10,7 @@ from quorate.model.arbiters import Arbiter
 from quorate.model.ids import SECOND
 from quorate.model.settings import changes
 from quorate.model.settings.raw import SettingsChangeError
+from tests.simulation.virtual_time import advance_until
 
 from .changes_while_away_helpers import CHANGES, LOCK
 from .settings_helpers import Life
@@ -27,7 +28,7 @@ def test_a_change_while_a_node_is_away_takes_nobodys_quorum(
     life = Life(*names, arbiters=arbiters)
     here = life.nodes["n1"]
     life.nodes["n2"].ask_to_stop()
-    life.until(lambda: "n2" not in here.manager.situation.online and here.manager.situation.rights.quorate)
+    advance_until(life, lambda: "n2" not in here.manager.situation.online and here.manager.situation.rights.quorate)
     life.wait_until_idle()
     try:
         following = CHANGES[change](life.holds())
@@ -65,8 +66,8 @@ def test_a_long_token_takes_nobodys_quorum_between_two_renewals(token_ms: int) -
     life = Life("n1", "n2", "n3", arbiters=(LOCK,))
     life.nodes["n3"].power_off()
     here = [life.nodes[name].manager for name in ("n1", "n2")]
-    life.until(
-        lambda: all("n3" not in manager.situation.online and manager.situation.rights.quorate for manager in here)
+    advance_until(
+        life, lambda: all("n3" not in manager.situation.online and manager.situation.rights.quorate for manager in here)
     )
     life.wait_until_idle()
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from quorate.model.ids import SECOND
 from quorate.model.settings.changes import set_options
+from tests.simulation.virtual_time import advance_until
 
 from .settings_helpers import Life
 
@@ -43,5 +44,5 @@ def test_a_starting_node_uses_the_agreed_token_and_not_its_file() -> None:
     life = Life("n1", "n2")
     assert life.tell("n1", set_options(life.holds(), {"token_ms": "4000"})).rc == 0
     life.restart("n2")  # its file is unchanged
-    life.until(lambda: life.agreed_settings("n2") is not None)
+    advance_until(life, lambda: life.agreed_settings("n2") is not None)
     assert counted(life, "n2") == {4_000}

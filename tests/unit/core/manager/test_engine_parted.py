@@ -9,6 +9,7 @@ from quorate.core.manager.signs_of_life import SIGNS_OF_LIFE_ATTRIBUTE, SignOfLi
 from quorate.core.quorum.conditions import Presence
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
+from tests.simulation.virtual_time import advance_until
 
 from .engine_search_helpers import Life
 
@@ -53,13 +54,13 @@ class Parted(Life):
 @pytest.mark.parametrize("parted_s", [5, 100])
 def test_the_nodes_find_each_other_when_the_network_is_healed(stonith: str, parted_s: int) -> None:
     life = Parted("n1", "n2")
-    life.until(lambda: life.set_option("n1", "stonith-enabled", stonith))
-    life.until(life.is_calm)
+    advance_until(life, lambda: life.set_option("n1", "stonith-enabled", stonith))
+    advance_until(life, life.is_calm)
     life.part()
     life.world.run_until(life.world.now + parted_s * SECOND)
     boots = {name: node.machine.boot_count for name, node in life.nodes.items()}
     life.heal()
-    life.until(lambda: life.is_calm() and len(set(life.engines.values())) == 1, 90)
+    advance_until(life, lambda: life.is_calm() and len(set(life.engines.values())) == 1, 90)
     assert boots == {name: node.machine.boot_count for name, node in life.nodes.items()}
 
 

@@ -4,8 +4,6 @@ majority without the other.
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 import msgspec
 
 from quorate.campaigns.daily.checkers import ExclusiveResourceChecker, FencingChecker
@@ -18,6 +16,7 @@ from quorate.model.messages import protocol
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.simulation import idle
 from quorate.simulation.world import World
+from tests.simulation.virtual_time import advance_until
 
 PAIR, THREE = (AgreedSettings.from_settings(initial_settings(names)) for names in (["n1", "n2"], ["n1", "n2", "n3"]))
 
@@ -35,9 +34,6 @@ class Edited(AdministeredCluster):
         self.fencing_checker = FencingChecker(self)
         self.observers += [ExclusiveResourceChecker(self), self.fencing_checker]
 
-    def until(self, is_so: Callable[[], bool]) -> None:
-        assert self.wait(is_so, 90 * SECOND), "\n".join([*list(self.world.trace)[-60:], idle.busy_reason(self)])
-
     def pass_time(self, seconds: int) -> None:
         self.world.run_until(self.world.now + seconds * SECOND)
 
@@ -51,7 +47,7 @@ class Edited(AdministeredCluster):
 
     def restart(self, name: str) -> None:
         self.nodes[name].ask_to_stop()
-        self.until(lambda: self.nodes[name].has_departed)
+        advance_until(self, lambda: self.nodes[name].has_departed)
         self.nodes[name].start_software()
 
 
@@ -93,12 +89,13 @@ def test_the_conflict_ends_when_the_file_is_fixed() -> None:
     cluster.pass_time(30)
     cluster.edit_settings_file("n1", PAIR)
     cluster.restart("n1")
-    cluster.until(
+    advance_until(
+        cluster,
         lambda: (
             cluster.agreed_settings("n1") is not None and cluster.agreed_settings("n1") == cluster.agreed_settings("n2")
-        )
+        ),
     )
-    cluster.until(lambda: not idle.busy_reason(cluster) and len(cluster.owners("vip")) == 1)
+    advance_until(cluster, lambda: not idle.busy_reason(cluster) and len(cluster.owners("vip")) == 1)
 
 
 def test_a_stop_command_is_obeyed_although_nobody_can_release_the_node() -> None:
@@ -108,7 +105,7 @@ def test_a_stop_command_is_obeyed_although_nobody_can_release_the_node() -> None
         cluster.pass_time(30)
         serial, request = cluster.new_request("stop")
         cluster.ask(asked, protocol.ShutdownRequest(serial=serial, request=request, node="n1"), lambda _: None)
-        cluster.until(lambda cluster=cluster: cluster.nodes["n1"].has_departed)  # type: ignore[misc]
+        advance_until(cluster, lambda cluster=cluster: cluster.nodes["n1"].has_departed)  # type: ignore[misc]
 
 
 def test_links_and_times_give_no_right_and_may_differ() -> None:
@@ -116,7 +113,7 @@ def test_links_and_times_give_no_right_and_may_differ() -> None:
     cluster.nodes["n1"].power_off()
     cluster.edit_settings_file("n1", msgspec.structs.replace(PAIR, token_ms=3_000, token_min_ms=250))
     cluster.nodes["n1"].boot()
-    cluster.until(lambda: len(cluster.owners("vip")) == 1)
+    advance_until(cluster, lambda: len(cluster.owners("vip")) == 1)
 
 
 def test_running_services_keep_running() -> None:

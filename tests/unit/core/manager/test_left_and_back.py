@@ -6,6 +6,7 @@ from quorate.campaigns.life.cluster import AdministeredCluster
 from quorate.model.ids import SECOND
 from quorate.model.settings.changes import remove_node
 from quorate.simulation.world import World
+from tests.simulation.virtual_time import advance_until
 
 from .settings_helpers import Life
 
@@ -28,10 +29,11 @@ def test_a_node_that_was_removed_is_not_started_again() -> None:
     life = Life("n1", "n2", "n3")
     gone = life.nodes["n3"]
     gone.ask_to_stop()
-    life.until(
+    advance_until(
+        life,
         lambda: (
             gone.has_departed and not any(member.is_member for member in life.tell("n1").nodes if member.node == "n3")
-        )
+        ),
     )
     reply = life.tell("n1", remove_node(life.holds(), "n3"))
     assert reply.rc == 0 and reply.agreed is not None

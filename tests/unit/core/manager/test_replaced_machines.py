@@ -14,6 +14,7 @@ from quorate.model.messages.settings import SettingsChange, SettingsReply
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.changes import rename_node, set_node_addresses
 from tests.messages import has_message
+from tests.simulation.virtual_time import advance_until
 
 from .engine_search_helpers import Life
 
@@ -25,7 +26,7 @@ def asked(life: Life, following: AgreedSettings, *, force: bool = False, replace
     answers: list[object] = []
     change = SettingsChange(serial=serial, request=request, new_settings=following, force=force, replaced_node=replaces)
     life.ask("n1", change, answers.append)
-    life.until(lambda: answers, 25)
+    advance_until(life, lambda: answers, 25)
     assert isinstance(answers[0], SettingsReply)
     return answers[0]
 
@@ -43,7 +44,7 @@ def presence(life: Life) -> Presence:
 def stopped() -> Life:
     life = Life("n1", "n2", "n3")
     life.nodes["n3"].ask_to_stop()
-    life.until(lambda: presence(life) is Presence.LEFT)
+    advance_until(life, lambda: presence(life) is Presence.LEFT)
     return life
 
 
@@ -75,7 +76,7 @@ def test_a_lost_node_that_may_be_serving_is_not_replaced_even_by_force(force: bo
     life.fence_device.fail_probability = 1.0
     life.network.partition([1, 2], [3])
     life.on_network_changed()
-    life.until(lambda: presence(life) is Presence.LOST)
+    advance_until(life, lambda: presence(life) is Presence.LOST)
     reply = replaced(life, force=force)
     assert reply.rc == 107 and has_message(reply.message, "refusals.node-may-act", node="n3")
 

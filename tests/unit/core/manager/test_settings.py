@@ -20,6 +20,7 @@ from quorate.model.words import in_words
 from quorate.simulation import idle
 from quorate.simulation.observers import Observer
 from tests.messages import has_message
+from tests.simulation.virtual_time import advance_until
 
 from .settings_helpers import Life
 
@@ -67,23 +68,25 @@ def test_a_cluster_grows_and_shrinks_under_its_service(size: int) -> None:
     life.world.run_until(life.world.now + 60 * SECOND)
     assert life.owners("vip") == owner  # nobody fences it, or waits for it
     life.add_machine(new, reply.agreed)
-    life.until(
+    advance_until(
+        life,
         lambda: (
             life.agreed_settings(new) == life.agreed_settings("n1")
             and not life.holds().awaited_nodes
             and not idle.busy_reason(life)
-        )
+        ),
     )
     assert life.holds().quorum.two_node is (size == 1)
     assert life.owners("vip") == owner
     refused = life.tell("n1", remove_node(life.holds(), new))
     assert (refused.rc, refused.localized_message) == (107, say("refusals.node-runs", node=new))
     life.nodes[new].ask_to_stop()
-    life.until(
+    advance_until(
+        life,
         lambda: (
             life.nodes[new].has_departed
             and not any(member.is_member for member in life.tell("n1").nodes if member.node == new)
-        )
+        ),
     )
     assert life.tell("n1", remove_node(life.holds(), new)).rc == 0
     manager = life.nodes["n1"].manager
@@ -101,7 +104,7 @@ def test_a_file_that_was_edited_on_one_node_counts_for_nothing_and_is_told() -> 
     edited = msgspec.structs.replace(life.holds().without_change_state, token_ms=5_000)
     life.edit_settings_file("n2", edited)
     life.restart("n2")
-    life.until(lambda: life.agreed_settings("n2") is not None and not idle.busy_reason(life))
+    advance_until(life, lambda: life.agreed_settings("n2") is not None and not idle.busy_reason(life))
     reply = life.tell("n1")
     assert reply.agreed is not None and (reply.agreed.epoch, reply.agreed.token_ms) == (1, 1_000)
     assert [member.file_settings for member in reply.nodes] == [None, edited]
@@ -123,7 +126,7 @@ def test_files_edited_identically_everywhere_are_adopted() -> None:
     for name in ("n1", "n2"):
         life.edit_settings_file(name, edited)
         life.restart(name)
-    life.until(lambda: life.epoch("n1") == 2 and not idle.busy_reason(life))
+    advance_until(life, lambda: life.epoch("n1") == 2 and not idle.busy_reason(life))
     assert life.holds().is_equivalent(edited)
 
 
@@ -134,15 +137,15 @@ def test_a_file_edited_before_the_last_change_is_no_proposal() -> None:
     life = Life("n1", "n2")
     life.edit_settings_file("n1", msgspec.structs.replace(life.holds().without_change_state, token_ms=5_000))
     life.restart("n1")
-    life.until(lambda: life.agreed_settings("n1") is not None and not idle.busy_reason(life))
+    advance_until(life, lambda: life.agreed_settings("n1") is not None and not idle.busy_reason(life))
     life.nodes["n2"].ask_to_stop()
-    life.until(lambda: life.nodes["n2"].has_departed and not life.tell("n1").nodes[1].is_member)
+    advance_until(life, lambda: life.nodes["n2"].has_departed and not life.tell("n1").nodes[1].is_member)
     assert life.tell("n1", remove_node(life.holds(), "n2")).rc == 0
     for _ in range(2):
         life.world.run_until(life.world.now + 30 * SECOND)
         assert life.holds().node_names == ("n1",) and life.holds().token_ms == 1_000
         life.restart("n1")
-        life.until(lambda: life.agreed_settings("n1") is not None and not idle.busy_reason(life))
+        advance_until(life, lambda: life.agreed_settings("n1") is not None and not idle.busy_reason(life))
 
 
 def test_nobody_changes_settings_while_a_node_may_act_by_the_former_ones() -> None:
@@ -150,17 +153,17 @@ def test_nobody_changes_settings_while_a_node_may_act_by_the_former_ones() -> No
     life.observers.clear()
     life.devices["power"].fail_probability = 1.0
     life.nodes["n3"].power_off()
-    life.until(lambda: not life.tell("n1").nodes[2].is_member)
+    advance_until(life, lambda: not life.tell("n1").nodes[2].is_member)
     refused = life.tell("n1", set_options(life.holds(), {"token_ms": "3000"}), force=True)
     assert (refused.rc, refused.localized_message) == (107, say("refusals.node-may-act", node="n3"))
     life.nodes["n3"].boot()
-    life.until(lambda: life.tell("n1", set_options(life.holds(), {"token_ms": "3000"})).rc == 0)
+    advance_until(life, lambda: life.tell("n1", set_options(life.holds(), {"token_ms": "3000"})).rc == 0)
 
 
 def test_a_change_that_stops_everything_is_refused_unless_forced() -> None:
     life = Life("n1", "n2", "n3")
     life.nodes["n3"].ask_to_stop()
-    life.until(lambda: life.nodes["n3"].has_departed and not life.tell("n1").nodes[2].is_member)
+    advance_until(life, lambda: life.nodes["n3"].has_departed and not life.tell("n1").nodes[2].is_member)
     heavy = set_options(life.holds(), {"votes.n3": "5"})
     refused = life.tell("n1", heavy)
     assert (refused.rc, refused.localized_message) == (106, say("refusals.costs-quorum", votes=2, total=7, needed=4))
@@ -208,7 +211,7 @@ def test_all_nodes_change_their_engine_together_and_nothing_moves(size: int) -> 
         assert (reply.rc, reply.message) == (0, "")
         assert reply.agreed is not None and (reply.agreed.engine, reply.agreed.previous_settings) == (engine, None)
         assert engines(life) == {engine}
-        life.until(lambda: not idle.busy_reason(life))
+        advance_until(life, lambda: not idle.busy_reason(life))
         assert life.owners("vip") == owner
     life.world.run_until(life.world.now + 60 * SECOND)
     assert life.owners("vip") == owner and stops == []
@@ -223,8 +226,9 @@ def test_all_nodes_roll_back_if_one_cannot_start_the_new_engine(size: int) -> No
     assert reply.rc == 107 and has_message(
         reply.message, "refusals.engine-not-met", engine="corosync", meet_ms="8 s", former="heartbeat"
     )
-    life.until(
-        lambda: engines(life) == {"heartbeat"} and not idle.busy_reason(life) and not idle.describe_wrong_service(life)
+    advance_until(
+        life,
+        lambda: engines(life) == {"heartbeat"} and not idle.busy_reason(life) and not idle.describe_wrong_service(life),
     )
     assert life.holds().engine == "heartbeat" and life.epoch("n1") == 1
     assert life.owners("vip") == owner and stops == []
@@ -236,7 +240,7 @@ def test_on_a_busy_machine_engines_start_late_and_nothing_is_stopped(there_s: in
     owner, stops = life.owners("vip"), stops_of(life)
     life.nodes[owner[0]].engine_start_delays_ns = {"corosync": there_s * SECOND, "heartbeat": back_s * SECOND}
     assert life.tell("n1", on(life, "corosync")).rc == code
-    life.until(lambda: not idle.busy_reason(life) and not idle.describe_wrong_service(life))
+    advance_until(life, lambda: not idle.busy_reason(life) and not idle.describe_wrong_service(life))
     assert engines(life) == {"heartbeat" if code else "corosync"}
     assert life.owners("vip") == owner and stops == []
 
@@ -248,21 +252,21 @@ def test_without_fencing_the_others_wait_for_all_stops_of_a_node_that_does_not_c
         following = add_node(life.holds(), name, [node_address(name)])
         assert life.tell("n1", following).rc == 0
         life.add_machine(name, life.holds())
-        life.until(lambda: not idle.busy_reason(life) and not idle.describe_wrong_service(life))
+        advance_until(life, lambda: not idle.busy_reason(life) and not idle.describe_wrong_service(life))
     assert life.owners("vip") == life.owners("db") == ["n1"]
     assert life.set_option("n1", "stonith-enabled", "false")
     life.agents.duration_override = lambda node, effect: 15 * SECOND if effect.operation == "stop" else None
     life.nodes["n1"].engine_start_delays_ns = {"corosync": 200 * SECOND, "heartbeat": 200 * SECOND}
     life.request_settings("n2", on(life, "corosync"))
-    life.until(
-        lambda: bool(life.owners("vip") and life.owners("db")) and "vip" not in life.nodes["n1"].machine.services
+    advance_until(
+        life, lambda: bool(life.owners("vip") and life.owners("db")) and "vip" not in life.nodes["n1"].machine.services
     )
 
 
 def test_the_engine_changes_only_while_all_nodes_are_online() -> None:
     life = Life("n1", "n2", "n3")
     life.nodes["n3"].ask_to_stop()
-    life.until(lambda: life.nodes["n3"].has_departed and not life.tell("n1").nodes[2].is_member)
+    advance_until(life, lambda: life.nodes["n3"].has_departed and not life.tell("n1").nodes[2].is_member)
     refused = life.tell("n1", on(life, "corosync"))
     assert (refused.rc, refused.localized_message) == (107, say("refusals.engine-needs-all", nodes=("n3",), first="n3"))
     both = msgspec.structs.replace(on(life, "corosync"), token_ms=3000)
@@ -302,7 +306,7 @@ def test_a_node_that_has_only_the_first_step_of_a_change_learns_of_its_completio
     life.on_network_changed()
     manager = life.nodes["n1"].manager
     assert manager is not None and manager.settings.agreed is not None
-    life.until(lambda: not manager.situation.rights.may_write)
+    advance_until(life, lambda: not manager.situation.rights.may_write)
     first = agreement.begin_change(manager.settings.agreed, remove_node(manager.settings.agreed, "n2"))
     manager.settings.agreed = first
     assert len(manager.settings._on_peer_settings(agreement.complete_change(first))) == 1

@@ -7,6 +7,7 @@ import msgspec
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say
+from tests.simulation.virtual_time import advance_until
 
 from .settings_helpers import Life
 
@@ -14,7 +15,7 @@ from .settings_helpers import Life
 def warnings(life: Life, name: str) -> tuple[Sentence, ...]:
     answers: list[protocol.Answer] = []
     life.ask(name, protocol.StatusQuery(serial=life.new_request("status")[0], cib=False), answers.append)
-    life.until(lambda: bool(answers))
+    advance_until(life, lambda: bool(answers))
     assert isinstance(answers[0], protocol.StatusReply)
     return answers[0].banner_messages
 
@@ -32,7 +33,7 @@ def made_foreign(life: Life, name: str) -> None:
 def test_a_foreign_node_gets_nothing_and_is_not_fenced() -> None:
     life = Life("n1", "n2", "n3")
     life.nodes["n3"].ask_to_stop()
-    life.until(lambda: life.nodes["n3"].has_departed)
+    advance_until(life, lambda: life.nodes["n3"].has_departed)
     made_foreign(life, "n3")
     owner = life.owners("vip")
     life.nodes["n3"].start_software()
@@ -58,7 +59,7 @@ def test_a_foreign_node_gets_nothing_and_is_not_fenced() -> None:
 def test_when_two_running_clusters_meet_one_stops_and_nobody_is_fenced() -> None:
     life = Life("n1", "n2")
     life.nodes["n2"].ask_to_stop()
-    life.until(lambda: life.nodes["n2"].has_departed)
+    advance_until(life, lambda: life.nodes["n2"].has_departed)
     made_foreign(life, "n2")
     life.observers.clear()  # there will be two owners, because n1 is wrongly confirmed off
     life.network.partition([1], [2])
@@ -67,10 +68,10 @@ def test_when_two_running_clusters_meet_one_stops_and_nobody_is_fenced() -> None
     life.world.run_until(life.world.now + 20 * SECOND)
     confirmed = protocol.ConfirmFencingRequest(serial=life.new_request("confirm")[0], request="confirm-n1", target="n1")
     life.ask("n2", confirmed, lambda _: None)
-    life.until(lambda: len(life.owners("vip")) == 2)
+    advance_until(life, lambda: len(life.owners("vip")) == 2)
     life.network.heal()
     life.on_network_changed()
-    life.until(lambda: len(life.owners("vip")) == 1)
+    advance_until(life, lambda: len(life.owners("vip")) == 1)
     life.world.run_until(life.world.now + 60 * SECOND)
     (owner,) = life.owners("vip")
     manager = life.nodes[owner].manager

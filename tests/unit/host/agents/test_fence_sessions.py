@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import asyncio
-
 import pytest
 
 from quorate.core import effects as fx
 from quorate.host.agents import AgentRunner, fence_sessions
+from tests.waiting import async_until
 
 from .conftest import AgentRig
 
@@ -39,8 +38,7 @@ def call(action: str, tries: int = 0) -> fx.RunFenceAgent:
 
 def run_beside_monitor(rig: AgentRig, action: str, monitor_ending: str) -> list[tuple[str, int, bool]]:
     async def fence(runner: AgentRunner) -> None:
-        while not (rig.root / "first").exists():
-            await asyncio.sleep(0.01)
+        await async_until(lambda: (rig.root / "first").exists())
         runner.perform(call(action))
 
     rig.fence(ONE_SESSION.format(monitor_ending))

@@ -13,7 +13,7 @@ import socket
 import subprocess
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import msgspec
@@ -144,7 +144,7 @@ class House:
     def start_both(self) -> None:
         """Start n1 and n2, and wait until both have opened the disk."""
         services = [self.start(node) for node in ("n1", "n2")]
-        self.until(lambda: all(service.machine is not None for service in services))
+        until(lambda: all(service.machine is not None for service in services), self.logs)
 
     def stop(self, node: str) -> None:
         service = self.services.pop(node)
@@ -189,8 +189,8 @@ class House:
     def log(self, node: str) -> str:
         return (self.place / f"log-{node}").read_text()
 
-    def until(self, ready: Callable[[], object]) -> None:
-        until(ready, lambda: [self.log(node) for node in self.services])
+    def logs(self) -> list[str]:
+        return [self.log(node) for node in self.services]
 
 
 @pytest.fixture
@@ -207,7 +207,7 @@ def house(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[House]:
 def test_one_of_two_nodes_holds_the_lock_until_its_lease_expires(house: House) -> None:
     house.start_both()
     first = house.granted("n1")
-    house.until(lambda: "n1 writes to quorum disk qd: it is alive" in house.log("n2"))
+    until(lambda: "n1 writes to quorum disk qd: it is alive" in house.log("n2"), house.logs)
     assert house.asked("n1", Operation.RENEW).verdict is Verdict.GRANTED
     refused = house.asked("n2", Operation.ACQUIRE)
     assert (refused.verdict, refused.holder) == (Verdict.HELD, "n1")
@@ -267,9 +267,11 @@ def test_a_device_that_was_removed_and_came_back_is_opened_again(house: House, t
         os.close(gone)
 
     remove()
-    house.until(lambda: "there is no such device" in house.asked("n1", Operation.ACQUIRE).detail)
+    until(lambda: "there is no such device" in house.asked("n1", Operation.ACQUIRE).detail, house.logs)
     disk.write_bytes(bytes(DISK_BYTES))
-    house.until(lambda: "is not the quorum disk that was here before" in house.asked("n1", Operation.ACQUIRE).detail)
+    until(
+        lambda: "is not the quorum disk that was here before" in house.asked("n1", Operation.ACQUIRE).detail, house.logs
+    )
     assert not any(disk.read_bytes())
     away.rename(disk)
     house.granted("n1")
@@ -305,7 +307,7 @@ def test_no_disk_process_and_a_broken_disk_are_silence_with_the_cause(house: Hou
     house.granted("n1")
     with open(house.place / "disk", "r+b") as file:
         file.truncate(0)
-    house.until(lambda: has_message(house.asked("n1", Operation.RENEW).detail, "disk.too-small"))
+    until(lambda: has_message(house.asked("n1", Operation.RENEW).detail, "disk.too-small"), house.logs)
     assert house.asked("n1", Operation.ACQUIRE).verdict is Verdict.SILENT
 
 
@@ -341,7 +343,7 @@ def test_another_machine_in_the_same_slot_is_found_and_nothing_is_granted(house:
     foreign = form.Record(node_id=1, boot=form.boot_digest("twin"), sequence=10**9)
     for copy in (0, 1):
         disk.write_record(0, copy, foreign)
-    house.until(lambda: has_message(house.log("n1"), "disk.foreign"))
+    until(lambda: has_message(house.log("n1"), "disk.foreign"), house.logs)
     assert house.asked("n1", Operation.RENEW).verdict is Verdict.SILENT
     disk.file.close()
 
@@ -374,7 +376,7 @@ def test_one_process_at_a_time_writes_for_a_node(house: House) -> None:
     second = house.make("n1")  # the second process now owns the socket
     thread = threading.Thread(target=second.run, daemon=True)
     thread.start()
-    house.until(lambda: "has not exited yet" in house.asked("n1", Operation.ACQUIRE).detail)
+    until(lambda: "has not exited yet" in house.asked("n1", Operation.ACQUIRE).detail, house.logs)
     house.stop("n1")
     assert first.machine is not None
     house.services["n1"], house.threads["n1"] = second, thread
@@ -430,7 +432,7 @@ def record_with_armed_watchdog(house: House, name: str, reset_ms: int) -> form.R
     )
     house.start("n1", arbiter=msgspec.structs.replace(house.chosen("n1").arbiters[0], name=name))
     disk = open_disk(house.place / "disk", "c", house.keys)
-    house.until(lambda: getattr(disk.read_all(0)[0][0], "sequence", 0) > 1)
+    until(lambda: getattr(disk.read_all(0)[0][0], "sequence", 0) > 1, house.logs)
     house.stop("n1")
     record = disk.read_all(0)[0][0]
     disk.file.close()
@@ -457,7 +459,7 @@ def evict(house: House, *more: str) -> Result:
     """Evict n2 from n1, and power n2 off when it self-fences."""
 
     def power_off() -> None:
-        house.until((house.place / "ended-n2").exists)
+        until((house.place / "ended-n2").exists, house.logs)
         house.stop("n2")
 
     switch = threading.Thread(target=power_off)
@@ -470,7 +472,7 @@ def evict(house: House, *more: str) -> Result:
 
 def test_a_poison_pill_fences_the_node_and_the_sender_gets_confirmation(house: House) -> None:
     house.start_both()
-    house.until(lambda: house.asked("n2", Operation.LOOK).verdict is Verdict.FREE)
+    until(lambda: house.asked("n2", Operation.LOOK).verdict is Verdict.FREE, house.logs)
     done = evict(house, "--cause", "a test")
     assert done.return_value == 0, done.output
     assert has_message(done.output, "disk.answered", node="n2")
@@ -478,19 +480,19 @@ def test_a_poison_pill_fences_the_node_and_the_sender_gets_confirmation(house: H
     assert ended.read_text() == "off\n"
     assert "a poison pill on the quorum disk, written by node 1: a test" in house.log("n2")
     house.start("n2", boot="2")  # the poison pill was for the previous boot
-    house.until(lambda: house.asked("n2", Operation.LOOK).verdict is Verdict.FREE)
+    until(lambda: house.asked("n2", Operation.LOOK).verdict is Verdict.FREE, house.logs)
     assert ended.read_text() == "off\n"
 
 
 def test_a_node_that_reaches_the_disk_late_is_not_assumed_off(house: House) -> None:
     """The node has rebooted and runs services, but its slot still shows the previous boot when the pill is written."""
     house.start("n2", boot="1")
-    house.until(lambda: house.asked("n2", Operation.LOOK).verdict is Verdict.FREE)
+    until(lambda: house.asked("n2", Operation.LOOK).verdict is Verdict.FREE, house.logs)
     house.stop("n2")
 
     def come_late() -> None:
         disk = open_disk(house.place / "disk", "c", house.keys)
-        house.until(lambda: disk.read_letter(1) is not None)
+        until(lambda: disk.read_letter(1) is not None, house.logs)
         disk.file.close()
         house.start("n2", boot="2")
 
@@ -507,7 +509,7 @@ def test_silence_of_a_node_without_an_armed_watchdog_proves_nothing(
 ) -> None:
     monkeypatch.setattr("quorate.core.arbitration.disk_timing.NO_WATCHDOG_WAIT_MS", 300)
     house.start("n2")
-    house.until(lambda: house.asked("n2", Operation.LOOK).verdict is Verdict.FREE)
+    until(lambda: house.asked("n2", Operation.LOOK).verdict is Verdict.FREE, house.logs)
     house.stop("n2")
     arguments = ["evict", "--config", str(house.place / "quorate-n1.toml"), "--node", "n2"]
     done = CliRunner().invoke(disk_command.disk, arguments, standalone_mode=False)
@@ -526,7 +528,7 @@ def test_liveness_is_stamped_while_the_mailbox_is_readable_or_a_majority_is_pres
 
     def is_stamped_on() -> None:
         now = clock.now()
-        house.until(lambda: (reader.read() or (0, 0))[1] > now)
+        until(lambda: (reader.read() or (0, 0))[1] > now, house.logs)
 
     is_stamped_on()
     view = [0b11]
@@ -544,16 +546,16 @@ def test_liveness_is_stamped_while_the_mailbox_is_readable_or_a_majority_is_pres
     living = threading.Thread(target=live)
     living.start()
     try:
-        house.until(lambda: "sees n1 n2" in shown(house))
+        until(lambda: "sees n1 n2" in shown(house), house.logs)
         assert "watchdog 15000 ms" in shown(house)
         with open(house.place / "disk", "r+b") as file:
             file.truncate(0)
         assert service.machine is not None
-        house.until(lambda: service.machine is not None and service.machine.problem != "")
+        until(lambda: service.machine is not None and service.machine.problem != "", house.logs)
         time.sleep(3.5)  # longer than the mailbox may go unread
         is_stamped_on()
         view[0] = 0b01  # alone, and the disk is gone
-        house.until(lambda: age_ms() > disk_timing.LIVENESS_STALE_MS)
+        until(lambda: age_ms() > disk_timing.LIVENESS_STALE_MS, house.logs)
     finally:
         done.set()
         living.join()
@@ -679,17 +681,19 @@ def test_a_recreated_disk_repeats_no_token_and_slots_can_be_added_and_renewed(ho
     time.sleep(1.1)  # tokens follow the wall clock's seconds
     disk_setup.create_disk(house.place / "disk", "c", (1,), house.keys, force=True, sleep=lambda _: None)
     house.start("n2")
-    house.until(lambda: "has no slot for n2 (id 2)" in house.log("n2"))
+    until(lambda: "has no slot for n2 (id 2)" in house.log("n2"), house.logs)
     assert disk_setup.add_slots(house.place / "disk", "c", (1, 2), house.keys) == [2]
     second = house.granted("n2").token
     assert second > first
     with open(house.place / "disk", "r+b") as file:
         file.seek(form.record_at(4096, 0, 0))
         file.write(b"\x01" * 8192)
-    house.until(lambda: "the slot of n1 is no block of a quorum disk" in house.asked("n2", Operation.RENEW).detail)
+    until(
+        lambda: "the slot of n1 is no block of a quorum disk" in house.asked("n2", Operation.RENEW).detail, house.logs
+    )
     assert house.asked("n2", Operation.RENEW).verdict is Verdict.SILENT
     disk_setup.reset_slot(house.place / "disk", "c", 1, house.keys, sleep=lambda _: None)
-    house.until(lambda: house.asked("n2", Operation.RENEW).verdict is Verdict.GRANTED)
+    until(lambda: house.asked("n2", Operation.RENEW).verdict is Verdict.GRANTED, house.logs)
 
 
 def test_the_disk_follows_a_cluster_key_rotation_by_itself(house: House) -> None:
@@ -702,10 +706,10 @@ def test_the_disk_follows_a_cluster_key_rotation_by_itself(house: House) -> None
     house.stop("n2")
     house.granted("n1")
     house.write_keys(NEW, OLD)
-    house.until(lambda: house.opens_with(NEW))
+    until(lambda: house.opens_with(NEW), house.logs)
     assert house.opens_with(OLD)
     house.write_keys(NEW)
-    house.until(lambda: not house.opens_with(OLD))
+    until(lambda: not house.opens_with(OLD), house.logs)
     assert house.asked("n1", Operation.RENEW).verdict is Verdict.GRANTED
     house.stop("n1")
     house.start_both()
@@ -718,7 +722,7 @@ def test_a_wrong_key_file_on_one_node_shuts_nobody_else_out(house: House) -> Non
     service = house.start("n1")
     house.granted("n1")
     house.write_keys(NEW)
-    house.until(lambda: service._keys == (form.derive_key(NEW.secret),))
+    until(lambda: service._keys == (form.derive_key(NEW.secret),), house.logs)
     for _ in range(2):
         assert house.asked("n1", Operation.RENEW).verdict is Verdict.GRANTED
     assert house.opens_with(OLD)

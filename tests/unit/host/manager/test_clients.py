@@ -9,7 +9,6 @@ import signal
 import subprocess
 import sys
 import threading
-from collections.abc import Callable
 from pathlib import Path
 
 import msgspec
@@ -28,12 +27,6 @@ from quorate.model.graph import Graph
 from tests.waiting import PATIENCE_SECONDS, async_until, growing
 
 GRAPH = Graph(synapses=())
-
-
-async def until(ready: Callable[[], bool]) -> None:
-    async with asyncio.timeout(PATIENCE_SECONDS):
-        while not ready():
-            await asyncio.sleep(0.002)
 
 
 class FakeEngine:
@@ -77,16 +70,16 @@ def test_join_is_kept_and_sent_whenever_the_engine_is_back(tmp_path: Path) -> No
         client.send(group.SubmitRequest(token=1, payload=b"x"))
         assert delivered == [group.SubmissionLost(token=1, cause="left")]
         engine = FakeEngine(path)
-        await until(lambda: engine.serve() or engine.asked == [join])
+        await async_until(lambda: engine.serve() or engine.asked == [join])
         engine.die()
-        await until(lambda: any(isinstance(event, group.EngineDied) for event in delivered))
-        await until(lambda: engine.serve() or engine.asked == [join, join])
+        await async_until(lambda: any(isinstance(event, group.EngineDied) for event in delivered))
+        await async_until(lambda: engine.serve() or engine.asked == [join, join])
         engine.say(group.EngineDied(cause="stalled"))
-        await until(lambda: engine.serve() or engine.asked == [join, join, join])
+        await async_until(lambda: engine.serve() or engine.asked == [join, join, join])
         client.send(group.LeaveRequest())
         engine.say(group.EngineDied(cause="again"))
-        await until(lambda: delivered[-1] == group.EngineDied(cause="again"))
-        await until(lambda: engine.serve() or engine.asked[3:] == [group.LeaveRequest()])
+        await async_until(lambda: delivered[-1] == group.EngineDied(cause="again"))
+        await async_until(lambda: engine.serve() or engine.asked[3:] == [group.LeaveRequest()])
         client.close()
         engine.listener.close()
         engine.die()
@@ -99,12 +92,12 @@ def test_links_that_were_up_before_the_manager_started_are_reported(tmp_path: Pa
         path, delivered = tmp_path / "engine.sock", []
         engine = FakeEngine(path)
         client = EngineClient(path, delivered.append)
-        await until(lambda: engine.serve() or engine.status_asked == 1)
+        await async_until(lambda: engine.serve() or engine.status_asked == 1)
         link = group.LinkStatus(peer=2, link="a", up=True, kind="udp", address="x", received=1, lost=0, rtt_us=None)
         status = group.EngineStatus(engine="e", node=1, token_ms=1000, view=None, links=(link,), counters={})
         engine.say(status)
         engine.say(status)
-        await until(lambda: len(delivered) == 3)
+        await async_until(lambda: len(delivered) == 3)
         assert delivered == [status, group.LinkChanged(peer=2, link="a", up=True, cause="as found"), status]
         client.close()
         engine.listener.close()
@@ -120,15 +113,15 @@ def test_a_link_that_comes_up_before_the_manager_joins_is_reported(tmp_path: Pat
         path, delivered = tmp_path / "engine.sock", []
         engine = FakeEngine(path)
         client = EngineClient(path, delivered.append)
-        await until(lambda: engine.serve() or engine.status_asked == 1)
+        await async_until(lambda: engine.serve() or engine.status_asked == 1)
         link = group.LinkStatus(peer=3, link="a", up=False, kind="udp", address="x", received=0, lost=0, rtt_us=None)
         status = group.EngineStatus(engine="e", node=1, token_ms=1000, view=None, links=(link,), counters={})
         engine.say(status)
-        await until(lambda: len(delivered) == 2)
+        await async_until(lambda: len(delivered) == 2)
         client.send(group.JoinRequest(incarnation=5))
-        await until(lambda: engine.serve() or engine.status_asked == 2)
+        await async_until(lambda: engine.serve() or engine.status_asked == 2)
         engine.say(msgspec.structs.replace(status, links=(msgspec.structs.replace(link, up=True),)))
-        await until(lambda: len(delivered) == 4)
+        await async_until(lambda: len(delivered) == 4)
         changes = [event.up for event in delivered if isinstance(event, group.LinkChanged)]
         assert changes == [False, True]
         client.close()
@@ -145,7 +138,7 @@ def test_an_engine_that_sends_garbage_is_disconnected(tmp_path: Path) -> None:
         client = EngineClient(path, delivered.append)
         engine.serve()
         engine.connection.send(frames.frame(b"\xc1"))
-        await until(lambda: bool(delivered))
+        await async_until(lambda: bool(delivered))
         assert isinstance(delivered[0], group.EngineDied) and "it sent an invalid message" in delivered[0].cause
         client.close()
         engine.listener.close()
@@ -187,11 +180,11 @@ def test_runs_are_answered_one_after_the_other_and_their_inputs_kept(tmp_path: P
             rig.run(key)  # they wait, because there is no worker yet
         await asyncio.sleep(0)
         start_worker(path, tmp_path, lambda cib, wall: (GRAPH, (f"{len(cib)} bytes",)))
-        await until(lambda: len(rig.posted) == 3)
+        await async_until(lambda: len(rig.posted) == 3)
         assert [(event.key, event.graph, event.error) for event in rig.posted] == [(k, GRAPH, "") for k in (1, 2, 3)]
         names = [Path(event.input_name).name for event in rig.posted]
         assert names == ["pe-input-0.bz2", "pe-input-1.bz2", "pe-input-2.bz2"]
-        await until(lambda: len(list((tmp_path / "pengine").glob("*.bz2"))) == 3)
+        await async_until(lambda: len(list((tmp_path / "pengine").glob("*.bz2"))) == 3)
         rig.client.close()
 
     asyncio.run(main())
@@ -202,10 +195,10 @@ def test_the_first_run_needs_no_new_connection(tmp_path: Path) -> None:
         path = tmp_path / "scheduler.sock"
         start_worker(path, tmp_path, lambda cib, wall: (GRAPH, ()))
         rig = Scheduling(path)
-        await until(lambda: bool(rig.client._worker_pid))
+        await async_until(lambda: bool(rig.client._worker_pid))
         path.unlink()
         rig.run(1)
-        await until(lambda: bool(rig.posted))
+        await async_until(lambda: bool(rig.posted))
         assert rig.posted[0].graph == GRAPH
         rig.client.close()
 
@@ -221,7 +214,7 @@ def test_an_error_in_the_scheduler_is_an_answer(tmp_path: Path) -> None:
         start_worker(path, tmp_path, fails)
         rig = Scheduling(path)
         rig.run(1)
-        await until(lambda: bool(rig.posted))
+        await async_until(lambda: bool(rig.posted))
         assert rig.posted[0].graph is None and rig.posted[0].error == "ValueError: odd input"
         rig.client.close()
 
@@ -263,7 +256,7 @@ def test_a_run_that_takes_too_long_is_killed_with_its_process(tmp_path: Path) ->
             path.unlink()
         assert f"took more than {timeout_ms / 1000:g} s" in rig.posted[0].error
         kept = Path(rig.posted[0].input_name)
-        await until(kept.exists)
+        await async_until(kept.exists)
         assert bz2.decompress(kept.read_bytes()) == Cib.empty().serialize()
         assert process.wait(PATIENCE_SECONDS) == -signal.SIGKILL
         rig.client.close()
@@ -278,11 +271,11 @@ def test_a_worker_that_dies_in_a_run_is_an_error_and_the_next_run_waits_for_a_ne
         rig = Scheduling(path)
         rig.run(1)
         rig.run(2)
-        await until(lambda: bool(rig.posted))
+        await async_until(lambda: bool(rig.posted))
         assert "process ended" in rig.posted[0].error
         process.wait(PATIENCE_SECONDS)
         start_worker(path, tmp_path, lambda cib, wall: (GRAPH, ()))
-        await until(lambda: len(rig.posted) == 2)
+        await async_until(lambda: len(rig.posted) == 2)
         assert rig.posted[1].graph == GRAPH
         rig.client.close()
 

@@ -25,7 +25,7 @@ from quorate.model.return_codes import EXIT_INTERNAL, EXIT_LEFT_CLUSTER, EXIT_NO
 from quorate.model.self_fencing.promises import FeederTerms, Promise
 from quorate.model.settings import Settings
 from tests import build
-from tests.waiting import PATIENCE_SECONDS
+from tests.waiting import PATIENCE_SECONDS, async_until
 
 SETTINGS = build.settings_toml(
     """
@@ -110,11 +110,6 @@ class House:
         self.agents = FakeAgents(post)
         return self.agents
 
-    async def until(self, ready: Callable[[], bool]) -> None:
-        async with asyncio.timeout(PATIENCE_SECONDS):
-            while not ready():
-                await asyncio.sleep(0.002)
-
     async def code(self) -> int:
         async with asyncio.timeout(PATIENCE_SECONDS):
             return await self.driver.finished
@@ -155,7 +150,7 @@ def test_a_start_brings_boot_id_clock_and_facts_and_the_next_manager_gets_what_w
     async def test(house: House) -> None:
         house.script.replies[events.ManagerStarted] = [effects.SaveRestartFacts(data=b"facts")]
         house.driver.start(NOTHING_STORED)
-        await house.until(lambda: bool(house.script.seen(events.ManagerStarted)))
+        await async_until(lambda: bool(house.script.seen(events.ManagerStarted)))
         (started,) = house.script.seen(events.ManagerStarted)
         assert isinstance(started, events.ManagerStarted)
         assert (started.boot_id, started.stored, started.facts) == (clock.boot_id(), NOTHING_STORED, b"")
@@ -174,7 +169,7 @@ def test_the_runner_can_check_a_start_against_the_newest_terms(tmp_path: Path, m
         )
         house.script.replies[events.ManagerStarted] = [effects.SetFeederTerms(terms=terms)]
         house.driver.start(NOTHING_STORED)
-        await house.until(lambda: bool(house.script.seen(events.ManagerStarted)))
+        await async_until(lambda: bool(house.script.seen(events.ManagerStarted)))
         refusal = house.check_start(run_agent("k"))
         assert refusal is not None and (refusal.key, refusal.is_refused) == ("k", True)
 
@@ -193,7 +188,7 @@ def test_effects_run_in_order_and_answers_become_events_afterwards(
         ]
         house.driver._engine.close()
         house.driver.start(NOTHING_STORED)
-        await house.until(lambda: len(house.script.seen(events.SaveFinished)) == 2)
+        await async_until(lambda: len(house.script.seen(events.SaveFinished)) == 2)
         kinds = [type(event).__name__ for event in house.script.events if not isinstance(event, events.WallClock)]
         assert kinds[0] == "ManagerStarted"
         assert house.script.seen(events.SaveFinished) == [events.SaveFinished(key=1), events.SaveFinished(key=2)]
@@ -226,7 +221,7 @@ def test_timers_fire_in_order_and_cancelled_ones_do_not(tmp_path: Path, monkeypa
             effects.CancelTimer(name="never"),
         ]
         house.driver.start(NOTHING_STORED)
-        await house.until(lambda: len(house.script.seen(events.TimerFired)) == 2)
+        await async_until(lambda: len(house.script.seen(events.TimerFired)) == 2)
         assert house.script.seen(events.TimerFired) == [
             events.TimerFired(name="first"),
             events.TimerFired(name="second"),
@@ -260,7 +255,7 @@ def test_self_fencing_runs_the_configured_command(tmp_path: Path, monkeypatch: p
         house.driver.start(NOTHING_STORED)
         assert await house.code() == EXIT_SELF_FENCE
         assert (tmp_path / "fenced").read_text() == "reboot\n"
-        await house.until(lambda: "This node self-fences (reboot): no quorum" in house.log.read_text())
+        await async_until(lambda: "This node self-fences (reboot): no quorum" in house.log.read_text())
 
     inside(test, tmp_path, monkeypatch)
 
@@ -283,7 +278,7 @@ def test_signals_ask_to_stop_cleanly_then_at_once(tmp_path: Path, monkeypatch: p
         house.driver.start(NOTHING_STORED)
         for count in (1, 2):
             os.kill(os.getpid(), 15)
-            await house.until(lambda n=count: len(house.script.seen(events.StopRequested)) == n)  # type: ignore
+            await async_until(lambda n=count: len(house.script.seen(events.StopRequested)) == n)  # type: ignore
         stop_requests = house.script.seen(events.StopRequested)
         assert [(event.is_immediate, event.signal.name) for event in stop_requests] == [
             (False, "SIGTERM"),
@@ -298,7 +293,7 @@ def test_the_loop_updates_the_liveness_timestamp(tmp_path: Path, monkeypatch: py
         reader = StampReader(house.places.liveness_file)
         first = reader.read()
         assert first is not None and first[0] == os.getpid()
-        await house.until(lambda: (reader.read() or first)[1] > first[1])
+        await async_until(lambda: (reader.read() or first)[1] > first[1])
 
     inside(test, tmp_path, monkeypatch)
 
@@ -308,7 +303,7 @@ def test_answers_find_their_client(tmp_path: Path, monkeypatch: pytest.MonkeyPat
         reader, writer = await asyncio.open_unix_connection(str(house.places.manager_socket))
         data = protocol.encode(protocol.Fate(serial=9, request="r"))
         writer.write(len(data).to_bytes(4, "big") + data)
-        await house.until(lambda: bool(house.script.seen(events.Asked)))
+        await async_until(lambda: bool(house.script.seen(events.Asked)))
         (request,) = house.script.seen(events.Asked)
         assert isinstance(request, events.Asked)
         house.driver._perform(effects.AnswerClient(client=request.client, answer=protocol.Reply(serial=9, rc=1)))
@@ -329,7 +324,7 @@ def test_remote_node_support_is_loaded_when_the_first_one_is_configured(
 
         house.script.replies[events.ManagerStarted] = [saves(1, b'<primitive id="web"/>')]
         house.driver.start(NOTHING_STORED)
-        await house.until(lambda: bool(house.script.seen(events.SaveFinished)))
+        await async_until(lambda: bool(house.script.seen(events.SaveFinished)))
         assert house.driver._remotes is None
         house.driver._perform(saves(2, b'<primitive id="far" type="remote"/>'))
         assert house.driver._remotes is not None
@@ -377,7 +372,7 @@ def test_a_busy_manager_updates_its_liveness_timestamp_with_or_without_a_watchdo
     async def test(house: House) -> None:
         house.driver._state_machine = busy = Busy(house.places.liveness_file)
         house.driver.start(NOTHING_STORED)
-        await house.until(lambda: bool(busy.ages))
+        await async_until(lambda: bool(busy.ages))
         assert busy.ages[0] > 0  # the feeder keeps the node's promise, whatever the manager does
 
     monkeypatch.setitem(globals(), "SETTINGS", SETTINGS + watchdog)
@@ -408,7 +403,7 @@ def test_a_flood_of_requests_delays_neither_the_cluster_nor_root(
             )
         house.driver.post(events.Asked(client=2, uid=0, user="root", request=protocol.StatusQuery(serial=0)))
         house.driver.post(events.ClientGone(client=3))
-        await house.until(lambda: len(house.script.seen(events.Asked)) > 1_000)
+        await async_until(lambda: len(house.script.seen(events.Asked)) > 1_000)
         seen = house.script.events
         users = [event.user for event in seen if isinstance(event, events.Asked)]
         assert users.index("root") == 1

@@ -9,7 +9,7 @@ from quorate.host.state import kept_settings
 from quorate.host.state.wanted_engine import FILE_NAME
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.changes import set_options
-from tests.waiting import PATIENCE_SECONDS
+from tests.waiting import PATIENCE_SECONDS, async_until
 
 TEXT = 'cluster = "web"\nnode = "n1"\nstate_dir = "{0}"\nrun_dir = "{0}/run"\n[[nodes]]\nname = "n1"\nid = 1\n'
 
@@ -40,8 +40,7 @@ def test_only_what_a_person_has_written_is_a_proposal(tmp_path, monkeypatch):
                 await asyncio.sleep(0.005)
             assert posted == []
             config.write_text(config.read_text().replace("2039", "700"))
-            while not posted:
-                await asyncio.sleep(0.005)
+            await async_until(lambda: posted)
         await follower.close()
 
     asyncio.run(live())
@@ -63,9 +62,7 @@ def test_a_file_edited_before_the_start_is_reported(tmp_path, monkeypatch):
             str(config), places.places(chosen), lambda by: None, posted.append, lambda *_: None
         )
         config.write_text(TEXT.format(tmp_path))
-        async with asyncio.timeout(PATIENCE_SECONDS):
-            while not posted:
-                await asyncio.sleep(0.005)
+        await async_until(lambda: posted)
         await follower.close()
 
     asyncio.run(live())

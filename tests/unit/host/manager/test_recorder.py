@@ -21,7 +21,7 @@ from quorate.model.entries import Position
 from quorate.model.ids import SECOND
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.recording import RecordingError, decode_recording
-from tests.waiting import PATIENCE_SECONDS
+from tests.waiting import PATIENCE_SECONDS, until
 
 STARTED = ev.ManagerStarted(
     boot_id="b", incarnation=1, stored=ev.StoredState(promised_epoch=0, position=Position(0, 0), cib=None), wall_time=5
@@ -57,13 +57,6 @@ class House:
 def events_in(path: Path) -> list[ev.Outer]:
     _, frames = decode_recording(path.read_bytes())
     return [moments.unpack_event(moment) for frame in frames for moment in moments.decode_events(frame)]
-
-
-def until(ready: object) -> None:
-    end = time.clock_gettime(time.CLOCK_BOOTTIME) + PATIENCE_SECONDS
-    while not ready():  # type: ignore[operator]
-        assert time.clock_gettime(time.CLOCK_BOOTTIME) < end
-        time.sleep(0.01)
 
 
 @pytest.fixture(autouse=True)

@@ -32,6 +32,7 @@ from quorate.model.secrets import MARK, Secret
 from quorate.tools.client import Connection
 from tests.messages import has_message
 from tests.ports import free_port
+from tests.waiting import async_until
 
 CLUSTER = (authkey.AuthKey(epoch=2, secret=bytes(range(32))), authkey.AuthKey(epoch=1, secret=bytes(32)))
 PATIENCE_S = 60.0
@@ -57,12 +58,6 @@ class World:
         path.write_text(text)
         path.chmod(0o600)
 
-    async def until(self, ask: Callable[[], Any]) -> Any:
-        async with asyncio.timeout(PATIENCE_S):
-            while not (result := ask()):
-                await asyncio.sleep(0.01)
-            return result
-
     def messages(self, kind: type) -> list[Any]:
         return [
             event.message
@@ -73,12 +68,12 @@ class World:
     async def connect(self) -> None:
         for call in range(1, 200):
             self.calls.perform(effects.CallRemote(node="far", call=call, address="127.0.0.1", port=self.port))
-            await self.until(lambda: self.heard)
+            await async_until(lambda: self.heard)
             if self.messages(remote.RemoteHello):
                 break
             self.heard.clear()  # it does not listen yet
         self.say(remote.Begin(version=1, host="n1", token=1, start_kind=remote.SessionStartKind.START))
-        await self.until(lambda: self.messages(remote.Ready))
+        await async_until(lambda: self.messages(remote.Ready))
         self.say(remote.Allowed(token=1, may_keep_services=True, may_start_services=True))
 
     def say(self, message: remote.ToRemote) -> None:
@@ -122,9 +117,9 @@ def test_agents_run_there_and_the_key_is_renewed(tmp_path: Path) -> None:
         world.key_file.symlink_to(kept)
         await world.connect()
         world.say(remote.Committed(entry=monitor()))
-        (outcome,) = await world.until(lambda: world.messages(remote.ActionOutcome))
+        (outcome,) = await async_until(lambda: world.messages(remote.ActionOutcome))
         assert (outcome.entry.key, outcome.entry.rc, outcome.entry.executor) == ("1:1:7:u", 5, "far")
-        await world.until(lambda: "remote far 2 " in world.key_file.read_text())
+        await async_until(lambda: "remote far 2 " in world.key_file.read_text())
         assert world.key_file.is_symlink() and kept.stat().st_mode & 0o777 == 0o600
 
     played(tmp_path, case)
@@ -175,12 +170,12 @@ def test_a_command_on_the_remote_node_asks_the_cluster_about_that_node(tmp_path:
                 return answer, connection.ask(protocol.ShutdownRequest(serial=2, request="r"), protocol.Reply)
 
         command = asyncio.get_running_loop().create_task(asyncio.to_thread(ask))
-        requests = await world.until(lambda: [event for event in world.heard if isinstance(event, events.Asked)])
+        requests = await async_until(lambda: [event for event in world.heard if isinstance(event, events.Asked)])
         assert requests[0].request.node == "far" and requests[0].client >= remote.FIRST_CLIENT
         world.calls.answer(requests[0].client, protocol.AttributeReply(serial=1, message="seen"))
         answer, refused = await command
         assert answer.message == "seen" and refused.rc == 4 and "on a node of the cluster" in refused.message
-        await world.until(lambda: [event for event in world.heard if isinstance(event, events.ClientGone)])
+        await async_until(lambda: [event for event in world.heard if isinstance(event, events.ClientGone)])
 
     played(tmp_path, case)
 
@@ -193,7 +188,7 @@ def test_user_names_from_a_remote_node_cannot_flood_the_log(tmp_path: Path) -> N
             world.daemon._perform(
                 [SendToHost(remote.Question(client=1, uid=1_000, user=user, groups=groups, request=query))]
             )
-        requests = await world.until(lambda: [event for event in world.heard if isinstance(event, events.Asked)])
+        requests = await async_until(lambda: [event for event in world.heard if isinstance(event, events.Asked)])
         assert [(event.user, event.groups) for event in requests] == [("ann", ("staff",))]
 
     played(tmp_path, case)
@@ -209,7 +204,7 @@ def test_unauthenticated_clients_are_disconnected_unread(tmp_path: Path, said: b
             writer.write_eof()
         assert await reader.read() == b""
         writer.close()
-        await world.until(lambda: "was rejected" in (tmp_path / "log").read_text())
+        await async_until(lambda: "was rejected" in (tmp_path / "log").read_text())
         world.say(remote.Poke())
         assert not [event for event in world.heard if isinstance(event, events.RemoteLost)]
 
@@ -222,7 +217,7 @@ def test_a_wrong_key_is_reported_as_such(tmp_path: Path) -> None:
         world.heard.clear()
         world.write(tmp_path / "authkey", authkey.format_key_file((authkey.AuthKey(epoch=1, secret=bytes(31) + b"x"),)))
         world.calls.perform(effects.CallRemote(node="far", call=500, address="127.0.0.1", port=world.port))
-        (lost,) = await world.until(lambda: [event for event in world.heard if isinstance(event, events.RemoteLost)])
+        (lost,) = await async_until(lambda: [event for event in world.heard if isinstance(event, events.RemoteLost)])
         assert "with the key file of this node" in lost.cause
 
     played(tmp_path, case)
@@ -283,14 +278,14 @@ def test_secrets_are_sent_for_the_action_that_needs_them(tmp_path: Path, is_late
         world.say(remote.Committed(entry=request))
         if is_late:
             store()
-        (outcome,) = await world.until(lambda: world.messages(remote.ActionOutcome))
+        (outcome,) = await async_until(lambda: world.messages(remote.ActionOutcome))
         assert "hush" not in repr(outcome)
         assert SecretStore(tmp_path / "run/secrets").get("x", "password") == "hush"
         # A recurring monitor is requested only once, and must get a changed value all the same.
         monitor = msgspec.structs.replace(request, key="2:1:0:u", operation="monitor", interval_ms=60_000)
         world.say(remote.Committed(entry=monitor))
         SecretStore(tmp_path / "secrets").merge([Secret(resource="x", parameter="password", value="new", changed_at=2)])
-        await world.until(lambda: SecretStore(tmp_path / "run/secrets").get("x", "password") == "new")
+        await async_until(lambda: SecretStore(tmp_path / "run/secrets").get("x", "password") == "new")
 
     played(tmp_path, case)
 
@@ -334,7 +329,7 @@ def test_a_superseded_host_is_ignored(tmp_path: Path) -> None:
 def test_an_invalid_address_is_reported_as_such(tmp_path: Path) -> None:
     async def case(world: World) -> None:
         world.calls.perform(effects.CallRemote(node="far", call=1, address="far..example", port=world.port))
-        (lost,) = await world.until(lambda: [event for event in world.heard if isinstance(event, events.RemoteLost)])
+        (lost,) = await async_until(lambda: [event for event in world.heard if isinstance(event, events.RemoteLost)])
         assert "correct the parameter server" in lost.cause
 
     played(tmp_path, case)
@@ -342,7 +337,7 @@ def test_an_invalid_address_is_reported_as_such(tmp_path: Path) -> None:
 
 def test_a_flood_from_one_address_aborts_no_handshake_from_another(tmp_path: Path) -> None:
     async def case(world: World) -> None:
-        await world.until(lambda: is_heard(world.port))
+        await async_until(lambda: is_heard(world.port))
         slow, writer = await asyncio.open_connection("127.0.0.1", world.port, local_addr=("127.0.0.2", 0))
         crowd = [
             await asyncio.open_connection("127.0.0.1", world.port) for _ in range(2 * UNAUTHENTICATED_CONNECTIONS_MAX)
@@ -363,12 +358,12 @@ def test_idle_connections_do_not_lock_out_the_cluster_before_or_during_a_session
             for _ in range(2 * UNAUTHENTICATED_CONNECTIONS_MAX):
                 held.append((await asyncio.open_connection("127.0.0.1", world.port))[1])
 
-        await world.until(lambda: is_heard(world.port))
+        await async_until(lambda: is_heard(world.port))
         await crowd()
         await world.connect()
         await crowd()
         world.say(remote.Committed(entry=monitor()))
-        assert await world.until(lambda: world.messages(remote.ActionOutcome))
+        assert await async_until(lambda: world.messages(remote.ActionOutcome))
         for writer in held:
             writer.close()
 
@@ -379,7 +374,7 @@ def test_little_is_read_after_a_replayed_hello(tmp_path: Path, monkeypatch: pyte
     monkeypatch.setattr(daemon, "GREETING_S", 2 * PATIENCE_S)  # so that only the length limit can close the connection
 
     async def case(world: World) -> None:
-        await world.until(lambda: is_heard(world.port))
+        await async_until(lambda: is_heard(world.port))
         (key,) = remote_key.derive_remote_key(CLUSTER[1:], "shop", "far").keys
         reader, writer = await asyncio.open_connection("127.0.0.1", world.port)
         writer.write(ClusterHandshake(key).hello + (2**20).to_bytes(4, "big"))
@@ -403,7 +398,7 @@ def test_a_secret_that_the_manager_names_is_kept_up_to_date(tmp_path: Path) -> N
         await world.connect()
         world.say(remote.Secrets(secrets=(msgspec.structs.replace(secret, value=None),)))
         SecretStore(tmp_path / "secrets").merge([msgspec.structs.replace(secret, value="new")])
-        await world.until(lambda: remote_store.get("x", "password") == "new")
+        await async_until(lambda: remote_store.get("x", "password") == "new")
 
     played(tmp_path, case)
 
@@ -422,13 +417,13 @@ def test_a_command_outlasts_its_session(tmp_path: Path, monkeypatch: pytest.Monk
 
         await world.connect()
         command = asyncio.create_task(asyncio.to_thread(ask))
-        await world.until(find_request)
+        await async_until(find_request)
         world.calls.perform(effects.HangUp(node="far"))
-        await world.until(lambda: world.daemon._held_requests)
+        await async_until(lambda: world.daemon._held_requests)
         world.heard.clear()
         if is_host_back:
             await world.connect()
-            world.calls.answer((await world.until(find_request)).client, protocol.Reply(serial=1, rc=0))
+            world.calls.answer((await async_until(find_request)).client, protocol.Reply(serial=1, rc=0))
         else:
             world.daemon._handle(events.TimerFired(name=HOST_TIMER))
         assert (await command).rc == (0 if is_host_back else 102)

@@ -29,11 +29,6 @@ class House:
         self.clients.append(Client(self.path))
         return self.clients[-1]
 
-    async def until(self, ready: Callable[[], bool]) -> None:
-        async with asyncio.timeout(PATIENCE_SECONDS):
-            while not ready():
-                await asyncio.sleep(0.001)
-
 
 class Client:
     def __init__(self, path: Path) -> None:

@@ -15,7 +15,7 @@ from quorate.host.sockets import ipc
 from quorate.model.ids import SECOND as SECONDS
 from quorate.model.messages import protocol
 from tests.unit.host.sockets.ipc_helpers import House, asked, inside
-from tests.waiting import PATIENCE_SECONDS
+from tests.waiting import PATIENCE_SECONDS, async_until
 
 NOBODYS = 4_200_000_000  # a GID without a group
 FIRST, SECOND = sorted(grp.getgrall(), key=lambda each: each.gr_gid)[:2]
@@ -27,7 +27,7 @@ def groups(path: Path, request: protocol.Request) -> tuple[str, ...]:
 
     async def test(house: House) -> None:
         house.client().ask(request)
-        await house.until(lambda: bool(asked(house)))
+        await async_until(lambda: bool(asked(house)))
         requests.extend(asked(house))
 
     inside(test, path)
@@ -68,15 +68,15 @@ def test_a_directory_service_that_hangs_holds_up_nobody_else(tmp_path: Path, mon
             other.setattr(grp, "getgrgid", slow)
             for _ in range(2):
                 house.client().ask(protocol.CibQuery(serial=1))
-            await house.until(lambda: len(house.server._clients) == 2 and is_asked.is_set())
+            await async_until(lambda: len(house.server._clients) == 2 and is_asked.is_set())
             gone = house.clients.pop()
             house.server.drop_stuck_clients(clock.now() + 20 * SECONDS)
         house.client().ask(protocol.CibQuery(serial=2))
-        await house.until(lambda: bool(asked(house)))
+        await async_until(lambda: bool(asked(house)))
         assert [event.request.serial for event in asked(house)] == [2]
         gone.socket.close()
         is_back.set()
-        await house.until(lambda: len(asked(house)) == 3)
+        await async_until(lambda: len(asked(house)) == 3)
         assert {event.user for event in asked(house)[1:]} == {"4711"}
         assert len([thread for thread in threading.enumerate() if thread.name == "names"]) <= 1
 
@@ -90,7 +90,7 @@ def test_a_client_is_disconnected_if_its_lookup_times_out(tmp_path: Path, monkey
     async def test(house: House) -> None:
         client = house.client()
         client.ask(protocol.CibQuery(serial=1))
-        await house.until(lambda: bool(house.server._clients))
+        await async_until(lambda: bool(house.server._clients))
         house.server.drop_stuck_clients(clock.now() + 31 * SECONDS)
         assert await client.is_cut() and not asked(house)
         assert "the lookup of its user and group names timed out" in house.log.read_text()
@@ -114,7 +114,7 @@ def test_the_uid_of_a_deleted_user_loses_its_rights(tmp_path: Path, monkeypatch:
     async def test(house: House) -> None:
         for count in range(1, 5):
             house.client().ask(protocol.CibQuery(serial=count))
-            await house.until(lambda count=count: len(asked(house)) == count)  # type: ignore[misc]
+            await async_until(lambda count=count: len(asked(house)) == count)  # type: ignore[misc]
         assert [event.user for event in asked(house)] == ["maria", "maria", "rita", "4711"]
 
     inside(test, tmp_path)

@@ -16,6 +16,7 @@ from quorate.host.sockets import credentials, ipc
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from tests import hostile
+from tests.waiting import async_until
 
 from .ipc_helpers import Client, House, asked, inside
 
@@ -24,13 +25,13 @@ def test_a_request_becomes_an_event_and_its_answer_comes_back(tmp_path: Path) ->
     async def test(house: House) -> None:
         client = house.client()
         client.ask(protocol.Fate(serial=3, request="r"))
-        await house.until(lambda: bool(asked(house)))
+        await async_until(lambda: bool(asked(house)))
         (event,) = asked(house)
         assert (event.uid, event.request) == (os.geteuid(), protocol.Fate(serial=3, request="r"))
         house.server.send_answer(event.client, protocol.Reply(serial=3, data={"known": False}))
         assert await client.answer() == protocol.Reply(serial=3, data={"known": False})
         client.socket.close()
-        await house.until(lambda: events.ClientGone(client=event.client) in house.events)
+        await async_until(lambda: events.ClientGone(client=event.client) in house.events)
         house.server.send_answer(event.client, protocol.Reply(serial=4))  # the client is gone, so nothing happens
 
     inside(test, tmp_path)
@@ -40,7 +41,7 @@ def test_a_proxy_run_by_root_names_the_user(tmp_path: Path) -> None:
     async def test(house: House) -> None:
         client = house.client()
         client.ask(protocol.StatusQuery(serial=1, user="alice"))
-        await house.until(lambda: bool(asked(house)))
+        await async_until(lambda: bool(asked(house)))
         assert asked(house)[0].user == "alice"
 
     inside(test, tmp_path)
@@ -70,7 +71,7 @@ def test_members_of_the_group_may_ask_under_their_own_name_only(
         monkeypatch.setattr(ipc, "peer_of", lambda connection: (1, 4242, 999))
         client = house.client()
         client.ask(protocol.StatusQuery(serial=1, user="root"))
-        await house.until(lambda: bool(asked(house)))
+        await async_until(lambda: bool(asked(house)))
         assert (asked(house)[0].uid, asked(house)[0].user) == (4242, "4242")
 
     inside(test, tmp_path)
@@ -92,7 +93,7 @@ def test_members_of_a_group_that_is_made_later_may_ask_without_a_restart(
         os.utime(groups, (1, 1))
         house.server.drop_stuck_clients(0)
         house.client().ask(protocol.StatusQuery(serial=1))
-        await house.until(lambda: bool(asked(house)))
+        await async_until(lambda: bool(asked(house)))
         if os.geteuid() == 0:
             assert (house.path.stat().st_gid, house.path.stat().st_mode & 0o777) == (4711, 0o660)
 
@@ -128,14 +129,14 @@ def test_a_client_with_many_open_requests_is_not_read_until_some_are_answered(tm
         client = house.client()
         for serial in range(64):
             client.ask(protocol.Fate(serial=serial, request="r"))
-        await house.until(lambda: len(asked(house)) == 64)
+        await async_until(lambda: len(asked(house)) == 64)
         client.ask(protocol.Fate(serial=64, request="r"))
         house.client().ask(protocol.Fate(serial=1000, request="r"))  # sent later, so the server had time for both
-        await house.until(lambda: len(asked(house)) > 64)
+        await async_until(lambda: len(asked(house)) > 64)
         assert [event.request.serial for event in asked(house)[64:]] == [1000]
         for event in asked(house):
             house.server.send_answer(event.client, protocol.Reply(serial=event.request.serial))
-        await house.until(lambda: len(asked(house)) == 66)
+        await async_until(lambda: len(asked(house)) == 66)
 
     inside(test, tmp_path)
 
@@ -144,7 +145,7 @@ def test_a_stalled_reader_is_disconnected_after_a_timeout(tmp_path: Path) -> Non
     async def test(house: House) -> None:
         client = house.client()
         client.ask(protocol.StatusQuery(serial=1))
-        await house.until(lambda: bool(asked(house)))
+        await async_until(lambda: bool(asked(house)))
         number = asked(house)[0].client
         house.server.send_answer(number, protocol.Reply(serial=1, data=b"x" * 4_000_000))
         house.server.drop_stuck_clients(clock.now() + 10 * SECOND)
@@ -166,7 +167,7 @@ def test_queuing_more_output_does_not_keep_a_stalled_client_alive(
     async def test(house: House) -> None:
         client = house.client()
         client.ask(protocol.StatusQuery(serial=1))
-        await house.until(lambda: bool(asked(house)))
+        await async_until(lambda: bool(asked(house)))
         number = asked(house)[0].client
         large = protocol.Reply(serial=1, data=b"x" * 1_000_000)
         for _ in range(4):
@@ -176,14 +177,14 @@ def test_queuing_more_output_does_not_keep_a_stalled_client_alive(
         assert number not in house.server._clients
         slow = house.client()
         slow.ask(protocol.StatusQuery(serial=2))
-        await house.until(lambda: len(asked(house)) == 2)
+        await async_until(lambda: len(asked(house)) == 2)
         number = asked(house)[1].client
         house.server.send_answer(number, protocol.Reply(serial=2, data=b"x" * 4_000_000))
         for _ in range(5):  # it does read, though slowly
             time[0] += 20 * SECOND
             pending = house.server._clients[number].writer.pending
             assert slow.socket.recv(1_000_000)
-            await house.until(lambda before=pending: house.server._clients[number].writer.pending < before)
+            await async_until(lambda before=pending: house.server._clients[number].writer.pending < before)
             house.server.drop_stuck_clients(time[0])
             assert number in house.server._clients
 
@@ -216,7 +217,7 @@ class Others:
         self._uid = uid
         before = len(self._house.server._clients)
         client = self._house.client()
-        await self._house.until(lambda: len(self._house.server._clients) > before)
+        await async_until(lambda: len(self._house.server._clients) > before)
         return client
 
 
@@ -229,7 +230,7 @@ async def begin(house: House, client: Client, size: int) -> None:
             rest = rest[client.socket.send(rest[:65_536]) :]
         except BlockingIOError:
             await asyncio.sleep(0)
-    await house.until(
+    await async_until(
         lambda: number not in house.server._clients or house.server._clients[number].reader.held == size + 4
     )
 
@@ -271,16 +272,16 @@ def test_unanswered_requests_count_towards_the_memory_limit(tmp_path: Path, monk
                     data = data[client.socket.send(data) :]
                 await asyncio.sleep(0)
             if serial == 1:
-                await house.until(lambda: bool(asked(house)))
+                await async_until(lambda: bool(asked(house)))
                 house.server.send_answer(asked(house)[0].client, protocol.Reply(serial=1))
-        await house.until(lambda: len(asked(house)) == 2)
+        await async_until(lambda: len(asked(house)) == 2)
         with suppress(ConnectionError):
             data = memoryview(frames.frame(protocol.encode(change)))
             while data:
                 with suppress(BlockingIOError):
                     data = data[client.socket.send(data) :]
                 await asyncio.sleep(0)
-        await house.until(lambda: not house.server._clients)
+        await async_until(lambda: not house.server._clients)
         assert len(asked(house)) == 2
 
     inside(test, tmp_path)
@@ -291,7 +292,7 @@ def test_a_request_that_stays_half_sent_is_cut_and_one_that_waits_for_an_answer_
         silent, half, client = house.client(), house.client(), house.client()
         half.socket.send(b"\0\0\1")
         client.ask(protocol.WaitIdle(serial=1, timeout_ms=600_000))
-        await house.until(lambda: bool(asked(house)) and any(c.reader.held for c in house.server._clients.values()))
+        await async_until(lambda: bool(asked(house)) and any(c.reader.held for c in house.server._clients.values()))
         house.server.drop_stuck_clients(clock.now() + 20 * SECOND)
         assert len(house.server._clients) == 3
         house.server.drop_stuck_clients(clock.now() + 31 * SECOND)
@@ -310,7 +311,7 @@ def test_other_users_never_take_the_connection_slots_of_root(tmp_path: Path, mon
             await others.dial(4242)
         client = await others.dial(os.geteuid())
         client.ask(protocol.StatusQuery(serial=1))
-        await house.until(lambda: bool(asked(house)))
+        await async_until(lambda: bool(asked(house)))
         assert [event.uid for event in asked(house)] == [os.geteuid()]
 
     inside(test, tmp_path)
@@ -327,7 +328,7 @@ def test_a_user_with_many_connections_makes_room_for_another(tmp_path: Path, mon
         others._uid = 4243
         client = house.client()
         client.ask(protocol.StatusQuery(serial=1))
-        await house.until(lambda: bool(asked(house)))
+        await async_until(lambda: bool(asked(house)))
         assert asked(house)[0].uid == 4243 and await greedy[-1].is_cut()
         assert [connection.uid for connection in house.server._clients.values()] == [4242, 4242, 4242, 4243]
 
@@ -343,7 +344,7 @@ def test_a_user_who_does_not_read_makes_room_for_the_replies_of_another(
         others = Others(house, monkeypatch)
         for uid in (4242, 4242, 4242, 4243):
             (await others.dial(uid)).ask(protocol.StatusQuery(serial=1))
-        await house.until(lambda: len(asked(house)) == 4)
+        await async_until(lambda: len(asked(house)) == 4)
         for event in asked(house):
             house.server.send_answer(event.client, protocol.Reply(serial=1, data=bytes(3 << 20)))
         assert [connection.uid for connection in house.server._clients.values()] == [4242, 4243]
@@ -368,7 +369,7 @@ def test_unanswered_requests_of_one_user_take_no_room_from_another(
                 with suppress(BlockingIOError):
                     rest = rest[client.socket.send(rest) :]
                 await asyncio.sleep(0)
-            await house.until(lambda count=count: len(asked(house)) == count)  # type: ignore[misc]
+            await async_until(lambda count=count: len(asked(house)) == count)  # type: ignore[misc]
         assert [connection.uid for connection in house.server._clients.values()] == [4242, 4243]
 
     inside(test, tmp_path)

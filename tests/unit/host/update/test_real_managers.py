@@ -13,6 +13,7 @@ import pytest
 
 from quorate.base.package_managers.runner import TaskFailed
 from quorate.model.update import Package
+from tests.waiting import until
 
 from .package_roots import DNF_PLUGINS, INSTALL_HINT, PackageRoot
 
@@ -33,10 +34,7 @@ def make_root(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> MakeRoot:
 
 
 def wait_for_pause(root: PackageRoot) -> None:
-    deadline = time.clock_gettime(time.CLOCK_BOOTTIME) + 60
-    while not (root.root / "paused").exists():
-        assert time.clock_gettime(time.CLOCK_BOOTTIME) < deadline, "the package's script has not started"
-        time.sleep(0.02)
+    until((root.root / "paused").exists, "the package's script has not started")
 
 
 def kill_with_children(pid: int) -> None:
