@@ -31,12 +31,7 @@ def _active_on_one_node(day: SimulatedDay, *resources: str) -> list[str]:
 
 
 def _wait_until(day: SimulatedDay, condition: Callable[[], bool], seconds: int) -> bool:
-    deadline = day.world.now + seconds * SECOND
-    while not condition():
-        if day.world.now >= deadline:
-            return False
-        day.world.run_until(day.world.now + 200 * MILLISECOND)
-    return True
+    return day.world.wait_for(condition, seconds * SECOND, 200 * MILLISECOND)
 
 
 def stop_that_fails(day: SimulatedDay) -> str:

@@ -111,7 +111,6 @@ class SimulatedDay:
         configuration must have. `fixed_cib` replaces the random configuration.
         """
         self.seed = seed
-        self.token_ms = token_ms
         self.rng = random.Random(f"{seed}/day")
         self.world = World(seed)
         node_count = self.rng.choice((2, 3, 3, 3)) if fixed_cib is None else fixed_cib.count(b"<node ")
