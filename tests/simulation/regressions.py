@@ -12,6 +12,7 @@ from unittest import mock
 
 import pytest
 
+from quorate.campaigns import shipped
 from quorate.campaigns.daily import checkers
 from quorate.campaigns.group.cluster import GroupCluster
 from quorate.campaigns.random_faults.promise_checkers import ResetChecker
@@ -31,6 +32,11 @@ from quorate.simulation.node import SimulatedNode
 from quorate.simulation.world import Violation, World
 
 Mutant = AbstractContextManager[object]
+
+
+def without_shipped_settings(test: Callable[..., None]) -> Callable[..., None]:
+    """Decorate a test whose seeds expose their mutants with the short token timeouts."""
+    return mock.patch.object(shipped, "SHIPPED_REMAINDERS", ())(test)
 
 
 def assert_catches(mutant: Mutant, scenario: Callable[[], str | None], failure: str) -> None:

@@ -25,7 +25,7 @@ from quorate.simulation.faults.lans import NicDown
 
 from . import regressions
 from .address_helpers import assert_undisturbed, crm, formed, inject
-from .regressions import assert_catches
+from .regressions import assert_catches, without_shipped_settings
 
 # One plan for each defence. Together they have each layout and each size.
 PLANS = {
@@ -342,6 +342,7 @@ CATCHING_SEEDS = {
 
 
 @pytest.mark.parametrize("name", BUGS)
+@without_shipped_settings
 def test_a_mutant_is_caught(name):
     seed, code = CATCHING_SEEDS[name]
     assert run_seed(seed, BUGS[name].scenarios, BUGS[name]).violation.startswith(code)

@@ -33,7 +33,7 @@ from quorate.simulation.faults.nodes import ActionsFail
 from quorate.simulation.world import World
 
 from . import regressions
-from .regressions import assert_catches
+from .regressions import assert_catches, without_shipped_settings
 
 QUICK_BUGS = (
     "leaver-is-empty",
@@ -196,6 +196,7 @@ def test_a_stray_instance_is_ended_even_if_the_fencing_costs_quorum() -> None:
 
 
 @pytest.mark.parametrize("name", QUICK_BUGS)
+@without_shipped_settings
 def test_a_planted_bug_is_caught(name: str) -> None:
     """`quorate simulate --daily --mutants` runs all mutants."""
     assert find_catching_seed(BUGS[name], range(1, 11), run_crm, jobs=1) is not None

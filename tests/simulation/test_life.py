@@ -21,7 +21,7 @@ from quorate.simulation.world import World
 
 from . import regressions
 from .hash_seeds import outputs
-from .regressions import assert_catches
+from .regressions import assert_catches, without_shipped_settings
 
 TWO_LIVES = """
 from quorate.campaigns.life.campaign import run_seed
@@ -187,6 +187,7 @@ def test_a_renamed_machine_is_fenced_by_its_outlet() -> None:
 
 
 @pytest.mark.parametrize("name", [name for name in BUGS if name != "arbiter-not-told"])
+@without_shipped_settings
 def test_a_planted_bug_is_caught(name: str) -> None:
     """Few seeds expose `arbiter-not-told`, so it has a written scenario above."""
     assert find_first_failure(run_seed, BUGS[name], range(1, 61), jobs=1) is not None

@@ -16,6 +16,7 @@ from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.simulation.engines.views import ViewModel
 from quorate.simulation.world import Violation
+from tests.simulation.regressions import without_shipped_settings
 
 PLANTED = (
     "same-attribute-counts",
@@ -31,6 +32,7 @@ ACTS = ("booth", "writing-agent", "ban-in-capitals", "unreadable-ban", "feigned-
 
 
 @pytest.mark.parametrize("name", PLANTED)
+@without_shipped_settings
 def test_a_planted_bug_is_caught(name: str) -> None:
     assert find_catching_seed(BUGS[name], range(1, 31), run_crm, jobs=1) is not None
 

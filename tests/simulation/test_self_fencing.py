@@ -14,7 +14,7 @@ from quorate.simulation.faults.nodes import MachinePause, PowerCut, WatchdogMiss
 
 from . import regressions
 from .crossed_cluster import form_cluster
-from .regressions import assert_catches
+from .regressions import assert_catches, without_shipped_settings
 from .schedules import Schedule
 
 SIZES = (2, 3, 4, 5)
@@ -97,6 +97,7 @@ def test_a_node_with_an_assumed_promise_and_no_watchdog_starts_services() -> Non
 
 
 @pytest.mark.parametrize("name", [name for name, mutant in MUTANTS.items() if mutant.needs_self_fencing])
+@without_shipped_settings
 def test_a_mutant_is_caught_by_a_seed_that_passes_without_it(name: str) -> None:
     mutant = MUTANTS[name]
     outcome = find_failing_seed(name, range(1, 61), SIZES, 1)
@@ -117,6 +118,7 @@ def test_every_recipe_size_engine_and_fault_is_drawn() -> None:
     assert all(plan.prevents_double_start for plan in plans)
 
 
+@without_shipped_settings
 def test_the_printed_command_repeats_a_violation(capsys: pytest.CaptureFixture[str]) -> None:
     outcome = find_failing_seed("no-promise-no-wait", range(1, 61), SIZES, 1)
     assert outcome is not None

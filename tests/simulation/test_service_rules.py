@@ -15,6 +15,7 @@ from quorate.model.graph import Graph
 from quorate.model.ids import SECOND
 from quorate.simulation import idle
 from quorate.simulation.world import Violation
+from tests.simulation.regressions import without_shipped_settings
 
 
 @pytest.fixture
@@ -135,6 +136,7 @@ def test_a_bad_plan_is_found_even_if_it_is_never_executed(day):
         ("migration-abandoned", ("stopped-too-early", "stopped-in-vain")),
     ],
 )
+@without_shipped_settings
 def test_the_run_time_rules_alone_catch_a_mutant(name, code):
     mutant = BUGS[name]
     with mock.patch.object(ServiceChecker, "check_plans"):

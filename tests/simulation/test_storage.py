@@ -12,6 +12,7 @@ from quorate.campaigns.runner import find_first_failure
 from quorate.campaigns.storage.campaign import main, run_seed
 from quorate.campaigns.storage.mutants import BUGS
 from quorate.campaigns.storage.scenarios import SCENARIOS
+from tests.simulation.regressions import without_shipped_settings
 
 ONE = """
 from quorate.campaigns.storage.campaign import run_seed
@@ -38,6 +39,7 @@ QUICK = (
 
 
 @pytest.mark.parametrize("name", QUICK)
+@without_shipped_settings
 def test_a_planted_bug_is_caught(name: str) -> None:
     assert find_first_failure(run_seed, BUGS[name], range(1, 41)) is not None
 

@@ -12,6 +12,7 @@ from quorate.campaigns.runner import find_first_failure
 from quorate.campaigns.store.campaign import main, run_seed
 from quorate.campaigns.store.mutants import BUGS
 from quorate.campaigns.store.scenarios import SCENARIOS
+from tests.simulation.regressions import without_shipped_settings
 
 ONE = """
 from quorate.campaigns.store.campaign import run_seed
@@ -27,6 +28,7 @@ def test_no_acknowledged_change_is_lost(act: str) -> None:
 
 
 @pytest.mark.parametrize("name", sorted(BUGS))
+@without_shipped_settings
 def test_a_planted_bug_is_caught(name: str) -> None:
     assert find_first_failure(run_seed, BUGS[name], range(1, 61)) is not None
 

@@ -12,6 +12,7 @@ from quorate.campaigns.daily import update_scenarios
 from quorate.campaigns.daily.campaign import PLAYBOOK, run_seed
 from quorate.campaigns.daily.mutants import BUGS
 from quorate.campaigns.daily.run import SimulatedDay
+from tests.simulation.regressions import without_shipped_settings
 
 
 def test_a_day_of_updates_among_faults() -> None:
@@ -37,6 +38,7 @@ CAUGHT = {
 
 
 @pytest.mark.parametrize("name", CAUGHT)
+@without_shipped_settings
 def test_a_planted_bug_is_caught(name: str) -> None:
     mutant = BUGS[name]
     violations = (

@@ -7,6 +7,7 @@ import pytest
 from quorate.campaigns.watching.campaign import run_seed
 from quorate.campaigns.watching.mutants import BUGS
 from quorate.campaigns.watching.plan import SCENARIOS
+from tests.simulation.regressions import without_shipped_settings
 
 CATCHING_SEEDS = {
     "nothing-held": (11, "worse-than-polling"),
@@ -37,6 +38,7 @@ def test_no_rule_is_broken(act):
 
 
 @pytest.mark.parametrize("name", BUGS)
+@without_shipped_settings
 def test_a_mutant_is_caught(name):
     seed, code = CATCHING_SEEDS[name]
     assert run_seed(seed, BUGS[name].scenarios, BUGS[name]).violation.startswith(code)

@@ -8,11 +8,12 @@ from __future__ import annotations
 from quorate.model.settings.options import TOKEN_MS_DEFAULT
 
 SHORT_TOKEN_MS = 1_000
+SHIPPED_REMAINDERS = (4, 5, 6)
 
 
 def has_shipped_settings(seed: int) -> bool:
     """Return True for three of any seven consecutive seeds. This shifts none of a seed's random choices."""
-    return seed % 7 >= 4
+    return seed % 7 in SHIPPED_REMAINDERS
 
 
 def choose_token_ms(seed: int, otherwise_ms: int = SHORT_TOKEN_MS) -> int:
