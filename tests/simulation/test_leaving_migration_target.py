@@ -33,4 +33,4 @@ def test_the_target_leaves_only_after_the_migration(monkeypatch, fencing, schedu
 def test_a_guest_is_recovered_if_its_target_has_rebooted_before_it_reported_the_arrival():
     """In this seed, no other event leads to a new plan after the target's probe."""
     mutant = mock.patch.object(run_requests, "unreported_arrivals", lambda cib: set())
-    assert_catches(mutant, lambda: run_seed(77400809, run_crm).violation, "active on no node")
+    assert_catches(mutant, lambda: run_seed(77400809, run_crm, ("views",)).violation, "active on no node")
