@@ -36,7 +36,7 @@ def fenced_of(life: Life) -> list[str]:
 def test_a_node_that_returns_with_the_former_engine_finds_the_others(size: int) -> None:
     life = Life(*[f"n{i + 1}" for i in range(size)])
     lost, other = life.change_engine()
-    advance_until(life, lambda: life.present_of(other).previous_settings is None)
+    advance_until(life, lambda: life.present_of(other).previous_settings is None, 120)
     life.nodes[lost].boot()
     assert (life.engines[lost], life.engines[other]) == ("heartbeat", "corosync")
     advance_until(life, life.is_calm, 40)
@@ -57,7 +57,7 @@ def pair_that_does_not_wait() -> Life:
 def test_who_may_go_on_alone_looks_first_and_shoots_nobody() -> None:
     life = pair_that_does_not_wait()
     lost, other = life.change_engine()
-    advance_until(life, lambda: life.owners("vip") == [other] and life.present_of(other).previous_settings is None)
+    advance_until(life, lambda: life.owners("vip") == [other] and life.present_of(other).previous_settings is None, 120)
     fenced = fenced_of(life)
     life.nodes[lost].boot()
     advance_until(life, life.is_calm, 40)
@@ -88,7 +88,7 @@ def test_after_a_power_cut_during_the_change_all_nodes_meet_again(size: int) -> 
         node.power_off()
     for node in life.nodes.values():
         node.boot()
-    advance_until(life, life.is_calm)
+    advance_until(life, life.is_calm, 120)
     assert len(set(life.engines.values())) == 1
     assert life.present_of("n1").engine == life.engines["n1"]
 
@@ -121,14 +121,14 @@ def test_the_pending_change_is_cleared_only_after_the_settings_are_saved(monkeyp
 
     monkeypatch.setattr(Manager, "handle", noted)
     life.send_settings_request("n1", msgspec.structs.replace(life.present_of("n1"), engine="corosync"))
-    advance_until(life, lambda: all("over" in steps and "kept corosync" in steps for steps in history.values()))
+    advance_until(life, lambda: all("over" in steps and "kept corosync" in steps for steps in history.values()), 120)
     assert {tuple(steps[-2:]) for steps in history.values()} == {("kept corosync", "over")}
 
 
 def test_the_last_node_to_change_its_engine_keeps_its_services() -> None:
     """Its supervisor acts late, so for a moment the node is alone on the old engine, without quorum."""
     life = Life("n1", "n2", "n3")
-    advance_until(life, lambda: life.owners("vip"))
+    advance_until(life, lambda: life.owners("vip"), 120)
     owners = life.owners("vip")
     node = life.nodes[owners[0]]
     switch = node._switch_engine
@@ -148,6 +148,6 @@ def test_a_change_that_no_supervisor_makes_times_out() -> None:
         node._switch_engine = lambda wanted, run: None  # type: ignore[method-assign]
     life.send_settings_request("n1", msgspec.structs.replace(life.present_of("n1"), engine="corosync"))
     managers = [node.manager for node in life.nodes.values() if node.manager is not None]
-    advance_until(life, lambda: all(manager.settings.is_engine_switch_pending for manager in managers))
+    advance_until(life, lambda: all(manager.settings.is_engine_switch_pending for manager in managers), 120)
     advance_until(life, lambda: not any(manager.settings.is_engine_switch_pending for manager in managers), 10)
     assert life.is_calm() and set(life.engines.values()) == {"heartbeat"}

@@ -44,7 +44,7 @@ def presence(life: Life) -> Presence:
 def stopped() -> Life:
     life = Life("n1", "n2", "n3")
     life.nodes["n3"].ask_to_stop()
-    advance_until(life, lambda: presence(life) is Presence.LEFT)
+    advance_until(life, lambda: presence(life) is Presence.LEFT, 120)
     return life
 
 
@@ -76,7 +76,7 @@ def test_a_lost_node_that_may_be_serving_is_not_replaced_even_by_force(force: bo
     life.fence_device.fail_probability = 1.0
     life.network.partition([1, 2], [3])
     life.on_network_changed()
-    advance_until(life, lambda: presence(life) is Presence.LOST)
+    advance_until(life, lambda: presence(life) is Presence.LOST, 120)
     reply = replaced(life, force=force)
     assert reply.rc == 107 and has_message(reply.message, "refusals.node-may-act", node="n3")
 
