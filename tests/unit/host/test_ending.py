@@ -27,7 +27,14 @@ def ended(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
 
 @pytest.mark.parametrize(
     ("command", "then"),
-    [(("/bin/true",), []), (("/bin/false",), [False]), (("/nonexistent/off",), [False]), ((), [False])],
+    [
+        (("/bin/true",), []),
+        (("/bin/false",), [False]),
+        (("/nonexistent/off",), [False]),
+        (("/bin/sh", "-c", "kill -KILL $$"), [False]),
+        (("/bin/sh", "-c", "exit 255"), [False]),
+        ((), [False]),
+    ],
 )
 def test_a_failed_command_is_logged_and_followed_by_the_fallback(
     command: tuple[str, ...], then: list[bool], tmp_path: Path, ended: list[bool]

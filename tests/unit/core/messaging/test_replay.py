@@ -101,3 +101,23 @@ def test_challenges_are_rare_and_candidates_bounded() -> None:
     for incarnation in range(100, 100 + CANDIDATES_MAX):
         opened(keeper, incarnation, 1, nonce=incarnation)
     assert not opened(keeper, 7, 4, wire.ChallengeAnswer(42)).is_newly_admitted, "the oldest candidate made room"
+
+
+def test_a_change_of_the_peers_keeps_what_is_known_about_those_that_stay() -> None:
+    keeper = ReplayGuard((PEER, NodeId(3)))
+    admit(keeper, 7)
+    admit(keeper, 8)
+    assert opened(keeper, 8, 3).should_deliver
+    keeper.set_peers((PEER, NodeId(4)))
+    assert opened(keeper, 8, 3).code == "replay"
+    assert opened(keeper, 8, 4).should_deliver
+    assert admit(keeper, 7).code == "duplicate-id"
+    assert keeper.admitted_incarnation(NodeId(4)) is None
+
+
+def test_a_peer_that_is_removed_and_added_again_is_challenged() -> None:
+    keeper = ReplayGuard((PEER,))
+    admit(keeper, 7)
+    keeper.set_peers(())
+    keeper.set_peers((PEER,))
+    assert opened(keeper, 7, 3) == PacketVerdict(answers=(wire.Challenge(42),))

@@ -75,7 +75,7 @@ class Unit(ServiceInterface):
 
     @dbus_property(access=PropertyAccess.READ)
     def Job(self) -> "(uo)":
-        return [0, "/"]
+        return [self.job_number, "/"]
 
 
 class FakeSystemd(ServiceInterface):
@@ -117,6 +117,7 @@ class FakeSystemd(ServiceInterface):
     def _change(self, what: str, name: str, mode: str) -> str:
         self.calls.append(f"{what} {name} {mode}")
         self.units[name].states = list(self.after.get(f"{what} {mode}") or self.after[what])
+        self.units[name].job_number = 0  # The new job replaces a queued one.
         return "/job/1"
 
 
@@ -445,3 +446,13 @@ def test_the_stop_of_a_crashed_unit_needs_no_unrelated_property(rig: SystemdRig)
         fake.message_bus.export(fake.path("web.service"), Service(systemd.SERVICE_INTERFACE))
 
     assert [answer.rc for answer in rig.run(crash, "monitor", "stop")] == [7, 0]
+
+
+@pytest.mark.parametrize("state", ["inactive", "failed"])
+def test_a_stop_cancels_a_queued_start(rig: SystemdRig, state: str) -> None:
+    def queue_start(fake: FakeSystemd) -> None:
+        fake.units["web.service"].states = [state]
+        fake.units["web.service"].job_number = 7
+
+    assert [answer.rc for answer in rig.run(queue_start, "stop")] == [0]
+    assert "StopUnit web.service replace" in rig.fake.calls

@@ -11,6 +11,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from quorate.core.arbitration.disk_format import ID_BYTES, Record
 from quorate.host.disk import access, setup
 from quorate.host.disk.access import DiskError, DiskFile
 from tests.power_cuts import assert_durable
@@ -98,3 +99,19 @@ def test_a_mounted_device_is_recognised_by_an_exclusive_open(monkeypatch):
     with pytest.raises(DiskError):
         setup._refuse_busy_device(SimpleNamespace(is_block_device=lambda: True))
     assert kernel.open.call_args.args[1] & os.O_EXCL
+
+
+@pytest.mark.parametrize("nodes", [(1, 2), (1, 2, 3), (1, 2, 3, 4)])
+def test_the_first_read_after_nodes_were_added_has_their_records(path, monkeypatch, nodes):
+    monkeypatch.setattr(os, "O_DSYNC", 0)  # A new disk takes hundreds of writes.
+    os.truncate(path, access.BUFFER_BYTES)
+    keys = (b"k" * 32,)
+    setup.create_disk(path, "c", (1, 2), keys)
+    reader = access.open_disk(path, "c", keys)
+    setup.add_slots(path, "c", nodes, keys)
+    writer = access.open_disk(path, "c", keys)
+    with closing(reader.file), closing(writer.file):
+        writer.write_record(len(nodes) - 1, 1, Record(node_id=nodes[-1], boot=b"b" * ID_BYTES, sequence=5))
+        records = reader.read_records()
+    assert tuple(record.node_id for record in records) == nodes
+    assert records[-1].sequence == 5

@@ -1,0 +1,40 @@
+"""A witness whose fencing tokens go back has lost its store, and its grants do not count."""
+
+from __future__ import annotations
+
+import asyncio
+from unittest.mock import AsyncMock
+
+import msgspec
+import pytest
+
+from quorate.host.arbiters import witness
+from quorate.host.arbiters.http import HttpAnswer, HttpClient
+from quorate.model.arbiters import Operation, Verdict
+
+from .surroundings import arbiter, look, surroundings
+
+
+@pytest.mark.parametrize(
+    "earlier_answers",
+    [
+        [("granted", 50)],
+        [("held", 50)],
+        *([("granted", 50), (outcome, 1)] for outcome in ("held", "settling", "granted")),
+    ],
+)
+def test_a_grant_below_the_highest_known_token_is_not_trusted(tmp_path, monkeypatch, earlier_answers):
+    token_file = tmp_path / "token"
+    token_file.touch(0o600)
+    token_file.write_text("t" * 32)
+    settings = arbiter("witness", url="http://127.0.0.1:1", insecure="true", token_file=str(token_file))
+    driver = witness.Driver(settings, surroundings(tmp_path))
+
+    def ask(outcome, token):
+        body = msgspec.json.encode({"outcome": outcome, "lock": "pair", "owner": "n1", "token": token})
+        monkeypatch.setattr(HttpClient, "ask", AsyncMock(return_value=HttpAnswer(status=200, body=body)))
+        return asyncio.run(driver.ask(msgspec.structs.replace(look(), operation=Operation.ACQUIRE))).verdict
+
+    for answer in earlier_answers:
+        ask(*answer)
+    assert [ask("granted", token) for token in (49, 50, 51)] == [Verdict.SILENT, Verdict.GRANTED, Verdict.GRANTED]
