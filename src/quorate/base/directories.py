@@ -41,8 +41,13 @@ def make(path: Path, mode: int) -> None:
     except FileExistsError:
         if not path.is_dir():
             raise  # If it is a directory, another process created it first.
+    sync_if_supported(path.parent)
+
+
+def sync_if_supported(path: Path) -> None:
+    """Flush a directory, unless its file system or its permissions rule that out. Raises OSError."""
     try:
-        atomic_file.sync_directory(path.parent)
+        atomic_file.sync_directory(path)
     except OSError as error:
         if error.errno not in _FLUSH_UNSUPPORTED:
             raise

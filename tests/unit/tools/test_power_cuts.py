@@ -12,7 +12,7 @@ from quorate.model.files import authkey
 from quorate.tools.backends import offline
 from quorate.tools.node.first_cib import write_first_cib
 from quorate.tools.node.node_files import write_atomically
-from tests.power_cuts import assert_durable, read_file
+from tests.power_cuts import assert_durable, mount, read_file
 
 
 def test_a_key_in_a_new_directory(tmp_path):
@@ -50,3 +50,20 @@ def test_a_cib_file_that_is_written_in_place(tmp_path):
         yield b"<cib/>"
 
     assert_durable("tools/backends/offline.py", tmp_path, write, lambda root: read_file(root / "cib.xml"))
+
+
+def test_a_cib_file_is_overwritten_only_while_its_recovery_copy_is_durable(tmp_path, monkeypatch):
+    opener, copies = offline.private_opener, []
+
+    def note_copies(path, flags):
+        if path.endswith("cib.xml") and flags & os.O_ACCMODE != os.O_RDONLY:
+            copies.append([copy.read_bytes() for copy in disk.copy_flushed().glob("*.tmp")])
+        return opener(path, flags)
+
+    monkeypatch.setattr(offline, "private_opener", note_copies)
+    with mount(tmp_path) as disk:
+        backend = offline.OfflineBackend(SimpleNamespace(environ={}), str(disk.root / "cib.xml"))
+        for data in (b"<cib></cib>", b"<cib/>"):
+            backend._write(data)
+            assert copies.pop() == [data]
+            assert {path.name: path.read_bytes() for path in disk.copy_flushed().iterdir()} == {"cib.xml": data}

@@ -14,9 +14,11 @@ from __future__ import annotations
 import os
 import socket
 import time
+from pathlib import Path
 
 from lxml import etree
 
+from quorate.base import directories
 from quorate.model.cib import Cib, CibError, Operation, apply, query
 from quorate.model.cib.acl import readable_copy
 from quorate.model.messages import protocol
@@ -186,8 +188,11 @@ class OfflineBackend:
         # the user can recover from this copy after a power failure
         recovery_path = f"{os.path.realpath(self.path)}.{os.urandom(4).hex()}.tmp"
         _write_and_sync(recovery_path, "xb", data)
+        directory = Path(recovery_path).parent
+        directories.sync_if_supported(directory)
         _write_and_sync(self.path, "r+b" if os.path.exists(self.path) else "wb", data)
         os.unlink(recovery_path)
+        directories.sync_if_supported(directory)
 
     def status(self, *, cib: bool = True, all_incidents: bool = False) -> protocol.StatusReply:
         """Return a status that contains only the CIB and the node name."""
