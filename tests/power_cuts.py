@@ -148,6 +148,26 @@ def mount(tmp_path: Path) -> Iterator[ForgetfulDisk]:
         yield disk
 
 
+class _Killed(BaseException):
+    """Ends a writer without running its handlers for disk errors."""
+
+
+@contextlib.contextmanager
+def kill_at_flush(number: int) -> Iterator[None]:
+    """End the block just before its flush with this number, counted from 1, as if the process were killed there."""
+    numbers, fsync = itertools.count(1), os.fsync
+
+    def flush(descriptor: int) -> None:
+        if next(numbers) == number:
+            raise _Killed
+        fsync(descriptor)
+
+    with pytest.MonkeyPatch.context() as patch, pytest.raises(_Killed):
+        for name in _FLUSHES:
+            patch.setattr(os, name, flush)
+        yield
+
+
 def assert_durable(
     source: str,
     tmp_path: Path,

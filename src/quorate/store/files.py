@@ -52,7 +52,10 @@ class DamagedFilesError(ValueError):
 
 
 class StoreFiles:
-    """The store's files, as a process reads them at startup."""
+    """The store's files, as a process reads them at startup.
+
+    They are flushed first, because the previous process may have been killed between a write and its flush.
+    """
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
@@ -72,6 +75,7 @@ class StoreFiles:
             return self._load()
 
     def _load(self) -> tuple[str, StoreSnapshot]:
+        atomic_file.sync_directory(self.directory)
         identity_path = self.directory / "disk"
         image_numbers = sorted(
             int(match[1]) for path in self.directory.iterdir() if (match := _IMAGE_NAME_PATTERN.fullmatch(path.name))
@@ -116,9 +120,9 @@ class StoreFiles:
         if offset < len(data):
             if not _is_torn(data, offset):
                 raise DamagedFilesError("a record in the middle of the journal is damaged")
-            with open(path, "r+b") as file:
-                file.truncate(offset)
-                os.fsync(file.fileno())
+            os.truncate(path, offset)
+        with open(path, "rb") as file:
+            os.fsync(file.fileno())
         return records
 
 

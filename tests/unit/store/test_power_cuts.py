@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from contextlib import closing
 
+import pytest
+
 from quorate.model.store.entries import EntryRecord, StoreSnapshot
 from quorate.store.files import StoreFiles, StoreFileWriter
-from tests.power_cuts import assert_durable, mount, read_file
+from tests.power_cuts import assert_durable, kill_at_flush, mount, read_file
 
 
 def test_images_and_journals(tmp_path):
@@ -45,3 +47,17 @@ def test_a_torn_record_stays_cut_off(tmp_path):
         yield b""
 
     assert_durable("store/files.py", tmp_path, write, lambda root: read_file(root / "journal-1"))
+
+
+@pytest.mark.parametrize("flush_number", range(2, 11))
+def test_what_is_loaded_after_a_kill_is_durable(tmp_path, flush_number):
+    with mount(tmp_path) as disk:
+        with kill_at_flush(flush_number), closing(StoreFileWriter(disk.root / "store", 0)) as writer:
+            StoreFiles(disk.root / "store")
+            writer.replace(StoreSnapshot(store_id=1), 1)
+            writer.append([EntryRecord(1, b"one")])
+            writer.replace(StoreSnapshot(store_id=2), 2)
+        loaded = StoreFiles(disk.root / "store")
+        for image in disk.list_images():
+            files = StoreFiles(disk.restore(image) / "store")
+            assert (files.disk_id, files.image) == (loaded.disk_id, loaded.image)

@@ -207,6 +207,8 @@ class StateStorage:
         `dirty` means that the state contains entries that were never committed. If the stored configuration has been
         saved as a fork, `forked` is that fork's name. `lone_starts` is the mark of a last survivor.
         """
+        if self._journal_bytes:
+            self._open_journal()  # The promise must not count bytes that a power cut could remove.
         promise = EpochPromise(
             promised_epoch=max(promised_epoch, self._promise.promised_epoch),
             lineage=lineage,
@@ -491,6 +493,11 @@ class StateStorage:
                     raise
 
     def _open_journal(self) -> int:
+        """Return the descriptor of the current journal, whose contents are then durable.
+
+        The previous manager may have been killed before its flush. `load` does not make up for that, because a start
+        must not wait for a disk that hangs.
+        """
         if self._journal_fd is not None:
             return self._journal_fd
         path = self.directory / f"journal-{self._generation}"
@@ -498,6 +505,10 @@ class StateStorage:
             if self._journal_bytes < JOURNAL_HEADER_BYTES:
                 self._write_atomically(path.name, journal_header(self._generation, self._position))
                 self._journal_bytes = JOURNAL_HEADER_BYTES
+            else:
+                with open(path, "rb") as file:
+                    os.fdatasync(file.fileno())
+                atomic_file.sync_directory(self.directory)
             self._journal_fd = os.open(path, os.O_RDWR | os.O_CLOEXEC)
         except OSError as error:
             raise _storage_error("open", path, error) from error

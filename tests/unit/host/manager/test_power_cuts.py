@@ -15,7 +15,7 @@ from quorate.host.manager.incident_file import IncidentFile
 from quorate.host.manager.storage import StateStorage
 from quorate.host.state.state_format import has_self_fencing_promise
 from quorate.model.entries import Position
-from tests.power_cuts import assert_durable, read_file
+from tests.power_cuts import assert_durable, kill_at_flush, mount, read_file
 from tests.waiting import PATIENCE_SECONDS
 
 OLD, NEW = b'<cib epoch="1"/>', b'<cib epoch="2"/>'
@@ -103,6 +103,51 @@ def test_a_cut_during_a_repair_does_not_lower_the_promised_epoch(tmp_path, has_c
         yield True
 
     assert_durable("host/manager/storage.py", tmp_path, write, lambda root: load(root).promised_epoch >= 7)
+
+
+def test_damage_stays_repaired(tmp_path):
+    with mount(tmp_path) as disk:
+        load(disk.root)
+        (disk.root / "cib/cib-1.xml").write_bytes(b"damaged")
+        disk.flush_all()
+        assert load(disk.root).damage_report
+        assert load(disk.copy_flushed()) == load(disk.root)
+
+
+@pytest.mark.parametrize("flush_number", range(2, 6))
+@pytest.mark.parametrize("is_append", [False, True])
+def test_the_first_write_after_a_kill_makes_the_loaded_state_durable(tmp_path, flush_number, is_append):
+    with mount(tmp_path) as disk:
+        with closing(StateStorage(disk.root / "cib")) as storage:
+            storage.load()
+            with kill_at_flush(flush_number):
+                storage.save_state(1, Position(1, 0), OLD)
+                storage.append([FIRST])
+        with closing(StateStorage(disk.root / "cib")) as storage:
+            storage.load()
+            if is_append:
+                storage.append([SECOND])
+            else:
+                storage.save_promise(2, 1)
+        assert load(disk.copy_flushed()) == load(disk.root)
+
+
+@pytest.mark.parametrize("bytes_max", [7, 20])
+def test_records_that_the_kernel_takes_in_parts(tmp_path, monkeypatch, bytes_max):
+    pwrite = os.pwrite
+    monkeypatch.setattr(os, "pwrite", lambda descriptor, data, offset: pwrite(descriptor, data[:bytes_max], offset))
+
+    def write(root):
+        with closing(StateStorage(root / "cib")) as storage:
+            storage.load()
+            storage.save_state(1, Position(1, 0), OLD)
+            yield ()
+            storage.append([FIRST])
+            yield (FIRST,)
+            storage.append([SECOND])
+            yield FIRST, SECOND
+
+    assert_durable("host/manager/storage.py", tmp_path, write, lambda root: load(root).journal)
 
 
 def test_the_incident_record(tmp_path):
