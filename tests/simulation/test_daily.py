@@ -115,9 +115,9 @@ def test_services_keep_running_without_quorum_if_the_policy_is_freeze() -> None:
     def scenario() -> None:
         day = start_chain("freeze")
         lose_quorum_on_n1(day)
-        assert day.cluster.owners("shop") == ["n1"], "shop was stopped"
+        assert day.cluster.owners("shop") == ["n1"]
 
-    assert_catches(bug_applied(BUGS["stops-before-fencing"]), scenario, "shop was stopped")
+    assert_catches(bug_applied(BUGS["stops-before-fencing"]), scenario, "not-frozen")
 
 
 def test_a_node_in_standby_is_drained_if_the_policy_is_freeze() -> None:
@@ -125,8 +125,6 @@ def test_a_node_in_standby_is_drained_if_the_policy_is_freeze() -> None:
 
     def scenario() -> None:
         day = start_chain("freeze")
-        assert day.crm("configure delete order") == 0  # The loss of `files` would excuse the stop too.
-        assert day.wait_idle()
         assert day.crm("node standby n1") == 0
         lose_quorum_on_n1(day)
         assert day.cluster.owners("shop") == []

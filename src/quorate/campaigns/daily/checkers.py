@@ -250,7 +250,7 @@ class FreezePolicyChecker(Observer):
     """Checks no-quorum-policy=freeze, in any letter case: a node without quorum stops nothing that runs as configured.
 
     A node in standby is still evacuated, because an operator has asked for that. As in Pacemaker, a service also stops
-    if it is ordered after one that the partition has lost.
+    if it is ordered after one that is not known to run anywhere.
     """
 
     def __init__(self, cluster: SimulatedCluster) -> None:
@@ -277,18 +277,18 @@ class FreezePolicyChecker(Observer):
         if policy.lower() != "freeze" or is_in_standby(configuration, node):
             return
         status = Cluster(manager.state.cib.root, self._cluster.nodes[node].wall_time)
-        if not _has_lost_provider(status, effect.resource):
+        if not _lacks_provider(status, effect.resource):
             raise Violation("not-frozen", f"{node} has no quorum, and stops {effect.resource} in spite of {policy}")
 
 
-def _has_lost_provider(status: Cluster, resource: str) -> bool:
-    """Return whether something that the resource needs, directly or not, runs nowhere in the partition."""
+def _lacks_provider(status: Cluster, resource: str) -> bool:
+    """Return whether something that the resource needs, directly or not, is not known to run even on a lost node."""
     needs = status.configuration.needs
     ids = reachable_ids(
         [status.configuration.resource_id(resource)],
         lambda id: (first for need in needs[id] for first in need.providers),
     )
-    return any(all(map(status.is_lost, nodes)) for nodes in map(status.active_nodes, ids[1:]))
+    return not all(map(status.active_nodes, ids[1:]))
 
 
 class MonitorChecker(Observer):
