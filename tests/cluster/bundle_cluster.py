@@ -7,17 +7,14 @@ from __future__ import annotations
 import dataclasses
 import os
 import shlex
-from collections.abc import Callable
 from xml.etree import ElementTree
 
-import pytest
-
-from quorate.lab import Laboratory
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 from quorate.lab.stacks.quorate import BIN
 from quorate.model import python
 from tests.machines import podman
 
+from .live import LiveLab, plan_cluster
 from .remote_cluster import with_remote
 
 MEMBERS = ("n1", "n2")
@@ -46,25 +43,19 @@ class BundleCluster:
 
     def __init__(self, far: str = "") -> None:
         self.stack = QuorateStack()
-        if problem := self.stack.missing_prerequisite():
-            pytest.skip(problem)
         stand_in = f'#!/bin/sh\nexec {shlex.join(python.script_argv(podman.__file__))} "$@"\n'
-        plan = self.stack.plan(
-            MEMBERS, two_node=True, observe=[VIRTUAL_IP], files=_OF_PODMAN if ARCHIVE else {STAND_IN: (stand_in, 0o755)}
+        plan = plan_cluster(
+            self.stack, MEMBERS, observe=[VIRTUAL_IP], files=_OF_PODMAN if ARCHIVE else {STAND_IN: (stand_in, 0o755)}
         )
         if ARCHIVE:
             plan = dataclasses.replace(plan, keep_paths=(*plan.keep_paths, os.path.dirname(ARCHIVE)))
         else:
             plan = dataclasses.replace(plan, sbin={**plan.sbin, "podman": STAND_IN, "quorate": f"{BIN}/quorate"})
-        self.lab = Laboratory(with_remote(plan, far) if far else plan)
-        try:
-            self.lab.power_on()
-            for node in self.lab.plan.nodes if ARCHIVE else ():
-                self.lab.run(node, ["podman", "import", "--quiet", ARCHIVE, podman.IMAGE], timeout=900)
-            self.stack.wait_until_online(self.lab, MEMBERS)
-        except BaseException:
-            self.lab.close()
-            raise
+        self.lab = LiveLab(with_remote(plan, far) if far else plan)
+        self.lab.power_on()
+        for node in self.lab.plan.nodes if ARCHIVE else ():
+            self.lab.run(node, ["podman", "import", "--quiet", ARCHIVE, podman.IMAGE], timeout=900)
+        self.stack.wait_until_online(self.lab, MEMBERS)
 
     @property
     def viewer(self) -> str:
@@ -75,9 +66,6 @@ class BundleCluster:
 
     def configure(self, text: str) -> None:
         self.run("crm", "configure", "load", "update", "-", stdin=BASE + text)
-
-    def until(self, what: str, ask: Callable[[], object]) -> None:
-        self.stack.wait_until(what, ask, timeout=300, interval_s=0.3)
 
     def replicas(self, bundle: str) -> dict[str, tuple[str, str]]:
         """Map each machine with a healthy replica to (container name, role of the resource inside it)."""
@@ -95,19 +83,6 @@ class BundleCluster:
 
     def inside(self, machine: str, container: str, script: str) -> str:
         return self.lab.run(machine, ["podman", "exec", container, "sh", "-c", script], timeout=120).stdout
-
-    def story(self) -> str:
-        sections = []
-        for node in filter(self.lab.is_on, self.lab.plan.nodes):
-            container_logs = self.lab.run(
-                node, ["sh", "-c", "tail -n 20 /var/log/quorate/bundles/*/*.log /run/containers/*.log"], check=False
-            )
-            sections.append(
-                f"--- {node}\n"
-                + "\n".join(self.stack.logs(self.lab, node).splitlines()[-70:])
-                + f"\n{container_logs.stdout}"
-            )
-        return "\n".join(sections)
 
 
 def _serves(resource: ElementTree.Element) -> bool:

@@ -15,33 +15,28 @@ import select
 import shutil
 import socket
 import threading
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
-
-import pytest
 
 from quorate.core.arbitration import disk_format as form
 from quorate.host.disk import setup as disk_setup
 from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import VIRTUAL_IP, Configuration, QuorateStack, StackError, web_server_files
-from quorate.lab.stacks.configuration import nginx_primitive, primitive, virtual_ip_primitive
+from quorate.lab.stacks import VIRTUAL_IP, Configuration, QuorateStack
+from quorate.lab.stacks.configuration import primitive, virtual_ip_primitive
 from quorate.lab.stacks.quorate import BIN
 from quorate.model.files import authkey
+from quorate.model.settings.options import TOKEN_MS_DEFAULT
 from tests.machines import ROOT
+from tests.waiting import until
 
-from .settling import wait_until_recovered
+from .live import LiveLab, add_cleanup, plan_web_cluster, retrying
+from .lock_cluster import NODES, SERVER, WEB
+from .settling import settle_pair
 
-NODES = ("n1", "n2")
-WEB = ("address", "server")
 DEVICE, WATCHDOG = "/var/lib/quorum-disk", "/var/lib/watchdog"
 DISK_BYTES = 1024 * 1024
 LEASE_MS = 4_000
 WATCHDOG_MS = 5_000
-SERVER = nginx_primitive().replace(
-    'timeout="60s"', 'timeout="20s"'
-)  # a failover waits for the longest stop timeout, among other things
 AGENT = f"{ROOT}/agents/fence/fence_quorate_disk"
 
 
@@ -55,6 +50,7 @@ class NodeWatchdog:
         self._listener = socket.socket(socket.AF_UNIX)
         self._listener.bind(f"{directory}/{node}/lib/{os.path.basename(WATCHDOG)}")
         self._listener.listen()
+        add_cleanup(self.close)
         threading.Thread(target=self._serve, daemon=True).start()
 
     def close(self) -> None:
@@ -143,32 +139,22 @@ def configuration(*, is_fenced: bool) -> Configuration:
 
 
 class DiskCluster:
-    def __init__(self, configuration: Configuration, *, hold: bool = False) -> None:
+    def __init__(self, configuration: Configuration, *, hold: bool = False, token_ms: int = TOKEN_MS_DEFAULT) -> None:
         self.stack = QuorateStack()
-        if problem := self.stack.missing_prerequisite():
-            pytest.skip(problem)
-        plan = self.stack.plan(NODES, heartbeat_networks=("net1",), observe=[VIRTUAL_IP], files=web_server_files())
+        plan = plan_web_cluster(self.stack, NODES, heartbeat_networks=("net1",), two_node=False, token_ms=token_ms)
         text, mode = plan.files["/etc/quorate/quorate.toml"]
         top, nodes = text.split("[quorum]", 1)
         text = f"{top}manager_stall_ms = 5000\nmanager_grace_ms = 3000\n[quorum]{nodes}{arbiter(hold=hold)}"
         files = {**plan.files, "/etc/quorate/quorate.toml": (text, mode)}
         sbin = {**plan.sbin, "fence_quorate_disk": AGENT}
-        self.lab = Laboratory(dataclasses.replace(plan, files=files, sbin=sbin))
-        self.watchdogs: dict[str, NodeWatchdog] = {}
-        try:
-            self._make_disk(plan.files["/etc/quorate/authkey"][0])
-            self.watchdogs = {node: NodeWatchdog(self.lab.directory, node) for node in NODES}
-            self.start()
-            self.stack.wait_until_online(self.lab, NODES)
-            self.stack.configure(self.lab, "n1", configuration)
-            self.lab.client_start(VIRTUAL_IP)
-            self.stack.wait_until_running(self.lab, "n1", WEB)
-        except BaseException as error:
-            logs = self.logs()
-            self.close()
-            if isinstance(error, (LaboratoryError, StackError)):
-                raise AssertionError(f"{error}\n{logs}") from error
-            raise
+        self.lab = LiveLab(dataclasses.replace(plan, files=files, sbin=sbin))
+        self._make_disk(plan.files["/etc/quorate/authkey"][0])
+        self.watchdogs = {node: NodeWatchdog(self.lab.directory, node) for node in NODES}
+        self.start()
+        self.stack.wait_until_online(self.lab, NODES)
+        self.stack.configure(self.lab, "n1", configuration)
+        self.lab.client_start(VIRTUAL_IP)
+        self.stack.wait_until_running(self.lab, "n1", WEB)
 
     def _make_disk(self, key_file: str) -> None:
         self.disk = f"{self.lab.directory}/quorum-disk"
@@ -179,23 +165,12 @@ class DiskCluster:
         keys = tuple(form.derive_key(key.secret) for key in authkey.parse_key_file(key_file, "authkey"))
         disk_setup.create_disk(Path(self.disk), "laboratory", (1, 2), keys)
 
-    def close(self) -> None:
-        for watchdog in self.watchdogs.values():
-            watchdog.close()
-        self.lab.close()
-
     def start(self) -> None:
         """Power on every node that is off. A node that has self-fenced is powered off first."""
         for node in NODES:
-            if self.lab.is_on(node) and not self.lives(node):
+            if self.lab.is_on(node) and not self.lab.lives(node):
                 self.lab.power_off(node)
             self.lab.power_on(node)
-
-    def lives(self, node: str) -> bool:
-        try:
-            return self.lab.is_on(node) and bool(self.lab.pids(node))
-        except (OSError, LaboratoryError):
-            return False
 
     def settle(self) -> tuple[str, str]:
         """Heal all faults and wait until the service answers. Return (active node, other node)."""
@@ -206,25 +181,14 @@ class DiskCluster:
             self.start()
             return self.stack.online_nodes(self.lab, "n1") >= set(NODES)
 
-        self.stack.wait_until("both online", whole, timeout=90, interval_s=0.5)
-        self.stack.wait_until("both write to the disk", self._both_write, timeout=30)
-        wait_until_recovered(self.stack, self.lab, NODES, WEB)
-        serving = self.lab.await_answer(boottime_ns(), 30).answer
-        assert serving in NODES
-        return serving, next(node for node in NODES if node != serving)
-
-    def dc(self) -> str:
-        """Return the DC as seen by n1."""
-        current = self.stack.status(self.lab, "n1").find("./summary/current_dc")
-        assert current is not None
-        return current.get("name", "")
+        until(retrying(whole), "both online", pause=0.5)
+        until(retrying(self._both_write), "both write to the disk")
+        return settle_pair(self.stack, self.lab, WEB)
 
     def move(self, resource: str, node: str) -> None:
         """Move a resource to a node, then clear the constraint that the move created."""
         self.lab.run("n1", [f"{BIN}/crm_resource", "--move", "--resource", resource, "--node", node])
-        self.stack.wait_until(
-            "it serves there", lambda: self.lab.await_answer(boottime_ns(), 30).answer == node, timeout=60
-        )
+        until(retrying(lambda: self.lab.await_answer(boottime_ns(), 30).answer == node), "it serves there")
         self.stack.wait_until_running(self.lab, "n1", WEB)
         self.lab.run("n1", [f"{BIN}/crm_resource", "--clear", "--resource", resource])
 
@@ -243,21 +207,11 @@ class DiskCluster:
     def holder(self) -> str:
         """Return the node that holds the lock according to the disk, or ""."""
         for node in NODES:
-            if self.lives(node):
+            if self.lab.lives(node):
                 output = self.lab.run(node, [f"{BIN}/quorate", "disk", "show"], check=False).stdout
                 if match := re.search(r"lock: (\w+), held \(", output):
                     return match[1]
         return ""
-
-    def logs(self) -> str:
-        sections = []
-        for node in NODES:
-            with contextlib.suppress(OSError):
-                lines = [line for line in self.stack.logs(self.lab, node).splitlines() if " info " not in line]
-                sections.append(f"--- {node}\n" + "\n".join(lines[-45:]))
-        sections.append(f"strikes: { {node: watchdog.strikes for node, watchdog in self.watchdogs.items()} }")
-        sections.append(f"events: {self.lab.events()[-8:]}")
-        return "\n".join(sections)
 
     def log_since(self, node: str, mark: int) -> str:
         return "\n".join(self.stack.logs(self.lab, node).splitlines()[mark:])
@@ -265,29 +219,5 @@ class DiskCluster:
     def mark(self, node: str) -> int:
         return len(self.stack.logs(self.lab, node).splitlines())
 
-    def released_at(self, node: str, since: int) -> int:
-        """Return when the node last released the virtual IP, or died, after `since`."""
-        ends = [
-            holding.end
-            for holding in self.lab.address_holdings(VIRTUAL_IP)[node]
-            if holding.end is not None and holding.end > since
-        ]
-        assert ends, f"{node} still has the address"
-        return max(ends)
-
-    def taken_at(self, node: str, since: int) -> int:
-        begins = [holding.begin for holding in self.lab.address_holdings(VIRTUAL_IP)[node] if holding.begin > since]
-        assert begins, f"{node} never had the address"
-        return min(begins)
-
     def strikes(self, since: int) -> set[str]:
         return {node for node, watchdog in self.watchdogs.items() if any(at > since for at in watchdog.strikes)}
-
-
-@contextmanager
-def explained(cluster: DiskCluster) -> Iterator[None]:
-    """Add the nodes' logs to a failure."""
-    try:
-        yield
-    except (AssertionError, LaboratoryError, StackError) as error:
-        raise AssertionError(f"{error}\n{cluster.logs()}") from error

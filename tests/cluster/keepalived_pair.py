@@ -14,6 +14,9 @@ from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import QuorateStack, web_server_files
 from quorate.lab.stacks.quorate import BIN
 from tests import REPO_ROOT
+from tests.waiting import until
+
+from .live import plan_cluster, retrying
 
 NODES = ("lb1", "lb2")
 COPY = "/var/lib/lb2-keepalived"
@@ -23,7 +26,7 @@ REQUEST_INTERVAL_NS = 50_000_000
 
 def pair_plan(confs: Mapping[str, str], ips: list[str], scripts: Mapping[str, str]) -> LabPlan:
     """Return a lab in which quorate is installed, but neither configured nor running."""
-    plan = QuorateStack().plan(NODES, observe=ips, files=web_server_files(), like_production=True)
+    plan = plan_cluster(QuorateStack(), NODES, observe=ips, files=web_server_files(), like_production=True)
     files = {path: content for path, content in plan.files.items() if not path.startswith("/etc/quorate/")}
     files |= {path: (text, 0o755) for path, text in scripts.items()}
     node_files = {node: {"/etc/keepalived/keepalived.conf": (confs[node], 0o644)} for node in NODES}
@@ -56,7 +59,7 @@ def switch_to_quorate(lab: Laboratory) -> str:
     for node in NODES:  # The page says so for machines without systemd.
         lab.popen(node, ["systemctl", "enable", "--now", "quorate"])
     for node in NODES:
-        QuorateStack().wait_until("quorate runs", lambda name=node: lab.run(name, ["crm_mon", "-1"]))  # type: ignore[misc]
+        until(retrying(lambda name=node: lab.run(name, ["crm_mon", "-1"])), "quorate runs")  # type: ignore[misc]
     switching = lab.popen(*switch_one, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     lab.run(*switch_other)
     output = switching.communicate(timeout=120)[0]
@@ -64,12 +67,6 @@ def switch_to_quorate(lab: Laboratory) -> str:
     lab.run(*manage)
     lab.run("lb1", ["crm_resource", "--wait"])
     return summary
-
-
-def holders(lab: Laboratory, ip: str) -> list[str]:
-    return [
-        node for node in NODES if lab.is_on(node) and lab.run(node, ["ip", "-o", "address", "show", "to", ip]).stdout
-    ]
 
 
 def longest_gap_ns(lab: Laboratory, since: int) -> int:

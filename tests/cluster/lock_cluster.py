@@ -8,21 +8,19 @@ from __future__ import annotations
 import dataclasses
 import tempfile
 import time
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from pathlib import Path
 
-import pytest
-
 from quorate.arbiter_servers.lock_service.access import new_token, token_hash
-from quorate.lab import Laboratory, LaboratoryError
-from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import VIRTUAL_IP, Configuration, QuorateStack, StackError, web_server_files
+from quorate.lab.stacks import VIRTUAL_IP, Configuration, QuorateStack
 from quorate.lab.stacks.configuration import fence_device_primitive, nginx_primitive, primitive, virtual_ip_primitive
 from quorate.lab.stacks.quorate import BIN
+from quorate.model.settings.options import TOKEN_MS_DEFAULT
 from tests.contract.lock_service import write_certificate
+from tests.waiting import until
 
-from .settling import wait_until_recovered
+from .live import plan_web_cluster, start_cluster
+from .settling import settle_pair
 
 NODES = ("n1", "n2")
 ARBITER = "arb"
@@ -93,12 +91,11 @@ class LockCluster:
         runs: Sequence[str] = WEB,
         switch_delay_s: float = 0.0,
         boot_s: float = 0.0,
+        token_ms: int = TOKEN_MS_DEFAULT,
     ) -> None:
         self.stack = QuorateStack()
-        if problem := self.stack.missing_prerequisite():
-            pytest.skip(problem)
-        plan = self.stack.plan(
-            NODES, two_node=not arbiters, heartbeat_networks=("net1",), observe=[VIRTUAL_IP], files=web_server_files()
+        plan = plan_web_cluster(
+            self.stack, NODES, two_node=not arbiters, heartbeat_networks=("net1",), token_ms=token_ms
         )
         plan = dataclasses.replace(plan, nodes=(*NODES, ARBITER))
         text, mode = plan.files["/etc/quorate/quorate.toml"]
@@ -115,7 +112,7 @@ class LockCluster:
         hosts += [f"{plan.address(node)} {node}" for node in plan.nodes]
         files["/etc/hosts"] = ("\n".join(hosts) + "\n", 0o644)
         environment = {**plan.environment, "SSL_CERT_FILE": CERTIFICATE}  # makes the system trust the certificate
-        self.lab = Laboratory(
+        self.lab = start_cluster(
             dataclasses.replace(
                 plan,
                 files=files,
@@ -124,73 +121,22 @@ class LockCluster:
                 environment=environment,
                 switch_delay_s=switch_delay_s,
                 boot_s=boot_s,
-            )
+            ),
+            NODES,
         )
-        try:
-            self.lab.power_on()
-            self.stack.wait_until_online(self.lab, NODES)
-            self.stack.configure(self.lab, "n1", configuration)
-            self.lab.client_start(VIRTUAL_IP)
-            self.stack.wait_until_running(self.lab, "n1", runs)
-        except BaseException as error:
-            logs = self.logs()
-            self.lab.close()
-            if isinstance(error, (LaboratoryError, StackError)):
-                raise AssertionError(f"{error}\n{logs}") from error
-            raise
+        self.stack.configure(self.lab, "n1", configuration)
+        self.lab.client_start(VIRTUAL_IP)
+        self.stack.wait_until_running(self.lab, "n1", runs)
 
     def settle(self) -> tuple[str, str]:
         """Heal all faults and wait until the service answers. Return (active node, other node)."""
-        for node in NODES:
-            self.lab.heal(node)
-        wait_until_recovered(self.stack, self.lab, NODES, WEB)
-        serving = self.lab.await_answer(boottime_ns(), 30).answer
-        assert serving in NODES
-        return serving, next(node for node in NODES if node != serving)
+        return settle_pair(self.stack, self.lab, WEB)
 
-    def logs(self) -> str:
-        sections = []
-        for node in (*NODES, ARBITER):
-            lines = [line for line in self.stack.logs(self.lab, node).splitlines() if " info " not in line]
-            sections.append(f"--- {node}\n" + "\n".join(lines[-40:]))
-        return "\n".join(sections)
-
-    def orders_since(self, since: int, timeout: float) -> list[tuple[str, str]]:
+    def await_orders(self, since: int) -> list[tuple[str, str]]:
         """Wait for a request to the fence device, then return (requester, target) for all requests since `since`."""
-
-        def orders() -> list[tuple[str, str]]:
-            return [(e["by"], e["plug"]) for e in self.lab.events() if e["event"] == "switch-order" and e["t"] >= since]
-
-        self.stack.wait_until("a fencing", orders, timeout)
+        until(lambda: self.lab.orders_since(since), "a fencing")
         time.sleep(2)  # a second request would follow soon
-        return orders()
-
-    def has_address(self, node: str) -> bool:
-        return any(holding.end is None for holding in self.lab.address_holdings(VIRTUAL_IP)[node])
-
-    def released_at(self, node: str, since: int) -> int:
-        """Return when the node last released the virtual IP after `since`."""
-        ends = [
-            holding.end
-            for holding in self.lab.address_holdings(VIRTUAL_IP)[node]
-            if holding.end is not None and holding.end > since
-        ]
-        assert ends, f"{node} still has the address"
-        return max(ends)
-
-    def taken_at(self, node: str, since: int) -> int:
-        begins = [holding.begin for holding in self.lab.address_holdings(VIRTUAL_IP)[node] if holding.begin > since]
-        assert begins, f"{node} never had the address"
-        return min(begins)
-
-
-@contextmanager
-def explained(cluster: LockCluster) -> Iterator[None]:
-    """Add the logs of the nodes and the lock service to a failure."""
-    try:
-        yield
-    except (AssertionError, LaboratoryError, StackError) as error:
-        raise AssertionError(f"{error}\n{cluster.logs()}") from error
+        return self.lab.orders_since(since)
 
 
 def with_agent(place: str) -> Configuration:

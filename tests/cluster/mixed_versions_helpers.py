@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
+import subprocess
+import sys
+import sysconfig
 from pathlib import Path
+
+import pytest
 
 from quorate.lab.stacks.quorate import BIN
 
@@ -12,3 +17,22 @@ TOP = Path(__file__).parents[2]
 START = "/etc/quorate/start"
 NEW_START = f'exec {BIN}/quorate run --config {SETTINGS} "$@"\n'
 OLD_START = f'PYTHONPATH={{old}}/src exec {BIN}/python -Pm quorate.command run --config {SETTINGS} "$@"\n'
+
+
+def unpack_release(commit: str, directory: Path) -> None:
+    """Unpack the programs of a commit, or skip the test if this checkout lacks it."""
+    command = ["git", "-C", str(TOP), "archive", commit, "src", "agents", "scripts"]
+    archive = subprocess.run(command, capture_output=True, check=False)
+    if archive.returncode:
+        pytest.skip(f"the history of this checkout has no commit {commit}: git fetch --unshallow")
+    subprocess.run(["tar", "-x", "-C", str(directory)], input=archive.stdout, check=True)
+
+
+def install_old_release(place: Path, commit: str) -> str:
+    """Install the earlier release in a virtual environment, and return its interpreter."""
+    unpack_release(commit, place)
+    subprocess.run([sys.executable, "-m", "venv", "--without-pip", str(place / "venv")], check=True)
+    subprocess.run([sys.executable, "-m", "compileall", "-q", str(place / "src")], check=True)
+    (packages,) = (place / "venv/lib").glob("python*/site-packages")
+    (packages / "old.pth").write_text(f"{place}/src\n{sysconfig.get_path('purelib')}\n")
+    return f"{place}/venv/bin/python"

@@ -15,15 +15,16 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
-import pytest
-
-from quorate.lab import Laboratory
 from quorate.lab.lab import MIN_TIMEOUT_SECONDS
 from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.configuration import primitive
 from quorate.lab.stacks.quorate import BIN
 from quorate.model.messages import protocol
+from quorate.model.settings.options import TOKEN_MS_DEFAULT
 from tests.machines import ROOT
+from tests.waiting import until
+
+from .live import plan_cluster, retrying, start_cluster
 
 ASKING = f"{ROOT}/tests/cluster/asking.py"
 GROUP = "haclient"
@@ -45,37 +46,24 @@ CONFIGURATION = f"""<configuration><crm_config><cluster_property_set id="o"><nvp
 
 
 class PeopleCluster:
-    def __init__(self, nodes: tuple[str, ...]) -> None:
+    def __init__(self, nodes: tuple[str, ...], token_ms: int = TOKEN_MS_DEFAULT) -> None:
         self.nodes = nodes
         self.stack = QuorateStack()
-        if problem := self.stack.missing_prerequisite():
-            pytest.skip(problem)
-        plan = self.stack.plan(nodes)
-        self.lab = Laboratory(dataclasses.replace(plan, files={**plan.files, **accounts()}))
-        try:
-            self.lab.power_on()
-            self.stack.wait_until_online(self.lab)
-            change = ["cibadmin", "--modify", "--allow-create", "--force", "--xml-text", CONFIGURATION]
-            self.stack.wait_until("the configuration is accepted", lambda: self.lab.run("n1", change))
-            self.stack.wait_until_running(self.lab, "n1", ["web", "db"])
-        except BaseException:
-            self.lab.close()
-            raise
+        plan = plan_cluster(self.stack, nodes, two_node=False, token_ms=token_ms)
+        self.lab = start_cluster(dataclasses.replace(plan, files={**plan.files, **accounts()}))
+        change = ["cibadmin", "--modify", "--allow-create", "--force", "--xml-text", CONFIGURATION]
+        until(retrying(lambda: self.lab.run("n1", change)), "the configuration is accepted")
+        self.stack.wait_until_running(self.lab, "n1", ["web", "db"])
+
+    def ok(self, *argv: str) -> str:
+        return self.lab.run("n1", argv).stdout.strip()
 
     def restrict(self, *, on: bool) -> None:
         self.lab.run("n1", ["crm_attribute", "--name", "enable-acl", "--update", str(on).lower()])
 
     def link(self) -> str:
         """Return a single-use login link for root to the console of n1."""
-        links: list[str] = []
-
-        def is_open() -> bool:
-            result = self.lab.run("n1", [f"{BIN}/quorate", "console", "open"], check=False)
-            links.append(result.stdout.strip())
-            return result.returncode == 0
-
-        self.stack.wait_until("the console is open", is_open, timeout=60, interval_s=0.5)
-        return links[-1]
+        return until(retrying(lambda: self.ok(f"{BIN}/quorate", "console", "open")), "the console is open", pause=0.5)
 
     def ask(self, user: str, requests: Sequence[protocol.Request]) -> list[protocol.Answer | None]:
         """Send each request as `user` on a separate connection. A reply is None if the user could not connect."""

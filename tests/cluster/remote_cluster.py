@@ -3,17 +3,14 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Callable, Sequence
 
-import pytest
-
-from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.plan import LabPlan
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 from quorate.lab.stacks.quorate import BIN
 from quorate.model.files import authkey, remote_key
 
+from .live import plan_cluster, start_cluster
 from .settling import wait_until_idle
 
 MEMBERS = ("n1", "n2")
@@ -45,15 +42,7 @@ def with_remote(plan: LabPlan, name: str = FAR) -> LabPlan:
 class RemoteCluster:
     def __init__(self) -> None:
         self.stack = QuorateStack()
-        if problem := self.stack.missing_prerequisite():
-            pytest.skip(problem)
-        self.lab = Laboratory(with_remote(self.stack.plan(MEMBERS, two_node=True, observe=[VIRTUAL_IP])))
-        try:
-            self.lab.power_on()
-            self.stack.wait_until_online(self.lab, MEMBERS)
-        except BaseException:
-            self.lab.close()
-            raise
+        self.lab = start_cluster(with_remote(plan_cluster(self.stack, MEMBERS, observe=[VIRTUAL_IP])), MEMBERS)
         self.began = boottime_ns()
 
     def begin(self) -> None:
@@ -72,9 +61,6 @@ class RemoteCluster:
     def on(self, resource: str, viewer: str = "n1") -> set[str]:
         return self.stack.running_resources(self.lab, viewer).get(resource, set())
 
-    def until(self, what: str, ask: Callable[[], object]) -> None:
-        self.stack.wait_until(what, ask, timeout=120, interval_s=0.3)
-
     def runs_there(self, *words: str) -> list[int]:
         """Return the PIDs of the matching processes on the remote node."""
         return self.lab.pids(FAR, *words)
@@ -86,12 +72,3 @@ class RemoteCluster:
             for event in self.lab.events()
             if event["event"] == "power" and event["node"] == node and event["t"] > self.began
         ]
-
-    def story(self, nodes: Sequence[str] = (*MEMBERS, FAR)) -> str:
-        sections = []
-        for node in nodes:
-            try:
-                sections.append(f"--- {node}\n" + "\n".join(self.stack.logs(self.lab, node).splitlines()[-60:]))
-            except (LaboratoryError, OSError) as error:
-                sections.append(f"--- {node}: {error}")
-        return "\n".join(sections)

@@ -5,12 +5,13 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
-from collections.abc import Iterator
 
 import pytest
 
 from quorate.lab import missing_prerequisite
 from tests.waiting import until
+
+from .live import LiveLab
 
 TABLE = 'printf \'\\n[store]\\nnodes = ["n1", "n2"]\\n\' >> /etc/quorate/quorate.toml'
 WIN = """
@@ -28,8 +29,12 @@ with StoreConnection(os.environ) as store:
 class Nodes:
     def __init__(self, name: str) -> None:
         self.name = name
+        assert self.lab("up", "--nodes=n1,n2")[0] == 0
+        self.live = LiveLab.named(name)
 
     def lab(self, verb: str, *words: str) -> tuple[int, str]:
+        if verb == "off":
+            self.live.expect_fencing(*words)
         command = [sys.executable, "-m", "quorate.command", "lab", verb, f"--name={self.name}", *words]
         done = subprocess.run(command, capture_output=True, text=True, timeout=300)
         return done.returncode, done.stdout + done.stderr
@@ -38,19 +43,15 @@ class Nodes:
         return self.lab("enter", node, *words)
 
 
-def two_nodes() -> Iterator[Nodes]:
-    """Yield a two-node lab cluster with a working store."""
+def two_nodes() -> Nodes:
+    """Return a two-node lab cluster with a working store."""
     if problem := missing_prerequisite():
         pytest.skip(problem)
     nodes = Nodes(f"claims-{os.getpid()}")  # unique, because a concurrent test run may have labs too
-    try:
-        assert nodes.lab("up", "--nodes=n1,n2")[0] == 0
-        for node in ("n1", "n2"):
-            assert nodes.on(node, "sh", "-c", TABLE)[0] == 0
-        until(
-            lambda: all(nodes.on(node, "quorate", "store", "status")[0] == 0 for node in ("n1", "n2")),
-            lambda: [nodes.on(node, "quorate", "store", "status") for node in ("n1", "n2")],
-        )
-        yield nodes
-    finally:
-        nodes.lab("down")
+    for node in ("n1", "n2"):
+        assert nodes.on(node, "sh", "-c", TABLE)[0] == 0
+    until(
+        lambda: all(nodes.on(node, "quorate", "store", "status")[0] == 0 for node in ("n1", "n2")),
+        lambda: [nodes.on(node, "quorate", "store", "status") for node in ("n1", "n2")],
+    )
+    return nodes

@@ -5,51 +5,39 @@ from __future__ import annotations
 import dataclasses
 from pathlib import Path
 
-import pytest
-
-from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
-from quorate.lab.stacks.quorate import BIN
 
-from .daily_cluster import ADDRESS, BASE, SETTINGS, Daily
+from .daily_cluster import ADDRESS, BASE, Daily
+from .live import SHORT_TOKEN_MS, LiveLab, plan_cluster
+from .mixed_versions_helpers import OLD_START, START
 
-TOP = Path(__file__).parents[2]
 NODES = ("n1", "n2")
-START = "/etc/quorate/start"
-
-OLD_START = f'PYTHONPATH={{old}}/src exec {BIN}/python -Pm quorate.command run --config {SETTINGS} "$@"\n'
 
 
 class Pair(Daily):
     def __init__(self, old: Path) -> None:
         self.nodes, self.viewer = NODES, "n1"
         self.stack = QuorateStack()
-        if problem := self.stack.missing_prerequisite():
-            pytest.skip(problem)
         self.old_start = OLD_START.format(old=old)
-        plan = self.stack.plan(NODES, observe=[VIRTUAL_IP], two_node=True)
+        plan = plan_cluster(self.stack, NODES, observe=[VIRTUAL_IP], token_ms=SHORT_TOKEN_MS)
         files = {**plan.files, START: (self.old_start, 0o644)}
         plan = dataclasses.replace(
             plan, boot=(("/bin/sh", START),), files=files, keep_paths=(*plan.keep_paths, str(old))
         )
-        self.lab = Laboratory(plan)
+        self.lab = LiveLab(plan)
         self.began = boottime_ns()
-        try:
-            self.lab.power_on()
-            self.stack.wait_until_online(self.lab)
-            self.crm(
-                "-F",
-                "-w",
-                "configure",
-                "load",
-                "replace",
-                "-",
-                stdin=BASE.replace(" n3", "") + ADDRESS.partition("location")[0],
-            )
-        except BaseException:
-            self.lab.close()
-            raise
+        self.lab.power_on()
+        self.stack.wait_until_online(self.lab)
+        self.crm(
+            "-F",
+            "-w",
+            "configure",
+            "load",
+            "replace",
+            "-",
+            stdin=BASE.replace(" n3", "") + ADDRESS.partition("location")[0],
+        )
 
     def start(self, node: str) -> None:
         self.lab.run(node, ["sh", "-c", f"setsid sh {START} </dev/null >>/var/log/boot-0.log 2>&1 &"])

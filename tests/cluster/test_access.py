@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import get_args
 
 import pytest
@@ -28,12 +27,11 @@ SOCKETS = {"/run/quorate/manager.sock", "/run/quorate/engine.sock", "/run/quorat
 
 
 @pytest.fixture(scope="module")
-def cluster() -> Iterator[PeopleCluster]:
+def cluster() -> PeopleCluster:
     people = PeopleCluster(("n1",))
-    with people.lab:
-        for name, value in ("colour", "red"), ("passwd", SECRET):
-            people.lab.run("n1", ["attrd_updater", "--name", name, "--update", value])
-        yield people
+    for name, value in ("colour", "red"), ("passwd", SECRET):
+        people.lab.run("n1", ["attrd_updater", "--name", name, "--update", value])
+    return people
 
 
 def is_as_said(

@@ -11,16 +11,16 @@ import signal
 import subprocess
 import time
 import uuid
-from collections.abc import Iterator
 
 import pytest
 
-from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.configuration import Configuration, cluster_properties, fence_device_primitive, primitive
 from quorate.lab.stacks.stack import ClusterStack
 from tests.machines.peer_stack import PeerStack
+from tests.waiting import until
 
+from .live import SHORT_TOKEN_MS, plan_cluster, retrying, start_cluster
 from .settling import wait_until_idle
 
 pytestmark = pytest.mark.namespaces
@@ -53,31 +53,23 @@ class Told:
     """A cluster whose nodes record every call of their alert agents."""
 
     def __init__(self, stack: ClusterStack) -> None:
-        if problem := stack.missing_prerequisite():
-            pytest.skip(problem)
         self.stack = stack
         files = {AGENT: (SCRIPT, 0o755), f"{AGENT}-slow": (SLOW, 0o755)}
-        self.lab = Laboratory(stack.plan(NODES, files=files))
-        try:
-            self.lab.power_on()
-            stack.wait_until_online(self.lab)
-            for node in NODES:
-                self.lab.run(node, ["sh", "-c", f"mkdir -p {OUT} && touch {OUT}/calls && chmod 777 {OUT} {OUT}/calls"])
-            dummy = primitive("d", "ocf:heartbeat:Dummy", {"state": "/run/d.state"}, [("monitor", "1s", "20s")])
-            stack.configure(
-                self.lab,
-                "n1",
-                Configuration(
-                    properties=cluster_properties(NODES) | {"stonith-action": "reboot"},
-                    resources=(fence_device_primitive(NODES), dummy),
-                    constraints=('<rsc_location id="l" rsc="d" node="n3" score="100"/>',),
-                ),
-            )
-            stack.wait_until_running(self.lab, "n1", ["power", "d"])
-            self.use(AGENT)
-        except BaseException:
-            self.lab.close()
-            raise
+        self.lab = start_cluster(plan_cluster(stack, NODES, files=files, token_ms=SHORT_TOKEN_MS))
+        for node in NODES:
+            self.lab.run(node, ["sh", "-c", f"mkdir -p {OUT} && touch {OUT}/calls && chmod 777 {OUT} {OUT}/calls"])
+        dummy = primitive("d", "ocf:heartbeat:Dummy", {"state": "/run/d.state"}, [("monitor", "1s", "20s")])
+        stack.configure(
+            self.lab,
+            "n1",
+            Configuration(
+                properties=cluster_properties(NODES) | {"stonith-action": "reboot"},
+                resources=(fence_device_primitive(NODES), dummy),
+                constraints=('<rsc_location id="l" rsc="d" node="n3" score="100"/>',),
+            ),
+        )
+        stack.wait_until_running(self.lab, "n1", ["power", "d"])
+        self.use(AGENT)
 
     def use(self, path: str) -> None:
         command = [
@@ -95,10 +87,10 @@ class Told:
         wait_until_idle(self.stack, self.lab)
         marker = str(uuid.uuid4())
         for node in NODES:
-            self.stack.wait_until(f"{node} has reported its links as up", lambda node=node: self.are_links_up(node))
+            until(retrying(lambda node=node: self.are_links_up(node)), f"{node} has reported its links as up")
             self.lab.run(node, ["quorate", "alert", marker])
         for node in NODES:
-            self.until(node, "test", desc=marker)
+            self.await_alert(node, "test", desc=marker)
 
     def are_links_up(self, node: str) -> bool:
         states = {
@@ -122,23 +114,19 @@ class Told:
             if call["CRM_alert_kind"] == kind and all(call.get(name) == value for name, value in names.items())
         ]
 
-    def until(self, teller: str, kind: str, /, **wanted: str) -> dict[str, str]:
-        return self.stack.wait_until(
-            f"{teller} is told of {kind} {wanted}", lambda: self.of(teller, kind, **wanted), timeout=60
-        )[-1]
+    def await_alert(self, teller: str, kind: str, /, **wanted: str) -> dict[str, str]:
+        return until(lambda: self.of(teller, kind, **wanted), f"{teller} is told of {kind} {wanted}")[-1]
 
 
 @pytest.fixture(scope="module", params=STACKS, ids=lambda stack: stack.name)
-def told(request: pytest.FixtureRequest) -> Iterator[Told]:
-    cluster = Told(request.param())
-    yield cluster
-    cluster.lab.close()
+def told(request: pytest.FixtureRequest) -> Told:
+    return Told(request.param())
 
 
 def test_each_event_is_told_by_the_nodes_that_pacemaker_lets_tell_it(told: Told) -> None:
     lab = told.lab
     lab.run("n3", ["rm", "/run/d.state"])
-    failure = told.until("n3", "resource", task="monitor", desc="not running")
+    failure = told.await_alert("n3", "resource", task="monitor", desc="not running")
     expected = {
         "CRM_alert_node": "n3",
         "CRM_alert_rsc": "d",
@@ -152,11 +140,9 @@ def test_each_event_is_told_by_the_nodes_that_pacemaker_lets_tell_it(told: Told)
     assert {name: failure.get(name) for name in expected} == expected
     assert failure["CRM_alert_timestamp"].startswith(failure["CRM_alert_timestamp_epoch"] + ".")
     assert abs(int(failure["CRM_alert_timestamp_epoch"]) - time.time()) < 60
-    told.until("n3", "resource", task="start", rsc="d")
+    told.await_alert("n3", "resource", task="start", rsc="d")
     lab.run("n2", ["attrd_updater", "-n", "marked", "-U", "7"])
-    told.stack.wait_until(
-        "it is told", lambda: any(told.of(node, "attribute", attribute_name="marked") for node in NODES)
-    )
+    until(lambda: any(told.of(node, "attribute", attribute_name="marked") for node in NODES), "it is told")
     time.sleep(2)  # long enough for a duplicate from another node to arrive
     marked = [call for node in NODES for call in told.of(node, "attribute", attribute_name="marked")]
     assert [(c["CRM_alert_node"], c["CRM_alert_attribute_value"]) for c in marked] == [("n2", "7")], (
@@ -164,23 +150,21 @@ def test_each_event_is_told_by_the_nodes_that_pacemaker_lets_tell_it(told: Told)
     )
     lab.power_off("n3")
     for node in ("n1", "n2"):
-        lost = told.until(node, "node", node="n3", desc="lost")
+        lost = told.await_alert(node, "node", node="n3", desc="lost")
         assert lost["CRM_alert_nodeid"] == "3"
-        fenced = told.until(node, "fencing", node="n3", rc="0")
+        fenced = told.await_alert(node, "fencing", node="n3", rc="0")
         assert fenced["CRM_alert_task"] == "st_notify_fence"
         assert (
             fenced["CRM_alert_desc"].startswith("Operation reboot of n3 by n")
             and ": OK (ref=" in fenced["CRM_alert_desc"]
         )
-    told.stack.wait_until(
-        "d is taken over", lambda: any(told.of(node, "resource", task="start", rsc="d") for node in ("n1", "n2"))
-    )
+    until(lambda: any(told.of(node, "resource", task="start", rsc="d") for node in ("n1", "n2")), "d is taken over")
     starts = [node for node in ("n1", "n2") if told.of(node, "resource", task="start", rsc="d")]
     assert len(starts) == 1, "the executing node tells"
     lab.power_on("n3")
     told.stack.wait_until_online(lab)
     for node in ("n1", "n2"):
-        told.until(node, "node", node="n3", desc="member")
+        told.await_alert(node, "node", node="n3", desc="member")
 
 
 def test_a_reload_sends_no_alert(told: Told) -> None:
@@ -188,7 +172,7 @@ def test_a_reload_sends_no_alert(told: Told) -> None:
     if not isinstance(told.stack, QuorateStack):
         pytest.skip("only the project's own stack can be reloaded")
     lab = told.lab
-    told.stack.wait_until("d is at home", lambda: told.stack.running_resources(lab, "n1").get("d") == {"n3"})
+    until(retrying(lambda: told.stack.running_resources(lab, "n1").get("d") == {"n3"}), "d is at home")
     told.drain()
     before = {node: len(told.calls(node)) for node in NODES}
     with lab.popen("n3", ["timeout", "900", "quorate", "reload"], stdin=subprocess.DEVNULL) as reload:
@@ -216,7 +200,7 @@ def test_a_manager_killed_in_the_middle_loses_no_alert(told: Told) -> None:
     lab = told.lab
     told.use(f"{AGENT}-slow")
     victim, others = "n3", ["n1", "n2"]
-    told.stack.wait_until("d is at home", lambda: told.stack.running_resources(lab, "n1").get("d") == {victim})
+    until(retrying(lambda: told.stack.running_resources(lab, "n1").get("d") == {victim}), "d is at home")
     members = len(told.of(others[0], "node"))
 
     def count_failures() -> int:
@@ -226,11 +210,11 @@ def test_a_manager_killed_in_the_middle_loses_no_alert(told: Told) -> None:
     for _ in range(3):
         before = count_failures()
         lab.run(victim, ["rm", "/run/d.state"])
-        told.stack.wait_until("it has failed", lambda before=before: count_failures() > before)
+        until(lambda before=before: count_failures() > before, "it has failed")
         lab.signal(victim, signal.SIGKILL, *told.stack.manager_patterns)  # the next manager sends the pending alerts
-        told.stack.wait_until("d is started again", lambda: lab.run(victim, ["test", "-e", "/run/d.state"]))
+        until(retrying(lambda: lab.run(victim, ["test", "-e", "/run/d.state"])), "d is started again")
         wait_until_idle(told.stack, lab)
-        told.stack.wait_until("d runs", lambda: told.stack.running_resources(lab, others[0]).get("d") == {victim})
+        until(retrying(lambda: told.stack.running_resources(lab, others[0]).get("d") == {victim}), "d runs")
 
     # A fencing in an earlier test, or a stall of this machine, has caused alerts about other links too.
     def alert_count(task):
@@ -239,7 +223,7 @@ def test_a_manager_killed_in_the_middle_loses_no_alert(told: Told) -> None:
     for task, change_link in (("down", lab.cut), ("up", lab.heal)):
         before = alert_count(task)
         change_link(others[0], "net1")
-        told.stack.wait_until(f"net1 is reported {task}", lambda task=task, before=before: alert_count(task) > before)
+        until(lambda task=task, before=before: alert_count(task) > before, f"net1 is reported {task}")
     for node in NODES:
-        told.stack.wait_until(f"{node} has told each one", lambda node=node: has_no_gap(told, node))  # type: ignore[misc]
+        until(lambda node=node: has_no_gap(told, node), f"{node} has told each one")  # type: ignore[misc]
     assert len(told.of(others[0], "node")) == members, "the node itself was never away"

@@ -6,21 +6,20 @@ resource agent cannot be installed, because it depends on Pacemaker.
 
 from __future__ import annotations
 
-import contextlib
 import dataclasses
 import os
-from collections.abc import Iterator
 
 import pytest
 
-from quorate.lab import Laboratory, LaboratoryError
-from quorate.lab.kernel import boottime_ns
 from quorate.lab.plan import LabPlan
-from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, StackError
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 from quorate.lab.stacks.quorate import BIN, new_key
 from tests import REPO_ROOT
 from tests.machines.installation.guide import DOCS, code_blocks, put
 from tests.machines.transcript import read_transcript
+from tests.waiting import until
+
+from .live import LiveLab, plan_cluster, retrying
 
 BOOTH = str(REPO_ROOT / "build/booth")  # tests/machines/packages.sh unpacks the packages here.
 pytestmark = [
@@ -51,10 +50,10 @@ WITH_AGENT = f'{NO_IPV6}; mount -t overlay overlay -o "lowerdir=$0{AGENTS}:{AGEN
 
 def two_sites(stack: QuorateStack) -> LabPlan:
     """Plan a lab in which the first network connects the sites and the second carries each site's heartbeats."""
-    plan = stack.plan(NODES, observe=[VIRTUAL_IP], files={"/etc/booth/booth.conf": (CONF, 0o644)})
+    plan = plan_cluster(stack, NODES, observe=[VIRTUAL_IP], files={"/etc/booth/booth.conf": (CONF, 0o644)})
     node_files = {}
     for members in SITES.values():
-        pair = stack.plan(members, two_node=True, heartbeat_networks=("net1",), token_ms=5000)
+        pair = plan_cluster(stack, members, heartbeat_networks=("net1",), token_ms=5000)
         text = pair.files["/etc/quorate/quorate.toml"][0]
         for node in members:
             text = text.replace(f'{node} = "{pair.address(node, 1)}"', f'{node} = "{plan.address(node, 1)}"')
@@ -72,7 +71,7 @@ def two_sites(stack: QuorateStack) -> LabPlan:
 
 
 class Sites:
-    def __init__(self, stack: QuorateStack, lab: Laboratory) -> None:
+    def __init__(self, stack: QuorateStack, lab: LiveLab) -> None:
         self.stack, self.lab = stack, lab
 
     def configure(self, policy: str) -> None:
@@ -82,12 +81,11 @@ class Sites:
             self.lab.run(members[0], ["crm", "configure", "load", "update", "-"], input=text, timeout=300)
             script = put(SITE_SCRIPT, {EAST: site, "loss-policy=fence": f"loss-policy={policy}"})
             self.lab.run(members[0], ["sh", "-ec", script], timeout=300)
-            self.until(f"booth answers at {site}", lambda site=site: "ticket: db" in self.booth("list", "-s", site))
-
-    def until(self, what: str, ask: object) -> None:
-        started_at = boottime_ns()
-        self.stack.wait_until(what, ask, timeout=300, interval_s=0.5)  # type: ignore[arg-type]
-        print(f"{(boottime_ns() - started_at) / 1e9:6.1f} s until {what}")
+            until(
+                retrying(lambda site=site: "ticket: db" in self.booth("list", "-s", site)),
+                f"booth answers at {site}",
+                seconds=300,
+            )
 
     def booth(self, *words: str) -> str:
         return self.lab.run(ARBITRATOR, ["booth", *words], timeout=200).stdout
@@ -100,8 +98,10 @@ class Sites:
         return {node for node, held in self.lab.address_holdings(VIRTUAL_IP).items() if held and held[-1].end is None}
 
     def serves(self, site: str) -> str:
-        self.until(
-            f"the service runs at {site} alone", lambda: len(self.holders()) == 1 and self.holders() <= set(SITES[site])
+        until(
+            lambda: len(self.holders()) == 1 and self.holders() <= set(SITES[site]),
+            f"the service runs at {site} alone",
+            seconds=300,
         )
         return self.holders().pop()
 
@@ -116,60 +116,65 @@ class Sites:
         return [event["node"] for event in self.lab.events() if event["event"] == "power" and not event.get("on")]
 
 
-@contextlib.contextmanager
-def sites(policy: str) -> Iterator[Sites]:
+def sites(policy: str) -> Sites:
     stack = QuorateStack()
-    with Laboratory(two_sites(stack)) as lab:
-        lab.power_on()
-        try:
-            both = Sites(stack, lab)
-            both.configure(policy)
-            assert not both.holders()
-            both.run_on_arbitrator(GRANT_SCRIPT)
-            yield both
-            assert lab.overlapping_holdings(VIRTUAL_IP) == []
-        except (AssertionError, LaboratoryError, StackError) as error:
-            logs = (f"--- {node}\n" + "\n".join(stack.logs(lab, node).splitlines()[-40:]) for node in NODES)
-            raise AssertionError("\n".join((str(error), *logs))) from error
+    lab = LiveLab(two_sites(stack))
+    lab.power_on()
+    both = Sites(stack, lab)
+    both.configure(policy)
+    assert not both.holders()
+    both.run_on_arbitrator(GRANT_SCRIPT)
+    return both
 
 
 @pytest.mark.parametrize("policy", ["stop", "fence"])
 def test_an_isolated_site_loses_the_ticket_and_gets_it_back_by_a_manual_grant(policy: str) -> None:
-    with sites(policy) as both:
-        first = both.serves(EAST)
-        assert both.is_granted(EAST) and not both.is_granted(WEST)
-        for node in SITES[EAST]:
-            both.lab.cut(node, "net0")
-        second = both.serves(WEST)
-        assert both.switched_off() == ([first] if policy == "fence" else [])
+    both = sites(policy)
+    first = both.serves(EAST)
+    assert both.is_granted(EAST) and not both.is_granted(WEST)
+    if policy == "fence":
+        both.lab.expect_fencing(first)
+    for node in SITES[EAST]:
+        both.lab.cut(node, "net0")
+    second = both.serves(WEST)
+    assert both.switched_off() == ([first] if policy == "fence" else [])
 
-        for node in SITES[EAST]:
-            both.lab.heal(node, "net0")
-        both.stack.wait_until_online(both.lab, SITES[EAST])
-        both.until(
-            "the first site knows who has the ticket", lambda: f"leader: {WEST}" in both.booth("list", "-s", EAST)
-        )
-        assert both.holders() == {second} and not both.is_granted(EAST)
+    for node in SITES[EAST]:
+        both.lab.heal(node, "net0")
+    both.stack.wait_until_online(both.lab, SITES[EAST])
+    until(
+        retrying(lambda: f"leader: {WEST}" in both.booth("list", "-s", EAST)),
+        "the first site knows who has the ticket",
+        seconds=300,
+    )
+    assert both.holders() == {second} and not both.is_granted(EAST)
 
-        both.run_on_arbitrator(REVOKE_SCRIPT)
-        both.until("the service has ended", lambda: not both.holders())
-        # booth can refuse a grant to a site that has only just reconnected. The page says to repeat it.
-        both.until(
-            "booth accepts the grant",
-            lambda: both.lab.run(ARBITRATOR, ["sh", "-ec", GRANT_SCRIPT], check=False, timeout=200).returncode == 0,
-        )
-        both.serves(EAST)
-        assert both.switched_off() == ([first, second] if policy == "fence" else [])
+    if policy == "fence":
+        both.lab.expect_fencing(second)
+    both.run_on_arbitrator(REVOKE_SCRIPT)
+    until(lambda: not both.holders(), "the service has ended", seconds=300)
+    # booth can refuse a grant to a site that has only just reconnected. The page says to repeat it.
+    until(
+        retrying(
+            lambda: both.lab.run(ARBITRATOR, ["sh", "-ec", GRANT_SCRIPT], check=False, timeout=200).returncode == 0
+        ),
+        "booth accepts the grant",
+        seconds=300,
+    )
+    both.serves(EAST)
+    assert both.switched_off() == ([first, second] if policy == "fence" else [])
 
 
 def test_a_site_that_lost_power_does_not_run_the_service_when_it_returns() -> None:
-    with sites("stop") as both:
-        both.serves(EAST)
-        for node in SITES[EAST]:
-            both.lab.power_off(node)
-        second = both.serves(WEST)
-        both.lab.power_on(*SITES[EAST])
-        both.until(
-            "the first site knows who has the ticket", lambda: f"leader: {WEST}" in both.booth("list", "-s", EAST)
-        )
-        assert both.holders() == {second} and not both.is_granted(EAST)
+    both = sites("stop")
+    both.serves(EAST)
+    for node in SITES[EAST]:
+        both.lab.power_off(node)
+    second = both.serves(WEST)
+    both.lab.power_on(*SITES[EAST])
+    until(
+        retrying(lambda: f"leader: {WEST}" in both.booth("list", "-s", EAST)),
+        "the first site knows who has the ticket",
+        seconds=300,
+    )
+    assert both.holders() == {second} and not both.is_granted(EAST)

@@ -5,18 +5,16 @@
 
 from __future__ import annotations
 
-import contextlib
-from collections.abc import Iterator
-
 import pytest
 
-from quorate.lab import LaboratoryError
-from quorate.lab.stacks import VIRTUAL_IP, StackError
+from quorate.lab.stacks import VIRTUAL_IP
 from tests.machines.installation.guide import DOCS, put
 from tests.machines.podman import IMAGE
 from tests.machines.transcript import find_missing_line, read_transcript
+from tests.waiting import until
 
 from .bundle_cluster import MEMBERS, BundleCluster
+from .live import retrying
 
 pytestmark = pytest.mark.namespaces
 
@@ -32,24 +30,13 @@ VALUES = {
 
 
 @pytest.fixture(scope="module")
-def cluster() -> Iterator[BundleCluster]:
+def cluster() -> BundleCluster:
     cluster = BundleCluster()
-    with contextlib.closing(cluster.lab):
-        cluster.configure("")
-        for node in MEMBERS:
-            cluster.lab.run(node, ["sh", "-ec", DIRECTORIES.script])
-        cluster.run("sh", "-ec", put(CONFIGURATION.script, VALUES))
-        yield cluster
-
-
-@contextlib.contextmanager
-def judged(cluster: BundleCluster) -> Iterator[tuple[str, str]]:
-    """Wait for both replicas, and yield the promoted one's host and container. Afterwards check for duplicate IPs."""
-    try:
-        yield promoted(cluster, 2)
-        assert cluster.lab.overlapping_holdings(VIRTUAL_IP) == []
-    except (AssertionError, LaboratoryError, StackError) as error:
-        raise AssertionError(f"{error}\n{cluster.run('crm_mon', '-1rR')}\n{cluster.story()}") from error
+    cluster.configure("")
+    for node in MEMBERS:
+        cluster.lab.run(node, ["sh", "-ec", DIRECTORIES.script])
+    cluster.run("sh", "-ec", put(CONFIGURATION.script, VALUES))
+    return cluster
 
 
 def promoted(cluster: BundleCluster, replicas: int) -> tuple[str, str]:
@@ -67,7 +54,7 @@ def promoted(cluster: BundleCluster, replicas: int) -> tuple[str, str]:
             and cluster.stack.running_resources(cluster.lab, cluster.viewer)["app-vip"] == {instances[0][0]}
         )
 
-    cluster.until("one instance is promoted, and has the address", serves)
+    until(retrying(serves), "one instance is promoted, and has the address", seconds=300)
     return instances[0]
 
 
@@ -77,44 +64,44 @@ def begun(cluster: BundleCluster, machine: str, container: str) -> str:
 
 
 def test_the_container_has_its_own_key_and_log(cluster: BundleCluster) -> None:
-    with judged(cluster) as (machine, container):
-        node = container.replace("-podman", "")
-        assert cluster.inside(machine, container, f"cat {STATE}").strip() in ("Promoted", "master")
-        assert cluster.inside(
-            machine, container, "ls -A /etc/quorate 2>/dev/null; cut -d' ' -f1,2 /run/quorate-bundle.key | tail -1"
-        ) == (f"remote {node}\n")
-        assert f"{node} remote notice remote-session" in cluster.lab.read(
-            machine, f"/var/log/quorate/bundles/{node}/quorate-remote.log"
-        )
-        assert 'value="10"' in cluster.run(
-            "attrd_updater", "-Q", "-n", "master-app", "-N", machine
-        )  # stored for the host
-        assert find_missing_line(STATUS.output, cluster.run("sh", "-ec", STATUS.script)) is None
+    machine, container = promoted(cluster, 2)
+    node = container.replace("-podman", "")
+    assert cluster.inside(machine, container, f"cat {STATE}").strip() in ("Promoted", "master")
+    assert cluster.inside(
+        machine, container, "ls -A /etc/quorate 2>/dev/null; cut -d' ' -f1,2 /run/quorate-bundle.key | tail -1"
+    ) == (f"remote {node}\n")
+    assert f"{node} remote notice remote-session" in cluster.lab.read(
+        machine, f"/var/log/quorate/bundles/{node}/quorate-remote.log"
+    )
+    assert 'value="10"' in cluster.run("attrd_updater", "-Q", "-n", "master-app", "-N", machine)  # stored for the host
+    assert find_missing_line(STATUS.output, cluster.run("sh", "-ec", STATUS.script)) is None
 
 
 def test_a_service_that_dies_is_started_again_in_the_same_container(cluster: BundleCluster) -> None:
-    with judged(cluster) as (machine, container):
-        before = begun(cluster, machine, container)
-        cluster.inside(machine, container, f"rm {STATE}")
-        cluster.until("it runs again", lambda: cluster.inside(machine, container, f"cat {STATE}"))
-        promoted(cluster, 2)
-        assert begun(cluster, machine, container) == before
+    machine, container = promoted(cluster, 2)
+    before = begun(cluster, machine, container)
+    cluster.inside(machine, container, f"rm {STATE}")
+    until(retrying(lambda: cluster.inside(machine, container, f"cat {STATE}")), "it runs again", seconds=300)
+    promoted(cluster, 2)
+    assert begun(cluster, machine, container) == before
 
 
 def test_a_container_that_dies_comes_back_with_its_service(cluster: BundleCluster) -> None:
-    with judged(cluster) as (machine, container):
-        before = begun(cluster, machine, container)
-        cluster.lab.run(machine, ["podman", "kill", container])
-        cluster.until("there is a new one", lambda: begun(cluster, machine, container) != before)
-        cluster.until("a new one runs the service", lambda: cluster.inside(machine, container, f"cat {STATE}"))
-        promoted(cluster, 2)
-        assert all(map(cluster.lab.is_on, MEMBERS))
+    machine, container = promoted(cluster, 2)
+    before = begun(cluster, machine, container)
+    cluster.lab.run(machine, ["podman", "kill", container])
+    until(retrying(lambda: begun(cluster, machine, container) != before), "there is a new one", seconds=300)
+    until(
+        retrying(lambda: cluster.inside(machine, container, f"cat {STATE}")), "a new one runs the service", seconds=300
+    )
+    promoted(cluster, 2)
+    assert all(map(cluster.lab.is_on, MEMBERS))
 
 
 def test_when_its_machine_dies_the_other_instance_is_promoted(cluster: BundleCluster) -> None:
-    with judged(cluster) as (machine, _):
-        ((other, (container, _)),) = [replica for replica in cluster.replicas("box").items() if replica[0] != machine]
-        before = begun(cluster, other, container)
-        cluster.lab.power_off(machine)
-        assert promoted(cluster, 1) == (other, container)
-        assert begun(cluster, other, container) == before
+    machine, _ = promoted(cluster, 2)
+    ((other, (container, _)),) = [replica for replica in cluster.replicas("box").items() if replica[0] != machine]
+    before = begun(cluster, other, container)
+    cluster.lab.power_off(machine)
+    assert promoted(cluster, 1) == (other, container)
+    assert begun(cluster, other, container) == before

@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 import pytest
 
-from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack, web_server_files
 from quorate.lab.stacks.configuration import (
     Configuration,
@@ -16,6 +13,8 @@ from quorate.lab.stacks.configuration import (
     primitive,
 )
 from tests.waiting import until
+
+from .live import LiveLab, plan_cluster
 
 pytestmark = pytest.mark.namespaces
 
@@ -56,31 +55,29 @@ KINDS = {
 
 
 @pytest.fixture(scope="module")
-def lab() -> Iterator[Laboratory]:
+def lab() -> LiveLab:
     stack = QuorateStack()
-    if problem := stack.missing_prerequisite():
-        pytest.skip(problem)
     files = {**web_server_files()}
     for name, (api, has, answer, _) in KINDS.items():
         text = AGENT.replace("@API@", api).replace("@HAS@", has).replace("@ANSWER@", answer)
         files[f"/etc/agents/{name}"] = (text, 0o755)
-    with Laboratory(stack.plan([NODE], files=files)) as lab:
-        lab.power_on()
-        install_agents = (
-            f"cp -a {AGENTS} /run/agents && cp -a /etc/agents /run/agents/test && mount --bind /run/agents {AGENTS}"
-        )
-        lab.run(NODE, ["sh", "-c", install_agents])
-        stack.wait_until_online(lab)
-        primitives = [primitive(name, f"ocf:test:{name}", {"value": "a"}, MONITOR) for name in KINDS]
-        dummy = primitive("dummy", "ocf:heartbeat:Dummy", {"fake": "a"}, MONITOR)
-        resources = (fence_device_primitive([NODE]), dummy, nginx_primitive(), *primitives)
-        stack.configure(lab, NODE, Configuration(properties=cluster_properties([NODE]), resources=resources))
-        stack.wait_until_running(lab, NODE, ["dummy", "server", *KINDS])
-        settled(lab)
-        yield lab
+    lab = LiveLab(plan_cluster(stack, [NODE], files=files))
+    lab.power_on()
+    install_agents = (
+        f"cp -a {AGENTS} /run/agents && cp -a /etc/agents /run/agents/test && mount --bind /run/agents {AGENTS}"
+    )
+    lab.run(NODE, ["sh", "-c", install_agents])
+    stack.wait_until_online(lab)
+    primitives = [primitive(name, f"ocf:test:{name}", {"value": "a"}, MONITOR) for name in KINDS]
+    dummy = primitive("dummy", "ocf:heartbeat:Dummy", {"fake": "a"}, MONITOR)
+    resources = (fence_device_primitive([NODE]), dummy, nginx_primitive(), *primitives)
+    stack.configure(lab, NODE, Configuration(properties=cluster_properties([NODE]), resources=resources))
+    stack.wait_until_running(lab, NODE, ["dummy", "server", *KINDS])
+    settled(lab)
+    return lab
 
 
-def settled(lab: Laboratory, *resources: str) -> None:
+def settled(lab: LiveLab, *resources: str) -> None:
     """Wait until the cluster is idle, and assert that the resources run."""
     lab.run(NODE, ["crm_resource", "--wait", "--timeout", "120"], timeout=150)
     running = QuorateStack().running_resources(lab, NODE)
@@ -88,7 +85,7 @@ def settled(lab: Laboratory, *resources: str) -> None:
     assert all(running.get(name) == {NODE} for name in resources), status
 
 
-def test_stock_agents_keep_running_with_the_new_value(lab: Laboratory) -> None:
+def test_stock_agents_keep_running_with_the_new_value(lab: LiveLab) -> None:
     (pid, *_) = lab.pids(NODE, "nginx: master")
     for resource, name in (("dummy", "fake"), ("server", "status10url")):
         lab.run(NODE, ["crm", "resource", "param", resource, "set", name, "b"])
@@ -97,7 +94,7 @@ def test_stock_agents_keep_running_with_the_new_value(lab: Laboratory) -> None:
     until(lambda: lab.pids(NODE, "nginx: master") == [pid], "nginx was reloaded, not restarted")
 
 
-def test_each_kind_of_agent_takes_over_the_value_in_its_own_way(lab: Laboratory) -> None:
+def test_each_kind_of_agent_takes_over_the_value_in_its_own_way(lab: LiveLab) -> None:
     for name in KINDS:
         lab.run(NODE, ["sh", "-c", f": > /var/log/calls-{name}"])
         lab.run(NODE, ["crm", "resource", "param", name, "set", "value", "b"])

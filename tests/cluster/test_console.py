@@ -9,16 +9,17 @@ import re
 import signal
 import subprocess
 import sys
-from collections.abc import Iterator
 from pathlib import Path
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from quorate.lab import Laboratory, LaboratoryError
+from quorate.lab import LaboratoryError
 from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.quorate import BIN
-from tests.waiting import PATIENCE_SECONDS
+from tests.waiting import PATIENCE_SECONDS, until
+
+from .live import LiveLab, plan_cluster, retrying, start_cluster
 
 pytestmark = pytest.mark.namespaces
 
@@ -29,7 +30,7 @@ COOKIES, AUTHORITY = "/tmp/cookies", "/tmp/authority.pem"
 
 
 class Live:
-    def __init__(self, lab: Laboratory, stack: QuorateStack) -> None:
+    def __init__(self, lab: LiveLab, stack: QuorateStack) -> None:
         self.lab = lab
         self.stack = stack
 
@@ -39,7 +40,7 @@ class Live:
 
     def ok(self, node: str, *argv: str) -> str:
         code, out, err = self.run(node, *argv)
-        assert code == 0, (argv, out, err, self.stack.logs(self.lab, node)[-3000:])
+        assert code == 0, (argv, out, err)
         return out
 
     def web(self, node: str, address: str, *options: str) -> tuple[int, str]:
@@ -64,15 +65,8 @@ class Live:
 
     def opened(self, node: str) -> tuple[str, str]:
         """Wait until `quorate console open` succeeds, and return the link and the command's stderr."""
-        attempts: list[tuple[str, str]] = []
-
-        def asked() -> bool:
-            code, out, err = self.run(node, QUORATE, "console", "open")
-            attempts.append((out.strip(), err))
-            return code == 0
-
-        self.stack.wait_until(f"the console of {node} is open", asked, timeout=60, interval_s=0.5)
-        return attempts[-1]
+        result = until(retrying(lambda: self.lab.run(node, [QUORATE, "console", "open"])), "it is open", pause=0.5)
+        return result.stdout.strip(), result.stderr
 
     def await_page(self, node: str, address: str) -> str:
         """Return a page as soon as the console has it. Its copy of the status follows the manager's."""
@@ -84,33 +78,24 @@ class Live:
             assert status == 200, page
             return page
 
-        return self.stack.wait_until(f"the console has {address}", fetch, interval_s=0.5)
+        return until(retrying(fetch), f"the console has {address}", pause=0.5)
 
     def until_let_in(self, node: str, address: str, *options: str, is_in: bool = True) -> None:
         """Wait until the console accepts the request, or answers 401 if `is_in` is false."""
-        self.stack.wait_until(
-            f"{address}: {is_in}",
-            lambda: (self.web(node, address, *options)[0] != 401) == is_in,
-            timeout=30,
-            interval_s=0.2,
-        )
+        until(retrying(lambda: (self.web(node, address, *options)[0] != 401) == is_in), f"{address}: {is_in}")
 
 
 @pytest.fixture(scope="module")
-def live() -> Iterator[Live]:
+def live() -> Live:
     stack = QuorateStack()
-    if problem := stack.missing_prerequisite():
-        pytest.skip(problem)
-    with Laboratory(stack.plan(NODES, two_node=True)) as lab:
-        lab.power_on()
-        stack.wait_until_online(lab)
-        live = Live(lab, stack)
-        for node in NODES:  # while the cluster runs
-            live.ok(node, "sh", "-c", f"cat >> /etc/quorate/quorate.toml <<'E'{TABLE}E")
-        for node in NODES:
-            url, _ = live.opened(node)
-            live.ok(node, "sh", "-c", f"curl -ksS {url.partition('/enter')[0]}/authority.pem > {AUTHORITY}")
-        yield live
+    lab = start_cluster(plan_cluster(stack, NODES))
+    live = Live(lab, stack)
+    for node in NODES:  # while the cluster runs
+        live.ok(node, "sh", "-c", f"cat >> /etc/quorate/quorate.toml <<'E'{TABLE}E")
+    for node in NODES:
+        url, _ = live.opened(node)
+        live.ok(node, "sh", "-c", f"curl -ksS {url.partition('/enter')[0]}/authority.pem > {AUTHORITY}")
+    return live
 
 
 def base(url: str) -> str:
@@ -185,9 +170,9 @@ def test_a_browser_on_the_host_reaches_the_console_through_a_relay(live: Live) -
 
 
 def test_the_console_is_unprivileged_and_its_crash_affects_nothing_else(live: Live) -> None:
-    processes = live.stack.wait_until(
-        "only the console and the parent of its workers are left",
+    processes = until(
         lambda: pids if len(pids := live.lab.pids("n1", "quorate-console")) == 2 else [],
+        "only the console and the parent of its workers are left",
     )
     for process in processes:
         status = Path(f"/proc/{process}/status").read_text()
@@ -204,7 +189,7 @@ def test_the_console_is_unprivileged_and_its_crash_affects_nothing_else(live: Li
     assert live.web("n1", f"{base(url)}/enter", "--data-urlencode", f"code={code}")[0] == 303
 
     killed = live.lab.signal("n1", signal.SIGKILL, "quorate-console")
-    live.stack.wait_until("the console is back", lambda: set(live.lab.pids("n1", "quorate-console")) - set(killed))
+    until(lambda: set(live.lab.pids("n1", "quorate-console")) - set(killed), "the console is back")
     live.opened("n1")
     live.until_let_in("n1", f"{base(url)}/")  # with the same session
     assert live.lab.pids("n1", "quorated") == managers
@@ -217,9 +202,7 @@ def test_the_link_of_an_alert_opens_its_incident(live: Live) -> None:
     xml = '<configuration><alerts><alert id="t" path="/etc/tell"><recipient id="r" value="/tmp/links"/></alert></alerts></configuration>'
     live.ok("n1", "cibadmin", "--modify", "--allow-create", "--xml-text", xml)
     live.lab.power_off("n2")
-    live.stack.wait_until(
-        "the alert has come", lambda: live.run("n1", "test", "-s", "/tmp/links")[0] == 0, timeout=60, interval_s=0.2
-    )
+    until(retrying(lambda: live.run("n1", "test", "-s", "/tmp/links")[0] == 0), "the alert has come")
     link = live.ok("n1", "cat", "/tmp/links").splitlines()[0]
     live.ok("n1", "rm", "-f", COOKIES)
     page = live.await_page("n1", link)  # The alert about a link comes before the node counts as lost.

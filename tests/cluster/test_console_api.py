@@ -5,7 +5,7 @@ dry run.
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import Any
 
 import pytest
@@ -13,7 +13,8 @@ import pytest
 from quorate.lab.stacks.quorate import BIN
 from tests.waiting import until
 
-from .web_cluster import NODES, Cluster, explained
+from .live import retrying
+from .web_cluster import NODES, Cluster
 
 pytestmark = pytest.mark.namespaces
 
@@ -41,10 +42,10 @@ class Api:
             "--days",
             "1",
         ]
-        self._token = cluster.stack.wait_until(
-            "a token is made", lambda: self._lab.run(node, create).stdout.strip(), interval_s=STEP_S
+        self._token = until(
+            retrying(lambda: self._lab.run(node, create).stdout.strip()), "a token is made", pause=STEP_S
         )
-        cluster.stack.wait_until("the console answers", lambda: self("GET", "/status"), interval_s=STEP_S)
+        until(retrying(lambda: self("GET", "/status")), "the console answers", pause=STEP_S)
 
     def __call__(self, method: str, path: str, body: Any = None, **headers: str) -> Any:
         all_headers = {
@@ -58,10 +59,8 @@ class Api:
 
 
 @pytest.fixture(scope="module")
-def cluster() -> Iterator[Cluster]:
-    cluster = Cluster("heartbeat")
-    with cluster.lab:
-        yield cluster
+def cluster() -> Cluster:
+    return Cluster("heartbeat")
 
 
 def await_status(api: Api, is_expected: Callable[[Any], bool]) -> Any:
@@ -79,34 +78,31 @@ def test_a_lost_node_gives_an_incident_with_fencing_and_recovery(cluster: Cluste
     victim = cluster.settle()
     other = next(node for node in NODES if node != victim)
     api = Api(cluster, other)
-    with explained(cluster):
-        before = await_status(api, lambda status: status["verdict"]["level"] == "ok")
-        group = next(
-            entry["id"]
-            for entry in before["resources"]
-            if "address" in str(entry) and not entry["agent"].startswith("stonith")
-        )
-        assert places(before, group) == {victim}
-        cluster.lab.power_off(victim)
+    before = await_status(api, lambda status: status["verdict"]["level"] == "ok")
+    group = next(
+        entry["id"]
+        for entry in before["resources"]
+        if "address" in str(entry) and not entry["agent"].startswith("stonith")
+    )
+    assert places(before, group) == {victim}
+    cluster.lab.power_off(victim)
 
-        def is_over() -> bool:
-            status = api("GET", "/status")
-            ended_incidents = [
-                entry for entry in status["incidents"] if entry["nodes"] == [victim] and entry["ended_at"]
-            ]
-            return bool(ended_incidents) and bool(places(status, group) - {victim})
+    def is_over() -> bool:
+        status = api("GET", "/status")
+        ended_incidents = [entry for entry in status["incidents"] if entry["nodes"] == [victim] and entry["ended_at"]]
+        return bool(ended_incidents) and bool(places(status, group) - {victim})
 
-        cluster.stack.wait_until("the takeover is over", is_over, timeout=120, interval_s=STEP_S)
-        incidents = api("GET", "/incidents")
-        incident = next(entry for entry in incidents if entry["nodes"] == [victim])
-        timeline = api("GET", f"/incidents/{incident['id']}")
-        kinds = [mark["kind"] for mark in timeline["marks"]]
-        assert kinds.index("fencing") < kinds.index("fenced") < kinds.index("start"), timeline
-        assert {bar["node"] for bar in timeline["bars"]} >= {victim}, timeline
-        fencing = api("GET", "/fencing")
-        assert (fencing[0]["target"], fencing[0]["state"]) == (victim, "success")
-        why = api("GET", f"/resources/{group}/why")
-        assert {entry["node"] for entry in why["nodes"]} == set(NODES)
+    until(retrying(is_over), "the takeover is over", pause=STEP_S)
+    incidents = api("GET", "/incidents")
+    incident = next(entry for entry in incidents if entry["nodes"] == [victim])
+    timeline = api("GET", f"/incidents/{incident['id']}")
+    kinds = [mark["kind"] for mark in timeline["marks"]]
+    assert kinds.index("fencing") < kinds.index("fenced") < kinds.index("start"), timeline
+    assert {bar["node"] for bar in timeline["bars"]} >= {victim}, timeline
+    fencing = api("GET", "/fencing")
+    assert (fencing[0]["target"], fencing[0]["state"]) == (victim, "success")
+    why = api("GET", f"/resources/{group}/why")
+    assert {entry["node"] for entry in why["nodes"]} == set(NODES)
 
 
 def test_standby_is_previewed_and_then_executed(cluster: Cluster) -> None:
@@ -115,13 +111,10 @@ def test_standby_is_previewed_and_then_executed(cluster: Cluster) -> None:
             cluster.lab.power_on(node)
     serving = cluster.settle()
     api = Api(cluster, serving)
-    with explained(cluster):
-        effects = api("POST", f"/nodes/{serving}/standby?dry_run=true")
-        assert any(action["text"].startswith("Move address") for action in effects["actions"]) and effects["stopped_s"]
-        result = api("POST", f"/nodes/{serving}/standby?wait=120s", if_match=f'"{effects["etag"]}"')
-        assert result["is_idle"], result
-        assert not any(serving in nodes for nodes in cluster.stack.running_resources(cluster.lab, serving).values())
-        await_status(
-            api, lambda status: not any(serving in places(status, entry["id"]) for entry in status["resources"])
-        )
-        api("POST", f"/nodes/{serving}/standby?wait=120s", {"on": False})
+    effects = api("POST", f"/nodes/{serving}/standby?dry_run=true")
+    assert any(action["text"].startswith("Move address") for action in effects["actions"]) and effects["stopped_s"]
+    result = api("POST", f"/nodes/{serving}/standby?wait=120s", if_match=f'"{effects["etag"]}"')
+    assert result["is_idle"], result
+    assert not any(serving in nodes for nodes in cluster.stack.running_resources(cluster.lab, serving).values())
+    await_status(api, lambda status: not any(serving in places(status, entry["id"]) for entry in status["resources"]))
+    api("POST", f"/nodes/{serving}/standby?wait=120s", {"on": False})

@@ -5,14 +5,12 @@ from __future__ import annotations
 import dataclasses
 import json
 import re
-from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import urljoin
 
 import pytest
 
-from quorate.lab import Laboratory
 from quorate.lab.demonstration import console_link
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
@@ -20,8 +18,9 @@ from quorate.lab.stacks.configuration import python_server_files
 from tests.console import chromium
 from tests.console.drafting import commit, follow, open_form, submit
 from tests.console.looks import check_look
-from tests.waiting import PATIENCE_SECONDS
+from tests.waiting import PATIENCE_SECONDS, until
 
+from .live import LiveLab, plan_cluster, retrying, start_cluster
 from .settling import wait_until_idle
 
 if TYPE_CHECKING:
@@ -40,19 +39,17 @@ WEB_SERVER = {"binfile": "/usr/bin/python3", "cmdline_options": "-m http.server 
 
 
 @pytest.fixture
-def lab() -> Iterator[Laboratory]:
+def lab() -> LiveLab:
     if problem := STACK.missing_prerequisite() or chromium.problem():
         pytest.skip(problem)
-    plan = STACK.plan(NODES, two_node=True, observe=(VIRTUAL_IP,), files=python_server_files(), token_ms=3000)
+    plan = plan_cluster(STACK, NODES, observe=(VIRTUAL_IP,), files=python_server_files(), token_ms=3000)
     text, mode = plan.files[SETTINGS]
     text = f'log_file = "/var/log/quorate-node.log"\n{text}\n[console]\nlisten = "127.0.0.1:7480"\n'
-    with Laboratory(dataclasses.replace(plan, files={**plan.files, SETTINGS: (text, mode)})) as instance:
-        instance.power_on()
-        STACK.wait_until_online(instance)
-        yield instance
+    instance = start_cluster(dataclasses.replace(plan, files={**plan.files, SETTINGS: (text, mode)}))
+    return instance
 
 
-def log_in(page: Page, lab: Laboratory, node: str) -> None:
+def log_in(page: Page, lab: LiveLab, node: str) -> None:
     page.goto(console_link(STACK, lab, node))
     page.get_by_role("button").click()
     page.get_by_role("link", name="Configuration", exact=True).wait_for()
@@ -79,7 +76,7 @@ def create(page: Page, title: str, agent: str, fields: dict[str, str], pictures:
     page.locator(".note.ok").wait_for()
 
 
-def test_an_empty_cluster_gets_a_web_service_that_survives_a_power_cut(lab: Laboratory, tmp_path: Path) -> None:
+def test_an_empty_cluster_gets_a_web_service_that_survives_a_power_cut(lab: LiveLab, tmp_path: Path) -> None:
     assert STACK.running_resources(lab, "n1") == {}
     with chromium.started() as browser:
         page = browser.new_page(viewport={"width": 1100, "height": 800})
@@ -118,10 +115,10 @@ def test_an_empty_cluster_gets_a_web_service_that_survives_a_power_cut(lab: Labo
 
         wait_until_idle(STACK, lab)
         page.set_viewport_size({"width": 1100, "height": 800})
-        STACK.wait_until(  # The page does not wait for a slow history.
+        until(
+            retrying(lambda: page.goto(f"{base}/resources/address") and "Last change" in page.inner_text("main")),
             "the page has the last change",
-            lambda: page.goto(f"{base}/resources/address") and "Last change" in page.inner_text("main"),
-            interval_s=1,
+            pause=1,
         )
         assert VIRTUAL_IP in page.inner_text("dl >> nth=0")
         check_look(page, tmp_path / "resource.png")
@@ -142,11 +139,11 @@ def test_an_empty_cluster_gets_a_web_service_that_survives_a_power_cut(lab: Labo
             page.goto(f"{base}/act/move?resource=web")
             return "stop" not in page.inner_text(".effects") and "not simulated" not in page.inner_text(".effects")
 
-        STACK.wait_until("the preview knows how long a stop takes", is_stop_measured, interval_s=3)
+        until(retrying(is_stop_measured), "the preview knows how long a stop takes", pause=3)
 
 
 @pytest.mark.soak
-def test_a_draft_the_doctor_and_a_restore(lab: Laboratory, tmp_path: Path) -> None:
+def test_a_draft_the_doctor_and_a_restore(lab: LiveLab, tmp_path: Path) -> None:
     with chromium.started() as browser:
         page = browser.new_page(viewport={"width": 1100, "height": 800}, java_script_enabled=False)
         page.set_default_timeout(PATIENCE_SECONDS * 1000)
@@ -167,7 +164,7 @@ def test_a_draft_the_doctor_and_a_restore(lab: Laboratory, tmp_path: Path) -> No
         follow(page, "button[value=rebase]")
         page.screenshot(path=tmp_path / "draft.png", full_page=True)
         commit(page)
-        STACK.wait_until("both resources run", lambda: len(STACK.running_resources(lab, "n1")) == 2)
+        until(retrying(lambda: len(STACK.running_resources(lab, "n1")) == 2), "both resources run")
         configuration = lab.run("n1", ["crm", "configure", "show"]).stdout
         assert "timeout=90s" in configuration and "n2: power" in configuration
 
@@ -182,7 +179,7 @@ def test_a_draft_the_doctor_and_a_restore(lab: Laboratory, tmp_path: Path) -> No
         page.goto(f"{base}/configuration/edit/op-options")
         submit(page, {"m.timeout": "45s"})
         commit(page)
-        STACK.wait_until("the history has it", lambda: "timeout=45s" in page.goto(f"{base}/history").text())
+        until(retrying(lambda: "timeout=45s" in page.goto(f"{base}/history").text()), "the history has it")
         page.screenshot(path=tmp_path / "history.png", full_page=True)
         follow(page, ".history button >> nth=0")
         commit(page)

@@ -9,16 +9,15 @@ from __future__ import annotations
 import dataclasses
 import re
 import subprocess
-from collections.abc import Callable
 
 import pytest
 
-from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
 from tests.machines.peer_stack import PeerStack
 from tests.reworded import COROSYNC, reword
-from tests.waiting import PATIENCE_SECONDS
-from tests.waiting import until as come_true
+from tests.waiting import PATIENCE_SECONDS, until
+
+from .live import SHORT_TOKEN_MS, LiveLab, plan_cluster
 
 pytestmark = pytest.mark.namespaces
 
@@ -36,11 +35,12 @@ ALONE = (
     ("corosync-cfgtool", "-s"),
     ("corosync-cfgtool", "-n"),
 )
+SUMMARIES = (("corosync-quorumtool", "-s"), ("corosync-cfgtool", "-sb"))
 NOT_RUNNING = (("corosync-quorumtool",), ("corosync-cfgtool", "-s"), ("corosync-cmapctl",))
 Answers = dict[tuple[str, ...], tuple[int, str, str]]
 
 
-def ask(lab: Laboratory, calls: tuple[tuple[str, ...], ...]) -> Answers:
+def ask(lab: LiveLab, calls: tuple[tuple[str, ...], ...]) -> Answers:
     answers = {}
     for argv in calls:
         process = lab.popen("n1", list(argv), stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
@@ -56,32 +56,32 @@ def normal(text: str) -> str:
     return text.replace("corosync_votequorum", "quorate").replace("transport knet", "transport heartbeat")
 
 
-def until(lab: Laboratory, holds: Callable[[Answers], bool]) -> None:
-    come_true(
-        lambda: holds(ask(lab, (("corosync-quorumtool", "-s"), ("corosync-cfgtool", "-sb")))),
-        lambda: ask(lab, WHOLE),
-        pause=0.5,
-    )
-
-
 def shown(stack: QuorateStack | PeerStack) -> list[Answers]:
     """Return the commands' output before anything runs, with three nodes, and with one node of three."""
-    plan = stack.plan(NODES)
+    plan = plan_cluster(stack, NODES, token_ms=SHORT_TOKEN_MS)
     boot = " ".join(plan.boot[0]) if isinstance(stack, QuorateStack) else "corosync -f"
     waiting = dataclasses.replace(
         plan, boot=(("sh", "-c", f"until [ -e /run/begin ]; do sleep 0.1; done; exec {boot}"),)
     )
-    with Laboratory(waiting) as lab:
-        lab.power_on()
-        answers = [ask(lab, NOT_RUNNING)]
-        for node in NODES:
-            lab.run(node, ["touch", "/run/begin"])
-        until(lab, lambda shown: _has_members(shown, 3) and _brief(shown) == "n33 n33")
-        answers.append(ask(lab, WHOLE))
-        for node in NODES[1:]:
-            lab.power_off(node)
-        until(lab, lambda shown: _has_members(shown, 1) and _brief(shown) == "n11 n11")
-        answers.append(ask(lab, ALONE))
+    lab = LiveLab(waiting)
+    lab.power_on()
+    answers = [ask(lab, NOT_RUNNING)]
+    for node in NODES:
+        lab.run(node, ["touch", "/run/begin"])
+    until(
+        lambda: _has_members(shown := ask(lab, SUMMARIES), 3) and _brief(shown) == "n33 n33",
+        lambda: ask(lab, WHOLE),
+        pause=0.5,
+    )
+    answers.append(ask(lab, WHOLE))
+    for node in NODES[1:]:
+        lab.power_off(node)
+    until(
+        lambda: _has_members(shown := ask(lab, SUMMARIES), 1) and _brief(shown) == "n11 n11",
+        lambda: ask(lab, WHOLE),
+        pause=0.5,
+    )
+    answers.append(ask(lab, ALONE))
     return answers
 
 

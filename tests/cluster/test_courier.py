@@ -6,16 +6,15 @@ import base64
 import bz2
 import io
 import tarfile
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.quorate import BIN
 from tests.waiting import until
 
+from .live import LiveLab, plan_cluster, retrying, start_cluster
 from .settling import wait_until_exited, wait_until_idle
 
 pytestmark = pytest.mark.namespaces
@@ -25,7 +24,7 @@ SECRETS = "/var/lib/quorate/secrets"
 
 
 class Live:
-    def __init__(self, lab: Laboratory, stack: QuorateStack) -> None:
+    def __init__(self, lab: LiveLab, stack: QuorateStack) -> None:
         self.lab = lab
         self.stack = stack
 
@@ -35,7 +34,7 @@ class Live:
 
     def ok(self, *argv: str, node: str = "n1", stdin: str | None = None) -> str:
         code, out, err = self.run(*argv, node=node, stdin=stdin)
-        assert code == 0, (argv, out, err, self.stack.logs(self.lab, node)[-3000:])
+        assert code == 0, (argv, out, err)
         return out
 
     def until_everybody_carries(self) -> None:
@@ -47,25 +46,21 @@ class Live:
             self.run("rm", "-rf", "/tmp/probe")
             return code == 0 and not missing.strip()
 
-        self.stack.wait_until("all couriers are in the group", all_there, timeout=60, interval_s=0.5)
+        until(retrying(all_there), "all couriers are in the group", pause=0.5)
 
 
 @pytest.fixture(scope="module")
-def live() -> Iterator[Live]:
+def live() -> Live:
     stack = QuorateStack()
-    if problem := stack.missing_prerequisite():
-        pytest.skip(problem)
-    with Laboratory(stack.plan(NODES)) as lab:
-        lab.power_on()
-        stack.wait_until_online(lab)
-        live = Live(lab, stack)
-        live.until_everybody_carries()
-        live.ok(
-            "crm",
-            "configure",
-            stdin="property stonith-enabled=false\nprimitive d ocf:heartbeat:Dummy params fake=x meta target-role=Stopped\n",
-        )
-        yield live
+    lab = start_cluster(plan_cluster(stack, NODES))
+    live = Live(lab, stack)
+    live.until_everybody_carries()
+    live.ok(
+        "crm",
+        "configure",
+        stdin="property stonith-enabled=false\nprimitive d ocf:heartbeat:Dummy params fake=x meta target-role=Stopped\n",
+    )
+    return live
 
 
 def test_a_secret_is_on_every_node_and_not_in_the_cib(live: Live) -> None:
@@ -82,7 +77,7 @@ def test_a_secret_is_on_every_node_and_not_in_the_cib(live: Live) -> None:
 def test_a_node_gets_the_secrets_that_were_set_while_it_was_offline(live: Live) -> None:
     live.ok("cibsecret", "set", "d", "password", "first")
     live.ok("crm", "cluster", "stop", "n3")
-    live.stack.wait_until("n3 has left", lambda: live.stack.online_nodes(live.lab, "n1") == {"n1", "n2"}, timeout=60)
+    until(retrying(lambda: live.stack.online_nodes(live.lab, "n1") == {"n1", "n2"}), "n3 has left")
     wait_until_exited(live.stack, live.lab, "n3")
     live.lab.power_off("n3")
     code, _, stderr = live.run("cibsecret", "set", "d", "password", "second")
@@ -95,20 +90,20 @@ def test_a_node_gets_the_secrets_that_were_set_while_it_was_offline(live: Live) 
         result = live.run("cat", f"{SECRETS}/d/password", f"{SECRETS}/d/other", node="n3")
         return result[0] == 0 and result[1] == "secondthird"
 
-    live.stack.wait_until("n3 has the new values", knows, timeout=30)
+    until(retrying(knows), "n3 has the new values")
     live.ok("cibsecret", "delete", "d", "other", node="n2")
     assert [live.run("ls", f"{SECRETS}/d/other", node=node)[0] for node in NODES] == [2, 2, 2]
 
 
 def test_a_service_starts_on_a_node_that_was_offline_when_its_secret_was_set(live: Live) -> None:
     live.ok("crm", "cluster", "stop", "n3")
-    live.stack.wait_until("n3 has left", lambda: live.stack.online_nodes(live.lab, "n1") == {"n1", "n2"}, timeout=60)
+    until(retrying(lambda: live.stack.online_nodes(live.lab, "n1") == {"n1", "n2"}), "n3 has left")
     wait_until_exited(live.stack, live.lab, "n3")
     live.lab.power_off("n3")
     live.ok("crm", "configure", stdin="primitive eager ocf:heartbeat:Dummy\nlocation home eager inf: n3\n")
     live.ok("cibsecret", "set", "eager", "fake", "fourth")
     live.lab.power_on("n3")
-    live.stack.wait_until("it runs on n3", lambda: "n3" in live.ok("crm_resource", "-r", "eager", "--locate"))
+    until(retrying(lambda: "n3" in live.ok("crm_resource", "-r", "eager", "--locate")), "it runs on n3")
     live.ok("crm_resource", "--wait")
     assert "Failed" not in live.ok("crm_mon", "-1")
     assert "is missing" not in live.stack.logs(live.lab, "n3")
@@ -142,7 +137,7 @@ def test_a_monitoring_user_gets_ok_only_from_a_node_that_answers(live: Live) -> 
     live.ok("sh", "-c", "groupadd -f haclient && useradd -G haclient monitor")
     peer = "n3" if live.ok("crmadmin", "-D", "-q").strip() == "n2" else "n2"
     ask = ("runuser", "-u", "monitor", "--", f"{BIN}/crmadmin", "-S", peer)
-    live.stack.wait_until("the user gets ok", lambda: live.run(*ask)[1].endswith(": ok\n"))
+    until(retrying(lambda: live.run(*ask)[1].endswith(": ok\n")), "the user gets ok")
     assert live.ok("stat", "-c", "%a %G", "/run/quorate/ping.sock").split() == ["660", "haclient"]
     status_file = Path(f"/proc/{live.lab.pids(peer, 'quorate-courier')[0]}/status")
     live.lab.pause(peer)
@@ -152,4 +147,4 @@ def test_a_monitoring_user_gets_ok_only_from_a_node_that_answers(live: Live) -> 
     finally:
         live.lab.resume(peer)
     assert code in (102, 124) and not out
-    live.stack.wait_until("the user gets ok again", lambda: live.run(*ask)[1].endswith(": ok\n"))
+    until(retrying(lambda: live.run(*ask)[1].endswith(": ok\n")), "the user gets ok again")

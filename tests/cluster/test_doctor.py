@@ -2,19 +2,17 @@
 
 from __future__ import annotations
 
-import dataclasses
 import json
-from collections.abc import Iterator
 
 import msgspec
 import pytest
 
-from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack, web_server_files
 from quorate.lab.stacks.configuration import web_group_configuration
 from tests.messages import has_message
-from tests.waiting import PATIENCE_SECONDS
+from tests.waiting import PATIENCE_SECONDS, until
 
+from .live import SHORT_TOKEN_MS, LiveLab, plan_cluster, retrying, start_cluster
 from .settling import wait_until_exited, wait_until_recovered
 
 pytestmark = pytest.mark.namespaces
@@ -24,7 +22,7 @@ CONFIG = "/etc/quorate/quorate.toml"
 
 
 class Live:
-    def __init__(self, lab: Laboratory, stack: QuorateStack) -> None:
+    def __init__(self, lab: LiveLab, stack: QuorateStack) -> None:
         self.lab = lab
         self.stack = stack
         self.said = ""
@@ -44,37 +42,26 @@ class Live:
         self.lab.run("n1", ["crm_attribute", "-t", "crm_config", "-n", "stonith-enabled", "-v", "false"])
         self.stack.wait_until_online(self.lab)
 
-    def until(self, code: int, *findings: str) -> None:
+    def await_findings(self, code: int, *findings: str) -> None:
         """Wait for exactly these findings. Links, peer RPC services and histories take a moment to report."""
         has_cgroups = " cgroup2 " in self.lab.run("n1", ["cat", "/proc/mounts"]).stdout  # A chroot has none.
         wanted = (code, set(findings)) if has_cgroups else (max(code, 1), {*findings, "no-service-groups"})
-        try:
-            self.stack.wait_until(
-                f"the doctor says {wanted}", lambda: self.doctor() == wanted, timeout=90, interval_s=1
-            )
-        except Exception as error:
-            raise AssertionError(f"{error}\n{self.said}\n{self.stack.logs(self.lab, 'n1')[-3000:]}") from error
+        until(retrying(lambda: self.doctor() == wanted), lambda: (wanted, self.said), pause=1)
 
 
 @pytest.fixture(scope="module")
-def live() -> Iterator[Live]:
+def live() -> Live:
     stack = QuorateStack()
-    if problem := stack.missing_prerequisite():
-        pytest.skip(problem)
-    plan = stack.plan(NODES, two_node=True, files=web_server_files())
-    text, mode = plan.files[CONFIG]
-    files = {**plan.files, CONFIG: (text.replace("wait_for_all = false", "wait_for_all = true"), mode)}
-    with Laboratory(dataclasses.replace(plan, files=files)) as lab:
-        lab.power_on()
-        stack.wait_until_online(lab)
-        yield Live(lab, stack)
+    plan = plan_cluster(stack, NODES, files=web_server_files(), token_ms=SHORT_TOKEN_MS)
+    lab = start_cluster(plan)
+    return Live(lab, stack)
 
 
 def test_a_sound_cluster_is_told_so_and_what_is_taken_away_is_found(live: Live) -> None:
     lab = live.lab
     warning = "not-safe-yet: Not safe yet: No fence device is configured"
-    live.stack.wait_until("the log warns", lambda: warning in live.stack.logs(lab, "n1"))
-    live.until(2, "no-fencing")
+    until(lambda: warning in live.stack.logs(lab, "n1"), "the log warns")
+    live.await_findings(2, "no-fencing")
     health = lab.run("n1", ["crm", "cluster", "health"], check=False, timeout=PATIENCE_SECONDS)
     assert health.returncode == 1 and "BAD  safety" in health.stdout and "No fence device" in health.stdout
 
@@ -83,24 +70,23 @@ def test_a_sound_cluster_is_told_so_and_what_is_taken_away_is_found(live: Live) 
     properties = configuration.properties | {"priority-fencing-delay": "60s"}
     live.stack.configure(lab, "n1", msgspec.structs.replace(configuration, properties=properties))
     live.stack.wait_until_running(lab, "n1", ["power", "address", "server"])
-    live.until(1, "fencing-untested", "address-stays", "token-short")
+    live.await_findings(1, "fencing-untested", "address-stays", "token-short")
     for target, other in (("n1", "n2"), ("n2", "n1")):  # as the doctor advises
+        lab.expect_fencing(target)
         lab.run(other, ["stonith_admin", "--reboot", target], timeout=90)
         wait_until_recovered(live.stack, lab, NODES, ["power", "address", "server"])
-    live.until(0, "address-stays", "token-short")  # This is only advice.
+    live.await_findings(0, "address-stays", "token-short")  # This is only advice.
     health = lab.run("n1", ["crm", "cluster", "health"], check=False, timeout=PATIENCE_SECONDS)
     assert "ok   safety" in health.stdout, health.stdout
 
     lab.cut("n2", "net1")
-    live.stack.wait_until(
-        "the cut path is told", lambda: live.doctor()[1] & {"path-down", "cause-no-answer"}, timeout=60, interval_s=1
-    )
+    until(retrying(lambda: live.doctor()[1] & {"path-down", "cause-no-answer"}), "the cut path is told", pause=1)
     assert live.doctor()[0] == 1
     lab.heal("n2")
-    live.until(0, "address-stays", "token-short")
+    live.await_findings(0, "address-stays", "token-short")
 
     lab.run("n1", ["crm_attribute", "-t", "crm_config", "-n", "stonith-enabled", "-v", "false"])
-    live.until(2, "fencing-disabled", "address-stays", "token-short")
+    live.await_findings(2, "fencing-disabled", "address-stays", "token-short")
 
 
 def test_a_wrong_key_is_reported_with_the_remedy(live: Live) -> None:
@@ -112,7 +98,7 @@ def test_a_wrong_key_is_reported_with_the_remedy(live: Live) -> None:
     lab.run("n2", ["quorate", "keygen"])
     lab.power_off("n2")
     lab.power_on("n2")
-    live.stack.wait_until("the key is told", lambda: "wire-wrong-key" in live.doctor()[1], timeout=90, interval_s=1)
+    until(retrying(lambda: "wire-wrong-key" in live.doctor()[1]), "the key is told", pause=1)
     (remedy,) = {
         finding["remedy"] for finding in json.loads(live.said)["findings"] if finding["code"] == "wire-wrong-key"
     }
@@ -121,7 +107,7 @@ def test_a_wrong_key_is_reported_with_the_remedy(live: Live) -> None:
     lab.power_off("n2")
     lab.power_on("n2")
     live.stack.wait_until_online(lab)
-    live.stack.wait_until("it is over", lambda: "wire-wrong-key" not in live.doctor()[1], timeout=150, interval_s=2)
+    until(retrying(lambda: "wire-wrong-key" not in live.doctor()[1]), "it is over", seconds=150, pause=2)
 
 
 def test_a_stopped_node_checks_its_stored_configuration(live: Live) -> None:

@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import json
 import signal
-from collections.abc import Iterator
 
 import pytest
 
-from quorate.lab import Laboratory
-from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, web_server_files
+from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configuration
 from tests.waiting import until
 
+from .live import LiveLab, plan_web_cluster
 from .settling import wait_until_recovered
 
 pytestmark = pytest.mark.namespaces
@@ -32,9 +31,7 @@ DEFECTS = (  # (command that breaks the standby node, command that fixes it, exp
 class Site:
     def __init__(self) -> None:
         self.stack = QuorateStack()
-        if problem := self.stack.missing_prerequisite():
-            pytest.skip(problem)
-        self.lab = Laboratory(self.stack.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files()))
+        self.lab = LiveLab(plan_web_cluster(self.stack, NODES, two_node=False))
         self.lab.power_on()
         for name in NODES:  # Debian's package enables the unit on every machine
             self.lab.run(name, ["rm", "-f", "/etc/systemd/system/multi-user.target.wants/nginx.service"])
@@ -59,12 +56,8 @@ class Site:
 
 
 @pytest.fixture(scope="module")
-def site() -> Iterator[Site]:
-    site = Site()
-    try:
-        yield site
-    finally:
-        site.lab.close()
+def site() -> Site:
+    return Site()
 
 
 def test_identical_nodes_have_no_findings(site: Site) -> None:

@@ -5,13 +5,13 @@ The cluster has one node and stock agents, and never rechecks by itself (`cluste
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 import pytest
 from lxml import etree
 
-from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
+from tests.waiting import until
+
+from .live import LiveLab, plan_cluster, retrying, start_cluster
 
 pytestmark = pytest.mark.namespaces
 
@@ -30,35 +30,29 @@ clone copies copy
 
 
 @pytest.fixture(scope="module")
-def lab() -> Iterator[Laboratory]:
+def lab() -> LiveLab:
     stack = QuorateStack()
-    if problem := stack.missing_prerequisite():
-        pytest.skip(problem)
-    with Laboratory(stack.plan([NODE])) as lab:
-        lab.power_on()
-        stack.wait_until_online(lab)
-        lab.run(NODE, ["crm", "-w", "configure", "load", "replace", "-"], input=CONFIGURATION)
-        stack.wait_until_running(lab, NODE, ["expires", "blocked", "member1", "member2", "copy"])
-        yield lab
+    lab = start_cluster(plan_cluster(stack, [NODE]))
+    lab.run(NODE, ["crm", "-w", "configure", "load", "replace", "-"], input=CONFIGURATION)
+    stack.wait_until_running(lab, NODE, ["expires", "blocked", "member1", "member2", "copy"])
+    return lab
 
 
-def break_down(lab: Laboratory, name: str) -> None:
+def break_down(lab: LiveLab, name: str) -> None:
     """Make the service fail, and wait until the cluster has noticed."""
     lab.run(NODE, ["rm", STATE.format(name)])
-    QuorateStack().wait_until(
-        f"a failure of {name}", lambda: f"fail-count-{name}" in lab.run(NODE, ["cibadmin", "-Q"]).stdout, timeout=60
-    )
+    until(retrying(lambda: f"fail-count-{name}" in lab.run(NODE, ["cibadmin", "-Q"]).stdout), f"a failure of {name}")
 
 
-def runs(lab: Laboratory, name: str) -> bool:
+def runs(lab: LiveLab, name: str) -> bool:
     return lab.run(NODE, ["test", "-e", STATE.format(name)], check=False).returncode == 0
 
 
-def settled(lab: Laboratory) -> None:
+def settled(lab: LiveLab) -> None:
     lab.run(NODE, ["crm_resource", "--wait", "--timeout", "60"], timeout=90)
 
 
-def started_at(lab: Laboratory, name: str) -> int:
+def started_at(lab: LiveLab, name: str) -> int:
     status = etree.fromstring(lab.run(NODE, ["cibadmin", "-Q", "-o", "status"]).stdout.encode())
     (start,) = status.iterfind(f".//lrm_resource[@id='{name}']/*[@operation='start']")
     return int(start.get("last-rc-change", ""))
@@ -73,32 +67,32 @@ def started_at(lab: Laboratory, name: str) -> int:
         ("copy", "copies", "cleanup"),
     ],
 )
-def test_what_on_fail_block_holds_back_is_freed_by_hand(lab: Laboratory, name: str, asked: str, how: str) -> None:
+def test_what_on_fail_block_holds_back_is_freed_by_hand(lab: LiveLab, name: str, asked: str, how: str) -> None:
     break_down(lab, name)
     settled(lab)
     assert not runs(lab, name)
     lab.run(NODE, ["crm", "resource", how, asked])
-    QuorateStack().wait_until(f"{name} running again", lambda: runs(lab, name), timeout=60)
+    until(retrying(lambda: runs(lab, name)), f"{name} running again")
     settled(lab)
     assert runs(lab, name) and "(blocked)" not in lab.run(NODE, ["crm_mon", "-1"]).stdout
 
 
-def test_a_service_is_back_when_its_failure_expires(lab: Laboratory) -> None:
+def test_a_service_is_back_when_its_failure_expires(lab: LiveLab) -> None:
     break_down(lab, "expires")
     status = etree.fromstring(lab.run(NODE, ["cibadmin", "-Q", "-o", "status"]).stdout.encode())
     (failed,) = status.xpath(".//nvpair[starts-with(@name, 'last-failure-expires')]/@value")
-    QuorateStack().wait_until("the service running again", lambda: runs(lab, "expires"), timeout=90)
+    until(retrying(lambda: runs(lab, "expires")), "the service running again")
     settled(lab)
     assert started_at(lab, "expires") > int(failed) + 12
 
 
-def test_a_service_restarts_when_its_ban_expires(lab: Laboratory) -> None:
+def test_a_service_restarts_when_its_ban_expires(lab: LiveLab) -> None:
     lab.run(NODE, ["crm_resource", "--ban", "-r", "expires", "-N", NODE, "--lifetime", "PT12S"])
-    QuorateStack().wait_until("the service stopped", lambda: not runs(lab, "expires"), timeout=60)
-    QuorateStack().wait_until("the service running again", lambda: runs(lab, "expires"), timeout=90)
+    until(retrying(lambda: not runs(lab, "expires")), "the service stopped")
+    until(retrying(lambda: runs(lab, "expires")), "the service running again")
 
 
-def test_a_group_is_stopped_whole_whatever_its_members_were_told(lab: Laboratory) -> None:
+def test_a_group_is_stopped_whole_whatever_its_members_were_told(lab: LiveLab) -> None:
     for words in (["stop", "member1"], ["start", "member1"], ["stop", "web"]):
         lab.run(NODE, ["crm", "-w", "resource", *words])
     settled(lab)

@@ -10,16 +10,17 @@ import contextlib
 import os
 import signal
 import time
-from collections.abc import Iterator
 
 import pytest
 
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP
 from quorate.lab.stacks.configuration import WEB_RESOURCES
+from tests.waiting import until
 
+from .live import SHORT_TOKEN_MS
 from .settling import wait_until_idle
-from .web_cluster import ENGINES, NODES, Cluster, explained, faults_of_takeover, movements
+from .web_cluster import ENGINES, NODES, Cluster, faults_of_takeover, movements
 
 pytestmark = pytest.mark.namespaces
 
@@ -28,28 +29,11 @@ ROUNDS = int(os.environ.get("QUORATE_SOAK_ROUNDS", "1"))
 MANAGER_ENDS_A_MINUTE = 5
 
 rounds = pytest.mark.parametrize("number", range(1, ROUNDS + 1))
-_current: list[Cluster] = []
 
 
 @pytest.fixture(scope="module", params=ENGINES)
-def engine(request: pytest.FixtureRequest) -> Iterator[str]:
-    yield request.param
-    while _current:
-        _current.pop().lab.close()
-
-
-@pytest.fixture
-def cluster(engine: str) -> Iterator[Cluster]:
-    """Share one cluster among all tests of an engine, and replace it after a failed test."""
-    if not _current:
-        _current.append(Cluster(engine))
-    cluster = _current[0]
-    yield cluster
-    holders = cluster.lab.overlapping_holdings(VIRTUAL_IP)
-    if cluster.has_failed or holders:
-        _current.clear()
-        cluster.lab.close()
-    assert holders == []
+def cluster(request: pytest.FixtureRequest) -> Cluster:
+    return Cluster(request.param, token_ms=SHORT_TOKEN_MS)
 
 
 def resume(pids: list[int]) -> None:
@@ -60,110 +44,100 @@ def resume(pids: list[int]) -> None:
 
 @rounds
 def test_the_active_node_is_killed(cluster: Cluster, number: int) -> None:
-    with explained(cluster):
-        victim = cluster.settle()
-        fault_at = boottime_ns()
-        cluster.lab.power_off(victim)
-        assert faults_of_takeover(cluster, victim, fault_at) == []
+    victim = cluster.settle()
+    fault_at = boottime_ns()
+    cluster.lab.power_off(victim)
+    assert faults_of_takeover(cluster, victim, fault_at) == []
 
 
 @rounds
 def test_the_manager_is_killed_and_services_are_adopted(cluster: Cluster, number: int) -> None:
-    with explained(cluster):
-        serving = cluster.settle()
-        server = cluster.lab.pids(serving, "nginx: master")
-        fault_at = boottime_ns()
-        killed = cluster.lab.signal(serving, signal.SIGKILL, *cluster.stack.manager_patterns)
-        cluster.stack.wait_until(
-            "a new manager", lambda: set(cluster.lab.pids(serving, *cluster.stack.manager_patterns)) - set(killed)
-        )
-        time.sleep(2)
-        wait_until_idle(cluster.stack, cluster.lab)
-        cluster.stack.wait_until_running(cluster.lab, serving, ["power", *WEB_RESOURCES])
-        assert movements(cluster, serving, fault_at) == []
-        assert cluster.lab.pids(serving, "nginx: master") == server
-        # More frequent crashes are a fault of their own, and the supervisor would give up on the node.
-        if ROUNDS > MANAGER_ENDS_A_MINUTE:
-            time.sleep(max(0.0, 62 / MANAGER_ENDS_A_MINUTE - (boottime_ns() - fault_at) / 1e9))
+    serving = cluster.settle()
+    server = cluster.lab.pids(serving, "nginx: master")
+    fault_at = boottime_ns()
+    killed = cluster.lab.signal(serving, signal.SIGKILL, *cluster.stack.manager_patterns)
+    until(lambda: set(cluster.lab.pids(serving, *cluster.stack.manager_patterns)) - set(killed), "a new manager")
+    time.sleep(2)
+    wait_until_idle(cluster.stack, cluster.lab)
+    cluster.stack.wait_until_running(cluster.lab, serving, ["power", *WEB_RESOURCES])
+    assert movements(cluster, serving, fault_at) == []
+    assert cluster.lab.pids(serving, "nginx: master") == server
+    # More frequent crashes are a fault of their own, and the supervisor would give up on the node.
+    if ROUNDS > MANAGER_ENDS_A_MINUTE:
+        time.sleep(max(0.0, 62 / MANAGER_ENDS_A_MINUTE - (boottime_ns() - fault_at) / 1e9))
 
 
 @rounds
 def test_every_link_of_the_active_node_is_cut_and_healed(cluster: Cluster, number: int) -> None:
-    with explained(cluster):
-        victim = cluster.settle()
-        fault_at = boottime_ns()
-        cluster.cut_cables()
-        cluster.lab.cut(victim)
-        assert faults_of_takeover(cluster, victim, fault_at) == []
-        assert not cluster.lab.is_on(victim)
-        served_by = cluster.lab.await_answer(boottime_ns(), 10).answer
-        healed = boottime_ns()
-        assert cluster.settle() == served_by  # the node rejoins without a failback
-        assert movements(cluster, str(served_by), healed) == []
+    victim = cluster.settle()
+    fault_at = boottime_ns()
+    cluster.cut_cables()
+    cluster.lab.expect_fencing(victim)
+    cluster.lab.cut(victim)
+    assert faults_of_takeover(cluster, victim, fault_at) == []
+    assert not cluster.lab.is_on(victim)
+    served_by = cluster.lab.await_answer(boottime_ns(), 10).answer
+    healed = boottime_ns()
+    assert cluster.settle() == served_by  # the node rejoins without a failback
+    assert movements(cluster, str(served_by), healed) == []
 
 
 @rounds
 def test_one_of_two_links_and_then_the_serial_line_are_cut(cluster: Cluster, number: int) -> None:
-    with explained(cluster):
-        serving = cluster.settle()
-        fault_at = boottime_ns()
-        cluster.lab.cut(serving, "net1")
-        time.sleep(2)
-        cluster.cut_cables()
-        time.sleep(2)
-        assert movements(cluster, serving, fault_at) == []
-        assert cluster.stack.online_nodes(cluster.lab, serving) == set(NODES)
-        cluster.settle()
-        assert movements(cluster, serving, fault_at) == []
+    serving = cluster.settle()
+    fault_at = boottime_ns()
+    cluster.lab.cut(serving, "net1")
+    time.sleep(2)
+    cluster.cut_cables()
+    time.sleep(2)
+    assert movements(cluster, serving, fault_at) == []
+    assert cluster.stack.online_nodes(cluster.lab, serving) == set(NODES)
+    cluster.settle()
+    assert movements(cluster, serving, fault_at) == []
 
 
 @rounds
 def test_the_manager_is_stopped_for_a_while_within_its_grace(cluster: Cluster, number: int) -> None:
-    with explained(cluster):
-        serving = cluster.settle()
-        fault_at = boottime_ns()
-        stopped = cluster.lab.signal(serving, signal.SIGSTOP, *cluster.stack.manager_patterns)
-        time.sleep(5)
-        resume(stopped)
-        time.sleep(1.5)
-        cluster.stack.wait_until_online(cluster.lab)
-        assert movements(cluster, serving, fault_at) == []
+    serving = cluster.settle()
+    fault_at = boottime_ns()
+    stopped = cluster.lab.signal(serving, signal.SIGSTOP, *cluster.stack.manager_patterns)
+    time.sleep(5)
+    resume(stopped)
+    time.sleep(1.5)
+    cluster.stack.wait_until_online(cluster.lab)
+    assert movements(cluster, serving, fault_at) == []
 
 
 @rounds
 def test_a_node_whose_engine_is_frozen_is_fenced(cluster: Cluster, number: int) -> None:
-    with explained(cluster):
-        victim = cluster.settle()
-        fault_at = boottime_ns()
-        cluster.lab.signal(victim, signal.SIGSTOP, *cluster.stack.engine_patterns)
-        assert faults_of_takeover(cluster, victim, fault_at) == []
+    victim = cluster.settle()
+    fault_at = boottime_ns()
+    cluster.lab.expect_fencing(victim)
+    cluster.lab.signal(victim, signal.SIGSTOP, *cluster.stack.engine_patterns)
+    assert faults_of_takeover(cluster, victim, fault_at) == []
 
 
 @rounds
 def test_an_engine_that_wakes_accuses_no_one(cluster: Cluster, number: int) -> None:
     """The fence device fails, so the node lives to wake up. Nothing has failed over meanwhile."""
-    with explained(cluster):
-        sleeper = cluster.settle()
-        fault_at = boottime_ns()
-        cluster.lab.set_fence_device_mode("fail", sleeper)
-        stopped = cluster.lab.signal(sleeper, signal.SIGSTOP, *cluster.stack.engine_patterns)
-        time.sleep(5)
-        assert [
-            h
-            for node in NODES
-            if node != sleeper
-            for h in cluster.lab.address_holdings(VIRTUAL_IP)[node]
-            if h.end is None
-        ] == []
-        resume(stopped)
-        time.sleep(2)
-        orders = cluster.orders_since(fault_at)
-        assert {plug for _, plug in orders} <= {sleeper}
-        assert sleeper not in {by for by, _ in orders}
-        # The pending fencing runs once the device works, or the operator has confirmed it. Either way the service
-        # continues.
-        cluster.settle()
-        assert {plug for _, plug in cluster.orders_since(fault_at)} <= {sleeper}
+    sleeper = cluster.settle()
+    fault_at = boottime_ns()
+    cluster.lab.set_fence_device_mode("fail", sleeper)
+    cluster.lab.expect_fencing(sleeper)
+    stopped = cluster.lab.signal(sleeper, signal.SIGSTOP, *cluster.stack.engine_patterns)
+    time.sleep(5)
+    assert [
+        h for node in NODES if node != sleeper for h in cluster.lab.address_holdings(VIRTUAL_IP)[node] if h.end is None
+    ] == []
+    resume(stopped)
+    time.sleep(2)
+    orders = cluster.lab.orders_since(fault_at)
+    assert {plug for _, plug in orders} <= {sleeper}
+    assert sleeper not in {by for by, _ in orders}
+    # The pending fencing runs once the device works, or the operator has confirmed it. Either way the service
+    # continues.
+    cluster.settle()
+    assert {plug for _, plug in cluster.lab.orders_since(fault_at)} <= {sleeper}
 
 
 @rounds
@@ -172,14 +146,14 @@ def test_the_group_layer_is_killed(cluster: Cluster, where: str, number: int) ->
     """Kill the engine's process or Corosync. The service must recover, only the affected nodes may be fenced, and no
     two nodes may hold the address.
     """
-    with explained(cluster):
-        serving = cluster.settle()
-        dc = cluster.dc()
-        other = serving if serving != dc else next(node for node in NODES if node != dc)
-        killed = {"dc": [dc], "other": [other], "all": [*NODES]}[where]
-        fault_at = boottime_ns()
-        for node in killed:
-            assert cluster.lab.signal(node, signal.SIGKILL, *cluster.stack.engine_patterns)
-        time.sleep(2)
-        cluster.settle()
-        assert {plug for _, plug in cluster.orders_since(fault_at)} <= set(killed)
+    serving = cluster.settle()
+    dc = cluster.lab.dc()
+    other = serving if serving != dc else next(node for node in NODES if node != dc)
+    killed = {"dc": [dc], "other": [other], "all": [*NODES]}[where]
+    fault_at = boottime_ns()
+    for node in killed:
+        cluster.lab.expect_fencing(node)
+        assert cluster.lab.signal(node, signal.SIGKILL, *cluster.stack.engine_patterns)
+    time.sleep(2)
+    cluster.settle()
+    assert {plug for _, plug in cluster.lab.orders_since(fault_at)} <= set(killed)

@@ -9,9 +9,11 @@ import time
 
 import pytest
 
-from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import QuorateStack
+from tests.waiting import until
+
+from .live import LiveLab, plan_cluster
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.soak]
 
@@ -71,10 +73,11 @@ class Pair:
         self.connect(self.devices)
         self.stack.wait_until_settled(lab, NODES, ["db"])
         self.disconnect(broken)
+        lab.expect_fencing(*NODES)
         split_at = boottime_ns()
 
         def events(kind):
-            return [event for event in lab.events() if event["event"] == kind and event["t"] >= split_at]
+            return lab.events_since(kind, split_at)
 
         if one_way:
             sender, seconds = one_way
@@ -84,7 +87,7 @@ class Pair:
         if remedy:
             time.sleep(after_s)
             remedy()
-        self.stack.wait_until("one node is off", lambda: events("switch-confirmed"), timeout=PATIENCE_S)
+        until(lambda: events("switch-confirmed"), "one node is off", seconds=PATIENCE_S)
         orders = [(event["by"], round((event["t"] - split_at) / 1e9, 1)) for event in events("switch-order")]
         print(f"split with a device of {self.device_s} s, {title}: commands {orders}")
         assert len({sender for sender, _ in orders}) == 1, orders
@@ -111,13 +114,13 @@ class Pair:
 @pytest.mark.parametrize("token_ms", [1_000, 6_500])
 def test_one_node_survives_each_split(device_s, level_counts, delay, token_ms):
     stack = QuorateStack()
-    plan = stack.plan(NODES, heartbeat_networks=("net1",), two_node=True, token_ms=token_ms)
-    with Laboratory(dataclasses.replace(plan, switch_delay_s=device_s)) as lab:
-        pair = Pair(lab, stack, device_s, level_counts, delay)
-        pair.split("all devices work")
-        for node in NODES:
-            pair.split(f"the packets of {node} are lost first", one_way=(node, 0.8 * token_ms / 1_000))
-        pair.split("only the last level works", [name for names in pair.levels.values() for name in names[:-1]])
-        for seconds in (3.5, 14):
-            pair.split(f"all fail for {seconds} s", pair.devices, seconds, lambda: pair.connect(pair.devices))
-        pair.split("both nodes repair a device", pair.devices, 8, pair.repair_both)
+    plan = plan_cluster(stack, NODES, heartbeat_networks=("net1",), token_ms=token_ms)
+    lab = LiveLab(dataclasses.replace(plan, switch_delay_s=device_s))
+    pair = Pair(lab, stack, device_s, level_counts, delay)
+    pair.split("all devices work")
+    for node in NODES:
+        pair.split(f"the packets of {node} are lost first", one_way=(node, 0.8 * token_ms / 1_000))
+    pair.split("only the last level works", [name for names in pair.levels.values() for name in names[:-1]])
+    for seconds in (3.5, 14):
+        pair.split(f"all fail for {seconds} s", pair.devices, seconds, lambda: pair.connect(pair.devices))
+    pair.split("both nodes repair a device", pair.devices, 8, pair.repair_both)

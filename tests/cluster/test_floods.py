@@ -14,8 +14,9 @@ import pytest
 
 from quorate.lab.stacks.quorate import BIN
 from quorate.model.alerts import answers
-from tests.waiting import punctual
+from tests.waiting import punctual, until
 
+from .live import SHORT_TOKEN_MS, retrying
 from .people import PeopleCluster
 
 pytestmark = pytest.mark.namespaces
@@ -57,9 +58,6 @@ open("/tmp/large.xml", "w").write(f"<cib><configuration>{sections}</configuratio
 
 
 class Live(PeopleCluster):
-    def ok(self, *argv: str) -> str:
-        return self.lab.run("n1", argv, timeout=120).stdout.strip()
-
     def status(self, *words: str) -> str:
         """Return the HTTP status, or 000 if there is no answer."""
         return self.lab.run(
@@ -97,13 +95,12 @@ class Live(PeopleCluster):
 
 
 @pytest.fixture(scope="module")
-def live() -> Iterator[Live]:
-    live = Live(("n1", "n2"))
-    with live.lab:
-        live.restrict(on=True)
-        live.ok("sh", "-c", "printf '[console]\\nlisten = \"127.0.0.1:7480\"\\n' >>/etc/quorate/quorate.toml")
-        live.link()
-        yield live
+def live() -> Live:
+    live = Live(("n1", "n2"), token_ms=SHORT_TOKEN_MS)
+    live.restrict(on=True)
+    live.ok("sh", "-c", "printf '[console]\\nlisten = \"127.0.0.1:7480\"\\n' >>/etc/quorate/quorate.toml")
+    live.link()
+    return live
 
 
 def test_only_what_the_cluster_has_signed_is_shown(live: Live) -> None:
@@ -125,12 +122,7 @@ def test_a_large_upload_by_a_reader_blocks_nobody_else(live: Live) -> None:
         return "Authorization: Bearer " + live.ok(QUORATE, "token", "create", user, "--user", user, "--scope", scope)
 
     reader, root = token("rita", "configure"), token("root", "operate")
-    live.stack.wait_until(
-        "the tokens are known",
-        lambda: live.status("-H", root, f"{CONSOLE}/api/v1/status") == "200",
-        timeout=30,
-        interval_s=0.2,
-    )
+    until(retrying(lambda: live.status("-H", root, f"{CONSOLE}/api/v1/status") == "200"), "the tokens are known")
     live.ok("python3", "-c", LARGE)
     stage = [
         "curl",
@@ -156,9 +148,7 @@ def test_a_large_upload_by_a_reader_blocks_nobody_else(live: Live) -> None:
                 os.kill(pid, signal.SIGKILL)
         for process in staging:
             process.wait()
-    live.stack.wait_until(
-        "its work is given up", lambda: len(live.lab.pids("n1", "quorate-console")) == 2, timeout=15, interval_s=0.2
-    )
+    until(lambda: len(live.lab.pids("n1", "quorate-console")) == 2, "its work is given up")
 
 
 def test_unauthenticated_fragments_neither_fill_memory_nor_block_large_messages(live: Live) -> None:
@@ -171,7 +161,7 @@ def test_unauthenticated_fragments_neither_fill_memory_nor_block_large_messages(
         for number in range(5):
             text = f"{number}" + "x" * 100_000  # as much as a command line may hold
             assert live.changes(text)
-            live.stack.wait_until("n2 has it", partial(live.knows, "n2", text), timeout=30, interval_s=0.2)
+            until(retrying(partial(live.knows, "n2", text)), "n2 has it")
         assert locked() < before + 12
     assert live.stack.online_nodes(live.lab, "n1") == {"n1", "n2"}
 
@@ -183,12 +173,7 @@ def test_unprivileged_users_do_not_lock_root_out_of_the_console(live: Live) -> N
     # A curl that waits for the CPU between connecting and sending is as silent as a stranger, and is evicted like one.
     with live.stranger(MANY_QUESTIONS, MANY_CONNECTIONS), punctual():
         followed = live.lab.popen("n1", stream)
-        live.stack.wait_until(
-            "strangers are sent away",
-            lambda: live.status(f"{CONSOLE}/enter?code=x") == "429",
-            timeout=30,
-            interval_s=0.1,
-        )
+        until(retrying(lambda: live.status(f"{CONSOLE}/enter?code=x") == "429"), "strangers are sent away")
         assert live.status(second) == "200", "a fresh link"
         assert live.status("-b", COOKIES, f"{CONSOLE}/") == "200", "a session"
         assert live.enter(second) == "303"

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator
 
 import pytest
 
 from quorate.lab.stacks.quorate import BIN
+from tests.waiting import until
 
-from .daily_cluster import PATIENCE, SETTINGS, Daily, told
+from .daily_cluster import SETTINGS, Daily
+from .live import SHORT_TOKEN_MS, retrying
 
 pytestmark = pytest.mark.namespaces
 
@@ -25,33 +26,27 @@ time.time_ns = lambda: _time_ns() - _years * 10**9
 
 
 @pytest.fixture(scope="module")
-def four() -> Iterator[Daily]:
-    daily = Daily(nodes=NODES)
-    with daily.lab:
-        yield daily
+def four() -> Daily:
+    return Daily(nodes=NODES, token_ms=SHORT_TOKEN_MS)
 
 
 def test_stopping_two_of_four_nodes_needs_force(four: Daily) -> None:
-    with told(four):
-        four.begin()
-        refused = four.lab.run("n1", ["crm", "cluster", "stop", "n3", "n4"], check=False)
-        assert refused.returncode and "quorum" in refused.stderr and "--force" in refused.stderr, refused
-        assert four.stack.online_nodes(four.lab, "n1") == set(NODES)
+    four.begin()
+    refused = four.lab.run("n1", ["crm", "cluster", "stop", "n3", "n4"], check=False)
+    assert refused.returncode and "quorum" in refused.stderr and "--force" in refused.stderr, refused
+    assert four.stack.online_nodes(four.lab, "n1") == set(NODES)
 
 
 def test_a_node_whose_clock_is_years_behind_causes_no_fencing(four: Daily) -> None:
-    with told(four):
-        four.begin()
-        four.until("n2 serves", lambda: four.holders() == ["n2"])
-        four.stop("n4")
-        four.run("sh", "-e", "-c", "rm -rf /var/lib/quorate; cat >/etc/sitecustomize.py", node="n4", stdin=BEHIND)
-        run = (
-            f"PYTHONPATH=/etc exec {BIN}/python -Pm quorate.command run --config {SETTINGS} >>/var/log/boot-0.log 2>&1"
-        )
-        four.lab.run("n4", ["sh", "-c", f"setsid sh -c '{run}' </dev/null >/dev/null 2>&1 &"])
-        four.until("n4 is up", lambda: four.lab.run("n4", ["crm_mon", "-1"]).stdout, timeout=PATIENCE)
-        time.sleep(PATIENT_S)
-        assert four.holders() == ["n2"] and four.fenced() == []
-        assert four.stack.online_nodes(four.lab, "n1") == set(NODES)
-        years = [int(four.stack.logs(four.lab, node).splitlines()[-1][:4]) for node in ("n1", "n4")]
-        assert years[0] - years[1] >= 4, years  # the clock really is behind
+    four.begin()
+    until(retrying(lambda: four.holders() == ["n2"]), "n2 serves")
+    four.stop("n4")
+    four.run("sh", "-e", "-c", "rm -rf /var/lib/quorate; cat >/etc/sitecustomize.py", node="n4", stdin=BEHIND)
+    run = f"PYTHONPATH=/etc exec {BIN}/python -Pm quorate.command run --config {SETTINGS} >>/var/log/boot-0.log 2>&1"
+    four.lab.run("n4", ["sh", "-c", f"setsid sh -c '{run}' </dev/null >/dev/null 2>&1 &"])
+    until(retrying(lambda: four.lab.run("n4", ["crm_mon", "-1"]).stdout), "n4 is up")
+    time.sleep(PATIENT_S)
+    assert four.holders() == ["n2"] and four.fenced() == []
+    assert four.stack.online_nodes(four.lab, "n1") == set(NODES)
+    years = [int(four.stack.logs(four.lab, node).splitlines()[-1][:4]) for node in ("n1", "n4")]
+    assert years[0] - years[1] >= 4, years  # the clock really is behind  # the clock really is behind

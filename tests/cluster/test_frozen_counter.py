@@ -10,11 +10,13 @@ from pathlib import Path
 
 import pytest
 
-from quorate.lab import Laboratory, kernel
-from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, web_server_files
+from quorate.lab import kernel
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configuration
 from tests.machines.parity.disks import Disk
 from tests.waiting import PATIENCE_SECONDS, until
+
+from .live import SHORT_TOKEN_MS, LiveLab, plan_web_cluster
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.soak]
 
@@ -23,8 +25,6 @@ NODES = ("n1", "n2")
 
 @pytest.fixture
 def disk() -> Iterator[Disk]:
-    if problem := QuorateStack().missing_prerequisite():
-        pytest.skip(problem)
     kernel.unshare(kernel.CLONE_NEWNS)
     kernel.mount("none", "/", flags=kernel.MS_REC | kernel.MS_PRIVATE)
     with tempfile.TemporaryDirectory(dir="/var/tmp") as top, contextlib.closing(Disk(Path(top, "state"))) as disk:
@@ -36,11 +36,12 @@ def disk() -> Iterator[Disk]:
 )
 def test_a_node_without_a_disk_outlasts_the_reboot_of_its_peer(disk: Disk, node: str, peer: str, trouble: str) -> None:
     stack = QuorateStack()
-    plan = stack.plan(NODES, two_node=True, observe=[VIRTUAL_IP], files=web_server_files())
+    plan = plan_web_cluster(stack, NODES, token_ms=SHORT_TOKEN_MS)
     mount = f"mkdir -p /var/lib/quorate; [ {{node}} != {node} ] || mount --bind {disk.path} /var/lib/quorate"
     boot = (("sh", "-ec", f'{mount}; exec "$@"', "-", *plan.boot[0]), *plan.boot[1:])
     plan = dataclasses.replace(plan, boot=boot, keep_paths=(*plan.keep_paths, str(disk.path)))
-    with Laboratory(plan) as lab, contextlib.ExitStack() as freeze:
+    lab = LiveLab(plan)
+    with contextlib.ExitStack() as freeze:
         lab.power_on()
         stack.wait_until_online(lab)
         stack.configure(lab, node, web_group_configuration(NODES))

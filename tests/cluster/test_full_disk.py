@@ -7,16 +7,16 @@ node's state is on its own small tmpfs, which the test fills to the last byte.
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Iterator
 
 import pytest
 
-from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, web_server_files
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configuration
 from quorate.lab.stacks.quorate import BIN
+from tests.waiting import until
 
+from .live import LiveLab, plan_web_cluster, start_cluster
 from .settling import wait_until_idle
 from .web_cluster import OUTAGE_NS_MAX, interruptions
 
@@ -31,28 +31,23 @@ START = (
 
 
 @pytest.fixture
-def lab() -> Iterator[Laboratory]:
+def lab() -> LiveLab:
     stack = QuorateStack()
-    if problem := stack.missing_prerequisite():
-        pytest.skip(problem)
-    plan = stack.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files())
-    with Laboratory(dataclasses.replace(plan, boot=(("sh", "-c", START),))) as lab:
-        lab.power_on()
-        stack.wait_until_online(lab)
-        stack.configure(lab, "n1", web_group_configuration(NODES))
-        lab.client_start(VIRTUAL_IP)
-        stack.wait_until_running(lab, "n1", ["power", *WEB_RESOURCES])
-        wait_until_idle(stack, lab)
-        yield lab
-        assert lab.overlapping_holdings(VIRTUAL_IP) == []
+    plan = plan_web_cluster(stack, NODES)
+    lab = start_cluster(dataclasses.replace(plan, boot=(("sh", "-c", START),)))
+    stack.configure(lab, "n1", web_group_configuration(NODES))
+    lab.client_start(VIRTUAL_IP)
+    stack.wait_until_running(lab, "n1", ["power", *WEB_RESOURCES])
+    wait_until_idle(stack, lab)
+    return lab
 
 
-def fill(lab: Laboratory, node: str) -> None:
+def fill(lab: LiveLab, node: str) -> None:
     """Write until the disk is full. A second write could succeed, because the manager then releases its reserve."""
     assert "No space left" in lab.run(node, ["sh", "-c", f"cat /dev/zero > {STATE}/filled"], check=False).stderr
 
 
-def test_full_disks_cost_nobody_the_service(lab: Laboratory) -> None:
+def test_full_disks_cost_nobody_the_service(lab: LiveLab) -> None:
     stack = QuorateStack()
     serving = str(lab.await_answer(boottime_ns(), 30).answer)
     fault_at = boottime_ns()
@@ -61,8 +56,8 @@ def test_full_disks_cost_nobody_the_service(lab: Laboratory) -> None:
     for number in range(20):
         lab.run("n1", ["crm_attribute", "--type", "crm_config", "--name", "batch-limit", "--update", str(10 + number)])
     for node in NODES:
-        stack.wait_until(f"{node} says what to do", lambda node=node: "free some space" in stack.logs(lab, node))  # type: ignore[misc]
-    assert interruptions(lab, serving, fault_at) == [], stack.logs(lab, serving)[-3000:]
+        until(lambda node=node: "free some space" in stack.logs(lab, node), f"{node} says what to do")  # type: ignore[misc]
+    assert interruptions(lab, serving, fault_at) == []
     assert [event for event in lab.events() if event["event"] == "switch-order"] == []
     wait_until_idle(stack, lab)
     for node in NODES:

@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import dataclasses
 import os
-from collections.abc import Callable, Iterator
-from typing import TypeVar
 
 import pytest
 
-from quorate.lab import Laboratory
-from quorate.lab.stacks import QuorateStack, StackError
+from quorate.lab.stacks import QuorateStack
+from tests.waiting import until
+
+from .live import SHORT_TOKEN_MS, LiveLab, plan_cluster, retrying, start_cluster
 
 pytestmark = pytest.mark.namespaces
 
@@ -57,11 +57,10 @@ primitive db ocf:heartbeat:galera params wsrep_cluster_address="gcomm://n1,n2,n3
 clone database db meta promotable=true promoted-max=3 interleave=true
 """
 PATIENCE = 1800  # seconds; enough for the slowest of three servers on a busy machine
-T = TypeVar("T")
 
 
 class Galera:
-    def __init__(self, lab: Laboratory, stack: QuorateStack) -> None:
+    def __init__(self, lab: LiveLab, stack: QuorateStack) -> None:
         self.lab = lab
         self.stack = stack
 
@@ -91,43 +90,23 @@ class Galera:
             self.lab.power_on()
             return self.promoted("n1") == set(NODES) and all(self.members(node) == "3" for node in NODES)
 
-        self.until("all three are promoted", ask)
-
-    def until(self, what: str, ask: Callable[[], T]) -> T:
-        """Wait for a condition. On a timeout, show the cluster status and the logs of the agents and servers."""
-        try:
-            return self.stack.wait_until(what, ask, timeout=PATIENCE)
-        except StackError as error:
-            lines = [str(error)]
-            for node in filter(self.lab.is_on, NODES):
-                lines += [f"--- {node}", self.lab.run(node, ["crm_mon", "-1rfA"], check=False).stdout]
-                lines += [
-                    line for line in self.stack.logs(self.lab, node).splitlines() if " db" in line or "galera" in line
-                ][-30:]
-                lines += self.lab.run(
-                    node, ["tail", "-n", "15", "/var/log/mysql/error.log"], check=False
-                ).stdout.splitlines()
-            raise AssertionError("\n".join(lines)) from error
+        until(retrying(ask), "all three are promoted", seconds=PATIENCE)
 
 
 @pytest.fixture(scope="module")
-def galera() -> Iterator[Galera]:
+def galera() -> Galera:
     stack = QuorateStack()
-    if problem := stack.missing_prerequisite():
-        pytest.skip(problem)
     if missing := [path for path in NEEDED if not os.path.exists(path)]:
         pytest.skip(f"Galera needs {', '.join(missing)} (apt-get install {PACKAGES})")
-    plan = stack.plan(NODES)
+    plan = plan_cluster(stack, NODES, token_ms=SHORT_TOKEN_MS)
     node_files = {
         node: {"/etc/mysql/mariadb.conf.d/99-laboratory.cnf": (DATABASE % plan.address(node), 0o644)} for node in NODES
     }
-    with Laboratory(dataclasses.replace(plan, node_files=node_files)) as lab:
-        lab.power_on()
-        stack.wait_until_online(lab)
-        for node in NODES:
-            lab.run(node, ["install", "-d", "-o", "mysql", "-g", "mysql", DATA, "/var/log/mysql"])
-        lab.run("n1", ["crm", "configure"], input=CONFIGURATION)
-        yield Galera(lab, stack)
+    lab = start_cluster(dataclasses.replace(plan, node_files=node_files))
+    for node in NODES:
+        lab.run(node, ["install", "-d", "-o", "mysql", "-g", "mysql", DATA, "/var/log/mysql"])
+    lab.run("n1", ["crm", "configure"], input=CONFIGURATION)
+    return Galera(lab, stack)
 
 
 def test_one_node_bootstraps_and_all_three_are_promoted(galera: Galera) -> None:
@@ -138,13 +117,21 @@ def test_one_node_bootstraps_and_all_three_are_promoted(galera: Galera) -> None:
         )
         == ""
     )
-    galera.until("the others have the row", lambda: all(galera.sql(node, "select v from d.t") == "1" for node in NODES))
+    until(
+        retrying(lambda: all(galera.sql(node, "select v from d.t") == "1" for node in NODES)),
+        "the others have the row",
+        seconds=PATIENCE,
+    )
 
 
 def test_a_node_rejoins_after_a_power_cut_and_catches_up(galera: Galera) -> None:
     galera.whole()
     galera.lab.power_off("n3")
-    galera.until("the others go on", lambda: galera.promoted("n1") == {"n1", "n2"} and galera.members("n1") == "2")
+    until(
+        retrying(lambda: galera.promoted("n1") == {"n1", "n2"} and galera.members("n1") == "2"),
+        "the others go on",
+        seconds=PATIENCE,
+    )
     assert (
         galera.sql(
             "n2",

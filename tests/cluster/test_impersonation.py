@@ -12,8 +12,9 @@ import pytest
 from quorate.lab.stacks.quorate import BIN
 from quorate.model.messages import protocol, visits
 from tests.messages import has_message
-from tests.waiting import PATIENCE_SECONDS
+from tests.waiting import PATIENCE_SECONDS, until
 
+from .live import retrying
 from .people import PeopleCluster
 
 pytestmark = pytest.mark.namespaces
@@ -63,9 +64,6 @@ while not os.path.exists("/tmp/stop"):
 
 
 class Live(PeopleCluster):
-    def ok(self, *argv: str) -> str:
-        return self.lab.run("n1", argv, timeout=120).stdout.strip()
-
     def status(self, *words: str) -> str:
         """Return the HTTP status."""
         return self.ok(
@@ -101,13 +99,12 @@ class Live(PeopleCluster):
 
 
 @pytest.fixture(scope="module")
-def live() -> Iterator[Live]:
+def live() -> Live:
     live = Live(("n1",))
-    with live.lab:
-        live.restrict(on=True)
-        live.ok("sh", "-c", "printf '[console]\\nlisten = \"127.0.0.1:7480\"\\n' >>/etc/quorate/quorate.toml")
-        live.link()
-        yield live
+    live.restrict(on=True)
+    live.ok("sh", "-c", "printf '[console]\\nlisten = \"127.0.0.1:7480\"\\n' >>/etc/quorate/quorate.toml")
+    live.link()
+    return live
 
 
 def test_the_port_is_never_free_and_the_session_survives(live: Live) -> None:
@@ -155,11 +152,7 @@ def test_a_reader_cannot_keep_root_from_getting_a_link(live: Live) -> None:
 def test_a_token_is_invalid_once_its_user_is_deleted(live: Live) -> None:
     token = "Authorization: Bearer " + live.ok(QUORATE, "token", "create", "left", "--user", "rita")
     address = f"{CONSOLE}/api/v1/status"
-    live.stack.wait_until(
-        "the token is known", lambda: live.status("-H", token, address) == "200", timeout=30, interval_s=0.2
-    )
+    until(retrying(lambda: live.status("-H", token, address) == "200"), "the token is known")
     live.ok("sed", "-i", "/^rita:/d", "/etc/passwd")
-    live.stack.wait_until(
-        "it counts no more", lambda: live.status("-H", token, address) == "401", timeout=30, interval_s=0.2
-    )
+    until(retrying(lambda: live.status("-H", token, address) == "401"), "it counts no more")
     assert has_message(live.ok("curl", "-sS", "-H", token, address), "entry.no-user", user="rita")

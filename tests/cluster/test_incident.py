@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 import pytest
 
-from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.configuration import Configuration, cluster_properties, fence_device_primitive, primitive
+from tests.waiting import until
 
+from .live import LiveLab, plan_cluster, retrying, start_cluster
 from .settling import wait_until_idle, wait_until_recorded
 
 pytestmark = pytest.mark.namespaces
@@ -27,31 +26,28 @@ esac
 
 
 @pytest.fixture
-def lab() -> Iterator[Laboratory]:
+def lab() -> LiveLab:
     stack = QuorateStack()
-    if problem := stack.missing_prerequisite():
-        pytest.skip(problem)
-    with Laboratory(stack.plan(NODES, files={"/etc/init.d/stubborn": (SCRIPT, 0o755)})) as lab:
-        lab.power_on()
-        stack.wait_until_online(lab)
-        service = primitive("service", "lsb:stubborn", {}, [("monitor", "10s", "20s")])
-        stack.configure(
-            lab,
-            "n1",
-            Configuration(properties=cluster_properties(NODES), resources=(fence_device_primitive(NODES), service)),
-        )
-        stack.wait_until_running(lab, "n1", ["service"])
-        wait_until_idle(stack, lab)
-        yield lab
+    lab = start_cluster(plan_cluster(stack, NODES, files={"/etc/init.d/stubborn": (SCRIPT, 0o755)}))
+    service = primitive("service", "lsb:stubborn", {}, [("monitor", "10s", "20s")])
+    stack.configure(
+        lab,
+        "n1",
+        Configuration(properties=cluster_properties(NODES), resources=(fence_device_primitive(NODES), service)),
+    )
+    stack.wait_until_running(lab, "n1", ["service"])
+    wait_until_idle(stack, lab)
+    return lab
 
 
-def test_a_failed_stop_is_reported_with_the_output_of_the_agent(lab: Laboratory) -> None:
+def test_a_failed_stop_is_reported_with_the_output_of_the_agent(lab: LiveLab) -> None:
     stack = QuorateStack()
     active = lab.run("n1", ["crm_resource", "--locate", "-r", "service", "-Q"]).stdout.split()[0]
     other = next(node for node in NODES if node != active)
+    lab.expect_fencing(active)
     lab.run(active, ["touch", "/run/stuck"])
     lab.run(other, ["crm", "resource", "move", "service", other, "force"], check=False)
-    stack.wait_until("the service runs elsewhere", lambda: stack_runs(lab, other, active), timeout=120)
+    until(retrying(lambda: stack_runs(lab, other, active)), "the service runs elsewhere")
     survivors = [node for node in NODES if node != active]
     wait_until_idle(stack, lab, survivors)
     for node in survivors:
@@ -70,6 +66,6 @@ def test_a_failed_stop_is_reported_with_the_output_of_the_agent(lab: Laboratory)
     assert WORDS in account
 
 
-def stack_runs(lab: Laboratory, viewer: str, former: str) -> bool:
+def stack_runs(lab: LiveLab, viewer: str, former: str) -> bool:
     nodes = lab.run(viewer, ["crm_resource", "--locate", "-r", "service", "-Q"], check=False).stdout.split()
     return bool(nodes) and former not in nodes

@@ -5,13 +5,14 @@ signal's sender.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
 
 import pytest
 
-from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.configuration import Configuration, cluster_properties, fence_device_primitive, primitive
+from tests.waiting import until
+
+from .live import LiveLab, plan_cluster, retrying, start_cluster
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.soak]  # `make soak`
 
@@ -28,37 +29,33 @@ esac
 
 
 @pytest.fixture(scope="module")
-def lab() -> Iterator[Laboratory]:
+def lab() -> LiveLab:
     stack = QuorateStack()
-    if problem := stack.missing_prerequisite():
-        pytest.skip(problem)
-    with Laboratory(stack.plan(NODES, files={"/etc/init.d/sleeper": (SCRIPT, 0o755)})) as lab:
-        lab.power_on()
-        stack.wait_until_online(lab)
-        service = primitive("service", "lsb:sleeper", {}, [("monitor", "600s", "20s")])
-        stack.configure(
-            lab,
-            "n1",
-            Configuration(properties=cluster_properties(NODES), resources=(fence_device_primitive(NODES), service)),
-        )
-        stack.wait_until_running(lab, "n1", ["service"])
-        yield lab
+    lab = start_cluster(plan_cluster(stack, NODES, files={"/etc/init.d/sleeper": (SCRIPT, 0o755)}, two_node=False))
+    service = primitive("service", "lsb:sleeper", {}, [("monitor", "600s", "20s")])
+    stack.configure(
+        lab,
+        "n1",
+        Configuration(properties=cluster_properties(NODES), resources=(fence_device_primitive(NODES), service)),
+    )
+    stack.wait_until_running(lab, "n1", ["service"])
+    return lab
 
 
-def active_and_standby(lab: Laboratory) -> tuple[str, str]:
+def active_and_standby(lab: LiveLab) -> tuple[str, str]:
     active = lab.run("n1", ["crm_resource", "--locate", "-r", "service", "-Q"]).stdout.split()[0]
     return active, next(node for node in NODES if node != active)
 
 
-def incident_with(lab: Laboratory, node: str, words: str) -> str:
+def incident_with(lab: LiveLab, node: str, words: str) -> str:
     def account() -> str:
         return lab.run(node, ["quorate", "explain", "--incident"], check=False).stdout
 
-    QuorateStack().wait_until(f"{node} reports {words!r}", lambda: words in account(), timeout=120)
+    until(retrying(lambda: words in account()), f"{node} reports {words!r}")
     return account()
 
 
-def test_the_exit_of_a_process_is_the_first_line_on_every_node(lab: Laboratory) -> None:
+def test_the_exit_of_a_process_is_the_first_line_on_every_node(lab: LiveLab) -> None:
     active, _ = active_and_standby(lab)
     # Events in the first seconds after a start are ignored.
     lab.run(active, ["sh", "-c", "sleep 5; kill -9 $(cat /run/sleeper.pid)"])
@@ -70,7 +67,7 @@ def test_the_exit_of_a_process_is_the_first_line_on_every_node(lab: Laboratory) 
         assert re.search(r"Unavailable: service for [\d.]+ s\n", account), account
 
 
-def test_a_stop_action_that_signals_quorate_is_named(lab: Laboratory) -> None:
+def test_a_stop_action_that_signals_quorate_is_named(lab: LiveLab) -> None:
     active, standby = active_and_standby(lab)
     lab.run(active, ["cp", "/run/quorate/supervisor.lock", "/run/victim"])
     lab.run(standby, ["crm_resource", "--move", "-r", "service", "--node", standby])

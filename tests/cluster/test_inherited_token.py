@@ -6,12 +6,14 @@ from pathlib import Path
 
 import pytest
 
-from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.quorate import BIN
 from tests import REPO_ROOT
 from tests.contract.late_imports_helpers import modules_of
 from tests.machines.nemesis.machines import SETTINGS
+from tests.waiting import until
+
+from .live import LiveLab, plan_cluster, retrying
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.soak]
 IMPATIENT_RELEASE = "cea87e147"
@@ -25,7 +27,7 @@ def test_a_change_of_release_keeps_the_token(tmp_path: Path, token_ms: int) -> N
     releases = [modules_of(IMPATIENT_RELEASE, tmp_path), str(REPO_ROOT / "src")]
     first, second = releases if token_ms == 1000 else reversed(releases)
     stack = QuorateStack()
-    plan = stack.plan(NODES, two_node=True)
+    plan = plan_cluster(stack, NODES)
     plan = dataclasses.replace(
         plan,
         files={
@@ -35,32 +37,30 @@ def test_a_change_of_release_keeps_the_token(tmp_path: Path, token_ms: int) -> N
         boot=(("sh", "-c", f"[ -e {INSTALLED} ] || ln -s {first} {INSTALLED}; {QUORATE} run"),),
         keep_paths=(*plan.keep_paths, str(tmp_path)),
     )
-    with Laboratory(plan) as lab:
+    lab = LiveLab(plan)
 
-        def check() -> None:
-            stack.wait_until_online(lab)
-            for node in NODES:
-                stack.wait_until(
-                    "agreed settings", lambda node=node: lab.run(node, ["ls", "/var/lib/quorate/settings"])
-                )
-                assert f"token_ms = {token_ms}\n" in lab.run(node, ["quorate", "settings"]).stdout
-                assert "token_ms is" not in lab.run(node, ["quorate", "status"], check=False).stdout
+    def check() -> None:
+        stack.wait_until_online(lab)
+        for node in NODES:
+            until(retrying(lambda node=node: lab.run(node, ["ls", "/var/lib/quorate/settings"])), "agreed settings")
+            assert f"token_ms = {token_ms}\n" in lab.run(node, ["quorate", "settings"]).stdout
+            assert "token_ms is" not in lab.run(node, ["quorate", "status"], check=False).stdout
 
-        def install(release: str) -> None:
-            for node in NODES:
-                lab.run(node, ["sh", "-c", f"ln -sfn {release} {INSTALLED}; {QUORATE} reload"], timeout=240)
-                check()
-
-        def reboot(*nodes: str, script: str = "true") -> None:
-            for node in nodes:
-                lab.run(node, ["sh", "-ec", f"kill $(cat $0); flock $0 true; {script}", "/run/quorate/supervisor.lock"])
-                lab.power_off(node)
-            lab.power_on()
+    def install(release: str) -> None:
+        for node in NODES:
+            lab.run(node, ["sh", "-c", f"ln -sfn {release} {INSTALLED}; {QUORATE} reload"], timeout=240)
             check()
 
+    def reboot(*nodes: str, script: str = "true") -> None:
+        for node in nodes:
+            lab.run(node, ["sh", "-ec", f"kill $(cat $0); flock $0 true; {script}", "/run/quorate/supervisor.lock"])
+            lab.power_off(node)
         lab.power_on()
         check()
-        install(second)
-        reboot(*NODES)
-        reboot("n2", script="rm -r /var/lib/quorate")
-        install(first)
+
+    lab.power_on()
+    check()
+    install(second)
+    reboot(*NODES)
+    reboot("n2", script="rm -r /var/lib/quorate")
+    install(first)

@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Iterator
 
 import pytest
 
-from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
+from tests.waiting import until
+
+from .live import LiveLab, plan_cluster, retrying, start_cluster
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.soak]
 
@@ -27,36 +28,32 @@ STARTUP_S = 5  # events within three seconds after a start are ignored, and the 
 
 
 @pytest.fixture(scope="module")
-def lab() -> Iterator[Laboratory]:
+def lab() -> LiveLab:
     stack = QuorateStack()
-    if problem := stack.missing_prerequisite():
-        pytest.skip(problem)
-    with Laboratory(stack.plan(NODES, two_node=True, token_ms=5000)) as lab:
-        lab.power_on()
-        stack.wait_until_online(lab)
-        load(
-            lab,
-            'primitive power stonith:fence_laboratory params pcmk_host_list="n1 n2"\nrsc_defaults resource-stickiness=100\n',
-        )
-        yield lab
+    lab = start_cluster(plan_cluster(stack, NODES, token_ms=5000))
+    load(
+        lab,
+        'primitive power stonith:fence_laboratory params pcmk_host_list="n1 n2"\nrsc_defaults resource-stickiness=100\n',
+    )
+    return lab
 
 
-def load(lab: Laboratory, configuration: str) -> None:
+def load(lab: LiveLab, configuration: str) -> None:
     lab.run("n1", ["crm", "-F", "configure", "load", "update", "-"], input=configuration)
 
 
-def start_on_first_node(lab: Laboratory, name: str, definition: str) -> None:
+def start_on_first_node(lab: LiveLab, name: str, definition: str) -> None:
     load(lab, f"primitive {name} {definition}\nlocation {name}-home {name} 50: n1\n")
     stack = QuorateStack()
-    stack.wait_until(f"{name} running on n1", lambda: stack.running_resources(lab, "n1").get(name) == {"n1"})
+    until(retrying(lambda: stack.running_resources(lab, "n1").get(name) == {"n1"}), f"{name} running on n1")
     time.sleep(STARTUP_S)
 
 
-def nodes_where(lab: Laboratory, check: str) -> set[str]:
+def nodes_where(lab: LiveLab, check: str) -> set[str]:
     return {node for node in NODES if lab.run(node, ["sh", "-c", check], check=False).returncode == 0}
 
 
-def test_a_virtual_ip_comes_back_after_its_interface_was_deleted_and_created_again(lab: Laboratory) -> None:
+def test_a_virtual_ip_comes_back_after_its_interface_was_deleted_and_created_again(lab: LiveLab) -> None:
     """Without the interface, a start returns "not configured", which would ban the address on all nodes."""
     for node in NODES:
         lab.run(node, ["sh", "-ec", CREATE_INTERFACE])
@@ -65,17 +62,17 @@ def test_a_virtual_ip_comes_back_after_its_interface_was_deleted_and_created_aga
     )
     lab.run("n1", ["sh", "-ec", f"ip link delete svc0; sleep 3; {CREATE_INTERFACE}"])
     stack = QuorateStack()
-    holders = stack.wait_until(
-        "the address on a node", lambda: nodes_where(lab, f"ip -o address | grep -F ' {ADDRESS}/'")
+    holders = until(
+        retrying(lambda: nodes_where(lab, f"ip -o address | grep -F ' {ADDRESS}/'")), "the address on a node"
     )
     assert len(holders) == 1
-    stack.wait_until("the status agrees", lambda: stack.running_resources(lab, "n1").get("vip") == holders)
+    until(retrying(lambda: stack.running_resources(lab, "n1").get("vip") == holders), "the status agrees")
     for node in NODES:
         assert "INFINITY" not in lab.run("n1", ["crm_failcount", "--query", "--resource", "vip", "--node", node]).stdout
 
 
 @pytest.mark.skipif(not os.path.exists("/etc/init.d/nginx"), reason="the init script of nginx is not installed")
-def test_a_restart_by_the_script_of_a_package_leaves_one_instance(lab: Laboratory) -> None:
+def test_a_restart_by_the_script_of_a_package_leaves_one_instance(lab: LiveLab) -> None:
     """A failover within the gap would start nginx on n2, and the script would then start it on n1 as well."""
     for node in NODES:
         lab.run(node, ["mkdir", "-p", "/var/lib/nginx", "/var/log/nginx"])

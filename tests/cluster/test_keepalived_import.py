@@ -3,26 +3,24 @@
 from __future__ import annotations
 
 import shutil
-from collections.abc import Iterator
 
 import pytest
 
-from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.lab import PATH
-from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
-from tests.waiting import make_punctual
+from quorate.lab.stacks import VIRTUAL_IP
+from tests.waiting import make_punctual, until
 
 from .keepalived_pair import (
     GAP_NS_MAX,
     NODES,
     REQUEST_INTERVAL_NS,
     documented_commands,
-    holders,
     longest_gap_ns,
     pair_plan,
     switch_to_quorate,
 )
+from .live import LiveLab, retrying
 
 pytestmark = pytest.mark.namespaces
 CONF = f"""
@@ -47,43 +45,42 @@ RECORD = '#!/bin/sh\necho "$@" >>/var/log/transitions\n'
 
 
 @pytest.fixture
-def lab() -> Iterator[Laboratory]:
+def lab() -> LiveLab:
     if not all(shutil.which(program, path=PATH) for program in ("keepalived", "nginx")):
         pytest.skip("keepalived or nginx is not installed")
-    if problem := QuorateStack().missing_prerequisite():
-        pytest.skip(problem)
     confs = {"lb1": CONF.replace("PRIORITY", "100"), "lb2": CONF.replace("PRIORITY", "90")}
-    with Laboratory(pair_plan(confs, [VIRTUAL_IP], {"/etc/keepalived/record": RECORD})) as lab:
-        lab.power_on()
-        lab.client_start(VIRTUAL_IP, every_ms=REQUEST_INTERVAL_NS / 1e6)
-        wait_for_holder(lab, "lb1")
-        wait_for_transitions(lab, "INSTANCE web MASTER 100", "INSTANCE web BACKUP 90")
-        for pid in lab.pids("lb1", "nginx: worker"):
-            make_punctual(pid)  # A server that waits for the CPU would look like a missing address.
-        yield lab
+    lab = LiveLab(pair_plan(confs, [VIRTUAL_IP], {"/etc/keepalived/record": RECORD}))
+    lab.expect_two_owners(VIRTUAL_IP)  # A keepalived that preempts takes the address before its peer drops it.
+    lab.power_on()
+    lab.client_start(VIRTUAL_IP, every_ms=REQUEST_INTERVAL_NS / 1e6)
+    wait_for_holder(lab, "lb1")
+    wait_for_transitions(lab, "INSTANCE web MASTER 100", "INSTANCE web BACKUP 90")
+    for pid in lab.pids("lb1", "nginx: worker"):
+        make_punctual(pid)  # A server that waits for the CPU would look like a missing address.
+    return lab
 
 
-def wait_for_holder(lab: Laboratory, node: str) -> None:
-    QuorateStack().wait_until(f"only {node} holds the address", lambda: holders(lab, VIRTUAL_IP) == [node])
+def wait_for_holder(lab: LiveLab, node: str) -> None:
+    until(retrying(lambda: lab.address_holders(VIRTUAL_IP) == [node]), f"only {node} holds the address")
     lab.await_answer(boottime_ns(), 30, [node])
 
 
-def transitions(lab: Laboratory, node: str) -> list[str]:
+def transitions(lab: LiveLab, node: str) -> list[str]:
     return lab.run(node, ["cat", "/var/log/transitions"]).stdout.splitlines()
 
 
-def wait_for_transitions(lab: Laboratory, *last_lines: str) -> None:
-    QuorateStack().wait_until(
+def wait_for_transitions(lab: LiveLab, *last_lines: str) -> None:
+    until(
+        retrying(lambda: tuple(line for node in NODES for line in transitions(lab, node)[-1:]) == last_lines),
         f"the nodes' last notifications are {last_lines}",
-        lambda: tuple(line for node in NODES for line in transitions(lab, node)[-1:]) == last_lines,
     )
 
 
-def test_the_address_is_served_during_the_switch_and_fails_over_afterwards(lab: Laboratory) -> None:
+def test_the_address_is_served_during_the_switch_and_fails_over_afterwards(lab: LiveLab) -> None:
     started_at, calls = boottime_ns(), [transitions(lab, node) for node in NODES]
     switch_to_quorate(lab)
     assert longest_gap_ns(lab, started_at) < GAP_NS_MAX
-    assert holders(lab, VIRTUAL_IP) == ["lb1"] and not any(
+    assert lab.address_holders(VIRTUAL_IP) == ["lb1"] and not any(
         lab.pids(node, "keepalived", "--dont-fork") for node in NODES
     )
     assert [transitions(lab, node) for node in NODES] == calls
@@ -99,7 +96,7 @@ def test_the_address_is_served_during_the_switch_and_fails_over_afterwards(lab: 
     wait_for_holder(lab, "lb2")
 
 
-def test_the_undo_gives_the_address_back_to_keepalived(lab: Laboratory) -> None:
+def test_the_undo_gives_the_address_back_to_keepalived(lab: LiveLab) -> None:
     started_at = boottime_ns()
     switch_to_quorate(lab)
     release, on_holder, on_backup = documented_commands("Go back to keepalived")
@@ -109,6 +106,6 @@ def test_the_undo_gives_the_address_back_to_keepalived(lab: Laboratory) -> None:
     for command in (on_holder, on_backup):
         assert "keepalived runs again" in lab.run(*command).stdout
     assert longest_gap_ns(lab, started_at) < GAP_NS_MAX
-    assert holders(lab, VIRTUAL_IP) == ["lb1"] and not any(lab.pids(node, "quorated") for node in NODES)
+    assert lab.address_holders(VIRTUAL_IP) == ["lb1"] and not any(lab.pids(node, "quorated") for node in NODES)
     lab.power_off("lb1")
     wait_for_holder(lab, "lb2")

@@ -6,12 +6,13 @@ The cluster has one node and the distribution's agents. The monitor intervals ar
 from __future__ import annotations
 
 import shutil
-from collections.abc import Iterator
 
 import pytest
 
-from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
+from tests.waiting import until
+
+from .live import LiveLab, plan_cluster, retrying, start_cluster
 
 pytestmark = pytest.mark.namespaces
 
@@ -33,27 +34,23 @@ HAS_MOUNT = shutil.which("modprobe") is not None  # without it the agent does no
 
 
 @pytest.fixture(scope="module")
-def lab() -> Iterator[Laboratory]:
+def lab() -> LiveLab:
     stack = QuorateStack()
-    if problem := stack.missing_prerequisite():
-        pytest.skip(problem)
     if shutil.which("nginx") is None:
         pytest.skip("nginx is not installed")
-    with Laboratory(stack.plan([NODE])) as lab:
-        lab.power_on()
-        stack.wait_until_online(lab)
-        lab.run(
-            NODE,
-            ["sh", "-c", "mkdir -p /run/tried /var/lib/nginx /var/log/nginx; cat >/etc/nginx/tried.conf"],
-            input=NGINX,
-        )
-        lab.run(NODE, ["crm", "-w", "configure", "load", "replace", "-"], input=CONFIGURATION + MOUNT * HAS_MOUNT)
-        stack.wait_until_running(lab, NODE, ["web", "address", *["data"] * HAS_MOUNT])
-        stack.wait_until("the end of the time in which a start settles", lambda: is_watched(lab), timeout=60)
-        yield lab
+    lab = start_cluster(plan_cluster(stack, [NODE]))
+    lab.run(
+        NODE,
+        ["sh", "-c", "mkdir -p /run/tried /var/lib/nginx /var/log/nginx; cat >/etc/nginx/tried.conf"],
+        input=NGINX,
+    )
+    lab.run(NODE, ["crm", "-w", "configure", "load", "replace", "-"], input=CONFIGURATION + MOUNT * HAS_MOUNT)
+    stack.wait_until_running(lab, NODE, ["web", "address", *["data"] * HAS_MOUNT])
+    until(retrying(lambda: is_watched(lab)), "the end of the time in which a start settles")
+    return lab
 
 
-def is_watched(lab: Laboratory) -> bool:
+def is_watched(lab: LiveLab) -> bool:
     """Return whether the manager has a pidfd for the server's main process, which it opens a few seconds after the
     start.
     """
@@ -61,17 +58,17 @@ def is_watched(lab: Laboratory) -> bool:
     return f"Pid:\t{server(lab)}" in lab.run(NODE, ["sh", "-c", script], check=False).stdout.splitlines()
 
 
-def server(lab: Laboratory) -> str:
+def server(lab: LiveLab) -> str:
     """Return the PID of the server's main process."""
     return lab.run(NODE, ["cat", "/run/nginx.pid"], check=False).stdout.strip()
 
 
-def test_a_killed_server_restarts_although_its_workers_survive(lab: Laboratory) -> None:
+def test_a_killed_server_restarts_although_its_workers_survive(lab: LiveLab) -> None:
     """The workers hold the port, and the agent checks only the main process."""
     first = server(lab)
     lab.run(NODE, ["kill", "-9", first])
     stack = QuorateStack()
-    stack.wait_until("another nginx", lambda: server(lab) not in ("", first))
+    until(retrying(lambda: server(lab) not in ("", first)), "another nginx")
     stack.wait_until_running(lab, NODE, ["web"])
     assert "fail-count-web" in lab.run(NODE, ["cibadmin", "-Q"]).stdout
     assert "INFINITY" not in lab.run(NODE, ["crm_failcount", "-G", "-r", "web"]).stdout  # the start did not fail
@@ -89,9 +86,8 @@ def test_a_killed_server_restarts_although_its_workers_survive(lab: Laboratory) 
         ),
     ],
 )
-def test_a_manually_removed_address_or_mount_is_restored(lab: Laboratory, name: str, end: str, runs: str) -> None:
+def test_a_manually_removed_address_or_mount_is_restored(lab: LiveLab, name: str, end: str, runs: str) -> None:
     lab.run(NODE, ["sh", "-c", end])
-    stack = QuorateStack()
-    stack.wait_until(f"a failure of {name}", lambda: f"fail-count-{name}" in lab.run(NODE, ["cibadmin", "-Q"]).stdout)
-    stack.wait_until(f"{name} running again", lambda: lab.run(NODE, ["sh", "-c", runs], check=False).returncode == 0)
+    until(retrying(lambda: f"fail-count-{name}" in lab.run(NODE, ["cibadmin", "-Q"]).stdout), f"a failure of {name}")
+    until(retrying(lambda: lab.run(NODE, ["sh", "-c", runs], check=False).returncode == 0), f"{name} running again")
     assert "INFINITY" not in lab.run(NODE, ["crm_failcount", "-G", "-r", name]).stdout  # the start did not fail

@@ -4,18 +4,20 @@ from __future__ import annotations
 
 import pytest
 
-from .daily_cluster import Daily, told
+from tests.waiting import until
+
+from .daily_cluster import Daily
+from .live import retrying
 
 pytestmark = pytest.mark.namespaces
 
 
 def test_the_active_node_leaves_permanently() -> None:
     daily = Daily()
-    with daily.lab, told(daily):
-        daily.begin()
-        daily.until("n2 serves", lambda: daily.holders() == ["n2"])
-        daily.run("quorate", "leave", "--forget", "--yes", node="n2")
-        daily.until("its software has ended", lambda: not daily.lab.pids("n2", "quorate", "run"))
-        daily.until("two are left", lambda: "n2" not in daily.run("quorate", "node", "list"))
-        daily.until("another serves", lambda: daily.holders() in (["n1"], ["n3"]))
-        assert daily.fenced() == []
+    daily.begin()
+    until(retrying(lambda: daily.holders() == ["n2"]), "n2 serves")
+    daily.run("quorate", "leave", "--forget", "--yes", node="n2")
+    until(lambda: not daily.lab.pids("n2", "quorate", "run"), "its software has ended")
+    until(retrying(lambda: "n2" not in daily.run("quorate", "node", "list")), "two are left")
+    until(retrying(lambda: daily.holders() in (["n1"], ["n3"])), "another serves")
+    assert daily.fenced() == []

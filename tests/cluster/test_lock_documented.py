@@ -8,16 +8,16 @@ something that comes up later than the cluster.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import VIRTUAL_IP
 from quorate.lab.stacks.configuration import Configuration, nginx_primitive, virtual_ip_primitive
+from tests.waiting import until
 
-from .lock_cluster import ARBITER, NODES, LockCluster, explained
+from .live import SHORT_TOKEN_MS, retrying
+from .lock_cluster import ARBITER, NODES, LockCluster
 
 pytestmark = pytest.mark.namespaces
 
@@ -36,37 +36,28 @@ def example() -> str:
 
 
 @pytest.fixture(scope="module")
-def cluster() -> Iterator[LockCluster]:
+def cluster() -> LockCluster:
     undefended = Configuration(
         properties={"stonith-enabled": "false", "no-quorum-policy": "ignore"},
         resources=(virtual_ip_primitive(), nginx_primitive()),
     )
-    cluster = LockCluster(undefended, longest_ms=LONGEST_MS, runs=())
-    try:
-        with explained(cluster):  # at once, before the lock service grants anything
-            cluster.lab.run("n1", ["sh", "-e", "-c", example()])
-    except BaseException:
-        cluster.lab.close()
-        raise
-    yield cluster
-    holders = cluster.lab.overlapping_holdings(VIRTUAL_IP)
-    cluster.lab.close()
-    assert holders == []
+    cluster = LockCluster(undefended, longest_ms=LONGEST_MS, runs=(), token_ms=SHORT_TOKEN_MS)
+    # This is typed at once, before the lock service grants anything.
+    cluster.lab.run("n1", ["sh", "-e", "-c", example()])
+    return cluster
 
 
 def test_the_example_works_when_entered_before_the_lock_service_grants_anything(cluster: LockCluster) -> None:
-    with explained(cluster):
-        cluster.lab.await_answer(boottime_ns(), SERVED_SECONDS, NODES)
+    cluster.lab.await_answer(boottime_ns(), SERVED_SECONDS, NODES)
 
 
 def test_the_service_recovers_from_a_power_cut_of_all_three_machines(cluster: LockCluster) -> None:
-    with explained(cluster):
-        cluster.lab.await_answer(boottime_ns(), SERVED_SECONDS, NODES)
-        for machine in (*NODES, ARBITER):
-            cluster.lab.power_off(machine)
-        cut = boottime_ns()
-        cluster.lab.power_on()
-        cluster.lab.await_answer(cut, SERVED_SECONDS, NODES)
+    cluster.lab.await_answer(boottime_ns(), SERVED_SECONDS, NODES)
+    for machine in (*NODES, ARBITER):
+        cluster.lab.power_off(machine)
+    cut = boottime_ns()
+    cluster.lab.power_on()
+    cluster.lab.await_answer(cut, SERVED_SECONDS, NODES)
 
 
 LATE = """\
@@ -80,23 +71,22 @@ clone shares shared meta clone-max=2 clone-node-max=1 globally-unique=true
 def test_a_fence_device_and_an_interface_that_appear_late_are_used(cluster: LockCluster) -> None:
     """At first, on both nodes, the fence device does not answer and the shared address has no interface."""
     lab, stack = cluster.lab, cluster.stack
-    with explained(cluster):
-        lab.await_answer(boottime_ns(), SERVED_SECONDS, NODES)
-        stack.wait_until_online(lab, NODES)
-        for node in NODES:
-            lab.set_fence_device_reachable(node, False)
-        lab.run("n1", ["crm", "configure"], input=LATE)
+    lab.await_answer(boottime_ns(), SERVED_SECONDS, NODES)
+    stack.wait_until_online(lab, NODES)
+    for node in NODES:
+        lab.set_fence_device_reachable(node, False)
+    lab.run("n1", ["crm", "configure"], input=LATE)
 
-        missing = {(resource, node) for resource in ("power", "shared") for node in NODES}
+    missing = {(resource, node) for resource in ("power", "shared") for node in NODES}
 
-        def each_has_failed() -> bool:
-            for failure in stack.status(lab, "n1").iterfind("./failures/failure[@task='start']"):
-                resource = (failure.get("op_key") or failure.get("id", "")).partition("_start_")[0].partition(":")[0]
-                missing.discard((resource, failure.get("node", "")))
-            return not missing
+    def each_has_failed() -> bool:
+        for failure in stack.status(lab, "n1").iterfind("./failures/failure[@task='start']"):
+            resource = (failure.get("op_key") or failure.get("id", "")).partition("_start_")[0].partition(":")[0]
+            missing.discard((resource, failure.get("node", "")))
+        return not missing
 
-        stack.wait_until("every start has failed", each_has_failed, timeout=SERVED_SECONDS)
-        for node in NODES:
-            lab.set_fence_device_reachable(node, True)
-            lab.run(node, ["sh", "-e", "-c", "ip link add late0 type veth peer name late1; ip link set late0 up"])
-        stack.wait_until_running(lab, "n1", ["power", "shared:0", "shared:1"], timeout=SERVED_SECONDS)
+    until(retrying(each_has_failed), "every start has failed", seconds=SERVED_SECONDS)
+    for node in NODES:
+        lab.set_fence_device_reachable(node, True)
+        lab.run(node, ["sh", "-e", "-c", "ip link add late0 type veth peer name late1; ip link set late0 up"])
+    stack.wait_until_running(lab, "n1", ["power", "shared:0", "shared:1"], timeout=SERVED_SECONDS)

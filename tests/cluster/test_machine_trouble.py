@@ -15,12 +15,12 @@ from pathlib import Path
 import pytest
 
 from quorate.host.services.processes import children, read_stat
-from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, web_server_files
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configuration
 from tests.waiting import PATIENCE_SECONDS, make_punctual, until
 
+from .live import SHORT_TOKEN_MS, LiveLab, plan_web_cluster, start_cluster
 from .settling import wait_until_idle
 
 pytestmark = pytest.mark.namespaces
@@ -32,29 +32,24 @@ PATH_ARGUMENT = re.compile(r'^\w+\((?:AT_FDCWD<[^>]*>, )?(?:"|\d+<)(/[^">]*)', r
 
 
 @pytest.fixture
-def lab() -> Iterator[Laboratory]:
+def lab() -> LiveLab:
     stack = QuorateStack()
-    if problem := stack.missing_prerequisite():
-        pytest.skip(problem)
-    plan = stack.plan(NODES, two_node=True, observe=[VIRTUAL_IP], files=web_server_files())
+    plan = plan_web_cluster(stack, NODES, token_ms=SHORT_TOKEN_MS)
     text, mode = plan.files[SETTINGS]
     files = {**plan.files, SETTINGS: (f'log_file = "/var/log/boot-0.log"\n{text}', mode)}
-    with Laboratory(dataclasses.replace(plan, files=files)) as lab:
-        lab.power_on()
-        stack.wait_until_online(lab)
-        stack.configure(lab, "n1", web_group_configuration(NODES))
-        lab.client_start(VIRTUAL_IP, every_ms=100)
-        stack.wait_until_running(lab, "n1", ["power", *WEB_RESOURCES])
-        wait_until_idle(stack, lab)
-        yield lab
-        assert lab.overlapping_holdings(VIRTUAL_IP) == []
+    lab = start_cluster(dataclasses.replace(plan, files=files))
+    stack.configure(lab, "n1", web_group_configuration(NODES))
+    lab.client_start(VIRTUAL_IP, every_ms=100)
+    stack.wait_until_running(lab, "n1", ["power", *WEB_RESOURCES])
+    wait_until_idle(stack, lab)
+    return lab
 
 
-def active_and_standby(lab: Laboratory) -> tuple[str, str]:
+def active_and_standby(lab: LiveLab) -> tuple[str, str]:
     return NODES if lab.await_answer(boottime_ns(), PATIENCE_SECONDS).answer == "n1" else ("n2", "n1")
 
 
-def daemons(lab: Laboratory, node: str) -> dict[str, int]:
+def daemons(lab: LiveLab, node: str) -> dict[str, int]:
     """Return the PIDs of the supervisor and its children, by name."""
     manager = read_stat(lab.pids(node, "quorated")[0])
     assert manager is not None
@@ -75,7 +70,7 @@ def trace_files(pid: int, output: Path) -> Iterator[None]:
 
 
 @pytest.mark.skipif(not shutil.which("strace"), reason="needs strace: apt-get install strace")
-def test_no_event_loop_touches_a_disk_during_a_failover(lab: Laboratory, tmp_path: Path) -> None:
+def test_no_event_loop_touches_a_disk_during_a_failover(lab: LiveLab, tmp_path: Path) -> None:
     active, standby = active_and_standby(lab)
     pids, names = daemons(lab, standby), ("quorate", "quorated", "quorate-engine")
     with contextlib.ExitStack() as tracers:
@@ -92,7 +87,7 @@ def test_no_event_loop_touches_a_disk_during_a_failover(lab: Laboratory, tmp_pat
 
 
 @pytest.mark.soak
-def test_monitors_and_a_failover_outlast_a_lack_of_descriptors(lab: Laboratory) -> None:
+def test_monitors_and_a_failover_outlast_a_lack_of_descriptors(lab: LiveLab) -> None:
     active, standby = active_and_standby(lab)
     for node in (active, standby):
         pids = daemons(lab, node)
@@ -114,7 +109,7 @@ def test_monitors_and_a_failover_outlast_a_lack_of_descriptors(lab: Laboratory) 
 
 
 @pytest.mark.soak
-def test_a_node_is_reloaded_and_stopped_after_its_supervisor_was_killed(lab: Laboratory) -> None:
+def test_a_node_is_reloaded_and_stopped_after_its_supervisor_was_killed(lab: LiveLab) -> None:
     active, standby = active_and_standby(lab)
     managers = lab.pids(active, "quorated")
     lab.run(active, ["sh", "-c", "kill -9 $(cat /run/quorate/supervisor.lock)"])

@@ -5,15 +5,14 @@ from __future__ import annotations
 import dataclasses
 import re
 import subprocess
-from collections.abc import Iterator
 
 import pytest
 
-from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import VIRTUAL_IP, QuorateCorosyncStack, QuorateStack, web_server_files
+from quorate.lab.stacks import VIRTUAL_IP, QuorateCorosyncStack, QuorateStack
 from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configuration
 
+from .live import SHORT_TOKEN_MS, LiveLab, plan_cluster, plan_web_cluster
 from .web_cluster import ENGINES, interruptions
 
 pytestmark = pytest.mark.namespaces
@@ -29,26 +28,20 @@ class Growing:
 
     def __init__(self, engine: str) -> None:
         self.stack = QuorateCorosyncStack() if engine == "corosync" else QuorateStack()
-        if problem := self.stack.missing_prerequisite():
-            pytest.skip(problem)
-        all_nodes = self.stack.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files())
-        alone = self.stack.plan(NODES[:1])
+        all_nodes = plan_web_cluster(self.stack, NODES, token_ms=SHORT_TOKEN_MS)
+        alone = plan_cluster(self.stack, NODES[:1], token_ms=SHORT_TOKEN_MS)
         own_files = {path: alone.files[path] for path in OWN if path in alone.files}
         common_files = {path: content for path, content in all_nodes.files.items() if path not in own_files}
         plan = dataclasses.replace(
             all_nodes, files=common_files, node_files={"n1": own_files}, boot=(("sh", "-c", AWAITS_ITS_FILES),)
         )
-        self.lab = Laboratory(plan)
-        try:
-            self.lab.power_on()
-            self.stack.wait_until_online(self.lab, ["n1"])
-            self.stack.configure(self.lab, "n1", web_group_configuration(NODES))
-            self.stack.wait_until_running(self.lab, "n1", WEB_RESOURCES)
-            self.lab.client_start(VIRTUAL_IP)
-            self.lab.await_answer(boottime_ns(), 60, ["n1"])
-        except BaseException:
-            self.lab.close()
-            raise
+        self.lab = LiveLab(plan)
+        self.lab.power_on()
+        self.stack.wait_until_online(self.lab, ["n1"])
+        self.stack.configure(self.lab, "n1", web_group_configuration(NODES))
+        self.stack.wait_until_running(self.lab, "n1", WEB_RESOURCES)
+        self.lab.client_start(VIRTUAL_IP)
+        self.lab.await_answer(boottime_ns(), 60, ["n1"])
 
     def run(self, node: str, line: str) -> str:
         return self.lab.run(node, line.split(), timeout=300).stdout
@@ -75,17 +68,10 @@ class Growing:
         rest = adding.stdout.read()
         assert adding.wait() == 0, "".join(lines) + rest
 
-    def logs(self) -> str:
-        return "\n".join(f"--- {node}\n{self.stack.logs(self.lab, node)[-3000:]}" for node in NODES)
-
 
 @pytest.fixture(scope="module", params=ENGINES)
-def cluster(request: pytest.FixtureRequest) -> Iterator[Growing]:
-    cluster = Growing(request.param)
-    yield cluster
-    holders = cluster.lab.overlapping_holdings(VIRTUAL_IP)
-    cluster.lab.close()
-    assert holders == []
+def cluster(request: pytest.FixtureRequest) -> Growing:
+    return Growing(request.param)
 
 
 def test_from_one_node_to_five_and_back_while_a_client_is_served(cluster: Growing) -> None:

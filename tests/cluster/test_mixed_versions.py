@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 import dataclasses
-import subprocess
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
+from tests.waiting import until
 
-from .daily_cluster import ADDRESS, BASE, NODES, Daily, told
-from .mixed_versions_helpers import NEW_START, OLD_START, START, TOP
+from .daily_cluster import ADDRESS, BASE, NODES, Daily
+from .live import SHORT_TOKEN_MS, LiveLab, plan_cluster, retrying
+from .mixed_versions_helpers import NEW_START, OLD_START, START, unpack_release
 from .settling import wait_until_idle
 
 pytestmark = pytest.mark.namespaces
@@ -28,9 +27,7 @@ class Mixed(Daily):
         self.nodes = NODES
         self.viewer = "n2"
         self.stack = QuorateStack()
-        if problem := self.stack.missing_prerequisite():
-            pytest.skip(problem)
-        plan = self.stack.plan(NODES, observe=[VIRTUAL_IP])
+        plan = plan_cluster(self.stack, NODES, observe=[VIRTUAL_IP], token_ms=SHORT_TOKEN_MS)
         plan = dataclasses.replace(
             plan,
             boot=(("/bin/sh", START),),
@@ -38,15 +35,11 @@ class Mixed(Daily):
             node_files={"n1": {START: (OLD_START.format(old=old), 0o644)}},
             keep_paths=(*plan.keep_paths, str(old)),
         )
-        self.lab = Laboratory(plan)
+        self.lab = LiveLab(plan)
         self.began = boottime_ns()
-        try:
-            self.lab.power_on()
-            self.stack.wait_until_online(self.lab)
-            self.crm("-F", "-w", "configure", "load", "replace", "-", stdin=BASE + ADDRESS.partition("location")[0])
-        except BaseException:
-            self.lab.close()
-            raise
+        self.lab.power_on()
+        self.stack.wait_until_online(self.lab)
+        self.crm("-F", "-w", "configure", "load", "replace", "-", stdin=BASE + ADDRESS.partition("location")[0])
 
     def start(self, node: str) -> None:
         self.lab.run(node, ["sh", "-c", f"setsid sh {START} </dev/null >>/var/log/boot-0.log 2>&1 &"])
@@ -60,54 +53,43 @@ class Mixed(Daily):
         self.idle()
         if self.on("address") != [node]:
             self.crm("resource", "move", "address", node)
-            self.until(f"the address is on {node}", lambda: self.on("address") == self.holders() == [node])
+            until(retrying(lambda: self.on("address") == self.holders() == [node]), f"the address is on {node}")
             self.crm("resource", "clear", "address")
             self.idle()
 
 
 @pytest.fixture(scope="module")
-def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mixed]:
-    archive = subprocess.run(
-        ["git", "-C", str(TOP), "archive", OLD, "src", "agents", "scripts"], capture_output=True, check=False
-    )
-    if archive.returncode:
-        pytest.skip(f"the history of this checkout has no commit {OLD}: git fetch --unshallow")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Mixed:
     old = tmp_path_factory.mktemp("old")
-    subprocess.run(["tar", "-x", "-C", str(old)], input=archive.stdout, check=True)
-    cluster = Mixed(old)
-    with cluster.lab:
-        yield cluster
+    unpack_release(OLD, old)
+    return Mixed(old)
 
 
 def test_services_move_between_versions_while_the_old_node_is_dc(cluster: Mixed) -> None:
-    with told(cluster):
-        if (dc := cluster.dc()) != "n1":  # n1 has the lowest ID of the remaining nodes
-            cluster.stop(dc)
-            cluster.start(dc)
-            wait_until_idle(cluster.stack, cluster.lab)
-        assert cluster.dc() == "n1"
-        for node in ("n3", "n1", "n2"):
-            cluster.move_to(node)
-        assert cluster.fenced() == []
+    if (dc := cluster.dc()) != "n1":  # n1 has the lowest ID of the remaining nodes
+        cluster.stop(dc)
+        cluster.start(dc)
+        wait_until_idle(cluster.stack, cluster.lab)
+    assert cluster.dc() == "n1"
+    for node in ("n3", "n1", "n2"):
+        cluster.move_to(node)
+    assert cluster.fenced() == []
 
 
 def test_the_old_node_is_upgraded_while_it_serves(cluster: Mixed) -> None:
     """The new version starts from the state that the old version stored."""
-    with told(cluster):
-        cluster.move_to("n1")
-        since = boottime_ns()
-        refused = cluster.lab.run("n1", ["quorate", "reload"], check=False)
-        assert refused.returncode and "Upgrade this node with maintenance once" in refused.stderr, refused
-        cluster.crm("-w", "node", "maintenance", "n1")
-        cluster.stop("n1")
-        cluster.lab.run("n1", ["sh", "-c", f"cat > {START}"], input=NEW_START)
-        cluster.start("n1")
-        cluster.stack.wait_until_online(cluster.lab)
-        cluster.idle()
-        cluster.crm("-w", "node", "ready", "n1")
-        cluster.idle()
-        assert cluster.run("quorate", "reload", node="n1").startswith("n1 runs version")
-        assert cluster.on("address") == cluster.holders() == ["n1"] and cluster.fenced() == []
-        assert any(
-            holding.begin < since and holding.end is None for holding in cluster.lab.address_holdings(VIRTUAL_IP)["n1"]
-        ), "it served on"
+    cluster.move_to("n1")
+    since = boottime_ns()
+    refused = cluster.lab.run("n1", ["quorate", "reload"], check=False)
+    assert refused.returncode and "Upgrade this node with maintenance once" in refused.stderr, refused
+    cluster.crm("-w", "node", "maintenance", "n1")
+    cluster.stop("n1")
+    cluster.lab.run("n1", ["sh", "-c", f"cat > {START}"], input=NEW_START)
+    cluster.start("n1")
+    cluster.stack.wait_until_online(cluster.lab)
+    cluster.idle()
+    cluster.crm("-w", "node", "ready", "n1")
+    cluster.idle()
+    assert cluster.run("quorate", "reload", node="n1").startswith("n1 runs version")
+    assert cluster.on("address") == cluster.holders() == ["n1"] and cluster.fenced() == []
+    assert cluster.lab.has_kept_address("n1", since), "it served on"

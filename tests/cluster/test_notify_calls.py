@@ -10,13 +10,13 @@ from collections.abc import Iterator
 
 import pytest
 
-from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.lab import PATH
-from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
+from quorate.lab.stacks import VIRTUAL_IP
 from quorate.model.ids import SECOND
 
 from .keepalived_pair import NODES, pair_plan, switch_to_quorate
+from .live import LiveLab
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.soak]
 PRIORITIES = {"lb1": 100, "lb2": 90}
@@ -74,16 +74,15 @@ QUIET_SECONDS = 5  # This is longer than an election.
 
 
 @pytest.fixture
-def lab() -> Iterator[Laboratory]:
+def lab() -> LiveLab:
     if not shutil.which("keepalived", path=PATH):
         pytest.skip("keepalived is not installed")
-    if problem := QuorateStack().missing_prerequisite():
-        pytest.skip(problem)
     confs = {node: CONF.replace("PRIORITY", str(priority)) for node, priority in PRIORITIES.items()}
     plan = pair_plan(confs, [VIRTUAL_IP], {"/etc/record": RECORD, "/etc/boot": BOOT})
-    with Laboratory(dataclasses.replace(plan, boot=(("/etc/boot",),))) as lab:
-        lab.power_on()
-        yield lab
+    lab = LiveLab(dataclasses.replace(plan, boot=(("/etc/boot",),)))
+    lab.expect_two_owners(VIRTUAL_IP)  # A keepalived that preempts takes the address before its peer drops it.
+    lab.power_on()
+    return lab
 
 
 def calls_of(node: str, states: str) -> Iterator[str]:
@@ -93,12 +92,12 @@ def calls_of(node: str, states: str) -> Iterator[str]:
         yield from (f"4 INSTANCE web {state} {PRIORITIES[node]}", f"4 GROUP all {state} 0")
 
 
-def recorded_calls(lab: Laboratory, node: str) -> list[str]:
+def recorded_calls(lab: LiveLab, node: str) -> list[str]:
     lines = lab.run(node, ["sort", "-n", "/var/log/calls"], check=False).stdout.splitlines()
     return [line.partition(" ")[2] for line in lines]
 
 
-def expect_states(lab: Laboratory, cause: str, **states: str) -> None:
+def expect_states(lab: LiveLab, cause: str, **states: str) -> None:
     """Check that the nodes have entered these states since the last call of this function, and no others."""
     expected_calls = {node: list(calls_of(node, states.get(node, ""))) for node in NODES}
     deadline = boottime_ns() + 60 * SECOND
@@ -111,13 +110,13 @@ def expect_states(lab: Laboratory, cause: str, **states: str) -> None:
         lab.run(node, ["rm", "-f", "/var/log/calls"])
 
 
-def run_and_expect(lab: Laboratory, node: str, command: str, **states: str) -> None:
+def run_and_expect(lab: LiveLab, node: str, command: str, **states: str) -> None:
     lab.run(node, ["sh", "-c", command], timeout=120)
     expect_states(lab, f"{node}: {command}", **states)
 
 
 @pytest.mark.parametrize("is_imported", [False, True], ids=["original", "imported"])
-def test_the_calls_through_all_faults(lab: Laboratory, is_imported: bool) -> None:
+def test_the_calls_through_all_faults(lab: LiveLab, is_imported: bool) -> None:
     expect_states(lab, "the first boot", lb1="BACKUP MASTER", lb2="BACKUP")
     if is_imported:
         switch_to_quorate(lab)

@@ -15,17 +15,19 @@ import re
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
 from quorate.arbiter_servers.lock_service.access import new_token, token_hash
-from quorate.lab import Laboratory, LaboratoryError
-from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, StackError
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 from quorate.lab.stacks.quorate import BIN
+from quorate.model.settings.options import TOKEN_MS_DEFAULT
 from tests.contract.lock_service import write_certificate
+from tests.waiting import until
 
+from .live import LiveLab, plan_cluster, retrying
 from .settling import wait_for_peer_rpc, wait_until_exited, wait_until_idle
 
 pytestmark = pytest.mark.namespaces
@@ -127,15 +129,12 @@ class Site:
     def __init__(self) -> None:
         self.stack = QuorateStack()
         self.history_entry = ""  # the number that the reader types instead of the page's example
-        if problem := self.stack.missing_prerequisite():
-            pytest.skip(problem)
-        plan = self.stack.plan(NODES[:2], two_node=True, observe=[VIRTUAL_IP])
+        plan = plan_cluster(self.stack, NODES[:2], observe=[VIRTUAL_IP])
         text, _ = plan.files[FILE]
         for old, new in (
             ("10.77.", "10.0."),
             ("10.78.", "10.1."),
             ("5406", "5405"),
-            ("wait_for_all = false\n", ""),
             ('"laboratory"', '"db"'),
         ):
             text = text.replace(old, new)
@@ -147,7 +146,7 @@ class Site:
         common |= {f"{OWN}/bin/apt-get": (APT, 0o755), f"{OWN}/bin/dpkg": ("#!/bin/sh\n", 0o755)}
         environment = {**plan.environment, "PYTHONPATH": f"{OWN}/python", "SSL_CERT_FILE": f"{OWN}/locks.crt"}
         environment["PATH"] = f"{OWN}/bin:{environment['PATH']}"
-        self.lab = Laboratory(
+        self.lab = LiveLab(
             dataclasses.replace(
                 plan,
                 files=common,
@@ -156,22 +155,18 @@ class Site:
                 environment=environment,
             )
         )
-        try:
-            for disk in ("old", "new"):
-                path = f"{self.lab.directory}/disk-{disk}"
-                with open(path, "wb") as file:
-                    file.truncate(1024 * 1024)
-                for node in NODES:
-                    os.link(path, f"{self.lab.directory}/{node}/lib/disk-{disk}")
-            self.lab.power_on()
-            self.online("n1", "n2")
-            self.lab.run("n1", ["crm", "-F", "-w", "configure", "load", "replace", "-"], input=RESOURCES)
-        except BaseException:
-            self.lab.close()
-            raise
+        for disk in ("old", "new"):
+            path = f"{self.lab.directory}/disk-{disk}"
+            with open(path, "wb") as file:
+                file.truncate(1024 * 1024)
+            for node in NODES:
+                os.link(path, f"{self.lab.directory}/{node}/lib/disk-{disk}")
+        self.lab.power_on()
+        self.online("n1", "n2")
+        self.lab.run("n1", ["crm", "-F", "-w", "configure", "load", "replace", "-"], input=RESOURCES)
 
     def online(self, *nodes: str) -> None:
-        self.stack.wait_until(f"{nodes} online", lambda: self.stack.online_nodes(self.lab, nodes[0]) == set(nodes))
+        until(retrying(lambda: self.stack.online_nodes(self.lab, nodes[0]) == set(nodes)), f"{nodes} online")
         wait_until_idle(self.stack, self.lab, nodes)
         wait_for_peer_rpc(self.stack, self.lab, nodes)
 
@@ -231,7 +226,7 @@ class Site:
         return output
 
     def until_said(self, node: str, line: str, awaited: str) -> None:
-        self.stack.wait_until(awaited, lambda: awaited in self.type_on(node, line, awaited))
+        until(retrying(lambda: awaited in self.type_on(node, line, awaited)), awaited)
 
     def reboot(self, node: str) -> str:
         """Stop the node cleanly, as systemd would, and boot it again."""
@@ -293,11 +288,11 @@ def again_n3(site: Site) -> None:
 
 def database_on_n2(site: Site) -> None:
     site.sh("n1", "crm configure location home database 100: n2")
-    site.stack.wait_until("n2 has the database", lambda: site.database_node() == "n2")
+    until(retrying(lambda: site.database_node() == "n2"), "n2 has the database")
 
 
 def database_back_on_n2(site: Site) -> None:
-    site.stack.wait_until("n2 has the database", lambda: site.database_node() == "n2")
+    until(retrying(lambda: site.database_node() == "n2"), "n2 has the database")
     site.sh("n1", "crm configure delete home")
 
 
@@ -318,7 +313,7 @@ def secret_restored(site: Site) -> None:
     site.online(*site.members())  # A restored node is ready before it has joined, and then lacks the resource.
     for node in site.members():
         assert site.sh(node, "cibsecret get postgres fake").strip() == SECRET
-    site.stack.wait_until("the database runs", site.database_node)
+    until(retrying(site.database_node), "the database runs")
 
 
 def n2_wiped(site: Site) -> None:
@@ -341,7 +336,7 @@ def all_wiped(site: Site) -> None:
 
 def replaced(site: Site) -> None:
     site.renew("n2")
-    site.stack.wait_until("n2 is known to be off", lambda: "OFFLINE: [ n2 ]" in site.sh("n1", "crm_mon -1"))
+    until(retrying(lambda: "OFFLINE: [ n2 ]" in site.sh("n1", "crm_mon -1")), "n2 is known to be off")
 
 
 def renamed_back(site: Site) -> None:
@@ -359,7 +354,7 @@ def former_addresses(site: Site) -> None:
 
 
 def former_times(site: Site) -> None:
-    site.type_on("n1", "quorate set token_ms=1000 votes.n1=1 votes.n2=1 two_node=true")
+    site.type_on("n1", f"quorate set token_ms={TOKEN_MS_DEFAULT} votes.n1=1 votes.n2=1 two_node=true")
 
 
 def tokens(site: Site) -> None:
@@ -386,9 +381,11 @@ def regretted_change(site: Site) -> None:
     site.sh("n1", f"{change} 21; {change} 20")
     site.history_entry = re.findall(r' epoch="(\d+)"', site.sh("n1", "cibadmin --query"))[0]
     site.sh("n1", f"{change} 21")
-    site.stack.wait_until(
+    until(
+        retrying(
+            lambda: re.search(rf"^ *{int(site.history_entry) + 1} ", site.sh("n1", "quorate history"), re.MULTILINE)
+        ),
         "the history has the change",
-        lambda: re.search(rf"^ *{int(site.history_entry) + 1} ", site.sh("n1", "quorate history"), re.MULTILINE),
     )
 
 
@@ -397,11 +394,11 @@ def two_lost(site: Site) -> None:
     site.add_n3()
     for node in NODES[1:]:
         site.lab.power_off(node)
-    site.stack.wait_until("n1 has no quorum", lambda: "WITHOUT quorum" in site.sh("n1", "crm_mon -1"))
+    until(retrying(lambda: "WITHOUT quorum" in site.sh("n1", "crm_mon -1")), "n1 has no quorum")
     site.sh("n1", "cp -a /etc/quorate /etc/quorate.old")
     # The manager is still storing the incident, and cp fails if a temporary file vanishes.
     copy = ["sh", "-c", "rm -rf /var/lib/quorate.old && cp -a /var/lib/quorate /var/lib/quorate.old"]
-    site.stack.wait_until("the state is copied", lambda: site.lab.run("n1", copy))
+    until(retrying(lambda: site.lab.run("n1", copy)), "the state is copied")
 
 
 def put_back(site: Site) -> None:
@@ -429,6 +426,7 @@ def another_cluster(site: Site) -> None:
 
 def served_by_n2(site: Site) -> None:
     """Run the database on n2, after one successful fencing of that node."""
+    site.lab.expect_fencing("n2")
     site.sh("n1", "stonith_admin --reboot n2")
     site.online(*NODES[:2])
     database_on_n2(site)
@@ -462,7 +460,7 @@ def bmc_has_new_password(site: Site) -> None:
 
 def is_traced(site: Site) -> None:
     node = site.database_node()
-    site.stack.wait_until("a trace", lambda: site.sh(node, "ls /var/lib/heartbeat/trace_ra/*/postgres.monitor.*"))
+    until(retrying(lambda: site.sh(node, "ls /var/lib/heartbeat/trace_ra/*/postgres.monitor.*")), "a trace")
 
 
 def only_n2_reaches_gateway(site: Site) -> None:
@@ -541,28 +539,20 @@ CODES = {
 
 
 @pytest.fixture(scope="module")
-def site() -> Iterator[Site]:
-    site = Site()
-    yield site
-    holders = site.lab.overlapping_holdings(VIRTUAL_IP)
-    site.lab.close()
-    assert holders == []
+def site() -> Site:
+    return Site()
 
 
 @pytest.mark.parametrize("title", SECTIONS)
 def test_the_section_works_as_written(site: Site, title: str) -> None:
-    try:
-        site.begin()
-        BEFORE.get(title, nothing)(site)
-        for command in SECTIONS[title]:
-            BEFORE.get(f"{title}: {bare(command.line)}", nothing)(site)
-            for node in command.nodes:
-                site.until_said(node, command.line, UNTIL.get(bare(command.line), ""))
-        AFTER.get(title, nothing)(site)
-        assert site.lab.overlapping_holdings(VIRTUAL_IP) == []
-    except (AssertionError, LaboratoryError, StackError) as error:
-        logs = "\n".join(f"--- {node}\n{site.stack.logs(site.lab, node)[-2500:]}" for node in NODES)
-        raise AssertionError(f"{error}\n{logs}") from error
+    site.begin()
+    BEFORE.get(title, nothing)(site)
+    for command in SECTIONS[title]:
+        BEFORE.get(f"{title}: {bare(command.line)}", nothing)(site)
+        for node in command.nodes:
+            site.until_said(node, command.line, UNTIL.get(bare(command.line), ""))
+    AFTER.get(title, nothing)(site)
+    assert site.lab.overlapping_holdings(VIRTUAL_IP) == []
 
 
 def test_every_special_case_refers_to_something_in_the_page() -> None:

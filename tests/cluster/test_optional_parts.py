@@ -7,8 +7,10 @@ from pathlib import Path
 import pytest
 
 from quorate.host.manager import daemon
-from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
+from tests.waiting import until
+
+from .live import LiveLab, plan_cluster, retrying
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.soak]
 
@@ -52,50 +54,48 @@ alert log /var/lib/alerts/agent
 @pytest.mark.parametrize("part", ["updates", "usage", "recording", "events", "alerts"])
 def test_a_fault_disables_only_its_part(part: str) -> None:
     stack = QuorateStack()
-    if problem := stack.missing_prerequisite():
-        pytest.skip(problem)
-    with Laboratory(stack.plan(NODES, two_node=True, token_ms=3000)) as lab:
+    lab = LiveLab(plan_cluster(stack, NODES, token_ms=3000))
 
-        def shell(node: str, command: str, text: str = "") -> str:
-            return lab.run(node, ["sh", "-ec", command], input=text, timeout=120).stdout
+    def shell(node: str, command: str, text: str = "") -> str:
+        return lab.run(node, ["sh", "-ec", command], input=text, timeout=120).stdout
 
-        def is_named() -> bool:
-            shell("n1", "mount -t tmpfs poke /mnt; umount /mnt; quorate alert poke >/dev/null 2>&1 || true")
-            return all(
-                f'The part "{part}" of n1 is disabled' in " ".join(shell(node, "crm_mon -1").split()) for node in NODES
-            )
-
-        lab.power_on()
-        stack.wait_until_online(lab)
-        for node in NODES:
-            shell(
-                node,
-                "mkdir -m 1777 /var/lib/alerts; cat >/var/lib/alerts/agent; chmod 755 /var/lib/alerts/agent",
-                ALERT_AGENT,
-            )
-        source = Path(daemon.__file__)
-        cache = source.parent / "__pycache__"
-        mounts = f"mount --bind /run/daemon.py {source}; test ! -d {cache} || mount -t tmpfs cache {cache}"
-        shell("n1", f"cat >/run/daemon.py; {mounts}; quorate reload", source.read_text() + INJECTION)
-        shell("n1", "crm -F configure load update -; crm_resource --wait", CONFIGURATION)
-        service, managers = shell("n1", "cat /run/app.pid"), lab.pids("n1", *stack.manager_patterns)
-
-        shell("n1", f"touch /run/break-{part}")
-        stack.wait_until("the part in the status of both nodes", is_named)
-        sender = "n2" if part == "alerts" else "n1"
-        stack.wait_until(
-            "the alert",
-            lambda: f'part-disabled n1 The part "{part}"' in shell(sender, "cat /var/lib/alerts/seen || true"),
+    def is_named() -> bool:
+        shell("n1", "mount -t tmpfs poke /mnt; umount /mnt; quorate alert poke >/dev/null 2>&1 || true")
+        return all(
+            f'The part "{part}" of n1 is disabled' in " ".join(shell(node, "crm_mon -1").split()) for node in NODES
         )
 
-        lab.pause("n2")
-        stack.wait_until("the fencing of n2", lambda: " fenced " in stack.logs(lab, "n1"))
-        assert shell("n1", "cat /run/app.pid; kill -0 $(cat /run/app.pid)") == service
-        assert lab.pids("n1", *stack.manager_patterns) == managers
-
-        shell("n1", "kill -9 $(cat /run/app.pid)")
-        stack.wait_until(
-            "the restart of the service", lambda: shell("n1", "cat /run/app.pid || true") not in ("", service)
+    lab.power_on()
+    stack.wait_until_online(lab)
+    for node in NODES:
+        shell(
+            node,
+            "mkdir -m 1777 /var/lib/alerts; cat >/var/lib/alerts/agent; chmod 755 /var/lib/alerts/agent",
+            ALERT_AGENT,
         )
-        shell("n1", f"rm /run/break-{part}; quorate reload")
-        stack.wait_until("a status without the part", lambda: "is disabled" not in shell("n1", "crm_mon -1"))
+    source = Path(daemon.__file__)
+    cache = source.parent / "__pycache__"
+    mounts = f"mount --bind /run/daemon.py {source}; test ! -d {cache} || mount -t tmpfs cache {cache}"
+    shell("n1", f"cat >/run/daemon.py; {mounts}; quorate reload", source.read_text() + INJECTION)
+    shell("n1", "crm -F configure load update -; crm_resource --wait", CONFIGURATION)
+    service, managers = shell("n1", "cat /run/app.pid"), lab.pids("n1", *stack.manager_patterns)
+
+    lab.expect_error("n1", f"part-disabled.*{part}|error internal-error|RuntimeError: {part}")
+    shell("n1", f"touch /run/break-{part}")
+    until(retrying(is_named), "the part in the status of both nodes")
+    sender = "n2" if part == "alerts" else "n1"
+    until(
+        retrying(lambda: f'part-disabled n1 The part "{part}"' in shell(sender, "cat /var/lib/alerts/seen || true")),
+        "the alert",
+    )
+
+    lab.expect_fencing("n2")
+    lab.pause("n2")
+    until(lambda: " fenced " in stack.logs(lab, "n1"), "the fencing of n2")
+    assert shell("n1", "cat /run/app.pid; kill -0 $(cat /run/app.pid)") == service
+    assert lab.pids("n1", *stack.manager_patterns) == managers
+
+    shell("n1", "kill -9 $(cat /run/app.pid)")
+    until(retrying(lambda: shell("n1", "cat /run/app.pid || true") not in ("", service)), "the restart of the service")
+    shell("n1", f"rm /run/break-{part}; quorate reload")
+    until(retrying(lambda: "is disabled" not in shell("n1", "crm_mon -1")), "a status without the part")

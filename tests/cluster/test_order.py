@@ -6,16 +6,15 @@ its gate, so no result depends on the speed of the machine.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 import msgspec
 import pytest
 
-from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.configuration import Configuration, fence_device_primitive, primitive
 from tests.messages import has_message
+from tests.waiting import until
 
+from .live import SHORT_TOKEN_MS, LiveLab, plan_cluster, retrying
 from .settling import wait_until_idle
 
 pytestmark = pytest.mark.namespaces
@@ -66,15 +65,11 @@ class Ordered:
 
     def __init__(self) -> None:
         self.stack = QuorateStack()
-        if problem := self.stack.missing_prerequisite():
-            pytest.skip(problem)
-        self.lab = Laboratory(self.stack.plan(NODES, files={"/etc/Gate": (AGENT, 0o755)}))
-        try:
-            self.settle()
-            self.configure([fence_device_primitive(NODES)])
-        except BaseException:
-            self.lab.close()
-            raise
+        self.lab = LiveLab(
+            plan_cluster(self.stack, NODES, files={"/etc/Gate": (AGENT, 0o755)}, token_ms=SHORT_TOKEN_MS)
+        )
+        self.settle()
+        self.configure([fence_device_primitive(NODES)])
 
     def settle(self) -> str:
         """Bring all nodes online, install the agent and open all gates. Return the DC."""
@@ -99,7 +94,7 @@ class Ordered:
             element = self.stack.status(self.lab, viewer).find(f"./nodes/node[@name='{node}']")
             return element is not None and element.get("online") == "false" and element.get("unclean") == "false"
 
-        self.stack.wait_until(f"{node} is fenced", is_off, timeout=90)
+        until(retrying(is_off), f"{node} is fenced")
 
     def shut(self, node: str, name: str, action: str) -> None:
         self.lab.run(node, ["touch", f"/run/shut-{name}-{action}"])
@@ -123,7 +118,7 @@ class Ordered:
         def look() -> LocalizedText | None:
             return next((logged for logged in self.said(nodes) if logged.text == text), None)
 
-        entry = self.stack.wait_until(f"somebody says {text!r}", look, timeout=120)
+        entry = until(retrying(look), f"somebody says {text!r}")
         assert entry is not None
         return entry
 
@@ -132,10 +127,8 @@ class Ordered:
 
 
 @pytest.fixture(scope="module")
-def cluster() -> Iterator[Ordered]:
-    cluster = Ordered()
-    yield cluster
-    cluster.lab.close()
+def cluster() -> Ordered:
+    return Ordered()
 
 
 def only(name: str, node: str) -> str:
@@ -252,7 +245,7 @@ def test_a_slow_start_keeps_nothing_else_down(cluster: Ordered) -> None:
     def starts() -> bool:
         return sum(logged.text == "quick start ends" for logged in cluster.said((two,))) == 2
 
-    cluster.stack.wait_until("it is started again", starts, timeout=120)
+    until(retrying(starts), "it is started again")
     assert not cluster.has_said("slow start ends") and not cluster.has_said("behind start begins")
     cluster.open(one, "slow", "start")
     assert cluster.hears("slow start ends") < cluster.hears("behind start begins")
@@ -297,9 +290,9 @@ def test_a_hung_fence_device_blocks_no_unrelated_recovery(cluster: Ordered) -> N
     cluster.lab.set_fence_device_mode("hang", lost)
     try:
         cluster.lab.power_off(lost)
-        cluster.stack.wait_until(f"{lost} is to be fenced", is_unclean, timeout=90)
+        until(retrying(is_unclean), f"{lost} is to be fenced")
         cluster.lab.run(healthy, ["rm", "/run/order-near"])
-        cluster.stack.wait_until("it is started again", starts, timeout=120)
+        until(retrying(starts), "it is started again")
         assert is_unclean()
     finally:
         cluster.lab.set_fence_device_mode("ok", lost)

@@ -8,14 +8,14 @@ from __future__ import annotations
 
 import re
 import time
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
 from tests.waiting import until
+
+from .live import SHORT_TOKEN_MS, LiveLab, plan_cluster
 
 pytestmark = pytest.mark.namespaces
 
@@ -41,7 +41,7 @@ def lines(page: str) -> list[str]:
 class Past:
     """Runs commands on n1, after n2 was lost while active and has rejoined."""
 
-    def __init__(self, lab: Laboratory) -> None:
+    def __init__(self, lab: LiveLab) -> None:
         self.lab = lab
         stack = QuorateStack()
         lab.power_on()
@@ -92,12 +92,10 @@ class Past:
 
 
 @pytest.fixture(scope="module")
-def past() -> Iterator[Past]:
+def past() -> Past:
     stack = QuorateStack()
-    if problem := stack.missing_prerequisite():
-        pytest.skip(problem)
-    with Laboratory(stack.plan(("n1", "n2"), two_node=True, like_production=True)) as lab:
-        yield Past(lab)
+    lab = LiveLab(plan_cluster(stack, ("n1", "n2"), like_production=True, token_ms=SHORT_TOKEN_MS))
+    return Past(lab)
 
 
 @pytest.mark.parametrize("page", PAGES)

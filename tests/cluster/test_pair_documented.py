@@ -9,14 +9,14 @@ from __future__ import annotations
 import dataclasses
 import re
 import subprocess
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from quorate.lab import Laboratory
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 from tests.waiting import PATIENCE_SECONDS, until
+
+from .live import LiveLab, plan_cluster
 
 pytestmark = pytest.mark.namespaces
 
@@ -29,7 +29,7 @@ LIKE_INSTALLED = "mkdir -p /run/systemd/system /etc/systemd/system; touch /etc/s
 class Pair:
     """Two machines on which quorate is installed, and has neither a configuration nor a key."""
 
-    def __init__(self, lab: Laboratory, addresses: dict[str, str]) -> None:
+    def __init__(self, lab: LiveLab, addresses: dict[str, str]) -> None:
         self.lab = lab
         self._addresses = addresses
 
@@ -44,27 +44,21 @@ class Pair:
         assert result.returncode == 0, f"{line}: {result.stdout}{result.stderr}"
         return result.stdout + result.stderr
 
-    def holders(self) -> list[str]:
-        nodes = filter(self.lab.is_on, NODES)
-        return [node for node in nodes if f" {VIRTUAL_IP}/" in self.type(node, "ip -o address")]
-
     def await_holder(self, node: str) -> None:
-        until(lambda: self.holders() == [node], f"only {node} has the address")
+        until(lambda: self.lab.address_holders(VIRTUAL_IP) == [node], f"only {node} has the address")
 
 
 @pytest.fixture(scope="module")
-def pair() -> Iterator[Pair]:
+def pair() -> Pair:
     stack = QuorateStack()
-    if problem := stack.missing_prerequisite():
-        pytest.skip(problem)
-    plan = stack.plan(NODES, like_production=True)
+    plan = plan_cluster(stack, NODES, like_production=True, observe=[VIRTUAL_IP])
     files = {path: content for path, content in plan.files.items() if not path.startswith("/etc/quorate/")}
-    with Laboratory(dataclasses.replace(plan, boot=plan.boot[1:], files=files)) as lab:
-        lab.power_on()
-        pair = Pair(lab, {"10.0.0.1": plan.address("n1"), "10.0.0.2": plan.address("n2"), "10.0.0.100": VIRTUAL_IP})
-        for node in NODES:
-            pair.type(node, f"rm -rf /etc/quorate /var/lib/quorate; {LIKE_INSTALLED}")
-        yield pair
+    lab = LiveLab(dataclasses.replace(plan, boot=plan.boot[1:], files=files))
+    lab.power_on()
+    pair = Pair(lab, {"10.0.0.1": plan.address("n1"), "10.0.0.2": plan.address("n2"), "10.0.0.100": VIRTUAL_IP})
+    for node in NODES:
+        pair.type(node, f"rm -rf /etc/quorate /var/lib/quorate; {LIKE_INSTALLED}")
+    return pair
 
 
 def test_three_commands_give_a_served_address_and_a_clean_status(pair: Pair) -> None:
@@ -80,7 +74,7 @@ def test_three_commands_give_a_served_address_and_a_clean_status(pair: Pair) -> 
         finally:
             invitation.kill()
     pair.type("n1", "crm_resource --wait")
-    assert pair.holders() == ["n1"]
+    assert pair.lab.address_holders(VIRTUAL_IP) == ["n1"]
     assert not re.search("NOT SAFE|UNCLEAN|Failed", pair.type("n2", "crm status"))
     pair.type("n2", "crm_verify -LV")
 
@@ -91,7 +85,7 @@ def test_nginx_runs_on_both_nodes(pair: Pair) -> None:
     pair.type("n1", script.replace("systemd:nginx", "ocf:heartbeat:nginx"))
     until(lambda: pair.type("n1", "crm_resource --resource nginx-clone --locate").count("is running on") == 2)
     pair.type("n1", "crm_resource --wait")
-    assert len(pair.holders()) == 1
+    assert len(pair.lab.address_holders(VIRTUAL_IP)) == 1
 
 
 def test_the_address_returns_to_the_preferred_node(pair: Pair) -> None:

@@ -13,12 +13,13 @@ from collections.abc import Iterator
 
 import pytest
 
-from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.quorate import BIN
 from quorate.tools.invocation import PACEMAKER_DAEMONS
+from tests.waiting import until
 
+from .live import LiveLab, plan_cluster, retrying, start_cluster
 from .settling import wait_until_idle
 
 pytestmark = pytest.mark.namespaces
@@ -37,7 +38,7 @@ for name in {names}; do ln -sf {program} /usr/lib/pacemaker/$name; done
 class Pcs:
     """Runs pcs on n1, which is never fenced."""
 
-    def __init__(self, lab: Laboratory, stack: QuorateStack) -> None:
+    def __init__(self, lab: LiveLab, stack: QuorateStack) -> None:
         self.lab = lab
         self.stack = stack
 
@@ -62,28 +63,19 @@ class Pcs:
     def runs_on(self, resource: str) -> set[str]:
         return self.stack.running_resources(self.lab, "n1").get(resource, set())
 
-    def confirmed(self, node: str, since: int) -> bool:
-        return any(
-            e["event"] == "switch-confirmed" and e["plug"] == node and e["t"] >= since for e in self.lab.events()
-        )
-
 
 @pytest.fixture(scope="module")
-def pcs() -> Iterator[Pcs]:
+def pcs() -> Pcs:
     stack = QuorateStack()
-    if problem := stack.missing_prerequisite():
-        pytest.skip(problem)
     program = shutil.which("pcs")
     if program is None:
         pytest.skip("pcs is not installed (apt-get install pcs)")
-    plan = stack.plan(NODES)
+    plan = plan_cluster(stack, NODES)
     if os.path.realpath(os.path.dirname(program)) != "/usr/sbin":  # There, the added link would point to itself.
         plan = dataclasses.replace(plan, sbin={**plan.sbin, "pcs": program})
-    with Laboratory(plan) as lab:
-        lab.power_on()
-        stack.wait_until_online(lab)
-        lab.run("n1", ["sh", "-c", LAYER.format(names=" ".join(PACEMAKER_DAEMONS), program=f"{BIN}/crm_attribute")])
-        yield Pcs(lab, stack)
+    lab = start_cluster(plan)
+    lab.run("n1", ["sh", "-c", LAYER.format(names=" ".join(PACEMAKER_DAEMONS), program=f"{BIN}/crm_attribute")])
+    return Pcs(lab, stack)
 
 
 @pytest.fixture(scope="module")
@@ -132,18 +124,19 @@ def test_a_device_is_changed_and_has_levels(pcs: Pcs, power: None) -> None:
     pcs("stonith", "level", "clear")
     assert "Level" not in pcs("stonith", "level", "config")
     pcs("stonith", "disable", "power")
-    pcs.stack.wait_until("it is stopped", lambda: not pcs.runs_on("power"))
+    until(retrying(lambda: not pcs.runs_on("power")), "it is stopped")
     pcs("stonith", "enable", "power")
     pcs("stonith", "refresh", "power")
     pcs.stack.wait_until_running(pcs.lab, "n1", ["power"])
 
 
 def test_a_node_is_fenced_and_confirmed(pcs: Pcs, power: None) -> None:
+    pcs.lab.expect_fencing("n2", "n3")
     since = boottime_ns()
     assert "Node: n3 fenced" in pcs("stonith", "fence", "n3")
-    assert pcs.confirmed("n3", since), "the power switch has done it when pcs says so"
+    assert pcs.lab.is_fenced("n3", since), "the power switch has done it when pcs says so"
     assert "Node: n2 fenced" in pcs("stonith", "fence", "n2", "--off")
-    assert pcs.confirmed("n2", since) and not pcs.lab.is_on("n2")
+    assert pcs.lab.is_fenced("n2", since) and not pcs.lab.is_on("n2")
     history = pcs("stonith", "history")
     assert "reboot of n3 successful" in history and "off of n2 successful" in history
     assert "1 event found" in pcs("stonith", "history", "show", "n3")
@@ -151,7 +144,7 @@ def test_a_node_is_fenced_and_confirmed(pcs: Pcs, power: None) -> None:
     assert "Node: n2 confirmed fenced" in pcs("stonith", "confirm", "n2", "--force")
     assert "gather fencing-history from all nodes" in pcs("stonith", "history", "update")
     pcs("stonith", "history", "cleanup")
-    pcs.stack.wait_until("the history is empty", lambda: "0 events found" in pcs("stonith", "history"))
+    until(retrying(lambda: "0 events found" in pcs("stonith", "history")), "the history is empty")
     pcs.whole()
 
 
@@ -178,10 +171,10 @@ def test_properties_resources_and_constraints(pcs: Pcs, power: None) -> None:
     shown = pcs("constraint", "config")
     assert "#uname eq n1" in shown and "many-clone" in shown
     wait_until_idle(pcs.stack, pcs.lab)
-    home = pcs.stack.wait_until("d runs where the rule lets it", lambda: pcs.runs_on("d") & {"n2", "n3"})
+    home = until(retrying(lambda: pcs.runs_on("d") & {"n2", "n3"}), "d runs where the rule lets it")
     (other,) = {"n2", "n3"} - home
     pcs("resource", "move", "d", other)
-    pcs.stack.wait_until("it has moved", lambda: pcs.runs_on("d") == {other})
+    until(retrying(lambda: pcs.runs_on("d") == {other}), "it has moved")
     pcs("resource", "delete", "d")
     pcs("resource", "delete", "many")
     assert "many" not in pcs("resource")

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
+from tests.waiting import until
 
+from .live import LiveLab, plan_cluster, retrying
 from .settling import wait_until_idle
 
 pytestmark = pytest.mark.namespaces
@@ -16,22 +17,20 @@ TOKEN_MS = 10_000  # long enough that the peer is still a member when it is aske
 
 def test_a_dead_peer_that_is_still_a_member_is_not_ok() -> None:
     stack = QuorateStack()
-    if problem := stack.missing_prerequisite():
-        pytest.skip(problem)
-    with Laboratory(stack.plan(("n1", "n2"), token_ms=TOKEN_MS, two_node=True)) as lab:
-        lab.power_on()
-        wait_until_idle(stack, lab)
+    lab = LiveLab(plan_cluster(stack, ("n1", "n2"), token_ms=TOKEN_MS))
+    lab.power_on()
+    wait_until_idle(stack, lab)
 
-        def ask(node: str, peer: str) -> tuple[int, str]:
-            result = lab.run(node, ["crmadmin", "-t", "1000ms", "-S", peer], check=False)
-            return result.returncode, result.stdout
+    def ask(node: str, peer: str) -> tuple[int, str]:
+        result = lab.run(node, ["crmadmin", "-t", "1000ms", "-S", peer], check=False)
+        return result.returncode, result.stdout
 
-        stack.wait_until("n2 answers", lambda: ask("n1", "n2")[1].endswith(": ok\n"))
-        stack.wait_until("n1 answers", lambda: ask("n2", "n1")[1].endswith(": ok\n"))
-        # The handler also reads a CIB through a pipe, with the old option for XML.
-        status = lab.run("n1", ["sh", "-c", "cibadmin -Q -t 60 | CIB_file=/proc/self/fd/0 crm_mon --as-xml"]).stdout
-        assert 'with_quorum="true"' in status
+    until(retrying(lambda: ask("n1", "n2")[1].endswith(": ok\n")), "n2 answers")
+    until(retrying(lambda: ask("n2", "n1")[1].endswith(": ok\n")), "n1 answers")
+    # The handler also reads a CIB through a pipe, with the old option for XML.
+    status = lab.run("n1", ["sh", "-c", "cibadmin -Q -t 60 | CIB_file=/proc/self/fd/0 crm_mon --as-xml"]).stdout
+    assert 'with_quorum="true"' in status
 
-        lab.power_off("n2")
-        assert ask("n1", "n2") == (124, "")
-        assert "n2" in lab.run("n1", ["crm_node", "-p"]).stdout.split()
+    lab.power_off("n2")
+    assert ask("n1", "n2") == (124, "")
+    assert "n2" in lab.run("n1", ["crm_node", "-p"]).stdout.split()

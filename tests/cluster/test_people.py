@@ -9,16 +9,16 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Iterator
 from typing import Any
 
 import pytest
 
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import VIRTUAL_IP
 from quorate.lab.stacks.quorate import BIN
+from tests.waiting import until
 
-from .third_party import NODES, THIRD, ThirdPartyCluster, explained, with_switch
+from .live import SHORT_TOKEN_MS
+from .third_party import NODES, THIRD, ThirdPartyCluster, with_switch
 
 pytestmark = pytest.mark.namespaces
 
@@ -68,6 +68,7 @@ class Duty(ThirdPartyCluster):
             f"{BIN}/python /etc/desk.py",
             two_node=True,
             node_files={THIRD: desk},
+            token_ms=SHORT_TOKEN_MS,
         )
         people = "".join(
             f'<recipient id="{name}" value="http://{THIRD}:{HOOK_PORT}/{name}"/>' for name in ("anna", "bob")
@@ -78,11 +79,7 @@ class Duty(ThirdPartyCluster):
             '<configuration><alerts><alert id="duty" path="http"><select><select_fencing/></select>'
             f'<meta_attributes id="duty-m">{pairs}</meta_attributes>{people}</alert></alerts></configuration>'
         )
-        try:
-            self.lab.run("n1", ["cibadmin", "--modify", "--allow-create", "--xml-text", xml])
-        except BaseException:
-            self.lab.close()
-            raise
+        self.lab.run("n1", ["cibadmin", "--modify", "--allow-create", "--xml-text", xml])
 
     def mark(self) -> int:
         return len(self.lab.read(THIRD, "/var/log/desk").splitlines())
@@ -108,21 +105,14 @@ class Duty(ThirdPartyCluster):
         self.lab.run(node, [f"{BIN}/quorate", "takeover", word, about])
 
 
-def _closed(cluster: Duty) -> Iterator[Duty]:
-    yield cluster
-    holders = cluster.lab.overlapping_holdings(VIRTUAL_IP)
-    cluster.lab.close()
-    assert holders == []
+@pytest.fixture(scope="module")
+def manual() -> Duty:
+    return Duty(MANUAL)
 
 
 @pytest.fixture(scope="module")
-def manual() -> Iterator[Duty]:
-    yield from _closed(Duty(MANUAL))
-
-
-@pytest.fixture(scope="module")
-def delayed() -> Iterator[Duty]:
-    yield from _closed(Duty(DELAY))
+def delayed() -> Duty:
+    return Duty(DELAY)
 
 
 def test_s10_s12_the_answer_to_the_alert_takes_over_once(manual: Duty) -> None:
@@ -130,60 +120,58 @@ def test_s10_s12_the_answer_to_the_alert_takes_over_once(manual: Duty) -> None:
     too late.
     """
     cluster = manual
-    with explained(cluster):
-        serving, other = cluster.settle()
-        mark, fault_at = cluster.mark(), boottime_ns()
-        cluster.lab.power_off(serving)
-        cluster.until("both were asked", lambda: len(dict(cluster.asked(mark, serving))) == 2)
-        questions = cluster.asked(mark, serving)
-        # The agents of two recipients run side by side, so the order of arrival says nothing.
-        order = [(int(body["event"]["node_sequence"]), who) for who, body in cluster.told(mark) if "answers" in body]
-        assert min(order)[1] == "anna"
-        links = dict(reversed(questions))
-        assert not cluster.has_address(other)
-        assert cluster.press(links["bob"]["now"]) == 200
-        answered = boottime_ns()
-        cluster.lab.await_answer(answered, 60, [other])
-        assert cluster.taken_at(other, fault_at) > cluster.confirmed_at(serving, fault_at)
-        assert [cluster.press(link) for link in (links["bob"]["now"], links["anna"]["no"])] == [409, 409]
+    serving, other = cluster.settle()
+    mark, fault_at = cluster.mark(), boottime_ns()
+    cluster.lab.power_off(serving)
+    until(lambda: len(dict(cluster.asked(mark, serving))) == 2, "both were asked")
+    questions = cluster.asked(mark, serving)
+    # The agents of two recipients run side by side, so the order of arrival says nothing.
+    order = [(int(body["event"]["node_sequence"]), who) for who, body in cluster.told(mark) if "answers" in body]
+    assert min(order)[1] == "anna"
+    links = dict(reversed(questions))
+    assert not cluster.lab.has_address(other)
+    assert cluster.press(links["bob"]["now"]) == 200
+    answered = boottime_ns()
+    cluster.lab.await_answer(answered, 60, [other])
+    assert cluster.lab.taken_at(other, fault_at) > cluster.lab.confirmed_at(serving, fault_at)
+    assert [cluster.press(link) for link in (links["bob"]["now"], links["anna"]["no"])] == [409, 409]
 
 
 def test_s10_the_heartbeats_are_cut_and_a_command_decides(manual: Duty) -> None:
     """Both nodes are alive. The active one continues. The other waits for approval, fences it, and only then starts."""
     cluster = manual
-    with explained(cluster):
-        serving, other = cluster.settle()
-        mark, fault_at = cluster.mark(), boottime_ns()
-        cluster.lab.cut(serving, "net1")
-        cluster.until("somebody is asked", lambda: bool(cluster.asked(mark, serving)))
-        time.sleep(3)
-        assert cluster.orders_since(fault_at) == []
-        assert cluster.has_address(serving) and not cluster.has_address(other)
-        answers = {r.answer for r in cluster.lab.client_requests() if r.answer is not None and r.started_at >= fault_at}
-        assert answers == {serving}
-        cluster.say(other, "now", serving)
-        cluster.lab.await_answer(boottime_ns(), 60, [other])
-        assert cluster.taken_at(other, fault_at) > cluster.confirmed_at(serving, fault_at)
+    serving, other = cluster.settle()
+    mark, fault_at = cluster.mark(), boottime_ns()
+    cluster.lab.cut(serving, "net1")
+    until(lambda: bool(cluster.asked(mark, serving)), "somebody is asked")
+    time.sleep(3)
+    assert cluster.lab.orders_since(fault_at) == []
+    assert cluster.lab.has_address(serving) and not cluster.lab.has_address(other)
+    answers = {r.answer for r in cluster.lab.client_requests() if r.answer is not None and r.started_at >= fault_at}
+    assert answers == {serving}
+    cluster.lab.expect_fencing(serving)
+    cluster.say(other, "now", serving)
+    cluster.lab.await_answer(boottime_ns(), 60, [other])
+    assert cluster.lab.taken_at(other, fault_at) > cluster.lab.confirmed_at(serving, fault_at)
 
 
 def test_s9_the_takeover_comes_at_its_time_unless_a_person_says_no_or_now(delayed: Duty) -> None:
     cluster = delayed
-    with explained(cluster):
-        serving, other = cluster.settle()
-        mark, fault_at = cluster.mark(), boottime_ns()
-        cluster.lab.power_off(serving)
-        cluster.until("the alarm", lambda: bool(cluster.told(mark)))
-        assert not cluster.has_address(other)
-        cluster.lab.await_answer(fault_at + 10**9, 60, [other])
-        assert cluster.taken_at(other, fault_at) - fault_at > TAKEOVER_MS * 1_000_000
+    serving, other = cluster.settle()
+    mark, fault_at = cluster.mark(), boottime_ns()
+    cluster.lab.power_off(serving)
+    until(lambda: bool(cluster.told(mark)), "the alarm")
+    assert not cluster.lab.has_address(other)
+    cluster.lab.await_answer(fault_at + 10**9, 60, [other])
+    assert cluster.lab.taken_at(other, fault_at) - fault_at > TAKEOVER_MS * 1_000_000
 
-        serving, other = cluster.settle()
-        mark, fault_at = cluster.mark(), boottime_ns()
-        cluster.lab.power_off(serving)
-        cluster.until("the alarm", lambda: bool(cluster.asked(mark, serving)))
-        assert cluster.press(cluster.asked(mark, serving)[0][1]["no"]) == 200
-        time.sleep(TAKEOVER_MS / 1000 + 3)
-        assert not cluster.has_address(other), "a person has said no"
-        cluster.say(other, "now", serving)
-        cluster.lab.await_answer(boottime_ns(), 60, [other])
-        assert set(NODES) == {serving, other}
+    serving, other = cluster.settle()
+    mark, fault_at = cluster.mark(), boottime_ns()
+    cluster.lab.power_off(serving)
+    until(lambda: bool(cluster.asked(mark, serving)), "the alarm")
+    assert cluster.press(cluster.asked(mark, serving)[0][1]["no"]) == 200
+    time.sleep(TAKEOVER_MS / 1000 + 3)
+    assert not cluster.lab.has_address(other), "a person has said no"
+    cluster.say(other, "now", serving)
+    cluster.lab.await_answer(boottime_ns(), 60, [other])
+    assert set(NODES) == {serving, other}

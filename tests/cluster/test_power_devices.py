@@ -11,21 +11,21 @@ import os
 import re
 import shutil
 import uuid
-from collections.abc import Iterator
-from contextlib import contextmanager
 
 import pytest
 
-from quorate.lab import Laboratory, LaboratoryError, SerialCable
+from quorate.lab import SerialCable
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, StackError, web_server_files
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 from quorate.lab.stacks.configuration import Configuration, nginx_primitive, primitive, virtual_ip_primitive
 from tests.machines import ROOT
 from tests.machines.bmc import COMMANDS, LAN
 from tests.messages import has_message
+from tests.waiting import until
 
+from .live import LiveLab, plan_web_cluster
 from .rounds import cuts, note
-from .settling import wait_until_idle, wait_until_recovered
+from .settling import settle_pair, wait_until_idle
 
 pytestmark = pytest.mark.namespaces
 
@@ -83,20 +83,14 @@ class Pair:
 
     def __init__(self) -> None:
         self.stack = QuorateStack()
-        if problem := self.stack.missing_prerequisite():
-            pytest.skip(problem)
-        plan = self.stack.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files(), two_node=True)
+        plan = plan_web_cluster(self.stack, NODES)
         sbin = {**plan.sbin, "fence_serial": f"{ROOT}/agents/fence/fence_serial"}
         with_box = dataclasses.replace(plan, nodes=(*NODES, BOX), cables=CABLES, sbin=sbin)
-        self.lab = Laboratory(dataclasses.replace(with_box, node_files={BOX: self._bmc_files(with_box)}))
-        try:
-            self.lab.power_on()
-            self._start_devices()
-            self.stack.wait_until_online(self.lab, NODES)
-            self.lab.client_start(VIRTUAL_IP)
-        except BaseException:
-            self.lab.close()
-            raise
+        self.lab = LiveLab(dataclasses.replace(with_box, node_files={BOX: self._bmc_files(with_box)}))
+        self.lab.power_on()
+        self._start_devices()
+        self.stack.wait_until_online(self.lab, NODES)
+        self.lab.client_start(VIRTUAL_IP)
 
     def _bmc_files(self, plan: object) -> dict[str, tuple[str, int]]:
         files: dict[str, tuple[str, int]] = {"/etc/bmc/commands": (COMMANDS, 0o644)}
@@ -157,166 +151,129 @@ class Pair:
 
     def orders(self, since: int) -> list[tuple[str, str, str]]:
         """Return (sender, action, target) for each request to the fence device."""
-        events = [e for e in self.lab.events() if e["event"] == "switch-order" and e["t"] >= since]
+        events = self.lab.events_since("switch-order", since)
         return [(e["by"], e["action"], e["plug"]) for e in events]
-
-    def confirmed_at(self, node: str, since: int) -> int:
-        return min(
-            e["t"]
-            for e in self.lab.events()
-            if e["event"] == "switch-confirmed" and e["plug"] == node and e["t"] >= since
-        )
-
-    def taken_at(self, node: str, since: int) -> int:
-        return min(holding.begin for holding in self.lab.address_holdings(VIRTUAL_IP)[node] if holding.begin >= since)
 
     def said(self, node: str, words: str) -> list[str]:
         return [line for line in self.stack.logs(self.lab, node).splitlines() if words in line]
 
 
-@contextmanager
-def explained(pair: Pair) -> Iterator[None]:
-    try:
-        yield
-    except (AssertionError, LaboratoryError, StackError, ValueError) as error:
-        logs = "\n".join(
-            f"--- {node}\n" + "\n".join(line for line in pair.stack.logs(pair.lab, node).splitlines()[-45:])
-            for node in NODES
-        )
-        with open(f"{pair.lab.directory}/devices.log", errors="replace") as file:
-            devices = file.read()[-1500:]
-        raise AssertionError(f"{error}\n{pair.lab.events()[-12:]}\n{logs}\n--- devices\n{devices}") from error
-
-
 @pytest.fixture
-def pair() -> Iterator[Pair]:
-    pair = Pair()
-    yield pair
-    holders = pair.lab.overlapping_holdings(VIRTUAL_IP)
-    pair.lab.close()
-    assert holders == []
+def pair() -> Pair:
+    return Pair()
 
 
 @pytest.mark.parametrize("way", ["ipmi", "serial"])
 def test_s2_the_lost_node_is_switched_off_before_anything_is_taken_over(pair: Pair, way: str) -> None:
     if way == "ipmi" and (problem := ipmi_missing()):
         pytest.skip(problem)
-    with explained(pair):
-        pair.configure(ipmi(pair.lab.plan) if way == "ipmi" else serial(pair.lab.plan))
-        fault_at = boottime_ns()
-        if way == "serial":
-            pair.lab.cut_cable("power2")  # without its own line to the PDU, the lost node cannot fence back
-        pair.lab.cut("n2")
-        pair.lab.await_answer(fault_at, 25, ["n1"])
-        assert not pair.lab.is_on("n2") and pair.lab.is_on("n1")
-        assert {(by, plug) for by, action, plug in pair.orders(fault_at) if action != "status"} == {(BOX, "n2")}
-        assert pair.taken_at("n1", fault_at) > pair.confirmed_at("n2", fault_at)
-        pair.stack.wait_until("the story is told", lambda: pair.said("n1", "Failover from n2"), timeout=10)
-        summary = pair.said("n1", "Failover from n2")[0]
-        steps = [float(text) for text in re.findall(r"\+([0-9.]+) s", summary)]
-        assert "heartbeats lost on every path (" in summary and "net0" in summary and "net1" in summary
-        assert re.search(
-            r"\[2\] fencing requested: .* by n1.*\[3\] .*fenced by device.*\[4\].*\[5\] started: .*address.*server.*"
-            r"\[6\] virtual IPs announced \(ARP\): .*address",
-            summary,
-        ), summary
-        assert steps[0] <= steps[1] <= steps[2]
-        history = pair.lab.run("n1", ["crm", "history", "takeovers", "n2"]).stdout
-        assert "off asked of n1" in history and "virtual IP address announced (ARP)" in history
+    pair.configure(ipmi(pair.lab.plan) if way == "ipmi" else serial(pair.lab.plan))
+    fault_at = boottime_ns()
+    if way == "serial":
+        pair.lab.cut_cable("power2")  # without its own line to the PDU, the lost node cannot fence back
+    pair.lab.expect_fencing("n2")
+    pair.lab.cut("n2")
+    pair.lab.await_answer(fault_at, 25, ["n1"])
+    assert not pair.lab.is_on("n2") and pair.lab.is_on("n1")
+    assert {(by, plug) for by, action, plug in pair.orders(fault_at) if action != "status"} == {(BOX, "n2")}
+    assert pair.lab.taken_at("n1", fault_at) > pair.lab.confirmed_at("n2", fault_at)
+    until(lambda: pair.said("n1", "Failover from n2"), "the story is told")
+    summary = pair.said("n1", "Failover from n2")[0]
+    steps = [float(text) for text in re.findall(r"\+([0-9.]+) s", summary)]
+    assert "heartbeats lost on every path (" in summary and "net0" in summary and "net1" in summary
+    assert re.search(
+        r"\[2\] fencing requested: .* by n1.*\[3\] .*fenced by device.*\[4\].*\[5\] started: .*address.*server.*"
+        r"\[6\] virtual IPs announced \(ARP\): .*address",
+        summary,
+    ), summary
+    assert steps[0] <= steps[1] <= steps[2]
+    history = pair.lab.run("n1", ["crm", "history", "takeovers", "n2"]).stdout
+    assert "off asked of n1" in history and "virtual IP address announced (ARP)" in history
 
 
 @pytest.fixture(scope="module")
-def standing() -> Iterator[Pair]:
+def standing() -> Pair:
     """Share one cluster, which the tests heal after each cut."""
     pair = Pair()
-    with explained(pair):
-        pair.configure(serial(pair.lab.plan))
-    yield pair
-    holders = pair.lab.overlapping_holdings(VIRTUAL_IP)
-    pair.lab.close()
-    assert holders == []
+    pair.configure(serial(pair.lab.plan))
+    return pair
 
 
 @cuts(3)
 def test_s2_cut_and_healed_again_and_again(standing: Pair, number: int) -> None:
     """All of the active node's cables are pulled, including the PDU's. It is fenced, and then the other node starts."""
     pair = standing
-    with explained(pair):
-        pair.lab.power_on()
-        for node in NODES:
-            pair.lab.heal(node)
-            pair.lab.restore_cable(CABLES[NODES.index(node)].name)
-        wait_until_recovered(pair.stack, pair.lab, NODES, ["address", "server", "switch"])
-        serving = str(pair.lab.await_answer(boottime_ns(), 30).answer)
-        other = next(node for node in NODES if node != serving)
-        fault_at = boottime_ns()
-        pair.lab.cut_cable(CABLES[NODES.index(serving)].name)
-        pair.lab.cut(serving)
-        pair.lab.await_answer(fault_at, 25, [other])
-        assert {plug for _, action, plug in pair.orders(fault_at) if action != "status"} == {serving}
-        assert pair.taken_at(other, fault_at) > pair.confirmed_at(serving, fault_at)
-        assert pair.lab.overlapping_holdings(VIRTUAL_IP) == []
-        note("S2, a power switch on a serial line", pair.lab, fault_at)
+    pair.lab.power_on()
+    for node in NODES:
+        pair.lab.restore_cable(CABLES[NODES.index(node)].name)
+    serving, other = settle_pair(pair.stack, pair.lab, ["address", "server", "switch"])
+    fault_at = boottime_ns()
+    pair.lab.cut_cable(CABLES[NODES.index(serving)].name)
+    pair.lab.expect_fencing(serving)
+    pair.lab.cut(serving)
+    pair.lab.await_answer(fault_at, 25, [other])
+    assert {plug for _, action, plug in pair.orders(fault_at) if action != "status"} == {serving}
+    assert pair.lab.taken_at(other, fault_at) > pair.lab.confirmed_at(serving, fault_at)
+    assert pair.lab.overlapping_holdings(VIRTUAL_IP) == []
+    note("S2, a power switch on a serial line", pair.lab, fault_at)
 
 
 def test_s3_both_shoot_at_once_and_the_one_that_serves_is_left(pair: Pair) -> None:
     """The heartbeats are cut and both nodes reach the fence device. The fencing delay is longer than a
     fencing takes.
     """
-    with explained(pair):
-        pair.configure(serial(pair.lab.plan), priority_fencing_delay="30s")
-        serving = "n2"
-        fault_at = boottime_ns()
-        for network in ("net0", "net1"):
-            for node in NODES:
-                pair.lab.cut_one_way(node, network)
-        pair.stack.wait_until("one is off", lambda: not all(pair.lab.is_on(node) for node in NODES), timeout=20)
-        assert [node for node in NODES if pair.lab.is_on(node)] == [serving]
-        for network in ("net0", "net1"):
-            pair.lab.restore_one_way(serving, network)
-        assert pair.lab.await_answer(boottime_ns(), 10).answer == serving
-        pair.stack.wait_until("it is settled", lambda: pair.said(serving, "is fenced (off"), timeout=20)
-        assert pair.lab.is_on(serving)
-        assert [plug for _, action, plug in pair.orders(fault_at) if action == "off"] == ["n1"]
+    pair.configure(serial(pair.lab.plan), priority_fencing_delay="30s")
+    serving = "n2"
+    pair.lab.expect_fencing("n1")
+    fault_at = boottime_ns()
+    for network in ("net0", "net1"):
+        for node in NODES:
+            pair.lab.cut_one_way(node, network)
+    until(lambda: not all(pair.lab.is_on(node) for node in NODES), "one is off")
+    assert [node for node in NODES if pair.lab.is_on(node)] == [serving]
+    for network in ("net0", "net1"):
+        pair.lab.restore_one_way(serving, network)
+    assert pair.lab.await_answer(boottime_ns(), 10).answer == serving
+    until(lambda: pair.said(serving, "is fenced (off"), "it is settled")
+    assert pair.lab.is_on(serving)
+    assert [plug for _, action, plug in pair.orders(fault_at) if action == "off"] == ["n1"]
 
 
 def test_s3_the_one_whose_cables_are_out_does_not_win_though_it_serves(pair: Pair) -> None:
     """The node's heartbeat cables are pulled but its serial line to the PDU is not, so it could fence the
     healthy node.
     """
-    with explained(pair):
-        pair.configure(serial(pair.lab.plan))
-        fault_at = boottime_ns()
-        pair.lab.cut("n2")
-        pair.lab.await_answer(fault_at, 25, ["n1"])
-        assert [plug for _, action, plug in pair.orders(fault_at) if action == "off"] == ["n2"]
-        assert pair.lab.is_on("n1") and not pair.lab.is_on("n2")
-        warnings = "".join(pair.said("n2", "no carrier"))
-        assert "is its cable plugged in?" in warnings
+    pair.configure(serial(pair.lab.plan))
+    fault_at = boottime_ns()
+    pair.lab.expect_fencing("n2")
+    pair.lab.cut("n2")
+    pair.lab.await_answer(fault_at, 25, ["n1"])
+    assert [plug for _, action, plug in pair.orders(fault_at) if action == "off"] == ["n2"]
+    assert pair.lab.is_on("n1") and not pair.lab.is_on("n2")
+    warnings = "".join(pair.said("n2", "no carrier"))
+    assert "is its cable plugged in?" in warnings
 
 
 def test_s4_a_device_that_fails_takes_nothing_over_until_a_person_confirms(pair: Pair) -> None:
-    with explained(pair):
-        pair.configure(serial(pair.lab.plan))
-        pair.lab.set_fence_device_mode("fail", "n2")
-        fault_at = boottime_ns()
-        pair.lab.cut_cable("power2")
-        pair.lab.cut("n2")
-        pair.stack.wait_until(
-            "it is told", lambda: pair.said("n1", "Fencing n2 (off") and pair.said("n1", ") failed:"), timeout=40
-        )
-        assert [holding for holding in pair.lab.address_holdings(VIRTUAL_IP)["n1"] if holding.end is None] == []
-        status = pair.lab.run("n1", ["crm_mon", "-1"]).stdout
-        assert has_message(status, "manager.unfenced", node="n2")
-        pair.lab.power_off("n2")  # the person pulls the plug
-        result = pair.lab.run("n1", ["stonith_admin", "--confirm", "n2"])
-        assert result.returncode == 0
-        pair.lab.await_answer(boottime_ns(), 25, ["n1"])
-        history = pair.lab.run("n1", ["stonith_admin", "--history", "n2", "--verbose"]).stdout
-        assert "off of n2 successful" in history and "off of n2 failed" in history
-        assert pair.taken_at("n1", fault_at) > min(
-            e["t"] for e in pair.lab.events() if e["event"] == "power" and not e["on"]
-        )
+    pair.configure(serial(pair.lab.plan))
+    pair.lab.set_fence_device_mode("fail", "n2")
+    fault_at = boottime_ns()
+    pair.lab.cut_cable("power2")
+    pair.lab.expect_fencing("n2")
+    pair.lab.cut("n2")
+    until(lambda: pair.said("n1", "Fencing n2 (off") and pair.said("n1", ") failed:"), "it is told")
+    assert [holding for holding in pair.lab.address_holdings(VIRTUAL_IP)["n1"] if holding.end is None] == []
+    status = pair.lab.run("n1", ["crm_mon", "-1"]).stdout
+    assert has_message(status, "manager.unfenced", node="n2")
+    pair.lab.power_off("n2")  # the person pulls the plug
+    result = pair.lab.run("n1", ["stonith_admin", "--confirm", "n2"])
+    assert result.returncode == 0
+    pair.lab.await_answer(boottime_ns(), 25, ["n1"])
+    history = pair.lab.run("n1", ["stonith_admin", "--history", "n2", "--verbose"]).stdout
+    assert "off of n2 successful" in history and "off of n2 failed" in history
+    assert pair.lab.taken_at("n1", fault_at) > min(
+        e["t"] for e in pair.lab.events() if e["event"] == "power" and not e["on"]
+    )
 
 
 def test_the_device_simulators_are_executable() -> None:

@@ -2,24 +2,26 @@
 device.
 """
 
-import contextlib
 import dataclasses
 import itertools
 import json
-import subprocess
+import re
 import time
 
 import pytest
 
-from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, StackError
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 from quorate.lab.stacks.quorate import BIN
+from quorate.model.settings.options import TOKEN_MS_DEFAULT
 from tests import REPO_ROOT
 from tests.machines.nemesis import machines
 from tests.machines.nemesis.machines import LOCK_PORTS, SERVICE, SETTINGS
 from tests.machines.nemesis.recipes import RECIPES
+from tests.waiting import until
 
+from .live import SHORT_TOKEN_MS, LiveLab, retrying
+from .mixed_versions_helpers import unpack_release
 from .settling import wait_until_idle
 from .third_party import THIRD
 
@@ -39,9 +41,6 @@ class Pair:
     def __init__(self, lab, shared_file):
         self.lab, self.shared_file, self.stack = lab, shared_file, QuorateStack()
 
-    def until(self, what, ask):
-        return self.stack.wait_until(what, ask, PATIENCE_S)
-
     def settle(self):
         """Wait until the cluster is whole, and return the active node and the standby node."""
         self.stack.wait_until_settled(self.lab, NODES, (SERVICE,), PATIENCE_S)
@@ -50,7 +49,11 @@ class Pair:
         return active, next(node for node in NODES if node != active)
 
     def set_option(self, node, name, value):
-        self.until(f"{name}={value}", lambda: self.lab.run(node, ["crm_attribute", "--name", name, "--update", value]))
+        until(
+            retrying(lambda: self.lab.run(node, ["crm_attribute", "--name", name, "--update", value])),
+            f"{name}={value}",
+            seconds=PATIENCE_S,
+        )
 
     def stop(self, node):
         def is_lock_service_recovering():
@@ -58,9 +61,9 @@ class Pair:
             (lock,) = json.loads(self.lab.run(node, ["quorate", "status", "--json"], check=False).stdout)["arbiters"]
             return lock["last"] == "held" and "restarted" in lock["detail"]
 
-        self.until("the lock service grants", lambda: not is_lock_service_recovering())
+        until(retrying(lambda: not is_lock_service_recovering()), "the lock service grants", seconds=PATIENCE_S)
         self.lab.run(node, ["quorate", "stop"], timeout=PATIENCE_S)
-        self.until(f"quorate has ended on {node}", lambda: not self.lab.pids(node, "quorate", "run"))
+        until(lambda: not self.lab.pids(node, "quorate", "run"), f"quorate has ended on {node}", seconds=PATIENCE_S)
 
     def change_release(self, node, start):
         self.stop(node)
@@ -89,6 +92,7 @@ class Pair:
     def fail_over(self):
         """Cut the active node off until the other one serves."""
         active, standby = self.settle()
+        self.lab.expect_fencing(active)
         self.lab.cut(active)
         self.lab.await_answer(boottime_ns(), PATIENCE_S, [standby])
         self.lab.heal(active)
@@ -108,99 +112,87 @@ class Pair:
         return [instance for instance, _ in itertools.groupby(lines)]
 
 
-@contextlib.contextmanager
-def started(start=NEW_START, keep_paths=(), recipe=RECIPES["lock-lapse"], lock_start=""):
+def started(start=NEW_START, keep_paths=(), recipe=RECIPES["lock-lapse"], lock_start="", token_ms=SHORT_TOKEN_MS):
     stack = QuorateStack()
     if problem := stack.missing_prerequisite():
         pytest.skip(problem)
     plan = machines.plan_lab(recipe)
+    text, mode = plan.files[SETTINGS]
+    plan.files[SETTINGS] = (re.sub(r"(?m)^token_ms = .*", f"token_ms = {token_ms}", text), mode)
     if lock_start:
         plan = dataclasses.replace(plan, node_boot={THIRD: (("/bin/sh", "-c", lock_start),)})
     files, keep_paths = {**plan.files, START: (start, 0o644)}, (*plan.keep_paths, *keep_paths)
-    with Laboratory(dataclasses.replace(plan, boot=(("/bin/sh", START),), files=files, keep_paths=keep_paths)) as lab:
-        pair = Pair(lab, machines.make_shared_files(lab, recipe))
-        try:
-            lab.power_on()
-            stack.wait_until_online(lab, NODES)
-            stack.configure(lab, "n1", machines.configuration(recipe))
-            lab.client_start(VIRTUAL_IP, every_ms=100)
-            yield pair
-        except (AssertionError, LaboratoryError, StackError) as error:
-            logs = (
-                "\n".join([line for line in stack.logs(lab, node).splitlines() if " info " not in line][-40:])
-                for node in NODES
-            )
-            raise AssertionError("\n---\n".join([str(error), *logs])) from error
-
-
-def unpack_release(commit, directory):
-    archive = subprocess.run(
-        ["git", "-C", str(REPO_ROOT), "archive", commit, "src", "agents", "scripts"], capture_output=True, check=False
-    )
-    if archive.returncode:
-        pytest.skip(f"the history of this checkout has no commit {commit}: git fetch --unshallow")
-    subprocess.run(["tar", "-x", "-C", str(directory)], input=archive.stdout, check=True)
+    lab = LiveLab(dataclasses.replace(plan, boot=(("/bin/sh", START),), files=files, keep_paths=keep_paths))
+    pair = Pair(lab, machines.make_shared_files(lab, recipe))
+    lab.power_on()
+    stack.wait_until_online(lab, NODES)
+    stack.configure(lab, "n1", machines.configuration(recipe))
+    lab.client_start(VIRTUAL_IP, every_ms=100)
+    return pair
 
 
 def test_a_node_that_was_lost_in_maintenance_is_never_assumed_to_be_off():
-    with started() as pair:
-        active, standby = pair.settle()
-        pair.set_option(active, "maintenance-mode", "true")
-        pair.lab.cut(active)
-        pair.until(
-            "the loss is noticed",
-            lambda: f"{active}: UNCLEAN (offline)" in pair.lab.run(standby, ["crm_mon", "-1"]).stdout,
-        )
-        pair.until(
-            "the standby has quorum alone",
-            lambda: "partition with quorum" in pair.lab.run(standby, ["crm_mon", "-1"]).stdout,
-        )
-        pair.lab.run(standby, ["crm_attribute", "--name", "maintenance-mode", "--update", "false"], check=False)
-        time.sleep(45)  # together with the command's own wait, this exceeds any wait that the options allow
-        assert [node for node, _ in pair.instances()] == [active]
-        pair.lab.heal(active)
-        assert pair.settle() == (active, standby)
-        assert len(pair.instances()) == 1
+    pair = started()
+    active, standby = pair.settle()
+    pair.set_option(active, "maintenance-mode", "true")
+    pair.lab.cut(active)
+    until(
+        retrying(lambda: f"{active}: UNCLEAN (offline)" in pair.lab.run(standby, ["crm_mon", "-1"]).stdout),
+        "the loss is noticed",
+        seconds=PATIENCE_S,
+    )
+    until(
+        retrying(lambda: "partition with quorum" in pair.lab.run(standby, ["crm_mon", "-1"]).stdout),
+        "the standby has quorum alone",
+        seconds=PATIENCE_S,
+    )
+    pair.lab.run(standby, ["crm_attribute", "--name", "maintenance-mode", "--update", "false"], check=False)
+    time.sleep(45)  # together with the command's own wait, this exceeds any wait that the options allow
+    assert [node for node, _ in pair.instances()] == [active]
+    pair.lab.heal(active)
+    assert pair.settle() == (active, standby)
+    assert len(pair.instances()) == 1
 
 
 def test_a_node_that_wakes_after_a_failover_self_fences_and_the_new_instance_is_left_alone():
-    with started() as pair:
-        active, standby = pair.settle()
-        boots = pair.lab.state(active)["boots"]
-        pair.lab.pause(active)
-        pair.lab.await_answer(boottime_ns(), PATIENCE_S, [standby])
-        pair.lab.resume(active)
-        pair.until("the paused node is reset", lambda: pair.lab.state(active)["boots"] > boots)
-        assert pair.settle() == (standby, active)
-        assert len({instance for instance in pair.instances() if instance[0] == standby}) == 1
+    pair = started(token_ms=TOKEN_MS_DEFAULT)
+    active, standby = pair.settle()
+    boots = pair.lab.state(active)["boots"]
+    pair.lab.expect_fencing(active)
+    pair.lab.pause(active)
+    pair.lab.await_answer(boottime_ns(), PATIENCE_S, [standby])
+    pair.lab.resume(active)
+    until(lambda: pair.lab.state(active)["boots"] > boots, "the paused node is reset", seconds=PATIENCE_S)
+    assert pair.settle() == (standby, active)
+    assert len({instance for instance in pair.instances() if instance[0] == standby}) == 1
 
 
 def test_a_cluster_of_the_last_release_is_upgraded_node_by_node_and_goes_back(tmp_path):
     unpack_release(OLD, tmp_path)
     old_start = f"PYTHONPATH={tmp_path}/src exec {BIN}/python -Pm quorate.command run --config {SETTINGS}\n"
-    with started(old_start, (str(tmp_path),), FENCING_DISABLED) as pair:
-        first, second = reversed(pair.settle())
-        pair.change_release(first, NEW_START)
-        assert pair.state_formats() == ["2", "2"]
-        assert pair.fail_over() == (first, second)  # this release waits for the last one
-        assert pair.fail_over() == (second, first)  # and the last one for this
-        boots = pair.boots()
-        pair.change_release(second, NEW_START)
-        pair.until("both nodes have stated a promise", lambda: pair.state_formats() == ["3", "3"])
-        assert "failover-time" not in pair.lab.run("n1", ["cibadmin", "--query"]).stdout
+    pair = started(old_start, (str(tmp_path),), FENCING_DISABLED)
+    first, second = reversed(pair.settle())
+    pair.change_release(first, NEW_START)
+    assert pair.state_formats() == ["2", "2"]
+    assert pair.fail_over() == (first, second)  # this release waits for the last one
+    assert pair.fail_over() == (second, first)  # and the last one for this
+    boots = pair.boots()
+    pair.change_release(second, NEW_START)
+    until(lambda: pair.state_formats() == ["3", "3"], "both nodes have stated a promise", seconds=PATIENCE_S)
+    assert "failover-time" not in pair.lab.run("n1", ["cibadmin", "--query"]).stdout
 
-        pair.stop(second)
-        refusal = pair.lab.run(second, ["sh", "-c", old_start], check=False)
-        assert refusal.returncode == 78 and "newer release" in refusal.stderr  # it would not keep the promise
-        pair.start(second, NEW_START)
+    pair.stop(second)
+    refusal = pair.lab.run(second, ["sh", "-c", old_start], check=False)
+    assert refusal.returncode == 78 and "newer release" in refusal.stderr  # it would not keep the promise
+    pair.start(second, NEW_START)
 
-        pair.set_option("n1", "failover-time", "compatible")
-        pair.until("the last release may run again", lambda: pair.state_formats() == ["2", "2"])
-        for node in NODES:
-            pair.change_release(node, old_start)
-        assert pair.boots() == boots
-        instances = pair.instances()
-        assert len(instances) == len(set(instances))
+    pair.set_option("n1", "failover-time", "compatible")
+    until(lambda: pair.state_formats() == ["2", "2"], "the last release may run again", seconds=PATIENCE_S)
+    for node in NODES:
+        pair.change_release(node, old_start)
+    assert pair.boots() == boots
+    instances = pair.instances()
+    assert len(instances) == len(set(instances))
 
 
 @pytest.mark.soak
@@ -209,20 +201,20 @@ def test_a_cluster_with_promises_is_reloaded_under_a_client_and_goes_back(tmp_pa
     python = f"[ -e {INSTALLED} ] || ln -s {tmp_path} {INSTALLED}; {INSTALLED_PYTHON}"
     start = f"{python} quorate.command run --config {SETTINGS}\n"
     lock_start = f"{python} quorate.cli.quorate_arbiter run --config /etc/quorate/arbiter-{LOCK_PORTS[0]}.toml"
-    with started(start, (str(tmp_path),), FENCING_DISABLED, lock_start) as pair:
-        active, standby = pair.settle()
-        pair.until("both nodes have stated a promise", lambda: pair.state_formats() == ["3", "3"])
-        began = boottime_ns()
-        for machine in (standby, active, THIRD):
-            pair.install(machine, REPO_ROOT)
-        for is_enabled in ("true", "false"):  # The administrator changes to today's recipe, and back.
-            pair.set_option(active, "stonith-enabled", is_enabled)
-            time.sleep(10)  # This is longer than the promise.
-        for machine in (THIRD, standby, active):
-            pair.install(machine, tmp_path)
-        time.sleep(10)
-        assert pair.boots() == [1, 1] and len(pair.instances()) == 1
-        assert {request.answer for request in pair.lab.client_requests() if request.started_at > began} == {active}
+    pair = started(start, (str(tmp_path),), FENCING_DISABLED, lock_start)
+    active, standby = pair.settle()
+    until(lambda: pair.state_formats() == ["3", "3"], "both nodes have stated a promise", seconds=PATIENCE_S)
+    began = boottime_ns()
+    for machine in (standby, active, THIRD):
+        pair.install(machine, REPO_ROOT)
+    for is_enabled in ("true", "false"):  # The administrator changes to today's recipe, and back.
+        pair.set_option(active, "stonith-enabled", is_enabled)
+        time.sleep(10)  # This is longer than the promise.
+    for machine in (THIRD, standby, active):
+        pair.install(machine, tmp_path)
+    time.sleep(10)
+    assert pair.boots() == [1, 1] and len(pair.instances()) == 1
+    assert {request.answer for request in pair.lab.client_requests() if request.started_at > began} == {active}
 
-        assert pair.fail_over() == (standby, active)  # The earlier release can still use what this one has stored.
-        assert [node for node, _ in pair.instances()] == [active, standby]
+    assert pair.fail_over() == (standby, active)  # The earlier release can still use what this one has stored.
+    assert [node for node, _ in pair.instances()] == [active, standby]

@@ -10,7 +10,6 @@ from __future__ import annotations
 import contextlib
 import os
 import time
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -20,13 +19,14 @@ from quorate.analysis.proof.cases import all_cases
 from quorate.analysis.proof.proof import form_cluster, prove
 from quorate.analysis.proof.times import read_recorded_durations
 from quorate.analysis.proof.verdicts import FaultOutcome, FaultVerdict
-from quorate.lab import LaboratoryError
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import VIRTUAL_IP, StackError
+from quorate.lab.stacks import VIRTUAL_IP
 from quorate.lab.stacks.configuration import WEB_RESOURCES
 from quorate.model.cib import Cib
 from quorate.model.settings import Settings
+from tests.waiting import until
 
+from .live import retrying
 from .rounds import tell
 from .truth_clusters import KINDS, NODES
 from .truth_faults import CUTS_CLIENTS, NOT_PLAYED, Ground
@@ -92,7 +92,7 @@ class Played:
         """Restore the cluster, clean up its failures, and return the active node."""
         active = str(self.cluster.settle())
         self.cluster.lab.run(active, ["crm_resource", "--cleanup"])
-        self.cluster.stack.wait_until("every link is back", self._are_links_up)
+        until(retrying(self._are_links_up), "every link is back")
         return active
 
     def _are_links_up(self) -> bool:
@@ -110,10 +110,8 @@ class Played:
 
 
 @pytest.fixture(scope="module")
-def played(request: pytest.FixtureRequest) -> Iterator[Played]:
-    lab_cluster = Played(request.param)
-    yield lab_cluster
-    lab_cluster.cluster.close()
+def played(request: pytest.FixtureRequest) -> Played:
+    return Played(request.param)
 
 
 @pytest.mark.skipif(WANTED not in ("", "all", "web"), reason="another cluster was chosen")
@@ -129,13 +127,9 @@ def test_the_command_reads_the_running_cluster_and_its_recording(played: Played)
 
 @pytest.mark.parametrize(("played", "row"), CHOSEN, indirect=["played"])
 def test_a_row_of_the_proof_is_true(played: Played, row: str) -> None:
-    cluster = played.cluster
-    try:
-        with contextlib.ExitStack() as after:
-            observed, predicted = _play(played, row, after)
-        assert observed == predicted
-    except (AssertionError, LaboratoryError, StackError) as error:
-        raise AssertionError(f"{error}\n{cluster.lab.events()[-12:]}\n{cluster.logs()}") from error
+    with contextlib.ExitStack() as after:
+        observed, predicted = _play(played, row, after)
+    assert observed == predicted
 
 
 def _play(played: Played, row: str, after: contextlib.ExitStack) -> tuple[Ending, Ending]:
@@ -148,6 +142,7 @@ def _play(played: Played, row: str, after: contextlib.ExitStack) -> tuple[Ending
     final_holders = {names[node] for node in verdict.worst_run.placement["address"]}
     hit = {names[node] for node in NODES if f"{node} loses power" in verdict.text or f"{node} hangs" in verdict.text}
     fenced = {names[node] for node in (*verdict.worst_run.fenced_by, *verdict.worst_run.self_fenced_nodes)} - hit
+    cluster.lab.expect_fencing(*fenced, *hit)
     fault_at = boottime_ns()
     played.kind.rows[row](Ground(cluster, active, other, after))
     time.sleep(STAYS_S if verdict.outcome >= FaultOutcome.STAYS_DOWN else SEEN_S)
@@ -156,8 +151,8 @@ def _play(played: Played, row: str, after: contextlib.ExitStack) -> tuple[Ending
     def ending() -> Ending:
         return played.holders(), cluster.fenced(fault_at) - hit
 
-    with contextlib.suppress(StackError):  # the caller compares the two outcomes
-        cluster.stack.wait_until(f"it ends with {predicted}", lambda: ending() == predicted, timeout=120)
+    with contextlib.suppress(AssertionError):  # the caller compares the two outcomes
+        until(retrying(lambda: ending() == predicted), f"it ends with {predicted}")
     observed = ending()
     if observed == predicted and final_holders and not any(name in row for name in CUTS_CLIENTS):
         cluster.lab.await_answer(boottime_ns(), 60)

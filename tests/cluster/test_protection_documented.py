@@ -6,23 +6,25 @@ The lab has no systemd, SSH, kernel modules, BMCs or shared block devices. `STAN
 
 from __future__ import annotations
 
-import contextlib
 import dataclasses
 import os
 import re
 import shutil
 import tempfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
 
-from quorate.lab import Laboratory, LaboratoryError
-from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, StackError
+from quorate.lab import LaboratoryError
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 from quorate.lab.stacks.quorate import BIN, HOME
 from tests import REPO_ROOT
 from tests.machines import postgresql
 from tests.machines.transcript import BOTH, Block, find_missing_line, read_transcript
+from tests.waiting import until
+
+from .live import LiveLab, add_cleanup, plan_cluster, retrying
 
 pytestmark = pytest.mark.namespaces
 
@@ -59,7 +61,7 @@ LOCK_STEP, DISK_STEP, FAILOVER_STEP = "Add the lock service", "Variant: a quorum
 class Site:
     """The running cluster `db`, without resources, and a third machine if the page needs one."""
 
-    def __init__(self, lab: Laboratory, nodes: Sequence[str], shared: Path) -> None:
+    def __init__(self, lab: LiveLab, nodes: Sequence[str], shared: Path) -> None:
         self.lab, self.nodes, self.shared, self.stack = lab, nodes, shared, QuorateStack()
 
     def shell(self, machine: str, script: str) -> str:
@@ -96,7 +98,7 @@ class Site:
                 raise LaboratoryError(f"{missing!r} is not in:\n{printed}")
             return True
 
-        self.stack.wait_until("the documented output appears", check_output, PATIENCE_S)
+        until(retrying(check_output), "the documented output appears", seconds=PATIENCE_S)
 
     def _copy(self, machine: str, *paths: str) -> None:
         node, target = paths[-1].split(":")
@@ -115,13 +117,10 @@ class Site:
             self.shell(node, "install -d -o postgres /var/lib/postgresql /run/postgresql /var/log/postgresql")
 
 
-@contextlib.contextmanager
-def running_site(nodes: Sequence[str], third: str = "", init_options: str = "") -> Iterator[Site]:
+def running_site(nodes: Sequence[str], third: str = "", init_options: str = "") -> Site:
     stack = QuorateStack()
-    if problem := stack.missing_prerequisite():
-        pytest.skip(problem)
     machines = (*nodes, third) if third else tuple(nodes)
-    plan = stack.plan(machines, like_production=True, observe=[VIRTUAL_IP])
+    plan = plan_cluster(stack, machines, like_production=True, observe=[VIRTUAL_IP])
     hosts = "".join(f"{plan.address(name)} {name} {name}.example.net\n" for name in machines)
     files = {
         **plan.files,
@@ -131,33 +130,27 @@ def running_site(nodes: Sequence[str], third: str = "", init_options: str = "") 
     }
     del files["/etc/quorate/quorate.toml"]
     agents = {name: f"{REPO_ROOT}/agents/fence/{name}" for name in ("fence_quorate_disk", "fence_quorate_witness")}
-    with tempfile.TemporaryDirectory() as shared:
-        plan = dataclasses.replace(
-            plan,
-            boot=plan.boot[1:],
-            files=files,
-            sbin=plan.sbin | agents,
-            keep_paths=(*plan.keep_paths, shared),
-            watchdog="/dev/watchdog",
-        )
-        with Laboratory(plan) as lab:
-            site = Site(lab, nodes, Path(shared))
-            try:
-                lab.power_on()
-                disk = Path(lab.directory, "quorum-disk")
-                disk.write_bytes(bytes(1024 * 1024))
-                members = " ".join(f"--node {node}={plan.address(node)}" for node in nodes)
-                for node in nodes:
-                    os.link(disk, Path(lab.directory, node, "lib", os.path.basename(QUORUM_DISK)))
-                    site.shell(
-                        node, f"quorate init --cluster db {members} {init_options}; systemctl enable --now quorate"
-                    )
-                stack.wait_until_online(lab, nodes)
-                yield site
-                assert lab.overlapping_holdings(VIRTUAL_IP) == []
-            except (LaboratoryError, StackError) as error:
-                logs = "\n".join(f"--- {name}\n{stack.logs(lab, name)[-2500:]}" for name in machines)
-                raise AssertionError(f"{error}\n{logs}") from None
+    shared = tempfile.mkdtemp()
+    add_cleanup(lambda: shutil.rmtree(shared))
+    plan = dataclasses.replace(
+        plan,
+        boot=plan.boot[1:],
+        files=files,
+        sbin=plan.sbin | agents,
+        keep_paths=(*plan.keep_paths, shared),
+        watchdog="/dev/watchdog",
+    )
+    lab = LiveLab(plan)
+    site = Site(lab, nodes, Path(shared))
+    lab.power_on()
+    disk = Path(lab.directory, "quorum-disk")
+    disk.write_bytes(bytes(1024 * 1024))
+    members = " ".join(f"--node {node}={plan.address(node)}" for node in nodes)
+    for node in nodes:
+        os.link(disk, Path(lab.directory, node, "lib", os.path.basename(QUORUM_DISK)))
+        site.shell(node, f"quorate init --cluster db {members} {init_options}; systemctl enable --now quorate")
+    stack.wait_until_online(lab, nodes)
+    return site
 
 
 def read_page(name: str) -> list[Block]:
@@ -171,20 +164,20 @@ def read_page(name: str) -> list[Block]:
 def test_an_arbiter_is_added_to_the_running_cluster(page: str, third: str, kind: str) -> None:
     blocks = read_page(f"setup/{page}.md")
     assert any(block.script.endswith("quorate arbiters --try\n") for block in blocks)
-    with running_site(PAIR, third, "--token-ms 1000") as site:
-        site.lab.run("n1", ["crm", "-w", "configure", "load", "update", "-"], input=TUTORIAL)
-        site.stack.wait_until_running(site.lab, "n1", ["vip"])
-        for block in blocks:
-            site.follow(block)
+    site = running_site(PAIR, third, "--token-ms 1000")
+    site.lab.run("n1", ["crm", "-w", "configure", "load", "update", "-"], input=TUTORIAL)
+    site.stack.wait_until_running(site.lab, "n1", ["vip"])
+    for block in blocks:
+        site.follow(block)
 
-        def has_arbiter(node: str) -> bool:
-            settings = site.lab.read(node, "/etc/quorate/quorate.toml")
-            return f'kind = "{kind}"' in settings and not re.search(r"^two_node = true", settings, re.MULTILINE)
+    def has_arbiter(node: str) -> bool:
+        settings = site.lab.read(node, "/etc/quorate/quorate.toml")
+        return f'kind = "{kind}"' in settings and not re.search(r"^two_node = true", settings, re.MULTILINE)
 
-        site.stack.wait_until("both nodes have written their file", lambda: all(map(has_arbiter, PAIR)))
-        assert "Failed" not in site.shell("n1", "crm_resource --wait; crm status")
-        holdings = site.lab.address_holdings(VIRTUAL_IP).values()
-        assert [holding.end for node_holdings in holdings for holding in node_holdings] == [None]
+    until(lambda: all(map(has_arbiter, PAIR)), "both nodes have written their file")
+    assert "Failed" not in site.shell("n1", "crm_resource --wait; crm status")
+    holdings = site.lab.address_holdings(VIRTUAL_IP).values()
+    assert [holding.end for node_holdings in holdings for holding in node_holdings] == [None]
 
 
 @pytest.mark.soak
@@ -199,13 +192,14 @@ def test_the_database_fails_over_without_a_fence_device(variant: str) -> None:
     *before, after = [*common[:position], *(b for b in page if b.heading == arbiter_step), *common[position:]]
     assert (after.heading, after.machine) == (FAILOVER_STEP, "n2")
     nodes = (*PAIR, "n3") if variant == "three" else PAIR
-    with running_site(nodes, "lock" if variant == "lock" else "") as site:
-        site.create_database()
-        for block in before:
-            site.follow(block)
-        if variant == "disk":  # A node without a network would keep the disk's vote.
-            site.lab.unplug_power("n1")
-        else:
-            site.lab.cut("n1")
-        site.follow(after)
-        assert not site.lab.pids("n1", "postgres")
+    site = running_site(nodes, "lock" if variant == "lock" else "")
+    site.create_database()
+    for block in before:
+        site.follow(block)
+    if variant == "disk":  # A node without a network would keep the disk's vote.
+        site.lab.unplug_power("n1")
+    else:
+        site.lab.expect_fencing("n1")
+        site.lab.cut("n1")
+    site.follow(after)
+    assert not site.lab.pids("n1", "postgres")

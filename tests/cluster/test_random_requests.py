@@ -12,7 +12,6 @@ import os
 import re
 import subprocess
 import time
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -20,6 +19,7 @@ import pytest
 from quorate.host.services.processes import read_stat
 from quorate.lab.stacks.quorate import BIN
 
+from .live import SHORT_TOKEN_MS
 from .people import ASKING, PeopleCluster
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.soak]
@@ -39,14 +39,13 @@ MAY_CHANGE = re.compile(r"batch-limit|target-role")
 
 
 @pytest.fixture
-def cluster() -> Iterator[PeopleCluster]:
-    cluster = PeopleCluster(NODES)
-    with cluster.lab:
-        cluster.restrict(on=True)
-        cluster.lab.run(
-            "n1", ["sh", "-c", f"printf '[console]\\nlisten = \"{CONSOLE[7:]}\"\\n' >>/etc/quorate/quorate.toml"]
-        )
-        yield cluster
+def cluster() -> PeopleCluster:
+    cluster = PeopleCluster(NODES, token_ms=SHORT_TOKEN_MS)
+    cluster.restrict(on=True)
+    cluster.lab.run(
+        "n1", ["sh", "-c", f"printf '[console]\\nlisten = \"{CONSOLE[7:]}\"\\n' >>/etc/quorate/quorate.toml"]
+    )
+    return cluster
 
 
 def opened(cluster: PeopleCluster) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 
 import pytest
 
@@ -36,12 +36,12 @@ NOT_FOR = {CLEAN_WEB: ["crm_resource", "--refresh", "-r", "db"], START_WEB: ["cr
 
 
 @pytest.fixture(scope="module")
-def cluster() -> Iterator[PeopleCluster]:
+def cluster() -> PeopleCluster:
     cluster = PeopleCluster(("n1",))
-    with cluster.lab as lab:
-        lab.run("n1", ["crm", "-F", "configure", "role", "seeing", *reader()])
-        cluster.restrict(on=True)
-        yield cluster
+    lab = cluster.lab
+    lab.run("n1", ["crm", "-F", "configure", "role", "seeing", *reader()])
+    cluster.restrict(on=True)
+    return cluster
 
 
 def check_role(cluster: PeopleCluster, what: str, agreed: object) -> None:  # noqa: F811

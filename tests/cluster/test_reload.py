@@ -3,30 +3,27 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import msgspec
 import pytest
 
-from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.configuration import dummy_configuration
 from tests.waiting import until
 
+from .live import SHORT_TOKEN_MS, LiveLab, plan_cluster, start_cluster
 from .reloads import IS_SOAK, QUIET_S, ROUNDS, noticed, told, verdict
-from .web_cluster import ENGINES, NODES, Cluster, explained, movements
+from .web_cluster import ENGINES, NODES, Cluster, movements
 
 pytestmark = pytest.mark.namespaces
 
 
 @pytest.fixture(params=ENGINES)
-def cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
-    cluster = Cluster(request.param)
-    yield cluster
-    cluster.lab.close()
+def cluster(request: pytest.FixtureRequest) -> Cluster:
+    return Cluster(request.param, token_ms=SHORT_TOKEN_MS)
 
 
 def processes(cluster: Cluster, node: str) -> set[int]:
@@ -36,17 +33,16 @@ def processes(cluster: Cluster, node: str) -> set[int]:
 
 def test_simultaneous_reloads_take_turns(cluster: Cluster) -> None:
     """This needs a new cluster. After a reload each node waits for its own engine, so the reloads might not overlap."""
-    with explained(cluster):
-        serving, since = cluster.settle(), boottime_ns()
-        with ThreadPoolExecutor() as pool:
-            futures = [
-                pool.submit(cluster.lab.run, node, ["quorate", "reload"], check=False, timeout=900) for node in NODES
-            ]
-        results = [outcome.result() for outcome in futures]
-        assert [outcome.returncode for outcome in results] == [0, 0, 0], results
-        assert any("is being reloaded" in outcome.stderr for outcome in results), results
-        assert cluster.settle() == serving
-        assert movements(cluster, serving, since) == []
+    serving, since = cluster.settle(), boottime_ns()
+    with ThreadPoolExecutor() as pool:
+        futures = [
+            pool.submit(cluster.lab.run, node, ["quorate", "reload"], check=False, timeout=900) for node in NODES
+        ]
+    results = [outcome.result() for outcome in futures]
+    assert [outcome.returncode for outcome in results] == [0, 0, 0], results
+    assert any("is being reloaded" in outcome.stderr for outcome in results), results
+    assert cluster.settle() == serving
+    assert movements(cluster, serving, since) == []
 
 
 def await_replacement(cluster: Cluster, node: str, before: set[int]) -> None:
@@ -58,29 +54,28 @@ def await_replacement(cluster: Cluster, node: str, before: set[int]) -> None:
 
 
 def test_nothing_moves_and_every_process_is_new(cluster: Cluster) -> None:
-    with explained(cluster):
-        serving, quiet, observations = cluster.settle(), None, []
-        if IS_SOAK:
-            since = boottime_ns()
-            time.sleep(QUIET_S)
-            quiet = noticed(cluster.lab, since)
-        order = [serving, *(node for node in NODES if node != serving)]
-        for number in range(ROUNDS):
-            node, since = order[number % len(order)], boottime_ns()
-            daemons = {*cluster.lab.pids(node, "quorated"), *cluster.lab.pids(node, "quorate.host.engine")}
-            before = processes(cluster, node)
-            result = cluster.lab.run(node, ["quorate", "reload"], check=False, timeout=900)
-            assert result.returncode == 0, result
-            assert daemons.isdisjoint(processes(cluster, node))
-            await_replacement(cluster, node, before)
-            assert cluster.settle() == serving
-            assert movements(cluster, serving, since) == []
-            observations.append(noticed(cluster.lab, since))
-            print(told(number + 1, node, since, observations[-1]), flush=True)
-        print(f"\n{verdict(observations, quiet)}", flush=True)
+    serving, quiet, observations = cluster.settle(), None, []
+    if IS_SOAK:
+        since = boottime_ns()
+        time.sleep(QUIET_S)
+        quiet = noticed(cluster.lab, since)
+    order = [serving, *(node for node in NODES if node != serving)]
+    for number in range(ROUNDS):
+        node, since = order[number % len(order)], boottime_ns()
+        daemons = {*cluster.lab.pids(node, "quorated"), *cluster.lab.pids(node, "quorate.host.engine")}
+        before = processes(cluster, node)
+        result = cluster.lab.run(node, ["quorate", "reload"], check=False, timeout=900)
+        assert result.returncode == 0, result
+        assert daemons.isdisjoint(processes(cluster, node))
+        await_replacement(cluster, node, before)
+        assert cluster.settle() == serving
+        assert movements(cluster, serving, since) == []
+        observations.append(noticed(cluster.lab, since))
+        print(told(number + 1, node, since, observations[-1]), flush=True)
+    print(f"\n{verdict(observations, quiet)}", flush=True)
 
 
-def started(lab: Laboratory) -> dict[str, tuple[str, int]]:
+def started(lab: LiveLab) -> dict[str, tuple[str, int]]:
     """Return the node and the start time of each service."""
     starts = {}
     for node in lab.plan.nodes:
@@ -95,14 +90,12 @@ def test_services_without_stickiness_do_not_move_either(fenced: str) -> None:
     """Any transition that is computed during the reload could move them, or start them a second time."""
     stack, configuration = QuorateStack(), dummy_configuration(NODES, 5)
     properties = {**configuration.properties, "stonith-enabled": fenced}
-    with Laboratory(stack.plan(NODES)) as lab:
-        lab.power_on()
-        stack.wait_until_online(lab)
-        stack.configure(lab, NODES[0], msgspec.structs.replace(configuration, properties=properties, defaults={}))
-        stack.wait_until_running(lab, NODES[0], [f"d{number}" for number in range(1, 6)])
-        before = started(lab)
-        assert len(before) == 5
-        for node in (*NODES, NODES[0]):
-            assert lab.run(node, ["quorate", "reload"], check=False, timeout=900).returncode == 0
-            time.sleep(3)
-            assert started(lab) == before, node
+    lab = start_cluster(plan_cluster(stack, NODES, token_ms=SHORT_TOKEN_MS))
+    stack.configure(lab, NODES[0], msgspec.structs.replace(configuration, properties=properties, defaults={}))
+    stack.wait_until_running(lab, NODES[0], [f"d{number}" for number in range(1, 6)])
+    before = started(lab)
+    assert len(before) == 5
+    for node in (*NODES, NODES[0]):
+        assert lab.run(node, ["quorate", "reload"], check=False, timeout=900).returncode == 0
+        time.sleep(3)
+        assert started(lab) == before, node

@@ -6,16 +6,17 @@ import contextlib
 import os
 import shutil
 import signal
-import subprocess
 from pathlib import Path
 
 import pytest
 
 from tests.contract.late_imports_helpers import OLD
+from tests.waiting import until
 
-from .daily_cluster import told
+from .live import retrying
+from .mixed_versions_helpers import TOP, unpack_release
 from .settling import wait_until_idle
-from .store_upgraded_helpers import NODES, TOP, Pair
+from .store_upgraded_helpers import NODES, Pair
 
 pytestmark = pytest.mark.namespaces
 
@@ -27,33 +28,27 @@ def kill(pair: Pair, name: str) -> None:
     for process in former:
         with contextlib.suppress(ProcessLookupError):  # its forks may have exited with it
             os.kill(process, signal.SIGKILL)
-    pair.until(f"another {name}", lambda: set(pair.lab.pids("n2", name)) - former)
+    until(lambda: set(pair.lab.pids("n2", name)) - former, f"another {name}")
 
 
 def test_nodes_of_the_last_release_work_on_the_new_files_and_are_reloaded(tmp_path: Path) -> None:
-    archive = subprocess.run(
-        ["git", "-C", str(TOP), "archive", OLD, "src", "agents", "scripts"], capture_output=True, check=False
-    )
-    if archive.returncode:
-        pytest.skip(f"the history of this checkout has no commit {OLD}: git fetch --unshallow")
-    subprocess.run(["tar", "-x", "-C", str(tmp_path)], input=archive.stdout, check=True)
+    unpack_release(OLD, tmp_path)
     pair = Pair(tmp_path)
-    with pair.lab, told(pair):
-        serving = pair.on("address")
-        shutil.copytree(TOP / "src", tmp_path / "new", ignore=shutil.ignore_patterns("__pycache__"))
-        (tmp_path / "src").rename(tmp_path / "former")
-        (tmp_path / "new").rename(tmp_path / "src")
-        for name in ("quorate-courier", "quorate-scheduler", "quorated"):
-            kill(pair, name)
+    serving = pair.on("address")
+    shutil.copytree(TOP / "src", tmp_path / "new", ignore=shutil.ignore_patterns("__pycache__"))
+    (tmp_path / "src").rename(tmp_path / "former")
+    (tmp_path / "new").rename(tmp_path / "src")
+    for name in ("quorate-courier", "quorate-scheduler", "quorated"):
+        kill(pair, name)
+    wait_until_idle(pair.stack, pair.lab)
+    pair.crm("-w", "configure", "primitive", "late", "ocf:heartbeat:Dummy")
+    until(retrying(lambda: pair.on("late")), "the new service")
+    for node in NODES:
+        result = pair.lab.run(node, ["quorate", "reload"], check=False, timeout=900)
+        assert result.returncode == 0, result
         wait_until_idle(pair.stack, pair.lab)
-        pair.crm("-w", "configure", "primitive", "late", "ocf:heartbeat:Dummy")
-        pair.until("the new service", lambda: pair.on("late"))
-        for node in NODES:
-            result = pair.lab.run(node, ["quorate", "reload"], check=False, timeout=900)
-            assert result.returncode == 0, result
-            wait_until_idle(pair.stack, pair.lab)
-        assert pair.on("address") == pair.holders() == serving
-        assert pair.fenced() == []
-        for node in NODES:
-            log = pair.run("cat", "/var/log/boot-0.log", node=node)
-            assert "ImportError" not in log and "ModuleNotFoundError" not in log, log
+    assert pair.on("address") == pair.holders() == serving
+    assert pair.fenced() == []
+    for node in NODES:
+        log = pair.run("cat", "/var/log/boot-0.log", node=node)
+        assert "ImportError" not in log and "ModuleNotFoundError" not in log, log

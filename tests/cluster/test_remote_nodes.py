@@ -5,15 +5,15 @@ it needs.
 from __future__ import annotations
 
 import signal
-from collections.abc import Callable, Iterator
 from xml.etree import ElementTree
 
 import pytest
 
-from quorate.lab import LaboratoryError
-from quorate.lab.stacks import VIRTUAL_IP, StackError
+from quorate.lab.stacks import VIRTUAL_IP
 from quorate.lab.stacks.quorate import BIN
+from tests.waiting import until
 
+from .live import retrying
 from .remote_cluster import FAR, MEMBERS, RemoteCluster
 from .settling import wait_until_idle
 
@@ -33,22 +33,10 @@ location within inner inf: inside
 
 
 @pytest.fixture(scope="module")
-def cluster() -> Iterator[RemoteCluster]:
+def cluster() -> RemoteCluster:
     cluster = RemoteCluster()
     cluster.configure(ADDRESS)
-    yield cluster
-    cluster.lab.close()
-
-
-def judged(cluster: RemoteCluster, case: Callable[[], None]) -> None:
-    cluster.begin()
-    try:
-        case()
-        assert [
-            overlap for overlap in cluster.lab.overlapping_holdings(VIRTUAL_IP) if overlap[1].begin >= cluster.began
-        ] == []
-    except (AssertionError, LaboratoryError, StackError) as error:
-        raise AssertionError(f"{error}\n{cluster.lab.events()[-12:]}\n{cluster.story()}") from error
+    return cluster
 
 
 def serves(cluster: RemoteCluster, host: str = "") -> bool:
@@ -62,18 +50,16 @@ def holdings(cluster: RemoteCluster) -> int:
 
 
 def test_a_remote_node_runs_a_service_and_its_commands_reach_the_cluster(cluster: RemoteCluster) -> None:
-    def case() -> None:
-        cluster.until("the remote node serves", lambda: serves(cluster))
-        run = cluster.lab.run
-        assert run(FAR, ["crm_node", "-n"]).stdout == f"{FAR}\n"
-        run(FAR, ["attrd_updater", "-n", "colour", "-U", "red"])
-        wait_until_idle(cluster.stack, cluster.lab, MEMBERS)
-        assert f'host="{FAR}" value="red"' in run("n1", ["attrd_updater", "-n", "colour", "-Q", "-N", FAR]).stdout
-        assert "RemoteOnline" in run(FAR, ["crm_mon", "-1"]).stdout
-        refused = run(FAR, ["stonith_admin", "--reboot", "n1"], check=False)
-        assert refused.returncode and "on a node of the cluster" in refused.stderr
-
-    judged(cluster, case)
+    cluster.begin()
+    until(retrying(lambda: serves(cluster)), "the remote node serves")
+    run = cluster.lab.run
+    assert run(FAR, ["crm_node", "-n"]).stdout == f"{FAR}\n"
+    run(FAR, ["attrd_updater", "-n", "colour", "-U", "red"])
+    wait_until_idle(cluster.stack, cluster.lab, MEMBERS)
+    assert f'host="{FAR}" value="red"' in run("n1", ["attrd_updater", "-n", "colour", "-Q", "-N", FAR]).stdout
+    assert "RemoteOnline" in run(FAR, ["crm_mon", "-1"]).stdout
+    refused = run(FAR, ["stonith_admin", "--reboot", "n1"], check=False)
+    assert refused.returncode and "on a node of the cluster" in refused.stderr
 
 
 INTRUDER = """<primitive id="new" class="ocf" provider="heartbeat" type="anything"><instance_attributes id="i">
@@ -81,83 +67,73 @@ INTRUDER = """<primitive id="new" class="ocf" provider="heartbeat" type="anythin
 
 
 def test_root_on_a_remote_node_cannot_change_the_cluster_unless_trusted(cluster: RemoteCluster) -> None:
-    def case() -> None:
-        cluster.until("the remote node serves", lambda: serves(cluster))
+    cluster.begin()
+    until(retrying(lambda: serves(cluster)), "the remote node serves")
 
-        def adds() -> tuple[int, str]:
-            command = ["cibadmin", "--modify", "--allow-create", "--scope", "resources", "--xml-text", INTRUDER]
-            result = cluster.lab.run(FAR, command, check=False)
-            return result.returncode, result.stderr
+    def adds() -> tuple[int, str]:
+        command = ["cibadmin", "--modify", "--allow-create", "--scope", "resources", "--xml-text", INTRUDER]
+        result = cluster.lab.run(FAR, command, check=False)
+        return result.returncode, result.stderr
 
-        code, stderr = adds()
-        assert code == 4 and "remote-trusted" in stderr
-        assert (
-            cluster.lab.run(FAR, ["attrd_updater", "-n", "terminate", "-U", "true", "-N", "n1"], check=False).returncode
-            == 4
-        )
-        cluster.lab.run(FAR, ["crm_attribute", "-l", "forever", "-n", "rack", "-v", "7"])
-        assert (
-            "value=7" in cluster.lab.run("n1", ["crm_attribute", "-l", "forever", "-n", "rack", "-G", "-N", FAR]).stdout
-        )
-        cluster.crm("resource", "meta", FAR, "set", "remote-trusted", "true")
-        assert adds()[0] == 0
-        cluster.crm("-F", "configure", "delete", "--force", "new")
-        cluster.crm("resource", "meta", FAR, "delete", "remote-trusted")
-
-    judged(cluster, case)
+    code, stderr = adds()
+    assert code == 4 and "remote-trusted" in stderr
+    assert (
+        cluster.lab.run(FAR, ["attrd_updater", "-n", "terminate", "-U", "true", "-N", "n1"], check=False).returncode
+        == 4
+    )
+    cluster.lab.run(FAR, ["crm_attribute", "-l", "forever", "-n", "rack", "-v", "7"])
+    assert "value=7" in cluster.lab.run("n1", ["crm_attribute", "-l", "forever", "-n", "rack", "-G", "-N", FAR]).stdout
+    cluster.crm("resource", "meta", FAR, "set", "remote-trusted", "true")
+    assert adds()[0] == 0
+    cluster.crm("-F", "configure", "delete", "--force", "new")
+    cluster.crm("resource", "meta", FAR, "delete", "remote-trusted")
 
 
 def test_the_address_stays_when_its_connection_moves_or_loses_its_host(cluster: RemoteCluster) -> None:
-    def case() -> None:
-        cluster.until("the remote node serves", lambda: serves(cluster))
-        before = holdings(cluster)
-        (host,) = cluster.on(FAR)
-        other = next(node for node in MEMBERS if node != host)
-        cluster.crm("resource", "move", FAR, other)
-        cluster.until("the other one serves it", lambda: serves(cluster, other))
-        cluster.crm("resource", "clear", FAR)
-        cluster.lab.signal(other, signal.SIGKILL, "quorated")
-        wait_until_idle(cluster.stack, cluster.lab, MEMBERS)
-        cluster.until(
-            "both are there", lambda: cluster.stack.online_nodes(cluster.lab, host) >= set(MEMBERS) and serves(cluster)
-        )
-        serving: list[set[str]] = []
-        cluster.until(
-            "one of them has the connection", lambda: serving.append(cluster.on(FAR, host)) or len(serving[-1]) == 1
-        )
-        (last,) = serving[-1]
-        cluster.lab.power_off(last)
-        left = next(node for node in MEMBERS if node != last)
-        cluster.until("the one that is left serves it", lambda: serves(cluster, left))
-        assert holdings(cluster) == before and cluster.powered() == []
-
-    judged(cluster, case)
+    cluster.begin()
+    until(retrying(lambda: serves(cluster)), "the remote node serves")
+    before = holdings(cluster)
+    (host,) = cluster.on(FAR)
+    other = next(node for node in MEMBERS if node != host)
+    cluster.crm("resource", "move", FAR, other)
+    until(retrying(lambda: serves(cluster, other)), "the other one serves it")
+    cluster.crm("resource", "clear", FAR)
+    cluster.lab.signal(other, signal.SIGKILL, "quorated")
+    wait_until_idle(cluster.stack, cluster.lab, MEMBERS)
+    until(
+        retrying(lambda: cluster.stack.online_nodes(cluster.lab, host) >= set(MEMBERS) and serves(cluster)),
+        "both are there",
+    )
+    (last,) = until(retrying(lambda: len(hosts := cluster.on(FAR, host)) == 1 and hosts), "one has the connection")
+    cluster.lab.power_off(last)
+    left = next(node for node in MEMBERS if node != last)
+    until(retrying(lambda: serves(cluster, left)), "the one that is left serves it")
+    assert holdings(cluster) == before and cluster.powered() == []
 
 
 def test_who_is_out_of_reach_is_fenced_before_the_address_goes_elsewhere(cluster: RemoteCluster) -> None:
-    def case() -> None:
-        cluster.until("the remote node serves", lambda: serves(cluster))
-        cluster.lab.cut(FAR)
-        cluster.until("a member has it", lambda: cluster.on("address") and cluster.on("address") <= set(MEMBERS))
-        assert cluster.powered()[0] is False
-        cluster.lab.heal(FAR)
-        cluster.until("the remote node is back", lambda: serves(cluster))
-
-    judged(cluster, case)
+    cluster.begin()
+    until(retrying(lambda: serves(cluster)), "the remote node serves")
+    cluster.lab.expect_fencing(FAR)
+    cluster.lab.cut(FAR)
+    until(retrying(lambda: cluster.on("address") and cluster.on("address") <= set(MEMBERS)), "a member has it")
+    assert cluster.powered()[0] is False
+    cluster.lab.heal(FAR)
+    until(retrying(lambda: serves(cluster)), "the remote node is back")
 
 
 def test_one_that_is_rebooted_by_its_administrator_serves_again_by_itself(cluster: RemoteCluster) -> None:
-    def case() -> None:
-        cluster.until("the remote node serves", lambda: serves(cluster))
-        cluster.lab.signal(FAR, signal.SIGTERM, "quorate", "remote")
-        cluster.until("its daemon has ended", lambda: not cluster.runs_there("quorate", "remote"))
-        assert cluster.on("address") <= set(MEMBERS)
-        cluster.lab.power_off(FAR)
-        cluster.lab.power_on(FAR)
-        cluster.until("the remote node serves again", lambda: serves(cluster))
-        assert f"{FAR} start on" not in cluster.lab.run("n1", ["crm_mon", "-1"]).stdout  # no failed start is recorded
-
-    judged(cluster, case)
+    cluster.begin()
+    until(retrying(lambda: serves(cluster)), "the remote node serves")
+    cluster.lab.signal(FAR, signal.SIGTERM, "quorate", "remote")
+    until(lambda: not cluster.runs_there("quorate", "remote"), "its daemon has ended")
+    assert cluster.on("address") <= set(MEMBERS)
+    cluster.lab.power_off(FAR)
+    cluster.lab.power_on(FAR)
+    until(retrying(lambda: serves(cluster)), "the remote node serves again")
+    assert (
+        f"{FAR} start on" not in cluster.lab.run("n1", ["crm_mon", "-1"]).stdout
+    )  # no failed start is recorded  # no failed start is recorded
 
 
 def starts_of(cluster: RemoteCluster, resource: str) -> set[str]:
@@ -168,24 +144,24 @@ def starts_of(cluster: RemoteCluster, resource: str) -> set[str]:
 
 
 def test_a_guest_comes_back_with_its_services(cluster: RemoteCluster) -> None:
-    def case() -> None:
-        for node in MEMBERS:
-            cluster.lab.run(node, ["sh", "-c", "umask 077; quorate remote-key inside >/etc/quorate/guestkey"])
-        command = f"{BIN}/quorate remote --key /etc/quorate/guestkey --run-dir /run/guest --port 3122"
-        cluster.configure(GUEST.format(command=command))
-        cluster.until("the guest serves", lambda: cluster.on("inner") == {"inside"})
-        (host,) = cluster.on("vm")
-        starts = starts_of(cluster, "inner")
-        cluster.lab.signal(host, signal.SIGKILL, "quorate", "remote", "guestkey")
-        cluster.until("the service has been started again", lambda: starts_of(cluster, "inner") - starts)
-        wait_until_idle(cluster.stack, cluster.lab, MEMBERS)
-        cluster.until("the guest serves again", lambda: cluster.on("inner") == {"inside"})
-        (host,) = cluster.on("vm")
-        cluster.lab.power_off(host)
-        left = next(node for node in MEMBERS if node != host)
-        cluster.until(
-            "it has moved", lambda: cluster.on("vm", left) == {left} and cluster.on("inner", left) == {"inside"}
-        )
-        assert cluster.lab.pids(left, "quorate", "remote", "guestkey")  # the guest process really runs there
-
-    judged(cluster, case)
+    cluster.begin()
+    for node in MEMBERS:
+        cluster.lab.run(node, ["sh", "-c", "umask 077; quorate remote-key inside >/etc/quorate/guestkey"])
+    command = f"{BIN}/quorate remote --key /etc/quorate/guestkey --run-dir /run/guest --port 3122"
+    cluster.configure(GUEST.format(command=command))
+    until(retrying(lambda: cluster.on("inner") == {"inside"}), "the guest serves")
+    (host,) = cluster.on("vm")
+    starts = starts_of(cluster, "inner")
+    cluster.lab.signal(host, signal.SIGKILL, "quorate", "remote", "guestkey")
+    until(retrying(lambda: starts_of(cluster, "inner") - starts), "the service has been started again")
+    wait_until_idle(cluster.stack, cluster.lab, MEMBERS)
+    until(retrying(lambda: cluster.on("inner") == {"inside"}), "the guest serves again")
+    (host,) = cluster.on("vm")
+    cluster.lab.power_off(host)
+    left = next(node for node in MEMBERS if node != host)
+    until(
+        retrying(lambda: cluster.on("vm", left) == {left} and cluster.on("inner", left) == {"inside"}), "it has moved"
+    )
+    assert cluster.lab.pids(
+        left, "quorate", "remote", "guestkey"
+    )  # the guest process really runs there  # the guest process really runs there

@@ -5,7 +5,6 @@ from __future__ import annotations
 import base64
 import io
 import tarfile
-from collections.abc import Iterator
 from datetime import datetime
 from pathlib import Path
 
@@ -26,10 +25,8 @@ SECRET = "tiger-2-and-lion-3"
 
 
 @pytest.fixture(scope="module")
-def cluster() -> Iterator[Cluster]:
-    cluster = Cluster("heartbeat")
-    with cluster.lab:
-        yield cluster
+def cluster() -> Cluster:
+    return Cluster("heartbeat")
 
 
 def fetch(cluster: Cluster, nodes: list[str], directory: Path) -> None:

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
-import subprocess
 import sys
-import sysconfig
 from pathlib import Path
 
 import pytest
@@ -13,17 +11,18 @@ from lxml import etree
 
 from quorate import __version__
 from quorate._version import FULL_VERSION
-from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, web_server_files
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configuration
+from tests.waiting import until
 
-from .daily_cluster import ADDRESS, BASE, NODES, SETTINGS, Daily, told
+from .daily_cluster import ADDRESS, BASE, NODES, SETTINGS, Daily
+from .live import SHORT_TOKEN_MS, LiveLab, plan_cluster, plan_web_cluster, retrying, start_cluster
+from .mixed_versions_helpers import install_old_release
 from .web_cluster import interruptions
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.soak]
 OLD = "f90bde2e"
-TOP = Path(__file__).parents[2]
 STORE_NODES = ("n1", "n2")
 STORE = '\n[store]\nnodes = ["n1", "n2"]\n'
 BEYOND_LIMIT = 1_100  # operations per transaction; only the earlier release accepts so many, but both must apply them
@@ -59,21 +58,6 @@ with StoreConnection(os.environ) as store:
 """
 
 
-def install_old_release(place: Path, commit: str = OLD) -> str:
-    """Install the earlier release in a virtual environment, and return its interpreter."""
-    archive = subprocess.run(
-        ["git", "-C", str(TOP), "archive", commit, "src", "agents", "scripts"], capture_output=True, check=False
-    )
-    if archive.returncode:
-        pytest.skip(f"the history of this checkout has no commit {commit}: git fetch --unshallow")
-    subprocess.run(["tar", "-x", "-C", str(place)], input=archive.stdout, check=True)
-    subprocess.run([sys.executable, "-m", "venv", "--without-pip", str(place / "venv")], check=True)
-    subprocess.run([sys.executable, "-m", "compileall", "-q", str(place / "src")], check=True)
-    (packages,) = (place / "venv/lib").glob("python*/site-packages")
-    (packages / "old.pth").write_text(f"{place}/src\n{sysconfig.get_path('purelib')}\n")
-    return f"{place}/venv/bin/python"
-
-
 class MixedCluster(Daily):
     """A cluster of mixed releases. `pythons` maps each node to its release's interpreter, which also runs its
     commands.
@@ -82,17 +66,13 @@ class MixedCluster(Daily):
     def __init__(self, place: Path) -> None:
         self.nodes, self.viewer = NODES, "n1"
         self.stack = QuorateStack()
-        if problem := self.stack.missing_prerequisite():
-            pytest.skip(problem)
-        self.old_python = install_old_release(place)
+        self.old_python = install_old_release(place, OLD)
         self.pythons = dict.fromkeys(NODES, self.old_python)
-        plan = self.stack.plan(NODES, observe=[VIRTUAL_IP])
+        plan = plan_cluster(self.stack, NODES, observe=[VIRTUAL_IP], token_ms=SHORT_TOKEN_MS)
         text, mode = plan.files[SETTINGS]
         boot = ((self.old_python, "-Pm", "quorate.command", "run", "--config", SETTINGS),)
         files = {**plan.files, SETTINGS: (text + STORE, mode)}
-        self.lab = Laboratory(
-            dataclasses.replace(plan, boot=boot, files=files, keep_paths=(*plan.keep_paths, str(place)))
-        )
+        self.lab = LiveLab(dataclasses.replace(plan, boot=boot, files=files, keep_paths=(*plan.keep_paths, str(place))))
         self.began = boottime_ns()
 
     def quorate(self, node: str, *words: str) -> str:
@@ -105,7 +85,7 @@ class MixedCluster(Daily):
         self.pythons[node] = python
         assert "runs version" in self.quorate(node, "reload", "--force")
         self.stack.wait_until_online(self.lab)
-        self.until("only processes of that release", lambda: self.runs_old_release(node) == (python == self.old_python))
+        until(lambda: self.runs_old_release(node) == (python == self.old_python), "only processes of that release")
 
     def runs_old_release(self, node: str) -> bool:
         return bool(self.lab.pids(node, self.old_python))
@@ -123,7 +103,7 @@ class MixedCluster(Daily):
                 f"crm_attribute -t nodes -N {node} -n permanent -v {step}",
             )
         for node in STORE_NODES:
-            self.until("the store works", lambda node=node: self.quorate(node, "store", "status"))
+            until(retrying(lambda node=node: self.quorate(node, "store", "status")), "the store works")
             assert self.put(node, f"{step}/{node}", 100)
             assert self.put(node, f"large/{node}", BEYOND_LIMIT) == (self.pythons[node] == self.old_python)
             self.quorate(node, "claim", f"{step}-{node}")
@@ -140,7 +120,7 @@ class MixedCluster(Daily):
         return self.commands(node, *queries, "cibadmin -Q")
 
     def check_replicas(self, step: str) -> None:
-        self.until("identical replicas", lambda: len({self.replica(node, step) for node in NODES}) == 1)
+        until(retrying(lambda: len({self.replica(node, step) for node in NODES}) == 1), "identical replicas")
         attributes, mark, rest = self.replica("n2", step).partition("<cib")
         cib = etree.fromstring(mark + rest)
         for node in NODES:
@@ -166,52 +146,47 @@ def test_replicas_are_identical_in_every_mix_of_releases(tmp_path: Path) -> None
         "all-new": ("n2", sys.executable),
         "one-back": ("n1", cluster.old_python),
     }
-    with cluster.lab, told(cluster):
-        cluster.lab.power_on()
-        cluster.stack.wait_until_online(cluster.lab)
-        cluster.crm("-F", "-w", "configure", "load", "replace", "-", stdin=BASE + ADDRESS)
-        assert all(map(cluster.runs_old_release, NODES))
-        cluster.write("all-old")
-        for step, (node, python) in steps.items():
-            cluster.reload(node, python)
-            cluster.write(step)
-            cluster.check_replicas(step)
-        assert cluster.on("address") == cluster.holders() == ["n2"]
-        assert len(cluster.lab.address_holdings(VIRTUAL_IP)["n2"]) == 1
-        assert cluster.fenced() == []
-        for node in NODES:
-            log = cluster.run("cat", "/var/log/boot-0.log", node=node)
-            assert "Traceback" not in log, log
+    cluster.lab.power_on()
+    cluster.stack.wait_until_online(cluster.lab)
+    cluster.crm("-F", "-w", "configure", "load", "replace", "-", stdin=BASE + ADDRESS)
+    assert all(map(cluster.runs_old_release, NODES))
+    cluster.write("all-old")
+    for step, (node, python) in steps.items():
+        cluster.reload(node, python)
+        cluster.write(step)
+        cluster.check_replicas(step)
+    assert cluster.on("address") == cluster.holders() == ["n2"]
+    assert len(cluster.lab.address_holdings(VIRTUAL_IP)["n2"]) == 1
+    assert cluster.fenced() == []
+    for node in NODES:
+        log = cluster.run("cat", "/var/log/boot-0.log", node=node)
+        assert "Traceback" not in log, log
 
 
 @pytest.mark.parametrize("commit", ["8512d10f", OLD])
 def test_a_client_notices_nothing_of_an_upgrade_by_reload(tmp_path: Path, commit: str) -> None:
     stack = QuorateStack()
-    if problem := stack.missing_prerequisite():
-        pytest.skip(problem)
     old_python = install_old_release(tmp_path, commit)
-    plan = stack.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files())
+    plan = plan_web_cluster(stack, NODES, token_ms=SHORT_TOKEN_MS)
     boot = ((old_python, "-Pm", "quorate.command", "run", "--config", SETTINGS),)
-    with Laboratory(dataclasses.replace(plan, boot=boot, keep_paths=(*plan.keep_paths, str(tmp_path)))) as lab:
-        lab.power_on()
+    lab = start_cluster(dataclasses.replace(plan, boot=boot, keep_paths=(*plan.keep_paths, str(tmp_path))))
+    stack.configure(lab, "n1", web_group_configuration(NODES))
+    stack.wait_until_running(lab, "n1", WEB_RESOURCES)
+    lab.client_start(VIRTUAL_IP)
+    started_at = boottime_ns()
+    serving_node = lab.await_answer(started_at, 30).answer
+    old_history = lab.run("n1", ["quorate", "history"]).stdout.splitlines()
+    for node in NODES:
+        assert lab.run(node, ["quorate", "reload"], timeout=200).stdout.endswith(
+            f"{node} runs version {FULL_VERSION} (before: 0.1.0)\n"
+        )
         stack.wait_until_online(lab)
-        stack.configure(lab, "n1", web_group_configuration(NODES))
-        stack.wait_until_running(lab, "n1", WEB_RESOURCES)
-        lab.client_start(VIRTUAL_IP)
-        started_at = boottime_ns()
-        serving_node = lab.await_answer(started_at, 30).answer
-        old_history = lab.run("n1", ["quorate", "history"]).stdout.splitlines()
-        for node in NODES:
-            assert lab.run(node, ["quorate", "reload"], timeout=200).stdout.endswith(
-                f"{node} runs version {FULL_VERSION} (before: 0.1.0)\n"
-            )
-            stack.wait_until_online(lab)
-            stack.wait_until("no process of the old release", lambda node=node: not lab.pids(node, old_python))
-            findings = lab.run("n1", ["quorate", "doctor"], check=False).stdout
-            assert ("versions-differ" in findings) == (node != NODES[-1]), findings
-        assert f"(version quorate-{__version__})" in lab.run("n1", ["crm_mon", "-1"]).stdout
-        assert interruptions(lab, serving_node, started_at) == []
-        assert old_history and {*old_history} <= {*lab.run("n1", ["quorate", "history"]).stdout.splitlines()}
-        lab.run("n1", ["crm", "node", "standby", serving_node])
-        lab.await_answer(boottime_ns(), 60, [node for node in NODES if node != serving_node])
-        assert lab.overlapping_holdings(VIRTUAL_IP) == []
+        until(lambda node=node: not lab.pids(node, old_python), "no process of the old release")
+        findings = lab.run("n1", ["quorate", "doctor"], check=False).stdout
+        assert ("versions-differ" in findings) == (node != NODES[-1]), findings
+    assert f"(version quorate-{__version__})" in lab.run("n1", ["crm_mon", "-1"]).stdout
+    assert interruptions(lab, serving_node, started_at) == []
+    assert old_history and {*old_history} <= {*lab.run("n1", ["quorate", "history"]).stdout.splitlines()}
+    lab.run("n1", ["crm", "node", "standby", serving_node])
+    lab.await_answer(boottime_ns(), 60, [node for node in NODES if node != serving_node])
+    assert lab.overlapping_holdings(VIRTUAL_IP) == []

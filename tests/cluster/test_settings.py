@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator
 
 import pytest
 
 from quorate.lab.stacks.quorate import BIN
 from quorate.model.settings import Settings
 from tests.messages import has_message
+from tests.waiting import until
 
-from .daily_cluster import ADDRESS, PATIENCE, SETTINGS, Daily, told
+from .daily_cluster import ADDRESS, PATIENCE, SETTINGS, Daily
+from .live import SHORT_TOKEN_MS, retrying
 
 pytestmark = pytest.mark.namespaces
 
@@ -33,10 +34,8 @@ print(told.rc, told.message)
 
 
 @pytest.fixture(scope="module")
-def pair() -> Iterator[Daily]:
-    pair = Daily(nodes=NODES)
-    yield pair
-    pair.lab.close()
+def pair() -> Daily:
+    return Daily(nodes=NODES, token_ms=SHORT_TOKEN_MS)
 
 
 def file_of(pair: Daily, node: str) -> Settings:
@@ -44,49 +43,46 @@ def file_of(pair: Daily, node: str) -> Settings:
 
 
 def test_a_change_is_active_everywhere_and_written_to_every_file(pair: Daily) -> None:
-    with told(pair):
-        pair.begin(ADDRESS)
-        pair.until("n2 serves", lambda: pair.holders() == ["n2"])
-        assert "quorate-settings" not in pair.run("cibadmin", "-Q") + pair.crm("configure", "show")
-        assert pair.run(f"{BIN}/python", "-c", CHANGE, "token_ms=2000").strip() == "0"
-        for node in NODES:
-            pair.until(f"the file of {node}", lambda node=node: file_of(pair, node).token_ms == 2_000)
-        assert pair.holders() == ["n2"] and pair.fenced() == []
+    pair.begin(ADDRESS)
+    until(retrying(lambda: pair.holders() == ["n2"]), "n2 serves")
+    assert "quorate-settings" not in pair.run("cibadmin", "-Q") + pair.crm("configure", "show")
+    assert pair.run(f"{BIN}/python", "-c", CHANGE, "token_ms=2000").strip() == "0"
+    for node in NODES:
+        until(retrying(lambda node=node: file_of(pair, node).token_ms == 2_000), f"the file of {node}")
+    assert pair.holders() == ["n2"] and pair.fenced() == []
 
 
 def test_a_file_that_differs_counts_for_nothing(pair: Daily) -> None:
     """By its own file, n1 alone would have three of four votes, so it would fence n2 and start the service."""
-    with told(pair):
-        pair.begin(ADDRESS)
-        pair.until("n2 serves", lambda: pair.holders() == ["n2"])
-        text = pair.run("cat", SETTINGS, node="n1")
-        three_votes = text.replace("two_node = true", "two_node = false").replace("id = 1\n", "id = 1\nvotes = 3\n")
-        pair.stop("n1")
-        pair.lab.cut("n1")
-        pair.run("sh", "-c", f"cat >{SETTINGS}", node="n1", stdin=three_votes)
-        pair.start("n1")
-        pair.until("n1 is up alone", lambda: pair.stack.online_nodes(pair.lab, "n1") == {"n1"})
-        time.sleep(PATIENT_S)
-        assert pair.holders() == ["n2"] and pair.fenced() == []
-        pair.lab.heal("n1")
-        pair.stack.wait_until_online(pair.lab, timeout=PATIENCE)
-        pair.until(
-            "both links are heard", lambda: pair.lab.run("n2", ["quorate", "status"], check=False).returncode == 0
-        )
-        status = pair.run("quorate", "status", node="n2")
-        assert has_message(status, "manager.file-differs", node="n1") and "node n1 differs in votes" in status, status
-        pair.run("sh", "-c", f"cat >{SETTINGS}", node="n1", stdin=text)
-        pair.until("nothing differs", lambda: "DIFFERS" not in pair.run("quorate", "status", node="n2"))
+    pair.begin(ADDRESS)
+    until(retrying(lambda: pair.holders() == ["n2"]), "n2 serves")
+    text = pair.run("cat", SETTINGS, node="n1")
+    three_votes = text.replace("two_node = true", "two_node = false").replace("id = 1\n", "id = 1\nvotes = 3\n")
+    pair.stop("n1")
+    pair.lab.cut("n1")
+    pair.run("sh", "-c", f"cat >{SETTINGS}", node="n1", stdin=three_votes)
+    pair.start("n1")
+    until(retrying(lambda: pair.stack.online_nodes(pair.lab, "n1") == {"n1"}), "n1 is up alone")
+    time.sleep(PATIENT_S)
+    assert pair.holders() == ["n2"] and pair.fenced() == []
+    pair.lab.heal("n1")
+    pair.stack.wait_until_online(pair.lab, timeout=PATIENCE)
+    until(
+        retrying(lambda: pair.lab.run("n2", ["quorate", "status"], check=False).returncode == 0), "both links are heard"
+    )
+    status = pair.run("quorate", "status", node="n2")
+    assert has_message(status, "manager.file-differs", node="n1") and "node n1 differs in votes" in status, status
+    pair.run("sh", "-c", f"cat >{SETTINGS}", node="n1", stdin=text)
+    until(retrying(lambda: "DIFFERS" not in pair.run("quorate", "status", node="n2")), "nothing differs")
 
 
 def test_a_state_of_another_cluster_is_not_started_on(pair: Daily) -> None:
-    with told(pair):
-        pair.begin(ADDRESS)
-        pair.stop("n1")
-        text = pair.run("cat", SETTINGS, node="n1")
-        pair.run("sh", "-c", f"cat >{SETTINGS}", node="n1", stdin=text.replace('"laboratory"', '"shop"'))
-        refused = pair.lab.run("n1", [f"{BIN}/quorate", "run", "--config", SETTINGS], check=False)
-        assert refused.returncode == 78 and 'belongs to the cluster "laboratory"' in refused.stderr, refused
-        pair.run("sh", "-c", f"cat >{SETTINGS}", node="n1", stdin=text)
-        pair.start("n1")
-        pair.stack.wait_until_online(pair.lab, timeout=PATIENCE)
+    pair.begin(ADDRESS)
+    pair.stop("n1")
+    text = pair.run("cat", SETTINGS, node="n1")
+    pair.run("sh", "-c", f"cat >{SETTINGS}", node="n1", stdin=text.replace('"laboratory"', '"shop"'))
+    refused = pair.lab.run("n1", [f"{BIN}/quorate", "run", "--config", SETTINGS], check=False)
+    assert refused.returncode == 78 and 'belongs to the cluster "laboratory"' in refused.stderr, refused
+    pair.run("sh", "-c", f"cat >{SETTINGS}", node="n1", stdin=text)
+    pair.start("n1")
+    pair.stack.wait_until_online(pair.lab, timeout=PATIENCE)

@@ -7,15 +7,15 @@ from __future__ import annotations
 
 import re
 import subprocess
-from collections.abc import Iterator
 
 import pytest
 
-from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, web_server_files
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configuration
+from tests.waiting import until
 
+from .live import SHORT_TOKEN_MS, plan_web_cluster, retrying, start_cluster
 from .settling import wait_until_exited
 from .web_cluster import interruptions
 
@@ -35,20 +35,12 @@ class Edited:
 
     def __init__(self) -> None:
         self.stack = QuorateStack()
-        if problem := self.stack.missing_prerequisite():
-            pytest.skip(problem)
-        self.lab = Laboratory(self.stack.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files()))
-        try:
-            self.lab.power_on()
-            self.stack.wait_until_online(self.lab)
-            self.stack.configure(self.lab, "n1", web_group_configuration(NODES))
-            self.stack.wait_until_running(self.lab, "n1", WEB_RESOURCES)
-            self.lab.client_start(VIRTUAL_IP)
-            self.lab.run("n1", ["crm", "configure", "location", "there", "web", "1000:", "n1"])
-            self.lab.await_answer(boottime_ns(), 60, ["n1"])
-        except BaseException:
-            self.lab.close()
-            raise
+        self.lab = start_cluster(plan_web_cluster(self.stack, NODES, token_ms=SHORT_TOKEN_MS))
+        self.stack.configure(self.lab, "n1", web_group_configuration(NODES))
+        self.stack.wait_until_running(self.lab, "n1", WEB_RESOURCES)
+        self.lab.client_start(VIRTUAL_IP)
+        self.lab.run("n1", ["crm", "configure", "location", "there", "web", "1000:", "n1"])
+        self.lab.await_answer(boottime_ns(), 60, ["n1"])
 
     def edit(self, node: str, script: str) -> None:
         self.lab.run(node, ["sed", "-i", script, FILE])
@@ -70,22 +62,13 @@ class Edited:
             self.lab.power_off(node)
             self.lab.power_on(node)
 
-    def shot(self, since: int) -> list[str]:
-        return [
-            event["plug"] for event in self.lab.events() if event["event"] == "switch-order" and event["t"] >= since
-        ]
-
     def served_by(self, node: str) -> None:
         self.lab.await_answer(boottime_ns(), 60, [node])
 
 
 @pytest.fixture(scope="module")
-def cluster() -> Iterator[Edited]:
-    cluster = Edited()
-    yield cluster
-    holders = cluster.lab.overlapping_holdings(VIRTUAL_IP)
-    cluster.lab.close()
-    assert holders == []
+def cluster() -> Edited:
+    return Edited()
 
 
 def test_two_of_four_nodes_that_form_a_new_cluster_inherit_nothing(cluster: Edited) -> None:
@@ -101,15 +84,13 @@ def test_two_of_four_nodes_that_form_a_new_cluster_inherit_nothing(cluster: Edit
     cluster.lab.run("n4", ["sh", "-c", f"cat >{KEY}"], input=key)
     cluster.restart(*pair)
     for node in pair:
-        cluster.stack.wait_until(
-            f"{node} says why it does not start", lambda node=node: REFUSED in cluster.stack.logs(cluster.lab, node)
-        )
+        until(lambda node=node: REFUSED in cluster.stack.logs(cluster.lab, node), f"{node} says why it does not start")
         cluster.type(node, REFUSED.rpartition(": ")[2])
     cluster.boot(*pair)
     cluster.stack.wait_until_online(cluster.lab, pair)
     assert cluster.stack.online_nodes(cluster.lab, "n3") == set(pair)
     assert cluster.stack.running_resources(cluster.lab, "n3") == {}
-    assert cluster.shot(since) == []
+    assert cluster.lab.orders_since(since) == []
 
     for node in pair:
         cluster.type(node, "quorate stop --force")
@@ -119,7 +100,7 @@ def test_two_of_four_nodes_that_form_a_new_cluster_inherit_nothing(cluster: Edit
     cluster.boot(*pair)
     cluster.stack.wait_until_online(cluster.lab)
     cluster.served_by("n1")  # two of four have no majority
-    assert cluster.shot(since) == []
+    assert cluster.lab.orders_since(since) == []
 
 
 def test_a_node_that_is_listed_in_only_one_file_changes_no_vote(cluster: Edited) -> None:
@@ -133,7 +114,7 @@ def test_a_node_that_is_listed_in_only_one_file_changes_no_vote(cluster: Edited)
     assert result.returncode == 1 and "n2: node n5 is added" in result.stdout
     assert "n5" not in cluster.lab.run("n2", ["quorate", "node", "list"]).stdout
     assert interruptions(cluster.lab, "n1", since) == []
-    assert cluster.shot(since) == []
+    assert cluster.lab.orders_since(since) == []
     cluster.lab.run("n1", ["quorate", "settings", "discard", "--yes"])
     assert cluster.lab.run("n1", ["quorate", "settings", "diff"]).stdout == ""
 
@@ -141,7 +122,7 @@ def test_a_node_that_is_listed_in_only_one_file_changes_no_vote(cluster: Edited)
 def test_a_machine_with_an_empty_disk_replaces_a_node(cluster: Edited) -> None:
     since = boottime_ns()
     cluster.type("n1", "quorate stop --node n2")
-    cluster.stack.wait_until("n2 has left", lambda: "n2" not in cluster.stack.online_nodes(cluster.lab, "n1"))
+    until(retrying(lambda: "n2" not in cluster.stack.online_nodes(cluster.lab, "n1")), "n2 has left")
     wait_until_exited(cluster.stack, cluster.lab, "n2")
     cluster.type("n2", "rm -r /etc/quorate /var/lib/quorate")
     cluster.boot("n2")
@@ -165,7 +146,7 @@ def test_a_machine_with_an_empty_disk_replaces_a_node(cluster: Edited) -> None:
     cluster.served_by("n2")
     cluster.type("n1", "crm node online n1; crm configure delete here")
     cluster.served_by("n1")
-    assert cluster.shot(since) == []
+    assert cluster.lab.orders_since(since) == []
 
 
 def test_removed_nodes_have_no_vote_and_do_not_rejoin_by_themselves(cluster: Edited) -> None:
@@ -192,4 +173,4 @@ def test_removed_nodes_have_no_vote_and_do_not_rejoin_by_themselves(cluster: Edi
     # The service answers before its start is recorded, so the exit code may still report it as down.
     assert "2 of 2 votes" in cluster.lab.run("n1", ["quorate", "status"], check=False).stdout
     assert cluster.stack.online_nodes(cluster.lab, "n1") == {"n1", "n2"}
-    assert cluster.shot(since) == []
+    assert cluster.lab.orders_since(since) == []

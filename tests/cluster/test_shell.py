@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import subprocess
-from collections.abc import Callable, Iterator
 
 import msgspec
 import pytest
 
-from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import QuorateStack
 from tests.waiting import PATIENCE_SECONDS, until
+
+from .live import LiveLab, plan_cluster, start_cluster
 
 pytestmark = pytest.mark.namespaces
 
@@ -36,7 +36,7 @@ class Done(msgspec.Struct):
 
 
 class Cluster:
-    def __init__(self, lab: Laboratory) -> None:
+    def __init__(self, lab: LiveLab) -> None:
         self.lab = lab
 
     def crm(self, *words: str, stdin: str = "", node: str = "n1") -> Done:
@@ -51,33 +51,24 @@ class Cluster:
         assert result.code == 0, (words, result)
         return result.out
 
-    def until(self, holds: Callable[[], bool], what: str) -> None:
-        until(holds, lambda: (what, self.crm("status").out), pause=0.3)
-
     def place(self, resource: str) -> str:
         return self.crm("resource", "locate", resource).out
 
 
 @pytest.fixture(scope="module")
-def cluster() -> Iterator[Cluster]:
+def cluster() -> Cluster:
     stack = QuorateStack()
-    if problem := stack.missing_prerequisite():
-        pytest.skip(problem)
-    with Laboratory(stack.plan(NODES)) as lab:
-        lab.power_on()
-        stack.wait_until_online(lab)
-        cluster = Cluster(lab)
-        cluster.good("configure", stdin=CONFIGURATION)
-        cluster.until(lambda: "n1" in cluster.place("d1"), "d1 on n1")
-        yield cluster
+    lab = start_cluster(plan_cluster(stack, NODES))
+    cluster = Cluster(lab)
+    cluster.good("configure", stdin=CONFIGURATION)
+    until(lambda: "n1" in cluster.place("d1"), "d1 on n1")
+    return cluster
 
 
 def test_what_was_configured_is_shown_on_every_node(cluster: Cluster) -> None:
     shown = cluster.good("configure", "show", "g", "c", "home")
     assert shown == "group g d1 d2\nclone c s \\\n\tmeta interleave=true\nlocation home g 100: n1\n"
-    cluster.until(
-        lambda: cluster.crm("configure", "show", "g", "c", "home", node="n3").out == shown, "n3 shows the same"
-    )
+    until(lambda: cluster.crm("configure", "show", "g", "c", "home", node="n3").out == shown, "n3 shows the same")
 
 
 def test_a_stop_is_waited_for(cluster: Cluster) -> None:
@@ -103,7 +94,7 @@ def test_move_and_clear(cluster: Cluster) -> None:
 def test_standby_and_online(cluster: Cluster) -> None:
     node = cluster.place("d1").split()[-1]
     cluster.good("-w", "node", "standby", node)
-    cluster.until(lambda: node not in cluster.place("d1"), "d1 left the node in standby")
+    until(lambda: node not in cluster.place("d1"), "d1 left the node in standby")
     cluster.good("-w", "node", "online", node)
     assert "standby=off" in cluster.good("node", "show", node)
 

@@ -9,18 +9,17 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Callable, Iterator
-from typing import TypeVar
 
 import msgspec
 import pytest
 
-from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, StackError, web_server_files
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 from quorate.lab.timeline import ClientRequest
 from tests.machines import postgresql
+from tests.waiting import until
 
+from .live import LiveLab, plan_web_cluster, retrying, start_cluster
 from .web_cluster import interruptions
 
 pytestmark = pytest.mark.namespaces
@@ -36,9 +35,7 @@ primitive server ocf:heartbeat:nginx params configfile=/etc/nginx/nginx.conf htt
     op monitor interval=10s timeout=30s op start interval=0 timeout=40s op stop interval=0 timeout=60s
 """
 ADDRESS = f"primitive ClusterIP ocf:heartbeat:IPaddr2 params ip={VIRTUAL_IP} cidr_netmask=24 op monitor interval=10s\n"
-LOG = "/var/log/postgresql/db.log"
 PG = postgresql.bin_directory()
-T = TypeVar("T")
 
 
 class Done(msgspec.Struct, frozen=True):
@@ -48,7 +45,7 @@ class Done(msgspec.Struct, frozen=True):
 
 
 class Live:
-    def __init__(self, lab: Laboratory, stack: QuorateStack) -> None:
+    def __init__(self, lab: LiveLab, stack: QuorateStack) -> None:
         self.lab = lab
         self.stack = stack
         self.viewer = "n1"
@@ -59,19 +56,8 @@ class Live:
 
     def ok(self, *argv: str, stdin: str | None = None, node: str = "") -> str:
         result = self.run(*argv, stdin=stdin, node=node)
-        assert result.code == 0, (argv, result, self.story())
+        assert result.code == 0, (argv, result)
         return result.out
-
-    def story(self) -> str:
-        """Return the recent fencing, power and membership events, for a failure message."""
-        events = [str(event) for event in self.lab.events()[-12:]]
-        lines = [
-            line
-            for node in NODES
-            for line in self.stack.logs(self.lab, node).splitlines()
-            if re.search(r" (fenc\S*|view-changed|dc|dc-active|shutdown\S*): | error ", line)
-        ]
-        return "\n".join([*events, *sorted(lines)[-30:]])
 
     def crm(self, *words: str, stdin: str | None = None) -> str:
         return self.ok("crm", *words, stdin=stdin)
@@ -88,15 +74,12 @@ class Live:
             self.lab.power_on()  # including a node that a pending fencing has just powered off
             return self.stack.online_nodes(self.lab, "n1") == set(NODES)
 
-        self.until("all nodes online", whole, timeout=30)
+        until(retrying(whole), "all nodes online")
         self.crm("node", "online", "--all")
         self.crm("-F", "-w", "configure", "load", "replace", "-", stdin=BASE + text)
 
     def nodes_of(self, resource: str) -> list[str]:
         return sorted(self.stack.running_resources(self.lab, self.viewer).get(resource, ()))
-
-    def until(self, what: str, ask: Callable[[], T], timeout: float = 40) -> T:
-        return self.stack.wait_until(what, ask, timeout=timeout)
 
     def kill(self, node: str) -> None:
         self.viewer = next(name for name in NODES if name != node)
@@ -109,20 +92,16 @@ class Live:
             requests = [r for r in self.lab.client_requests() if r.started_at > since]
             return requests if len(requests) >= count else []
 
-        return [request.answer or "-" for request in self.until(f"{count} requests", ask, timeout=15)[:count]]
+        return [request.answer or "-" for request in until(retrying(ask), f"{count} requests")[:count]]
 
 
 @pytest.fixture(scope="module")
-def live() -> Iterator[Live]:
+def live() -> Live:
     stack = QuorateStack()
-    if problem := stack.missing_prerequisite():
-        pytest.skip(problem)
-    plan = stack.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files())
-    with Laboratory(plan) as lab:
-        lab.power_on()
-        stack.wait_until_online(lab)
-        lab.client_start(VIRTUAL_IP)
-        yield Live(lab, stack)
+    plan = plan_web_cluster(stack, NODES)
+    lab = start_cluster(plan)
+    lab.client_start(VIRTUAL_IP)
+    return Live(lab, stack)
 
 
 def test_r1_properties(live: Live) -> None:
@@ -157,7 +136,7 @@ def test_r3_and_r4_a_group_with_an_address_is_taken_over(live: Live) -> None:
         f"primitive myIP ocf:heartbeat:IPaddr2 params ip={VIRTUAL_IP} op monitor interval=60s\n"
         "primitive d ocf:heartbeat:Dummy\ngroup web myIP server\n"
     )
-    live.until("the group runs", lambda: live.nodes_of("server"))
+    until(retrying(lambda: live.nodes_of("server")), "the group runs")
     victim = live.lab.await_answer(boottime_ns(), 20).answer
     assert victim is not None and live.nodes_of("myIP") == live.nodes_of("server") == [victim]
     starts = re.findall(r"start of (myIP|server): ok", live.crm("history", "timeline", victim))
@@ -174,14 +153,14 @@ def test_r3_and_r4_a_group_with_an_address_is_taken_over(live: Live) -> None:
     live.kill(victim)
     successor = live.lab.await_answer(fault_at, 30, [node for node in NODES if node != victim]).answer
     assert live.lab.overlapping_holdings(VIRTUAL_IP) == []
-    live.until("the dead node is fenced", lambda: _fenced(live, victim, fault_at))
-    assert live.until("the cluster shows it", lambda: live.nodes_of("server") == [successor])
+    until(retrying(lambda: _fenced(live, victim, fault_at)), "the dead node is fenced")
+    assert until(retrying(lambda: live.nodes_of("server") == [successor]), "the cluster shows it")
 
 
 def test_a_changed_or_deleted_address_leaves_nothing_behind(live: Live) -> None:
     """The stop uses the parameters of the start, not those in the current configuration."""
     live.begin(ADDRESS)
-    live.until("the address is up", lambda: live.nodes_of("ClusterIP"))
+    until(retrying(lambda: live.nodes_of("ClusterIP")), "the address is up")
     other = f"{VIRTUAL_IP[:-1]}9"
 
     def held() -> list[str]:
@@ -190,7 +169,7 @@ def test_a_changed_or_deleted_address_leaves_nothing_behind(live: Live) -> None:
 
     assert held() == [VIRTUAL_IP]
     live.crm("-w", "resource", "param", "ClusterIP", "set", "ip", other)
-    assert live.until("the other address is up", held) == [other]
+    assert until(retrying(held), "the other address is up") == [other]
     live.crm("-F", "-w", "configure", "delete", "ClusterIP")
     assert held() == []
 
@@ -200,7 +179,7 @@ def test_r5_a_clone_of_a_web_server_answers_on_each_node_in_turn(live: Live) -> 
         SERVER + ADDRESS + "clone servers server meta interleave=true\n"
         "colocation with-server inf: ClusterIP servers\norder server-first Mandatory: servers ClusterIP\n"
     )
-    live.until("one instance on each node", lambda: live.nodes_of("server") == list(NODES))
+    until(retrying(lambda: live.nodes_of("server") == list(NODES)), "one instance on each node")
     for node in ("n2", "n3", "n1"):
         if live.nodes_of("ClusterIP") != [node]:
             assert "leaves a constraint" in live.crm("-w", "resource", "move", "ClusterIP", node)
@@ -208,7 +187,9 @@ def test_r5_a_clone_of_a_web_server_answers_on_each_node_in_turn(live: Live) -> 
         live.lab.await_answer(moved, 15, [node])
         since = boottime_ns()
         live.crm("-w", "resource", "clear", "ClusterIP")
-        live.until(f"{node} answers every request", lambda node=node: set(live.answers(boottime_ns(), 40)) == {node})
+        until(
+            retrying(lambda node=node: set(live.answers(boottime_ns(), 40)) == {node}), f"{node} answers every request"
+        )
         assert interruptions(live.lab, node, since) == []
 
 
@@ -217,7 +198,7 @@ def test_r8_templates(live: Live) -> None:
         "rsc_template state ocf:heartbeat:Dummy params fake=common state=/run/a.state op monitor interval=10s\n"
         "primitive a @state\nprimitive b @state params fake=own state=/run/b.state\n"
     )
-    live.until("both run", lambda: live.nodes_of("a") and live.nodes_of("b"))
+    until(retrying(lambda: live.nodes_of("a") and live.nodes_of("b")), "both run")
     assert live.ok("crm_resource", "-r", "a", "-g", "fake").strip() == "common"
     assert live.ok("crm_resource", "-r", "b", "-g", "fake").strip() == "own"
     assert live.ok("crm_resource", "-r", "a", "-g", "state").strip() == "/run/a.state"
@@ -226,7 +207,7 @@ def test_r8_templates(live: Live) -> None:
 
 def test_r9_crm_resource_and_its_old_spellings(live: Live) -> None:
     live.begin("primitive r ocf:heartbeat:Dummy op monitor interval=10s\n")
-    live.until("r runs", lambda: live.nodes_of("r"))
+    until(retrying(lambda: live.nodes_of("r")), "r runs")
     assert "r\t(ocf:heartbeat:Dummy)" in live.ok("crm_resource", "--list")
     assert "IPaddr2" in live.ok("crm_resource", "--list-agents", "ocf:heartbeat")
     assert "Stateful" in live.ok("crm_resource", "--list-agents", "ocf")
@@ -234,19 +215,19 @@ def test_r9_crm_resource_and_its_old_spellings(live: Live) -> None:
     here = live.nodes_of("r")[0]
     there = next(node for node in NODES if node != here)
     live.ok("crm_resource", "--resource", "r", "--move", "--node", there)
-    live.until("r moved", lambda: live.nodes_of("r") == [there])
+    until(retrying(lambda: live.nodes_of("r") == [there]), "r moved")
     result = live.run("crm_resource", "--resource", "r", "--un-move")
     assert result.code == 0 and "--clear" in result.err
     live.ok("crm_resource", "--resource", "r", "--fail", "--node", there)
-    live.until("the failure is counted", lambda: "r: " in live.ok("crm_mon", "-1", "-f"))
+    until(retrying(lambda: "r: " in live.ok("crm_mon", "-1", "-f")), "the failure is counted")
     live.ok("crm_resource", "--resource", "r", "--cleanup", "--node", there)
     live.ok("crm_resource", "-r", "r", "--set-parameter", "target-role", "--meta", "--parameter-value", "Stopped")
-    live.until("r stopped", lambda: not live.nodes_of("r"))
+    until(retrying(lambda: not live.nodes_of("r")), "r stopped")
     result = live.run(
         "crm_resource", "-r", "r", "--set-parameter", "target-role", "--meta", "--property-value", "Started"
     )
     assert result.code == 0 and "--parameter-value" in result.err
-    live.until("r runs", lambda: live.nodes_of("r"))
+    until(retrying(lambda: live.nodes_of("r")), "r runs")
     live.ok("crm_resource", "-r", "r", "--set-parameter", "is-managed", "--meta", "--parameter-value", "false")
     live.ok("crm_attribute", "--type", "op_defaults", "--attr-name", "timeout", "--attr-value", "20s")
     assert "timeout=20s" in live.crm("configure", "show", "type:op_defaults")
@@ -267,7 +248,7 @@ def test_r10_operations(live: Live) -> None:
         ),
     )
     assert result.code == 0 and "requires" in result.err, result
-    home = live.until("r runs", lambda: live.nodes_of("r"))[0]
+    home = until(retrying(lambda: live.nodes_of("r")), "r runs")[0]
     shown = live.crm("configure", "show", "r")
     assert "OCF_CHECK_LEVEL=10" in shown and "role=Stopped" in shown
 
@@ -275,13 +256,13 @@ def test_r10_operations(live: Live) -> None:
         output = live.ok("crm_resource", "-r", "r", "--list-operations", "--node", node)
         return set(re.findall(r"r_monitor_(\d+)", output)) - {"0"}
 
-    live.until("both depths run where it runs", lambda: monitors(home) == {"2000", "5000"})
+    until(retrying(lambda: monitors(home) == {"2000", "5000"}), "both depths run where it runs")
     for node in NODES:
         if node != home:
-            live.until(f"the absence is watched on {node}", lambda node=node: monitors(node) == {"3000"})  # type: ignore[misc]
+            until(retrying(lambda node=node: monitors(node) == {"3000"}), f"the absence is watched on {node}")  # type: ignore[misc]
     live.ok("rm", "-f", "/run/resource-agents/Dummy-r.state", node=home)
-    live.until("the failure was noticed", lambda: "r: " in live.ok("crm_mon", "-1", "-f"))
-    live.until("r runs again", lambda: live.nodes_of("r"))
+    until(retrying(lambda: "r: " in live.ok("crm_mon", "-1", "-f")), "the failure was noticed")
+    until(retrying(lambda: live.nodes_of("r")), "r runs again")
 
 
 def test_r11_classes(live: Live) -> None:
@@ -299,7 +280,7 @@ def test_r11_classes(live: Live) -> None:
         "primitive o ocf:heartbeat:Dummy\n"
     )
     for name in ("i", "s", "o", "power"):
-        live.until(f"{name} runs", lambda name=name: live.nodes_of(name))  # type: ignore[misc]
+        until(retrying(lambda name=name: live.nodes_of(name)), f"{name} runs")  # type: ignore[misc]
     assert live.run("test", "-e", "/run/q-q-one", node=live.nodes_of("i")[0]).code == 0
     refused = live.run("crm", "ra", "list", "upstart")
     assert refused.code == 1 and "not supported here" in refused.err
@@ -307,7 +288,7 @@ def test_r11_classes(live: Live) -> None:
 
 def test_r12_the_status(live: Live) -> None:
     live.begin("primitive d1 ocf:heartbeat:Dummy op monitor interval=10s\nlocation home d1 50: n1\n")
-    live.until("d1 is home", lambda: live.nodes_of("d1") == ["n1"])
+    until(retrying(lambda: live.nodes_of("d1") == ["n1"]), "d1 is home")
     text = live.ok("crm_mon", "-1")
     for words in (
         "Stack: ",
@@ -337,20 +318,20 @@ def test_a_refresh_is_probed_at_once_and_every_node_can_wait_for_it(live: Live) 
         "primitive slow ocf:heartbeat:Delay params startdelay=300 mondelay=0 stopdelay=0 op start interval=0 timeout=400s "
         "meta target-role=Stopped\n"
     )
-    live.until("one instance on each node", lambda: live.nodes_of("d") == list(NODES))
+    until(retrying(lambda: live.nodes_of("d") == list(NODES)), "one instance on each node")
     pids = {node: live.ok("sh", "-c", "ls -i /run/resource-agents/Dummy-d.state", node=node) for node in NODES}
     live.crm("resource", "start", "slow")
-    live.until("slow is starting", lambda: "Starting" in live.ok("crm_mon", "-1r"))
-    live.until("its agent sleeps", lambda: any(live.lab.pids(node, "sleep 300") for node in NODES))
+    until(retrying(lambda: "Starting" in live.ok("crm_mon", "-1r")), "slow is starting")
+    until(lambda: any(live.lab.pids(node, "sleep 300") for node in NODES), "its agent sleeps")
     live.crm("resource", "refresh", "many")
-    live.until("all are known again", lambda: live.nodes_of("d") == list(NODES))
+    until(retrying(lambda: live.nodes_of("d") == list(NODES)), "all are known again")
     assert "Starting" in live.ok("crm_mon", "-1r"), "what is under way is still known"
     live.crm("resource", "stop", "slow")
     for node in NODES:
         live.run("pkill", "-f", "^sleep 300$", node=node)  # this lets the start finish
     for node in NODES:
         waited = live.run("crm_resource", "--wait", "--timeout=50s", node=node)
-        assert waited.code == 0, (node, waited, live.story())
+        assert waited.code == 0, (node, waited)
     again = {node: live.ok("sh", "-c", "ls -i /run/resource-agents/Dummy-d.state", node=node) for node in NODES}
     assert again == pids, "nothing was restarted"
 
@@ -364,6 +345,7 @@ def test_r6_a_clone_of_the_stock_address_is_named_with_the_remedy(live: Live) ->
 @pytest.mark.parametrize("notify", [True, False])
 def test_r6_an_address_is_shared_by_the_nodes(live: Live, notify: bool) -> None:
     """The survivor takes the lost node's share: at once with notifications, and otherwise at its next monitor."""
+    live.lab.expect_two_owners(VIRTUAL_IP)
     meta = "meta clone-max=2 clone-node-max=1 globally-unique=true" + (" notify=true" if notify else "")
     live.begin(
         SERVER + "clone servers server meta interleave=true\n"
@@ -371,27 +353,25 @@ def test_r6_an_address_is_shared_by_the_nodes(live: Live, notify: bool) -> None:
         f"clone clone-vip ClusterIP {meta}\ncolocation near inf: clone-vip servers\n"
         "order first Mandatory: servers clone-vip\n"
     )
-    holders = live.until("two instances", lambda: instances if len(instances := _instances(live)) == 2 else None)
+    holders = until(retrying(lambda: instances if len(instances := _instances(live)) == 2 else None), "two instances")
     assert holders is not None and len(set(holders.values())) == 2
     live.lab.client_start(VIRTUAL_IP)  # a new client has not seen the address at a node's own MAC
-    live.until("both answer", lambda: set(live.answers(boottime_ns(), 40)) == set(holders.values()), timeout=15)
+    until(retrying(lambda: set(live.answers(boottime_ns(), 40)) == set(holders.values())), "both answer")
     victim = holders["ClusterIP:1"]
     survivors = [node for node in NODES if node != victim]
     # A node can run only one instance. Put the third node in standby so that the survivor must answer alone.
     live.crm("-w", "node", "standby", next(node for node in survivors if node != holders["ClusterIP:0"]))
     fault_at = boottime_ns()
     live.kill(victim)
-    live.until(
-        "the survivor answers all", lambda: set(live.answers(boottime_ns(), 40)) == {holders["ClusterIP:0"]}, timeout=25
+    until(
+        retrying(lambda: set(live.answers(boottime_ns(), 40)) == {holders["ClusterIP:0"]}), "the survivor answers all"
     )
-    live.until("the dead node is fenced", lambda: _fenced(live, victim, fault_at))
+    until(retrying(lambda: _fenced(live, victim, fault_at)), "the dead node is fenced")
 
 
 def _fenced(live: Live, node: str, since: int) -> bool:
     """Return whether the device has confirmed the fencing and the cluster knows it, so that none is pending."""
-    confirmed = any(
-        e["event"] == "switch-confirmed" and e["plug"] == node and e["t"] >= since for e in live.lab.events()
-    )
+    confirmed = live.lab.is_fenced(node, since)
     node_status = next(
         element
         for element in live.stack.status(live.lab, live.viewer).findall("./nodes/node")
@@ -459,6 +439,7 @@ def test_r7_a_replicated_database_fails_over_and_the_old_one_comes_back_as_a_rep
     """Run PostgreSQL with the stock agent ocf:heartbeat:pgsql and streaming replication over the lab's network."""
     if not postgresql.is_installed():
         pytest.skip("PostgreSQL is not installed (apt-get install postgresql)")
+    live.lab.expect_two_owners(VIRTUAL_IP)  # The previous test has left a shared address.
     live.begin()
     main = "/var/lib/postgresql/main"
     _postgres(live, "n1", f"{PG}/initdb -D {main} -A trust >/dev/null")
@@ -470,26 +451,27 @@ def test_r7_a_replicated_database_fails_over_and_the_old_one_comes_back_as_a_rep
         "colocation vip-with-db inf: vip database:Promoted\norder db-first 0: database:promote vip:start symmetrical=false\n"
         "location not-n2 database -inf: n2\nlocation not-n3 database -inf: n3\n"
     )
-    live.until("n1 is promoted", lambda: _promoted(live) == "n1", timeout=60)
-    live.until(
+    until(retrying(lambda: _promoted(live) == "n1"), "n1 is promoted")
+    until(
+        retrying(lambda: "INSERT" in _sql(live, "n1", "create table t (v int); insert into t values (1)")),
         "it takes writes",
-        lambda: "INSERT" in _sql(live, "n1", "create table t (v int); insert into t values (1)"),
-        timeout=20,
     )
     address = live.lab.plan.address("n1")
     for node in ("n2", "n3"):
         _postgres(live, node, f"{PG}/pg_basebackup -h {address} -U postgres -D {main} -X stream -c fast")
     live.crm("configure", "delete", "not-n2", "not-n3")
-    _until(
-        live, "the replicas have the row", lambda: all(_sql(live, n, "select v from t") == "1" for n in ("n2", "n3"))
+    until(
+        retrying(lambda: all(_sql(live, n, "select v from t") == "1" for n in ("n2", "n3"))),
+        "the replicas have the row",
     )
-    _until(
-        live, "the replication's state is an attribute", lambda: _attributes(live) == ["HS:async", "HS:async", "PRI"]
+    until(
+        retrying(lambda: _attributes(live) == ["HS:async", "HS:async", "PRI"]),
+        "the replication's state is an attribute",
     )
     live.kill("n1")
-    successor = _until(live, "another is promoted", lambda: name if (name := _promoted(live)) != "n1" else None)
+    successor = until(retrying(lambda: name if (name := _promoted(live)) != "n1" else None), "another is promoted")
     assert successor is not None
-    live.until("it takes writes", lambda: "INSERT" in _sql(live, successor, "insert into t values (2)"), timeout=20)
+    until(retrying(lambda: "INSERT" in _sql(live, successor, "insert into t values (2)")), "it takes writes")
 
     # The agent requires that the old primary does not rejoin by itself with data that the others lack.
     live.crm("node", "standby", "n1")
@@ -502,7 +484,7 @@ def test_r7_a_replicated_database_fails_over_and_the_old_one_comes_back_as_a_rep
     )
     live.ok("rm", "-f", "/run/postgresql/tmp/PGSQL.lock", node="n1")
     live.crm("node", "online", "n1")
-    _until(live, "the old one replicates", lambda: "2" in _sql(live, "n1", "select v from t").split())
+    until(retrying(lambda: "2" in _sql(live, "n1", "select v from t").split()), "the old one replicates")
     assert _sql(live, "n1", "select pg_is_in_recovery()") == "t"
     assert (
         live.run(
@@ -510,19 +492,8 @@ def test_r7_a_replicated_database_fails_over_and_the_old_one_comes_back_as_a_rep
         ).code
         != 0
     )
-    assert _until(live, "one is promoted", lambda: _promoted(live)) == successor, "nothing went back"
+    assert until(retrying(lambda: _promoted(live)), "one is promoted") == successor, "nothing went back"
 
 
 def _attributes(live: Live) -> list[str]:
     return sorted(re.findall(r"db-status\s*: (HS:async|PRI)", live.run("crm_mon", "-1", "-A").out))
-
-
-def _until(live: Live, what: str, ask: Callable[[], T]) -> T:
-    """Wait for a condition. On a timeout, show the agent's node attributes and the database logs."""
-    try:
-        return live.until(what, ask, timeout=40)
-    except StackError as error:
-        logs = "\n".join(
-            f"{node}: {live.run('tail', '-6', LOG, node=node).out}" for node in NODES if live.lab.is_on(node)
-        )
-        raise AssertionError(f"{error}\n{live.run('crm_mon', '-1rfA').out}\n{logs}") from error

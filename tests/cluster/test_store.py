@@ -5,7 +5,6 @@ first.
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
 
 import pytest
 
@@ -18,8 +17,8 @@ pytestmark = pytest.mark.namespaces
 
 
 @pytest.fixture
-def nodes() -> Iterator[Nodes]:
-    yield from two_nodes()
+def nodes() -> Nodes:
+    return two_nodes()
 
 
 def test_a_claim_moves_when_its_node_is_off_or_has_left(nodes: Nodes) -> None:
@@ -47,6 +46,7 @@ def test_after_a_cut_the_node_of_the_primary_fences_first(nodes: Nodes) -> None:
         "n1 knows it",
     )
     boot = nodes.on("n2", "cat", "/proc/sys/kernel/random/boot_id")
+    nodes.live.expect_fencing("n1")
     nodes.lab("cut", "n1")
     until(
         lambda: "n1" in nodes.on("n2", "stonith_admin", "--history", "n1")[1], lambda: nodes.on("n2", "crm_mon", "-1")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
 
 import pytest
 
@@ -32,11 +31,11 @@ exit(subprocess.run(["quorate", "claim", "crowded", "--wait", "3"]).returncode)
 
 
 @pytest.fixture(scope="module")
-def nodes() -> Iterator[Nodes]:
-    for pair in two_nodes():
-        says(pair, "n1", "quorate store status", 0, "works on n1 and n2")
-        assert pair.on("n1", "useradd", "-G", "haclient", "reader")[0] == 0
-        yield pair
+def nodes() -> Nodes:
+    pair = two_nodes()
+    says(pair, "n1", "quorate store status", 0, "works on n1 and n2")
+    assert pair.on("n1", "useradd", "-G", "haclient", "reader")[0] == 0
+    return pair
 
 
 def test_a_member_can_claim_while_the_node_is_reloaded(nodes: Nodes) -> None:

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import shlex
 import time
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -21,8 +20,8 @@ STORE_PID = "for p in /proc/[0-9]*; do ls -l $p/fd 2>/dev/null | grep -q /var/li
 
 
 @pytest.fixture(scope="module")
-def nodes() -> Iterator[Nodes]:
-    yield from two_nodes()
+def nodes() -> Nodes:
+    return two_nodes()
 
 
 def shell(nodes: Nodes, node: str, script: str) -> tuple[int, str]:

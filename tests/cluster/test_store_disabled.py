@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import shlex
 import sys
-from collections.abc import Iterator
 
 import pytest
 
@@ -50,8 +49,8 @@ STORE_PID = "for p in /proc/[0-9]*; do if grep -sqx quorate-store $p/comm; then 
 
 
 @pytest.fixture
-def nodes() -> Iterator[Nodes]:
-    yield from two_nodes()
+def nodes() -> Nodes:
+    return two_nodes()
 
 
 def shell(nodes: Nodes, node: str, script: str) -> str:
@@ -76,6 +75,7 @@ def is_running(nodes: Nodes, job: str) -> bool:
 
 
 def inject(nodes: Nodes, method: str) -> None:
+    nodes.live.expect_error("n1", "ZeroDivisionError")
     shell(nodes, "n1", f"touch /run/fail-{method}")
     shell(nodes, "n2", f"quorate claim {method} --wait 30")
     for node in ("n1", "n2"):

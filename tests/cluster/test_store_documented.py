@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import sys
 import tomllib
-from collections.abc import Iterator
 
 import pytest
 
@@ -43,9 +42,9 @@ class Reader:
 
 
 @pytest.fixture(scope="module")
-def reader() -> Iterator[Reader]:
-    for nodes in two_nodes():
-        yield Reader(nodes)
+def reader() -> Reader:
+    nodes = two_nodes()
+    return Reader(nodes)
 
 
 def test_the_store_is_enabled_as_on_the_page(reader: Reader) -> None:

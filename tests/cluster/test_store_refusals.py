@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
 
 import pytest
 
@@ -24,8 +23,8 @@ exit(subprocess.run(["quorate", "claim", "crowded"]).returncode)
 
 
 @pytest.fixture(scope="module")
-def pair() -> Iterator[Nodes]:
-    yield from two_nodes()
+def pair() -> Nodes:
+    return two_nodes()
 
 
 @pytest.fixture

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import shutil
 import signal
-from collections.abc import Iterator
 
 import pytest
 
+from tests.waiting import until
+
+from .live import retrying
 from .remote_cluster import FAR, MEMBERS, RemoteCluster
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.soak]
@@ -38,13 +40,10 @@ mariadb-install-db --defaults-file=/etc/db.cnf --user=mysql --datadir=/var/lib/d
 
 
 @pytest.fixture(scope="module")
-def cluster() -> Iterator[RemoteCluster]:
+def cluster() -> RemoteCluster:
     cluster = RemoteCluster()
-    try:
-        cluster.configure("")
-        yield cluster
-    finally:
-        cluster.lab.close()
+    cluster.configure("")
+    return cluster
 
 
 def install(cluster: RemoteCluster, path: str, script: str) -> None:
@@ -65,7 +64,7 @@ def start(cluster: RemoteCluster, name: str, primitive: str, node: str = "n1") -
         "-",
         stdin=f"{primitive}\nlocation {name}-home {name} 500: {node}\n{ban}",
     )
-    cluster.until(f"{name} on {node}", lambda: cluster.on(name) == {node})
+    until(retrying(lambda: cluster.on(name) == {node}), f"{name} on {node}")
 
 
 def output(cluster: RemoteCluster, node: str, command: str) -> str:
@@ -76,7 +75,7 @@ def test_an_incident_begins_when_the_process_has_exited(cluster: RemoteCluster) 
     parameters = "binfile=/bin/sleep cmdline_options=9999 pidfile=/run/sleeper.pid"
     start(cluster, "sleeper", f"primitive sleeper ocf:heartbeat:anything params {parameters} op monitor interval=1h")
     former = output(cluster, "n1", "sleep 8; cat /run/sleeper.pid; kill -9 $(cat /run/sleeper.pid)").strip()
-    cluster.until("a new process", lambda: output(cluster, "n1", "cat /run/sleeper.pid").strip() not in ("", former))
+    until(retrying(lambda: output(cluster, "n1", "cat /run/sleeper.pid").strip() not in ("", former)), "a new process")
     for node in MEMBERS:
         incident = output(cluster, node, "crm_resource --wait; sleep 3; quorate explain --incident")
         assert "Unavailable: sleeper" in incident and "at an unknown time" not in incident, incident
@@ -96,10 +95,10 @@ def test_a_moved_service_leaves_no_process_behind(cluster: RemoteCluster, port: 
     name, server = f"app{port}", f"http.server {port}"
     parameters = f"binfile=/var/lib/wrapper cmdline_options={port} pidfile=/run/{name}.pid"
     start(cluster, name, f"primitive {name} ocf:heartbeat:anything params {parameters} op monitor interval=1h")
-    cluster.until("the server", lambda: cluster.lab.pids("n1", server))
+    until(lambda: cluster.lab.pids("n1", server), "the server")
     output(cluster, "n1", f"{before}; {then}")
     cluster.crm("-w", "resource", "move", name, "n2")
-    cluster.until("the server on n2", lambda: cluster.lab.pids("n2", server))
+    until(lambda: cluster.lab.pids("n2", server), "the server on n2")
     assert cluster.lab.pids("n1", server) == []
 
 
@@ -110,7 +109,7 @@ def test_a_database_in_crash_recovery_does_not_run_twice(cluster: RemoteCluster)
         cluster.lab.run(node, ["sh", "-c", INSTALL_DATABASE], timeout=120)
     start(cluster, "db", DATABASE)
     output(cluster, "n1", "sleep 4; touch /var/lib/slow/crashed; kill -9 $(cat /run/mysqld/db.pid)")
-    cluster.until("the database on n2", lambda: cluster.on("db") == {"n2"})
+    until(retrying(lambda: cluster.on("db") == {"n2"}), "the database on n2")
     assert cluster.lab.pids("n1", "mysqld_safe") == cluster.lab.pids("n1", "mariadbd") == []
 
 
@@ -127,17 +126,17 @@ def test_a_shared_helper_lives_on_and_is_reported_everywhere_until_it_exits(clus
     def reports(*commands: str) -> set[bool]:
         return {f"{helper} (python3" in output(cluster, viewer, command) for viewer in MEMBERS for command in commands}
 
-    cluster.until("the helper in the status", lambda: reports("crm_mon -1") == {True})
+    until(retrying(lambda: reports("crm_mon -1") == {True}), "the helper in the status")
     assert reports("quorate status", "quorate explain", f"quorate explain {first}", "quorate doctor") == {True}
     for member in MEMBERS if node != FAR else ():  # one of them is the DC
         killed = cluster.lab.signal(member, signal.SIGKILL, *cluster.stack.manager_patterns)
-        cluster.until(
-            "a new manager",
+        until(
             lambda m=member, old=killed: set(cluster.lab.pids(m, *cluster.stack.manager_patterns)) - set(old),
+            "a new manager",
         )
         cluster.stack.wait_until_online(cluster.lab, MEMBERS)
         output(cluster, member, "sleep 3; crm_resource --wait")
-        cluster.until("the helper in the status again", lambda: reports("crm_mon -1") == {True})
+        until(retrying(lambda: reports("crm_mon -1") == {True}), "the helper in the status again")
     cluster.crm("-w", "resource", "stop", second)
     output(cluster, node, f"kill {helper}")
-    cluster.until("a status without the helper", lambda: reports("crm_mon -1") == {False})
+    until(retrying(lambda: reports("crm_mon -1") == {False}), "a status without the helper")

@@ -9,7 +9,6 @@ from __future__ import annotations
 import re
 import shlex
 import time
-from collections.abc import Iterator
 from xml.sax.saxutils import quoteattr
 
 import pytest
@@ -88,27 +87,27 @@ DOCUMENTS = [
 
 
 @pytest.fixture(scope="module")
-def cluster() -> Iterator[PeopleCluster]:
+def cluster() -> PeopleCluster:
     cluster = PeopleCluster(("n1",))
-    with cluster.lab as lab:
-        lab.run("n1", ["cibadmin", "--modify", "--allow-create", "--force", "--xml-text", CONFIGURATION])
-        failure = FAILURE.format(at=int(time.time()))
-        lab.run("n1", ["cibadmin", "--modify", "--allow-create", "--scope", "status", "--xml-text", failure])
-        lab.run("n1", ["attrd_updater", "-n", "colour", "-U", HOSTILE])
-        cluster.restrict(on=True)
-        change = protocol.CibChange(
-            serial=1,
-            request="forged",
-            kind="modify",
-            section="resources",
-            xml=ROLE,
-            allow_create=True,
-            client=f"crm on n1 (root){HOSTILE}",
-            command=HOSTILE,
-        )
-        (answer,) = cluster.ask(MEMBERS[2], [change])
-        assert getattr(answer, "rc", 1) == 0, answer
-        yield cluster
+    lab = cluster.lab
+    lab.run("n1", ["cibadmin", "--modify", "--allow-create", "--force", "--xml-text", CONFIGURATION])
+    failure = FAILURE.format(at=int(time.time()))
+    lab.run("n1", ["cibadmin", "--modify", "--allow-create", "--scope", "status", "--xml-text", failure])
+    lab.run("n1", ["attrd_updater", "-n", "colour", "-U", HOSTILE])
+    cluster.restrict(on=True)
+    change = protocol.CibChange(
+        serial=1,
+        request="forged",
+        kind="modify",
+        section="resources",
+        xml=ROLE,
+        allow_create=True,
+        client=f"crm on n1 (root){HOSTILE}",
+        command=HOSTILE,
+    )
+    (answer,) = cluster.ask(MEMBERS[2], [change])
+    assert getattr(answer, "rc", 1) == 0, answer
+    return cluster
 
 
 def told(cluster: PeopleCluster, command: str, *, at_a_terminal: bool) -> str:

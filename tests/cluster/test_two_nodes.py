@@ -9,13 +9,11 @@ from __future__ import annotations
 
 import dataclasses
 import time
-from collections.abc import Iterator
 
 import pytest
 
-from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import VIRTUAL_IP, QuorateCorosyncStack, QuorateStack, StackError, web_server_files
+from quorate.lab.stacks import VIRTUAL_IP, QuorateCorosyncStack, QuorateStack
 from quorate.lab.stacks.configuration import (
     WEB_RESOURCES,
     Configuration,
@@ -23,7 +21,10 @@ from quorate.lab.stacks.configuration import (
     nginx_primitive,
     virtual_ip_primitive,
 )
+from quorate.model.settings.options import TOKEN_MS_DEFAULT
+from tests.waiting import until
 
+from .live import SHORT_TOKEN_MS, plan_web_cluster, retrying, start_cluster
 from .rounds import cuts, tell
 from .settling import wait_until_recovered
 
@@ -36,41 +37,33 @@ SWITCH_S = 2.0  # from the request to the confirmation, typical of a BMC
 class Pair:
     """Two nodes with the default values of `wait_for_all` and `stonith-action`."""
 
-    def __init__(self, stack: QuorateStack) -> None:
+    def __init__(self, stack: QuorateStack, token_ms: int = TOKEN_MS_DEFAULT) -> None:
         self.stack = stack
         self.silenced_at = 0
-        if problem := self.stack.missing_prerequisite():
-            pytest.skip(problem)
-        plan = self.stack.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files(), two_node=True)
-        text, mode = plan.files["/etc/quorate/quorate.toml"]
-        files = {**plan.files, "/etc/quorate/quorate.toml": (text.replace("wait_for_all = false\n", ""), mode)}
-        self.lab = Laboratory(dataclasses.replace(plan, files=files, switch_delay_s=SWITCH_S))
-        try:
-            self.lab.power_on()
-            self.stack.wait_until_online(self.lab, NODES)
-            self.stack.configure(
-                self.lab,
-                "n1",
-                Configuration(
-                    properties={},
-                    resources=(
-                        fence_device_primitive(NODES),
-                        f'<group id="web">{virtual_ip_primitive()}{nginx_primitive()}</group>',
-                    ),
-                    defaults={"resource-stickiness": "200"},
+        plan = plan_web_cluster(self.stack, NODES, token_ms=token_ms)
+        self.lab = start_cluster(dataclasses.replace(plan, switch_delay_s=SWITCH_S), NODES)
+        self.stack.configure(
+            self.lab,
+            "n1",
+            Configuration(
+                properties={},
+                resources=(
+                    fence_device_primitive(NODES),
+                    f'<group id="web">{virtual_ip_primitive()}{nginx_primitive()}</group>',
                 ),
-            )
-            self.lab.client_start(VIRTUAL_IP)
-        except BaseException:
-            self.lab.close()
-            raise
+                defaults={"resource-stickiness": "200"},
+            ),
+        )
+        self.lab.client_start(VIRTUAL_IP)
 
     def settle(self) -> str:
         """Undo all faults, wait until the cluster has settled, and return the active node."""
         for node in NODES:
             self.lab.heal(node)
         since, self.silenced_at = self.silenced_at, 0
-        rebooted = {event["node"] for event in self.since("power", since)}  # a reboot has undone the one-way cut
+        rebooted = {
+            event["node"] for event in self.lab.events_since("power", since)
+        }  # a reboot has undone the one-way cut
         for node in (node for node in NODES if since and node not in rebooted):
             for network in self.lab.plan.networks:
                 self.lab.restore_one_way(node, network)
@@ -88,22 +81,10 @@ class Pair:
                 self.lab.cut_one_way(node, network)
         return "both switches dead"
 
-    def since(self, event: str, struck: int) -> list[dict[str, object]]:
-        return [entry for entry in self.lab.events() if entry["event"] == event and entry["t"] >= struck]
-
-    def logs(self) -> str:
-        return "\n".join(
-            f"--- {node}\n" + "\n".join(self.stack.logs(self.lab, node).splitlines()[-45:]) for node in NODES
-        )
-
 
 @pytest.fixture(scope="module")
-def pair() -> Iterator[Pair]:
-    pair = Pair(QuorateStack())
-    yield pair
-    holders = pair.lab.overlapping_holdings(VIRTUAL_IP)
-    pair.lab.close()
-    assert holders == []
+def pair() -> Pair:
+    return Pair(QuorateStack())
 
 
 def test_after_a_shared_power_cut_the_missing_node_is_named_and_can_be_confirmed(pair: Pair) -> None:
@@ -119,10 +100,10 @@ def test_after_a_shared_power_cut_the_missing_node_is_named_and_can_be_confirmed
     def shows(*argv: str) -> bool:
         return command in lab.run(left, argv, check=False).stdout
 
-    stack.wait_until("crm_mon names it", lambda: shows("crm_mon", "-1"))
+    until(retrying(lambda: shows("crm_mon", "-1")), "crm_mon names it")
     for argv in (("quorate", "explain", "web"), ("quorate", "doctor"), ("quorate", "status")):
         assert shows(*argv), argv
-    stack.wait_until("the log names it", lambda: command in stack.logs(lab, left).rpartition("The node started")[2])
+    until(lambda: command in stack.logs(lab, left).rpartition("The node started")[2], "the log names it")
     assert not stack.running_resources(lab, left)["address"]
     assert lab.run(left, command.split()).returncode == 0
     assert lab.await_answer(boottime_ns(), 60).answer == left
@@ -131,32 +112,30 @@ def test_after_a_shared_power_cut_the_missing_node_is_named_and_can_be_confirmed
 
 @cuts(3)
 def test_all_networks_are_cut_and_the_one_that_serves_is_left(pair: Pair, number: int) -> None:
-    try:
-        serving = pair.settle()
-        other = next(node for node in NODES if node != serving)
-        fault_at = boottime_ns()
-        description = pair.cut_all(number)
-        pair.stack.wait_until("one is switched off", lambda: pair.since("switch-confirmed", fault_at), timeout=120)
-        tell(f"two nodes, {description}: until the other is off", (boottime_ns() - fault_at) / 1e9)
-        time.sleep(2 * SWITCH_S)  # a fencing in the other direction would have shown by then
-        assert [(entry["by"], entry["plug"]) for entry in pair.since("switch-order", fault_at)] == [(serving, other)]
-        assert pair.settle() == serving
-        assert pair.lab.overlapping_holdings(VIRTUAL_IP) == []
-        assert {entry["plug"] for entry in pair.since("switch-order", fault_at)} == {other}
-        assert any(
-            entry.begin < fault_at and entry.end is None for entry in pair.lab.address_holdings(VIRTUAL_IP)[serving]
-        ), "it went on serving"
-    except (AssertionError, LaboratoryError, StackError) as error:
-        raise AssertionError(f"{error}\n{pair.lab.events()[-12:]}\n{pair.logs()}") from error
+    serving = pair.settle()
+    other = next(node for node in NODES if node != serving)
+    pair.lab.expect_fencing(other)
+    fault_at = boottime_ns()
+    description = pair.cut_all(number)
+    until(lambda: pair.lab.events_since("switch-confirmed", fault_at), "one is switched off")
+    tell(f"two nodes, {description}: until the other is off", (boottime_ns() - fault_at) / 1e9)
+    time.sleep(2 * SWITCH_S)  # a fencing in the other direction would have shown by then
+    assert [(entry["by"], entry["plug"]) for entry in pair.lab.events_since("switch-order", fault_at)] == [
+        (serving, other)
+    ]
+    assert pair.settle() == serving
+    assert pair.lab.overlapping_holdings(VIRTUAL_IP) == []
+    assert {entry["plug"] for entry in pair.lab.events_since("switch-order", fault_at)} == {other}
+    assert pair.lab.has_kept_address(serving, fault_at), "it went on serving"
 
 
 def test_on_corosync_an_unplugged_active_node_loses_the_fence_race() -> None:
     """It still reaches the fence device, so it could fence the node that the clients can reach."""
-    pair = Pair(QuorateCorosyncStack())
-    with pair.lab:
-        serving = pair.settle()
-        fault_at = boottime_ns()
-        pair.lab.cut(serving)
-        pair.stack.wait_until("one is switched off", lambda: pair.since("switch-confirmed", fault_at), timeout=120)
-        assert [entry["plug"] for entry in pair.since("switch-order", fault_at)] == [serving], pair.logs()
-        assert "is its cable plugged in?" in pair.stack.logs(pair.lab, serving)
+    pair = Pair(QuorateCorosyncStack(), token_ms=SHORT_TOKEN_MS)
+    serving = pair.settle()
+    fault_at = boottime_ns()
+    pair.lab.expect_fencing(serving)
+    pair.lab.cut(serving)
+    until(lambda: pair.lab.events_since("switch-confirmed", fault_at), "one is switched off")
+    assert [entry["plug"] for entry in pair.lab.events_since("switch-order", fault_at)] == [serving]
+    assert "is its cable plugged in?" in pair.stack.logs(pair.lab, serving)

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 import pytest
 
 from quorate.lab.stacks import VIRTUAL_IP
+from tests.waiting import until
 
-from .daily_cluster import Daily, told
+from .daily_cluster import Daily
+from .live import SHORT_TOKEN_MS, retrying
 
 pytestmark = pytest.mark.namespaces
 
@@ -33,10 +33,8 @@ DATA_STATE = "/run/resource-agents/Dummy-data.state"
 
 
 @pytest.fixture(scope="module")
-def cluster() -> Iterator[Daily]:
-    daily = Daily()
-    with daily.lab:
-        yield daily
+def cluster() -> Daily:
+    return Daily(token_ms=SHORT_TOKEN_MS)
 
 
 def has_file(cluster: Daily, node: str, path: str) -> bool:
@@ -44,38 +42,37 @@ def has_file(cluster: Daily, node: str, path: str) -> bool:
 
 
 def test_what_requires_only_quorum_fails_over_while_fencing_fails(cluster: Daily) -> None:
-    with told(cluster):
-        cluster.begin(ADDRESS_AND_DATA)
-        cluster.until("both run on n2", lambda: cluster.holders() == cluster.on("data") == ["n2"])
-        cluster.lab.set_fence_device_mode("fail")
-        try:
-            cluster.lab.power_off("n2")
-            cluster.until("the address has moved", lambda: cluster.holders() != [])
-            assert not any(has_file(cluster, node, DATA_STATE) for node in ("n1", "n3"))
-        finally:
-            cluster.lab.set_fence_device_mode("ok")
-        cluster.until(
-            "data follows after the fencing", lambda: any(has_file(cluster, node, DATA_STATE) for node in ("n1", "n3"))
-        )
+    cluster.begin(ADDRESS_AND_DATA)
+    until(retrying(lambda: cluster.holders() == cluster.on("data") == ["n2"]), "both run on n2")
+    cluster.lab.set_fence_device_mode("fail")
+    try:
+        cluster.lab.power_off("n2")
+        until(retrying(lambda: cluster.holders() != []), "the address has moved")
+        assert not any(has_file(cluster, node, DATA_STATE) for node in ("n1", "n3"))
+    finally:
+        cluster.lab.set_fence_device_mode("ok")
+    until(
+        retrying(lambda: any(has_file(cluster, node, DATA_STATE) for node in ("n1", "n3"))),
+        "data follows after the fencing",
+    )
 
 
 def test_a_node_in_doubt_is_fenced_before_the_service_starts_elsewhere(cluster: Daily) -> None:
-    with told(cluster):
-        cluster.begin("")
-        for node in cluster.nodes:
-            cluster.run("sh", "-c", "cat >/etc/init.d/svc; chmod 755 /etc/init.d/svc", node=node, stdin=SCRIPT)
-        cluster.begin(SERVICE)
-        cluster.viewer = "n2"
-        cluster.until("svc runs on n2", lambda: has_file(cluster, "n2", "/run/svc"))
-        cluster.stop("n1")
-        cluster.run("touch", "/etc/svc-stray", node="n1")
-        cluster.lab.power_off("n1")
-        cluster.lab.power_on("n1")
-        cluster.until(
-            "its stop has failed on n1", lambda: cluster.lab.run("n2", FAILED_STOP, check=False).returncode == 0
-        )
-        assert has_file(cluster, "n2", "/run/svc")
-        cluster.crm("node", "standby", "n2")
-        cluster.until("svc runs on n3", lambda: has_file(cluster, "n3", "/run/svc"))
-        assert not cluster.lab.is_on("n1")
-        assert cluster.fenced() == ["n1"]
+    cluster.begin("")
+    for node in cluster.nodes:
+        cluster.run("sh", "-c", "cat >/etc/init.d/svc; chmod 755 /etc/init.d/svc", node=node, stdin=SCRIPT)
+    cluster.begin(SERVICE)
+    cluster.viewer = "n2"
+    until(retrying(lambda: has_file(cluster, "n2", "/run/svc")), "svc runs on n2")
+    cluster.stop("n1")
+    cluster.run("touch", "/etc/svc-stray", node="n1")
+    cluster.lab.power_off("n1")
+    cluster.lab.power_on("n1")
+    until(
+        retrying(lambda: cluster.lab.run("n2", FAILED_STOP, check=False).returncode == 0), "its stop has failed on n1"
+    )
+    assert has_file(cluster, "n2", "/run/svc")
+    cluster.crm("node", "standby", "n2")
+    until(retrying(lambda: has_file(cluster, "n3", "/run/svc")), "svc runs on n3")
+    assert not cluster.lab.is_on("n1")
+    assert cluster.fenced() == ["n1"]

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator
 
 import pytest
 
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP
 from quorate.lab.stacks.quorate import BIN
+from tests.waiting import until
 
-from .third_party import THIRD, WITNESS, ThirdPartyCluster, explained, with_witness_switches, witness_files
+from .third_party import THIRD, WITNESS, ThirdPartyCluster, with_witness_switches, witness_files
 
 pytestmark = pytest.mark.namespaces
 
@@ -19,7 +19,7 @@ REPORTED_SECONDS = 5  # by then each node has reported its services to the witne
 
 
 @pytest.fixture(scope="module")
-def cluster() -> Iterator[ThirdPartyCluster]:
+def cluster() -> ThirdPartyCluster:
     shared_files, node_files = witness_files()
     cluster = ThirdPartyCluster(
         WITNESS,
@@ -28,10 +28,7 @@ def cluster() -> Iterator[ThirdPartyCluster]:
         files=shared_files,
         node_files=node_files,
     )
-    yield cluster
-    holders = cluster.lab.overlapping_holdings(VIRTUAL_IP)
-    cluster.lab.close()
-    assert holders == []
+    return cluster
 
 
 def served_by(cluster: ThirdPartyCluster, node: str) -> tuple[str, str]:
@@ -47,15 +44,15 @@ def served_by(cluster: ThirdPartyCluster, node: str) -> tuple[str, str]:
 
 
 def test_who_is_cut_off_from_everything_loses_its_power_and_the_other_serves(cluster: ThirdPartyCluster) -> None:
-    with explained(cluster):
-        serving, other = served_by(cluster, "n1")
-        time.sleep(REPORTED_SECONDS)
-        fault_at = boottime_ns()
-        cluster.lab.cut(serving)
-        cluster.lab.await_answer(fault_at, 60, [other])
-        assert cluster.taken_at(other, fault_at) > cluster.confirmed_at(serving, fault_at)
-        assert {by for by, _ in cluster.orders_since(fault_at)} == {THIRD}
-        assert cluster.lab.overlapping_holdings(VIRTUAL_IP) == []
+    serving, other = served_by(cluster, "n1")
+    time.sleep(REPORTED_SECONDS)
+    fault_at = boottime_ns()
+    cluster.lab.expect_fencing(serving)
+    cluster.lab.cut(serving)
+    cluster.lab.await_answer(fault_at, 60, [other])
+    assert cluster.lab.taken_at(other, fault_at) > cluster.lab.confirmed_at(serving, fault_at)
+    assert {by for by, _ in cluster.lab.orders_since(fault_at)} == {THIRD}
+    assert cluster.lab.overlapping_holdings(VIRTUAL_IP) == []
 
 
 def test_the_side_that_serves_is_granted_and_the_losers_power_is_cut(cluster: ThirdPartyCluster) -> None:
@@ -63,30 +60,30 @@ def test_the_side_that_serves_is_granted_and_the_losers_power_is_cut(cluster: Th
 
     The service runs on n2, because n1 would win a tie.
     """
-    with explained(cluster):
-        serving, other = served_by(cluster, "n2")
-        time.sleep(REPORTED_SECONDS)
-        fault_at = boottime_ns()
-        for node in (other, serving):  # both NICs lose their carrier, so that decides nothing
-            cluster.lab.cut(node, "net1")
-        cluster.until("the loser's power is cut", lambda: not cluster.lab.is_on(other))
-        time.sleep(3)
-        assert cluster.lab.is_on(serving) and cluster.has_address(serving)
-        orders = cluster.orders_since(fault_at)
-        assert {by for by, _ in orders} == {THIRD} and {plug for _, plug in orders} == {other}
-        answers = {r.answer for r in cluster.lab.client_requests() if r.answer is not None and r.started_at >= fault_at}
-        assert answers == {serving}
+    serving, other = served_by(cluster, "n2")
+    time.sleep(REPORTED_SECONDS)
+    cluster.lab.expect_fencing(other)
+    fault_at = boottime_ns()
+    for node in (other, serving):  # both NICs lose their carrier, so that decides nothing
+        cluster.lab.cut(node, "net1")
+    until(lambda: not cluster.lab.is_on(other), "the loser's power is cut")
+    time.sleep(3)
+    assert cluster.lab.is_on(serving) and cluster.lab.has_address(serving)
+    orders = cluster.lab.orders_since(fault_at)
+    assert {by for by, _ in orders} == {THIRD} and {plug for _, plug in orders} == {other}
+    answers = {r.answer for r in cluster.lab.client_requests() if r.answer is not None and r.started_at >= fault_at}
+    assert answers == {serving}
 
 
 def test_without_the_witness_and_the_heartbeats_nobody_takes_over(cluster: ThirdPartyCluster) -> None:
-    with explained(cluster):
-        serving, other = cluster.settle()
-        fault_at = boottime_ns()
-        cluster.lab.power_off(THIRD)
-        cluster.lab.cut(serving, "net1")
-        cluster.until("who served stops", lambda: not cluster.has_address(serving))
-        time.sleep(3)
-        assert not cluster.has_address(other) and cluster.orders_since(fault_at) == []
-        cluster.lab.power_on(THIRD)  # it grants nothing new for a while, and then picks one node
-        cluster.lab.await_answer(fault_at + 10**9, 60)
-        assert cluster.lab.overlapping_holdings(VIRTUAL_IP) == []
+    serving, other = cluster.settle()
+    fault_at = boottime_ns()
+    cluster.lab.power_off(THIRD)
+    cluster.lab.cut(serving, "net1")
+    until(lambda: not cluster.lab.has_address(serving), "who served stops")
+    time.sleep(3)
+    assert not cluster.lab.has_address(other) and cluster.lab.orders_since(fault_at) == []
+    cluster.lab.expect_fencing(serving, other)
+    cluster.lab.power_on(THIRD)  # it grants nothing new for a while, and then picks one node
+    cluster.lab.await_answer(fault_at + 10**9, 60)
+    assert cluster.lab.overlapping_holdings(VIRTUAL_IP) == []

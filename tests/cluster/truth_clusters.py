@@ -10,11 +10,9 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 import msgspec
-import pytest
 
-from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, web_server_files
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 from quorate.lab.stacks.configuration import (
     WEB_RESOURCES,
     Configuration,
@@ -24,10 +22,12 @@ from quorate.lab.stacks.configuration import (
     primitive,
     virtual_ip_primitive,
 )
+from tests.waiting import until
 
 from . import truth_faults as faults
 from .disk_cluster import DiskCluster
 from .disk_cluster import configuration as with_disk
+from .live import SHORT_TOKEN_MS, LiveLab, plan_web_cluster
 from .lock_cluster import ARBITER, LEASE_MS, LockCluster, as_arbiter, with_arbiter
 
 NODES = ("n1", "n2")
@@ -41,21 +41,13 @@ class Pair:
 
     def __init__(self, configuration: Configuration, runs: Sequence[str] = WEB_RESOURCES) -> None:
         self.stack = QuorateStack()
-        if problem := self.stack.missing_prerequisite():
-            pytest.skip(problem)
-        plan = self.stack.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files(), two_node=True)
-        text, mode = plan.files["/etc/quorate/quorate.toml"]
-        files = {**plan.files, "/etc/quorate/quorate.toml": (text.replace("wait_for_all = false\n", ""), mode)}
-        self.lab = Laboratory(dataclasses.replace(plan, files=files, switch_delay_s=SWITCH_S, boot_s=BOOT_S))
+        plan = plan_web_cluster(self.stack, NODES, token_ms=SHORT_TOKEN_MS)
+        self.lab = LiveLab(dataclasses.replace(plan, switch_delay_s=SWITCH_S, boot_s=BOOT_S))
         self._runs = ("power", *runs)
-        try:
-            self.lab.power_on()
-            self.stack.wait_until_online(self.lab, NODES)
-            self.stack.configure(self.lab, "n1", configuration)
-            self.lab.client_start(VIRTUAL_IP)
-        except BaseException:
-            self.lab.close()
-            raise
+        self.lab.power_on()
+        self.stack.wait_until_online(self.lab, NODES)
+        self.stack.configure(self.lab, "n1", configuration)
+        self.lab.client_start(VIRTUAL_IP)
 
     def settle(self) -> str:
         """Heal all faults and return the active node."""
@@ -70,14 +62,6 @@ class Pair:
 
     def fenced(self, since: int) -> set[str]:
         return switched_off(self.lab, since)
-
-    def logs(self) -> str:
-        return "\n".join(
-            f"--- {node}\n" + "\n".join(self.stack.logs(self.lab, node).splitlines()[-30:]) for node in NODES
-        )
-
-    def close(self) -> None:
-        self.lab.close()
 
 
 class Unstoppable(Pair):
@@ -94,20 +78,23 @@ class Unstoppable(Pair):
         super().__init__(
             _web(f'<group id="web">{virtual_ip_primitive()}{nginx_primitive()}{job}</group>'), (*WEB_RESOURCES, "job")
         )
-        try:
-            active, since = self.settle(), boottime_ns()
-            self.lab.run("n1", ["crm_standby", "-N", active, "-v", "on"])
-            self.stack.wait_until(f"{active} is fenced", lambda: self.fenced(since) == {active}, timeout=120)
-        except BaseException:
-            self.lab.close()
-            raise
+        active, since = self.settle(), boottime_ns()
+        self.lab.expect_fencing(active)
+        self.lab.run("n1", ["crm_standby", "-N", active, "-v", "on"])
+        until(lambda: self.fenced(since) == {active}, f"{active} is fenced")
 
 
 class Locked(LockCluster):
     """A cluster whose third vote is the lock service on a third machine."""
 
     def __init__(self) -> None:
-        super().__init__(with_arbiter(is_fenced=True), as_arbiter("10.77.0.3"), switch_delay_s=SWITCH_S, boot_s=BOOT_S)
+        super().__init__(
+            with_arbiter(is_fenced=True),
+            as_arbiter("10.77.0.3"),
+            switch_delay_s=SWITCH_S,
+            boot_s=BOOT_S,
+            token_ms=SHORT_TOKEN_MS,
+        )
 
     def settle(self) -> str:  # type: ignore[override]
         self.lab.power_on()
@@ -119,15 +106,12 @@ class Locked(LockCluster):
     def fenced(self, since: int) -> set[str]:
         return switched_off(self.lab, since)
 
-    def close(self) -> None:
-        self.lab.close()
-
 
 class OnDisk(DiskCluster):
     """A cluster whose quorum disk provides both the third vote and fencing."""
 
     def __init__(self) -> None:
-        super().__init__(with_disk(is_fenced=True))
+        super().__init__(with_disk(is_fenced=True), token_ms=SHORT_TOKEN_MS)
 
     def settle(self) -> str:  # type: ignore[override]
         if os.path.exists(f"{self.disk}.kept"):
@@ -136,13 +120,11 @@ class OnDisk(DiskCluster):
         return super().settle()[0]
 
     def fenced(self, since: int) -> set[str]:
-        return {node for node in NODES if not self.lives(node)}
+        return {node for node in NODES if not self.lab.lives(node)}
 
 
-def switched_off(lab: Laboratory, since: int) -> set[str]:
-    return {
-        str(event["plug"]) for event in lab.events() if event["event"] == "switch-confirmed" and event["t"] >= since
-    }
+def switched_off(lab: LiveLab, since: int) -> set[str]:
+    return {str(event["plug"]) for event in lab.events_since("switch-confirmed", since)}
 
 
 def _web(*resources: str, constraints: Sequence[str] = ()) -> Configuration:

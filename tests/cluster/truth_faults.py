@@ -16,6 +16,9 @@ import msgspec
 from quorate.analysis.proof.cases import BAN_CLEARED_NS
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 from quorate.model.cib import Cib
+from tests.waiting import until
+
+from .live import retrying
 
 AGENTS = "/usr/lib/ocf/resource.d/heartbeat"
 NOT_PLAYED = ("the disk of ", "the clock of ")  # lab nodes share the host's disk and clock
@@ -190,9 +193,7 @@ def moves_with_failing_stop(service: Service) -> Strike:
         lab.run(ground.other, ["cibadmin", "--create", "--scope", "constraints", "--xml-text", ban])
         time.sleep(BAN_CLEARED_NS / 1e9)
         delete = ["cibadmin", "--delete", "--scope", "constraints", "--xml-text", ban]
-        ground.cluster.stack.wait_until(
-            "the ban is cleared", lambda: lab.run(ground.other, delete, check=False).returncode == 0, timeout=120
-        )
+        until(retrying(lambda: lab.run(ground.other, delete, check=False).returncode == 0), "the ban is cleared")
 
     return strike
 
