@@ -137,6 +137,7 @@ class Cluster:
             keep_paths=(*plan.keep_paths, str(self._directory)),
             watchdog=WATCHDOG if self.scenario.setup.kind == "watchdog" else "",
             reboots=True,
+            observe=(VIRTUAL_IP,) if self.services.pid_files else (),
         )
 
     def _prepare_boot(self, node: str) -> str:

@@ -1,6 +1,8 @@
 """Samples from the host's /proc which nodes run, which processes they have, and which hold the virtual IP.
 
-It starts nothing inside a node, so it also sees nodes that are paused or out of processes.
+It starts nothing inside a node, so it also sees nodes that are paused or out of processes. An address can go and
+return between two samples, so its periods are those of the kernel's events, which the lab records. The samples only say
+how long each has lasted, because a paused node records its events late.
 """
 
 from __future__ import annotations
@@ -13,6 +15,7 @@ import msgspec
 from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP
+from quorate.lab.timeline import holding_periods
 
 MACHINE, ADDRESS = "machine", "address"
 
@@ -34,6 +37,7 @@ class Observer:
     def __init__(self, lab: Laboratory, pid_files: Mapping[str, str]) -> None:
         self._lab, self._pid_files = lab, pid_files
         self._open_periods: dict[tuple[str, str, str], Period] = {}
+        self._address_periods: dict[tuple[str, int], Period] = {}  # The key is the node and the time of the event.
         self.periods: list[Period] = []
 
     def sample(self) -> None:
@@ -41,16 +45,19 @@ class Observer:
         for node, state in self._lab.send_command("state")["nodes"].items():
             # A period begins after a read and ends before one, so a slow sample cannot invent an overlap.
             began = boottime_ns()
+            address_period = self._read_address_events(node)
             for subject, pid in self._inspect(Path(f"/proc/{state['pid']}")) if state["runs"] else ():
                 key = (state["boot_id"], subject, pid)
-                period = previous_periods.pop(key, None)
+                period = address_period if subject == ADDRESS else previous_periods.get(key)
                 if period is None:
+                    if subject == ADDRESS:
+                        continue  # Its event is not recorded yet.
                     period = Period(subject=subject, node=node, first_seen=boottime_ns(), last_seen=began)
                     self.periods.append(period)
-                period.last_seen = began
+                period.last_seen, period.has_ended = began, False
                 self._open_periods[key] = period
-        for period in previous_periods.values():
-            period.has_ended = True
+        for key, period in previous_periods.items():
+            period.has_ended = self._open_periods.get(key) is not period
 
     def current(self, node: str, subject: str) -> Period | None:
         periods = self._open_periods.values()
@@ -62,6 +69,20 @@ class Observer:
         for period in self._open_periods.values():
             if period.node == node and subject in (None, period.subject):
                 period.is_excused = True
+
+    def _read_address_events(self, node: str) -> Period | None:
+        """Add a period for each time that the node got the address, and return the one that no event has ended."""
+        lines = Path(self._lab.directory, node, "observations").read_text().splitlines()
+        # The lab's own polls can overtake the events, and would then count one removal twice.
+        events = "\n".join(line for line in lines if " seen " not in line and " gone " not in line)
+        for holding in holding_periods(node, events, VIRTUAL_IP, ()):
+            at = holding.begin
+            if (node, at) not in self._address_periods:
+                self.periods.append(Period(subject=ADDRESS, node=node, first_seen=at, last_seen=at, has_ended=True))
+                self._address_periods[node, at] = self.periods[-1]
+            if holding.end is None:
+                return self._address_periods[node, at]
+        return None
 
     def _inspect(self, init: Path) -> Iterator[tuple[str, str]]:
         """Yield each subject that exists on the node with this init process, and its PID if it has one."""
