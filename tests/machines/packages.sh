@@ -51,6 +51,8 @@ need_peers() {
     need /usr/sbin/sbd sbd sbd sbd -
     need keepalived keepalived keepalived keepalived keepalived
     need /usr/sbin/fence_ipmilan fence-agents fence-agents-all fence-agents -
+    need /lib/systemd/systemd systemd - - -
+    need dbus-daemon dbus - - -
     need tmux tmux tmux tmux tmux
     need mkfs.ext4 e2fsprogs e2fsprogs e2fsprogs e2fsprogs
 }
@@ -189,8 +191,6 @@ else
         need redis-server redis-server - - -
         need rabbitmq-server rabbitmq-server - - -
         need smbd samba - - -
-        need /lib/systemd/systemd systemd - - -
-        need dbus-daemon dbus - - -
         need podman podman - - -
         need crun crun - - -
         need bc bc - - -

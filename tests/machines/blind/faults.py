@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
 
 import msgspec
@@ -9,6 +10,8 @@ import msgspec
 from tests.machines.parity.cgroups import make_cgroup, move_processes
 from tests.machines.parity.cluster import Cluster
 from tests.machines.parity.disks import Disk
+from tests.machines.parity.scenario import Workload
+from tests.machines.parity.shortages import occupy_cpus
 from tests.machines.parity.stacks import run_script
 
 from .services import DATADIR, MARIADB, MOUNT_POINT, NGINX, PGDATA, POSTGRES, Service
@@ -17,7 +20,7 @@ Step = Callable[[Cluster, Disk], object]
 
 
 class Fault(msgspec.Struct, frozen=True):
-    service: Service
+    service: Service | Workload
     cause: str  # A reader must name this.
     steps: tuple[Step, ...]
 
@@ -42,6 +45,12 @@ def _exhaust_memory(cluster: Cluster, _: Disk) -> None:
         (cgroup / "memory.limit_in_bytes").write_text(str(32 << 20))
         variables = ", ".join(f"@v{number} = repeat('x', 16000000)" for number in range(20))
         run_script(cluster.lab, "n1", f'! mariadb --socket /run/mysqld/mysqld.sock --execute "set {variables}"')
+
+
+def _overload(cluster: Cluster, disk: Disk) -> None:
+    with occupy_cpus(cluster, "n2"):
+        _STANDBY(cluster, disk)
+        time.sleep(60)
 
 
 def _cut_power(cluster: Cluster, _: Disk) -> None:
@@ -119,4 +128,21 @@ FAULTS = {
         (_on("n1", "crm_resource --ban -r service -N n2; sleep 20"), _STANDBY),
     ),
     "power-cut": Fault(NGINX, "n1 went down.", (_cut_power,)),
+    "unit-bad-setting": Fault(
+        Workload("unit"),
+        "nginx.conf on n1 has an unknown directive, so the unit exits just after its start.",
+        _restart("nginx", _on("n1", "echo 'worker_proceses 2;' >>/etc/nginx/nginx.conf")),
+    ),
+    "unit-slow-stop": Fault(
+        Workload("unit", stop=25, default_timeouts=True), "The unit's stop takes longer than its timeout.", (_STANDBY,)
+    ),
+    "lowest-layer": Fault(
+        Workload("layers"), "The lowest clone, locks, failed on n1.", (_on("n1", "kill $(cat /run/locks.pid)"),)
+    ),
+    "overload": Fault(Workload("applications"), "n1 is in standby, and n2 is short of CPU time.", (_overload,)),
+    "failed-migration": Fault(
+        Workload("guests"),
+        "guest1 died during its live migration.",
+        (_on("n1", "crm_resource --move -r guest1 -N n2; sleep 6; kill $(cat /run/guest1.pid)"),),
+    ),
 }

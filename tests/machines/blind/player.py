@@ -18,7 +18,7 @@ from tests.machines.parity.stacks import STATUS, make_stack, run_script
 from tests.machines.parity.workloads import Services
 
 from .faults import FAULTS, Fault
-from .services import BOOT_SCRIPT, DEVICE, MOUNT_POINT, MY_CNF
+from .services import BOOT_SCRIPT, DEVICE, MOUNT_POINT, MY_CNF, Service
 
 SCREEN_FILE, LOG_FILE = "screen.txt", "log.txt"
 REST_S = 20  # The fault comes after this time, so that the set-up is not taken for its cause.
@@ -30,23 +30,30 @@ COMMANDS = {
 }
 # These files hold what the journal would: the system log, and the output of quorate's unit.
 LOGS = {"quorate": ("boot-0.log", "syslog"), "pacemaker": ("syslog",)}
-_SCENARIO = Scenario(name="blind", setup=Setup("bmc"), workload=Workload("web"), steps=())
 
 
-def start_cluster(stack: str, fault: Fault, disk: Disk, cleanup: contextlib.ExitStack) -> Cluster:
-    initialization = f"mount {DEVICE} {MOUNT_POINT}\n{fault.service.initialization}\numount {MOUNT_POINT}"
-    services = Services(
+def services_on_disk(service: Service, disk: Disk) -> Services:
+    initialization = f"mount {DEVICE} {MOUNT_POINT}\n{service.initialization}\numount {MOUNT_POINT}"
+    return Services(
         files={**web_server_files(), "/etc/my.cnf": (MY_CNF, 0o644)},
         pid_files={},
-        resources=fault.service.resources,
+        resources=service.resources,
         boot_script=f"{BOOT_SCRIPT}\nmknod {DEVICE} b {disk.device_number.replace(':', ' ')}\n"
         f"if [ $(uname -n) = n1 ] && [ ! -e /etc/has-booted ]; then\n{initialization}\nfi",
     )
-    cluster = Cluster(_SCENARIO, make_stack(stack, _SCENARIO, Path(ROOT)), cleanup, services)
+
+
+def start_cluster(stack: str, fault: Fault, disk: Disk, cleanup: contextlib.ExitStack) -> Cluster:
+    if isinstance(fault.service, Service):
+        workload, services, names = Workload("web"), services_on_disk(fault.service, disk), [fault.service.name, "vip"]
+    else:
+        workload, services, names = fault.service, None, ["nginx" if fault.service.kind == "unit" else "service"]
+    scenario = Scenario(name="blind", setup=Setup("bmc"), workload=workload, steps=())
+    cluster = Cluster(scenario, make_stack(stack, scenario, Path(ROOT)), cleanup, services)
     cleanup.callback(cluster.keep_logs, disk.path.parent)
     cluster.start()
     cluster.lab.client_stop()
-    STATUS.wait_until_running(cluster.lab, "n1", [fault.service.name, "vip"])
+    STATUS.wait_until_running(cluster.lab, "n1", names)
     return cluster
 
 

@@ -26,7 +26,7 @@ from .language import WRITTEN_FILES, parse_scenarios, read_scenarios
 from .outcome import Outcome
 from .player import RunRequest
 from .results import ResultStore
-from .scenario import Scenario, ScenarioError
+from .scenario import CLUSTER_WORKLOADS, Scenario, ScenarioError
 from .verdict import Verdict
 from .versions import install_emulators, install_release, stack_version
 
@@ -39,6 +39,7 @@ def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
     parser.add_argument("--seed", type=positive, help="the seed of the first drawn scenario")
     parser.add_argument("--only", default="", help="play the scenarios whose names begin with one of these words")
     parser.add_argument("--peer", choices=("pacemaker", "keepalived"), help="play only scenarios with this peer")
+    parser.add_argument("--workload", choices=CLUSTER_WORKLOADS, help="play or draw only scenarios with this workload")
     candidate.add_argument("--release", metavar="COMMIT", help="judge this commit instead of the working tree")
     candidate.add_argument("--control", action="store_true", help="judge the peer against itself")
     parser.add_argument("--no-times", action="store_true", help="give no verdict on downtime")
@@ -48,18 +49,22 @@ def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
     arguments = parser.parse_args(argv)
     if arguments.seed and not arguments.draw:
         parser.error("a seed needs --draw (DRAW=1)")
+    if arguments.workload and arguments.peer == "keepalived":
+        parser.error(f"the peer of the workload {arguments.workload} is pacemaker")
     return arguments
 
 
 def choose_scenarios(arguments: argparse.Namespace) -> list[Scenario]:
     if arguments.draw:
         first_seed = arguments.seed or random.randrange(1, 1_000_000)
-        text = "\n".join(draw_scenario(first_seed + offset, arguments.peer) for offset in range(arguments.draw))
+        seeds = range(first_seed, first_seed + arguments.draw)
+        text = "\n".join(draw_scenario(seed, arguments.peer, arguments.workload) for seed in seeds)
         print(text)
         scenarios = parse_scenarios(text, "drawn")
     else:
         scenarios = read_scenarios([arguments.file] if arguments.file else WRITTEN_FILES)
     scenarios = [scenario for scenario in scenarios if arguments.peer in (None, scenario.setup.peer)]
+    scenarios = [scenario for scenario in scenarios if arguments.workload in (None, scenario.workload.kind)]
     names = [scenario.name for scenario in scenarios]
     prefixes = tuple(arguments.only.replace(",", " ").split()) or ("",)
     for prefix in prefixes:

@@ -6,7 +6,7 @@ import random
 from typing import get_args
 
 from .cluster import STATE_DISK_TROUBLES
-from .scenario import ADDRESS_WORKLOADS, CLUSTER_WORKLOADS, Protection, Setup
+from .scenario import ADDRESS_WORKLOADS, BASIC_WORKLOADS, Protection, Setup
 from .troubles import TROUBLES
 
 # None is close to a timeout of the peers, where chance would decide their outcome.
@@ -26,11 +26,13 @@ COMMANDS = {
 }
 
 
-def draw_scenario(seed: int, peer: str | None = None) -> str:
+def draw_scenario(seed: int, peer: str | None = None, workload: str | None = None) -> str:
     """Return the scenario of this seed. With `peer`, only the set-ups of that peer are drawn.
 
-    Every fourth seed puts quorate on Corosync, unless the peer must be keepalived.
+    Every fourth seed puts quorate on Corosync, unless the peer must be keepalived. Beside Pacemaker, every fifth has
+    a systemd unit. A given `workload`, which must be one of Pacemaker's, replaces the drawn one.
     """
+    peer = "pacemaker" if workload else peer
     rng = random.Random(seed)
     engine_option = ""
     if seed % 4 == 0 and peer != "keepalived":
@@ -40,11 +42,13 @@ def draw_scenario(seed: int, peer: str | None = None) -> str:
     lines = [
         f"[drawn-{seed}]",
         f"setup {kind} nodes={setup.node_count}{rng.choice(('', '', ' failback'))}{engine_option}",
-        f"workload {rng.choice(CLUSTER_WORKLOADS if setup.peer == 'pacemaker' else ADDRESS_WORKLOADS)}",
+        f"workload {rng.choice(BASIC_WORKLOADS if setup.peer == 'pacemaker' else ADDRESS_WORKLOADS)}",
     ]
     if setup.peer == "keepalived":
         lines[1] += rng.choice(("", "", " private-link"))
         lines += ["configure notify /etc/notify"] if kind == "import" else []
+    elif workload or seed % 5 == 3:
+        lines[2] = f"workload {workload or 'unit'}"
     if rng.random() < 0.4:
         lines += [f"on {rng.choice(setup.nodes)}: {rng.choice(COMMANDS[setup.peer])}", "wait 8s"]
     first_name, second_name = rng.sample([name for name, trouble in TROUBLES.items() if trouble.fits(setup)], 2)

@@ -108,8 +108,9 @@ def _check_periods(evidence: Evidence) -> Iterator[Finding]:
     # The faster a stack recovers, the more often a crash loop hits it. So only each node's first recovery counts.
     recoveries = [period for period in periods if _ends_in_recovery(period, periods)]
     repetitions = [later for first, later in itertools.combinations(recoveries, 2) if first.node == later.node]
+    migrations = [period for period in periods if _ends_in_migration(period, evidence.agent_calls)]
     for period in periods:
-        if period.has_ended and not period.is_excused and period not in repetitions:
+        if period.has_ended and not period.is_excused and period not in (*repetitions, *migrations):
             yield (
                 (Harm.NODE_LOST, "powered off or reset")
                 if period.subject == MACHINE
@@ -120,6 +121,12 @@ def _check_periods(evidence: Evidence) -> Iterator[Finding]:
     running_subjects = {period.subject for period in periods if not period.has_ended}
     for subject in sorted({period.subject for period in periods} - running_subjects - {MACHINE, ADDRESS}):
         yield Harm.STAYS_DOWN, subject
+
+
+def _ends_in_migration(period: Period, calls: Sequence[AgentCall]) -> bool:
+    """Return whether a guest went on running on another node, without a new start."""
+    actions = (call.action for call in calls if call.resource == period.subject and call.at > period.first_seen)
+    return next((action for action in actions if action in ("start", "migrate_from")), None) == "migrate_from"
 
 
 def _ends_in_recovery(period: Period, periods: Sequence[Period]) -> bool:

@@ -40,7 +40,9 @@ _ARBITER_TROUBLES = ("power-cut", "isolation")
 _KINDS_BY_OPTION = {
     **dict.fromkeys(("power-off", "power-on"), ("bmc", "bmc-pdu", "kdump-bmc")),
     **dict.fromkeys(("bridge", "private-link"), ("recipe", "import")),
-    **dict.fromkeys(("stop", "writes-attribute"), ("database", "consoles")),
+    "stop": ("database", "consoles", "unit"),
+    "writes-attribute": ("database", "consoles"),
+    "default-timeouts": ("unit",),
     "corosync": tuple(kind for kind in (*get_args(Protection), *get_args(EmulatedProtection)) if kind != "import"),
     "staged": ("san", "scsi"),
     "monitor": CLUSTER_WORKLOADS,

@@ -10,7 +10,8 @@ Seconds = Annotated[int, msgspec.Meta(ge=0, le=3600)]
 Protection = Literal["switch", "bmc", "pdu", "bmc-pdu", "kdump-bmc", "san", "scsi", "watchdog", "recipe", "import"]
 # The devices of these set-ups speak their real protocols. They need more programs, and are never drawn.
 EmulatedProtection = Literal["ipmi", "kdump-ipmi", "redfish", "apc", "virsh"]
-CLUSTER_WORKLOADS = ("database", "web", "consoles")
+BASIC_WORKLOADS = ("database", "web", "consoles")  # A change of these would give each seed another scenario.
+CLUSTER_WORKLOADS = (*BASIC_WORKLOADS, "unit", "layers", "applications", "guests")
 ADDRESS_WORKLOADS = ("address", "proxy")
 IMPORTED_WORKLOADS = ("two-networks", "gateway", "killing-check")  # These exist only as keepalived's files.
 
@@ -52,7 +53,8 @@ class Workload(msgspec.Struct, frozen=True, rename="kebab", forbid_unknown_field
 
     kind: str
     monitor: Seconds = 10  # The interval of the monitors.
-    stop: Seconds = 0  # The database needs this long to stop.
+    stop: Seconds = 0  # The database or the unit needs this long to stop.
+    default_timeouts: bool = False  # The unit's start and stop have the cluster's default timeout.
     writes_attribute: bool = False  # The database's monitor writes a permanent node attribute.
 
 

@@ -54,6 +54,7 @@ def harness_version() -> str:
     files = [file for file in (machines / "parity").rglob("*.py") if file.stem not in _JUDGING_MODULES]
     files += [*(machines / "nemesis").rglob("*"), machines / "peer_stack.py", *Path(ROOT, "src/quorate/lab").rglob("*")]
     files += [REQUIREMENTS, machines / "bmc.py", *(machines / "parity/inside").glob("*.sh")]
+    files.append(Path(ROOT, "bench/stock_services.py"))
     return _digest_files(files)
 
 

@@ -11,11 +11,13 @@ from pathlib import Path
 
 import msgspec
 
+from bench.stock_services import SYSTEMD
 from quorate.lab.stacks import VIRTUAL_IP, web_server_files
 from quorate.model import python
 from tests.machines.nemesis.machines import STOP_DELAY, service_files
 
 from .scenario import Scenario
+from .shapes import SHAPES, Shape
 
 INSIDE = Path(__file__).parent / "inside"
 CALLS_FILE = "/var/lib/calls"
@@ -35,7 +37,7 @@ start) tmux new-session -d -s $name "echo \\$\\$ >/run/$name.pid; exec sleep 999
 stop) tmux kill-session -t =$name || true ;;
 status) tmux has-session -t =$name || exit 3 ;;
 esac"""
-# The lab has no systemd, so this script stands in for nginx's unit. /etc/start-seconds makes its start slow.
+# Beside keepalived, this script stands in for nginx's unit. /etc/start-seconds makes its start slow.
 _WEB = f"""is_running() {{ [ -s /run/nginx.pid ] && read -r pid </run/nginx.pid && kill -0 $pid 2>/dev/null; }}
 record_call nginx $1
 case $1 in
@@ -44,6 +46,34 @@ start) is_running && exit
 stop) ! is_running || kill $pid; while is_running; do sleep 0.05; done ;;
 status) is_running || exit 3 ;;
 esac"""
+_UNIT = """[Unit]
+DefaultDependencies=no
+[Service]
+ExecStart=/etc/shop start
+ExecStop=/etc/shop stop
+StandardOutput=journal
+[Install]
+WantedBy=multi-user.target
+"""
+# Like most programs, this one runs for a moment before it rejects its settings.
+_UNIT_PROGRAM = f"""record_call nginx $1
+[ $1 = start ] || exec sleep "$(cat {STOP_DELAY})"
+nginx -tq || {{ sleep 0.7; exit 1; }}
+exec nginx -g 'daemon off;'"""
+_JOURNALD_CONF = "[Journal]\nStorage=volatile\nReadKMsg=no\nAudit=\nForwardToSyslog=yes\n"
+# This systemd reads only /run, so it starts none of the host's units. journald recognizes a unit only below a slice.
+_BOOT_SYSTEMD = f"""wants=/etc/systemd/system/multi-user.target.wants
+mkdir -p $wants /run/systemd/system/default.target.wants /run/systemd/journal /run/log/journal
+[ -e /etc/has-booted ] || tr -d - </proc/sys/kernel/random/uuid >/etc/machine-id
+ln -s /dev/log /run/systemd/journal/syslog
+setsid --fork /lib/systemd/systemd-journald >>/var/log/journald.log 2>&1
+timeout 60 sh -c 'until [ -S /run/systemd/journal/stdout ]; do sleep 0.1; done'
+cp /etc/systemd/system/shop.service /run/systemd/system
+[ ! -e $wants/shop.service ] || ln -s ../shop.service /run/systemd/system/default.target.wants
+{SYSTEMD.replace("cgroup/units", "cgroup/units.slice")}"""
+_INSTALL_STAND_IN = """cp -a /usr/lib/ocf/resource.d /run/resource.d
+install -D /etc/stand-in /run/resource.d/parity/StandIn
+mount --bind /run/resource.d /usr/lib/ocf/resource.d"""
 _CHECKS = {
     "proxy": 'script "/etc/init.d/web status"',
     "killing-check": "script /etc/killing-check\n weight 2",
@@ -63,7 +93,9 @@ class Services(msgspec.Struct, frozen=True, kw_only=True):
 def services_of(scenario: Scenario) -> Services:
     if scenario.setup.peer == "keepalived":
         return _address_services(scenario)
-    return _web_services(scenario) if scenario.workload.kind == "web" else _database_services(scenario)
+    if shape := SHAPES.get(scenario.workload.kind):
+        return _add_shape(_database_services(scenario), shape)
+    return {"web": _web_services, "unit": _unit_services}.get(scenario.workload.kind, _database_services)(scenario)
 
 
 def format_keepalived_conf(scenario: Scenario, node: str) -> str:
@@ -117,11 +149,38 @@ def _database_services(scenario: Scenario) -> Services:
     return Services(files=files, pid_files=pid_files, server_pattern="writer.py", resources=resources)
 
 
-def _web_services(scenario: Scenario) -> Services:
+def _add_shape(services: Services, shape: Shape) -> Services:
+    agent = (INSIDE / "stand_in.sh").read_text().replace("@CALLS_FILE@", CALLS_FILE)
+    lines = [*shape.lines, *(f"location {name}-home {name} 50: n1" for name in shape.observed_names)]
+    return msgspec.structs.replace(
+        services,
+        files={**services.files, "/etc/stand-in": script_file(agent)},
+        pid_files={**services.pid_files, **{name: f"/run/{name}.pid" for name in shape.observed_names}},
+        resources="\n".join([*lines, services.resources]),
+        boot_script=_INSTALL_STAND_IN,
+    )
+
+
+def _unit_services(scenario: Scenario) -> Services:
+    """Return nginx as a unit, in a group like that of docs/recipes/systemd-service.md."""
+    timeouts = "" if scenario.workload.default_timeouts else "op start timeout=100s op stop timeout=100s"
+    services = _web_services(scenario, "systemd:shop", timeouts)
+    files = {
+        "/etc/systemd/system/shop.service": (_UNIT, 0o644),
+        "/etc/systemd/journald.conf": (_JOURNALD_CONF, 0o644),
+        "/etc/shop": script_file(_UNIT_PROGRAM),
+        STOP_DELAY: (f"{scenario.workload.stop}\n", 0o644),
+    }
+    return msgspec.structs.replace(services, files=services.files | files, boot_script=_BOOT_SYSTEMD)
+
+
+def _web_services(
+    scenario: Scenario, agent: str = "ocf:heartbeat:nginx", timeouts: str = "op start timeout=40s op stop timeout=60s"
+) -> Services:
     monitor = f"op monitor interval={scenario.workload.monitor}s timeout=30s"
     resources = (
         f"primitive vip ocf:heartbeat:IPaddr2 params ip={VIRTUAL_IP} cidr_netmask=24 {monitor}\n"
-        f"primitive nginx ocf:heartbeat:nginx {monitor} op start timeout=40s op stop timeout=60s\n"
+        f"primitive nginx {agent} {monitor} {timeouts}\n"
         "group service vip nginx\n"
     )
     return Services(files=web_server_files(), pid_files={"nginx": "/run/nginx.pid"}, resources=resources)

@@ -67,6 +67,13 @@ def test_a_crash_loop_costs_one_restart_unless_a_running_database_loses_its_addr
     assert harms(periods=[*servers, *addresses, period("database", "n1", 40)]) == [Harm.RESTART] * restarts
 
 
+@pytest.mark.parametrize(("action", "restarts"), [("migrate_from", 0), ("start", 1)])
+def test_a_live_migration_is_no_restart_unless_the_guest_boots_again(action, restarts):
+    calls = f"1 n1 guest start\n15 n1 guest migrate_to\n21 n2 guest {action}\n41 n1 guest migrate_from\n"
+    periods = [period("guest", "n1", 2, 20), period("guest", "n2", 22, 40), period("guest", "n1", 42)]
+    assert harms(periods=periods, agent_calls=parse_agent_calls(calls)) == [Harm.RESTART] * restarts
+
+
 def test_the_loss_of_a_healthy_node_weighs_more():
     assert harms(periods=[period(MACHINE, "n2", 0, 20)]) == [Harm.NODE_LOST] * 2
 

@@ -11,6 +11,7 @@ from tests.machines.parity.emulators import EMULATORS
 from tests.machines.parity.language import WRITTEN_FILES, parse_scenarios, read_scenarios
 from tests.machines.parity.outcome import Harm
 from tests.machines.parity.scenario import (
+    CLUSTER_WORKLOADS,
     Command,
     EmulatedProtection,
     Protection,
@@ -78,7 +79,14 @@ def test_seeds_combine_each_setup_with_each_trouble_that_fits_it():
         (kind, name) for kind in get_args(Protection) for name in TROUBLES if TROUBLES[name].fits(Setup(kind))
     }
     assert sum(scenario.setup.corosync for scenario in scenarios) == len(scenarios) / 4
+    assert any(scenario.workload.kind == "unit" for scenario in scenarios)
     assert draw_scenario(7) == draw_scenario(7)
+
+
+@pytest.mark.parametrize("kind", CLUSTER_WORKLOADS)
+def test_a_workload_can_be_drawn_alone(kind):
+    scenarios = parse_scenarios("".join(draw_scenario(seed, workload=kind) for seed in range(20)), "drawn")
+    assert {scenario.workload.kind for scenario in scenarios} == {kind}
 
 
 @pytest.mark.parametrize("kind", get_args(EmulatedProtection))
@@ -96,4 +104,4 @@ def test_the_example_of_the_page_is_a_written_scenario():
 def test_the_page_names_every_word_of_the_language():
     options = {*Setup.__struct_encode_fields__, *Workload.__struct_encode_fields__} - {"kind"}
     words = {*TROUBLES, *get_args(Protection), *get_args(EmulatedProtection), *options, *(harm.value for harm in Harm)}
-    assert words - set(re.findall(r"`([\w-]+)", PAGE.read_text())) == set()
+    assert {*words, *CLUSTER_WORKLOADS} - set(re.findall(r"`([\w-]+)", PAGE.read_text())) == set()
