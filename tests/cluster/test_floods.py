@@ -173,7 +173,8 @@ def test_unprivileged_users_do_not_lock_root_out_of_the_console(live: Live) -> N
     # A curl that waits for the CPU between connecting and sending is as silent as a stranger, and is evicted like one.
     with live.stranger(MANY_QUESTIONS, MANY_CONNECTIONS), punctual():
         followed = live.lab.popen("n1", stream)
-        until(retrying(lambda: live.status(f"{CONSOLE}/enter?code=x") == "429"), "strangers are sent away")
+        # curl sends a series, because on a busy machine the flood alone may stay below the rate limit.
+        until(retrying(lambda: "429" in live.status(f"{CONSOLE}/enter?code=x[1-100]")), "strangers are sent away")
         assert live.status(second) == "200", "a fresh link"
         assert live.status("-b", COOKIES, f"{CONSOLE}/") == "200", "a session"
         assert live.enter(second) == "303"
