@@ -95,3 +95,28 @@ def test_a_frozen_partition_does_not_start_a_service_whose_probe_has_failed():
     cluster.state.cib.root.set("have-quorum", "0")
     cluster.fail("app_monitor_0", "n1")
     assert cluster.run() + cluster.run() == ["app stop n1"]
+
+
+@pytest.mark.parametrize("minimum, can_start", [(2, True), (3, False)])
+def test_an_instance_on_an_awaited_node_does_not_count_towards_clone_min(minimum, can_start):
+    resources = clone("stores", primitive("store"), clone_min=minimum) + primitive(
+        "shop", meta("shop", target_role="Stopped")
+    )
+    cluster = SteppedCluster(
+        resources + device("power"), '<rsc_order id="order" first="stores" then="shop"/>', stonith_enabled="true"
+    )
+    cluster.run()
+    cluster.remove("primitive[@id='shop']/meta_attributes")
+    cluster.set_state("n3", **LOST, **{"return-awaited": "true"})
+    assert (cluster.plan().find("shop_start_0") is not None) == can_start
+
+
+def test_an_arriving_guest_waits_for_the_promotion_of_its_storage():
+    cluster = begin_migration()
+    cluster.add("resources", clone("disks", primitive("disk"), promotable="true"))
+    cluster.add(
+        "constraints", '<rsc_order id="order" first="disks" first-action="promote" then="vm" then-action="start"/>'
+    )
+    cluster.set_on_node("n2", "master-disk", 10)
+    plan = cluster.plan()
+    assert plan.get("disks_promoted_0").id in plan.inputs[plan.get("vm_migrate_from_0", "n2").id]

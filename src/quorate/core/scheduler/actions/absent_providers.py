@@ -6,7 +6,7 @@ A *provider* is the `first` resource of a mandatory ordering. This applies only 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from quorate.model.values import INFINITY
 
@@ -15,7 +15,7 @@ from ..facts.activity import is_left_running
 from ..facts.failcounts import strip_instance_number
 from ..working_set import Action, Resource, Role, WorkingSet
 from ..working_set.parts import is_descendant_of, primitives_below
-from ..working_set.terms import BUNDLE, CLONE, COMPLETION_PSEUDO_ACTIONS, UNRUNNABLE_FIRST_BLOCKS
+from ..working_set.terms import BUNDLE, CLONE, COMPLETION_PSEUDO_ACTIONS, MIN_RUNNABLE, UNRUNNABLE_FIRST_BLOCKS
 from .in_flight import is_in_flight
 from .updating import RelationUpdater, block_colocation_dependents
 
@@ -40,9 +40,18 @@ def _list_after_lost(ws: WorkingSet) -> Iterator[tuple[Action, Resource]]:
         return
     for action in ws.actions:
         if action.task in _TASKS and action.runnable and not action.optional and not action.pseudo:
-            for provider, task in _list_providers(action):
-                if provider.kind is not BUNDLE and _is_lost(ws, provider, task) and not _is_restart(ws, action):
+            for first in () if _is_restart(ws, action) else _list_prerequisites(action):
+                if (provider := _find_lost_provider(ws, first)) is not None:
                     yield action, provider
+
+
+def _find_lost_provider(ws: WorkingSet, first: Action) -> Resource | None:
+    """Return a lost provider that a prerequisite cannot spare. With `clone-min` or `require-all`, it has several."""
+    choices = [first]
+    if first.flags & MIN_RUNNABLE:
+        choices = [relation.action for relation in first.before if relation.action.runnable]
+    lost = [rsc for rsc, task in _list_providers(choices) if rsc.kind is not BUNDLE and _is_lost(ws, rsc, task)]
+    return lost[0] if lost and len(choices) - len(lost) < max(1, first.required_runnable_before) else None
 
 
 def _is_restart(ws: WorkingSet, action: Action) -> bool:
@@ -76,7 +85,11 @@ def _list_beside_blocked(ws: WorkingSet) -> Iterator[tuple[Action, Resource]]:
             if not is_local or colocation.dependent_role is Role.PROMOTED:
                 continue
             for start in _list_required_starts(colocation.dependent):
-                if start.runnable and start.node in nodes and (clone, "start") in _list_providers(start):
+                if (
+                    start.runnable
+                    and start.node in nodes
+                    and (clone, "start") in _list_providers(_list_prerequisites(start))
+                ):
                     yield start, clone
 
 
@@ -85,15 +98,20 @@ def _list_required_starts(rsc: Resource) -> Iterator[Action]:
     return (start for start in starts if not start.optional)
 
 
-def _list_providers(action: Action) -> Iterator[tuple[Resource, str]]:
-    """Yield the providers of the action's resource and of its collectives, each with the task that comes first."""
+def _list_prerequisites(action: Action) -> Iterator[Action]:
+    """Yield the actions of other resources without which this one, or that of its collectives, cannot run."""
     rsc = action.rsc
     while rsc is not None:
         relations = (relation for then in rsc.actions_by_task.get(action.task, ()) for relation in then.before)
         for first in (relation.action for relation in relations if relation.flags & UNRUNNABLE_FIRST_BLOCKS):
-            if first.rsc is None or first.rsc is rsc or is_descendant_of(rsc, first.rsc):
-                continue
-            for task in _TASKS:
-                if first.key.endswith((f"_{task}_0", f"_{COMPLETION_PSEUDO_ACTIONS[task]}_0")):
-                    yield first.rsc, task
+            if first.rsc is None or not (first.rsc is rsc or is_descendant_of(rsc, first.rsc)):
+                yield first
         rsc = rsc.parent
+
+
+def _list_providers(prerequisites: Iterable[Action]) -> Iterator[tuple[Resource, str]]:
+    """Yield the resource and the task of each start or promotion, or of its completion."""
+    for first in prerequisites:
+        for task in _TASKS:
+            if first.rsc is not None and first.key.endswith((f"_{task}_0", f"_{COMPLETION_PSEUDO_ACTIONS[task]}_0")):
+                yield first.rsc, task

@@ -131,7 +131,8 @@ def _order_arrival_after_providers(rsc: Resource, departure: Action) -> None:
     """Let `migrate_from` wait for what the guest needs, because a `migrate_to` in flight can no longer wait for it."""
     for arrival in rsc.actions_by_task.get("migrate_from", ()):
         for relation in departure.before:
-            if relation.flags and relation.action.task in ("start", "running") and relation.action.rsc is not rsc:
+            is_provider = relation.action.task in ("start", "running", "promote", "promoted")
+            if relation.flags and is_provider and relation.action.rsc is not rsc:
                 order_actions(relation.action, arrival, relation.flags)
 
 
