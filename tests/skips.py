@@ -84,6 +84,14 @@ class SkipCheck:
     pytest_collectreport = pytest_runtest_logreport
 
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
+        """Fail for a skip. If all tests ran and only failures are left, tell `.ci/run --resume` by a file."""
+        is_complete = session.exitstatus == pytest.ExitCode.TESTS_FAILED and not session.shouldfail
+        if (
+            is_complete
+            and NOT_ACCEPTED not in self.skips_by_reason
+            and (path := session.config.getoption("skips_file"))
+        ):
+            path.with_suffix(".complete").touch()
         if NOT_ACCEPTED in self.skips_by_reason and session.exitstatus == pytest.ExitCode.OK:
             session.exitstatus = pytest.ExitCode.TESTS_FAILED
 

@@ -54,7 +54,11 @@ def find_double_owners(lab: Laboratory) -> Iterator[tuple[str, str]]:
             yield address, f"{first.node} and {second.node} from {second.begin}"
     for service, nodes in _locate_services(lab).items():
         # The nodes are read in turn, so a second reading must rule out a service that was just moving.
-        if len(nodes) > 1 and _is_exclusive(lab, nodes[0], service) and _locate_services(lab).get(service) == nodes:
+        if (
+            len(nodes) > 1
+            and any(_is_exclusive(lab, node, service) for node in nodes)
+            and _locate_services(lab).get(service) == nodes
+        ):
             yield service, " and ".join(nodes)
 
 

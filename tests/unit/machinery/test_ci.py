@@ -39,6 +39,8 @@ def run_ci(checkout, *arguments):
 def test_only_a_resumed_run_leaves_out_what_has_passed(checkout):
     (checkout / "test.broken").write_text("tests/test_it.py")
     assert run_ci(checkout) == (1, STAGES | {"test-again"})
+    assert run_ci(checkout, "--resume") == (1, {"lint", "test", "test-again"}), "the stage was aborted"
+    (checkout / "build/ci/test.complete").touch()
     (checkout / "test.broken").rename(checkout / "test-again.broken")
     assert run_ci(checkout, "--resume") == (1, {"lint", "test-again"})
     (checkout / "test-again.broken").unlink()
