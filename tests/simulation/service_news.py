@@ -31,6 +31,7 @@ from quorate.core.executor import Executor
 from quorate.core.parts import EventContext
 from quorate.model.entries import ActionCancel, ActionRequest, ActionResult, Entry
 from quorate.model.ids import MILLISECOND, SECOND
+from tests.entries import make_request
 
 NODE = "a"
 LENGTH_NS = 600 * SECOND
@@ -149,20 +150,15 @@ class Run:
 
     def _ask(self, service: Service, operation: str, interval: int = 0) -> None:
         self._number += 1
-        request = ActionRequest(
+        request = make_request(
             key=f"{self._number}:1:0:u",
             node=NODE,
-            executor=NODE,
             resource=service.name,
             agent_class="lsb",
             provider=None,
             agent="x",
             operation=operation,
             interval_ms=interval // MILLISECOND,
-            timeout_ms=20_000,
-            target_rc=0,
-            parameters={},
-            meta={},
         )
         if interval:
             service.is_watched, service.due = True, self._now

@@ -24,8 +24,9 @@ from quorate.core import events as ev
 from quorate.core.executor import Executor
 from quorate.core.parts import EventContext
 from quorate.model.agents.waits import BlockDevice, FileSystem, ProcessSample, Socket, WaitSample
-from quorate.model.entries import ActionRequest, ActionResult
+from quorate.model.entries import ActionResult
 from quorate.model.ids import SECOND
+from tests.entries import make_request
 
 from .service_news import NODE, NOTHING, RIGHTS, Broken
 
@@ -102,10 +103,8 @@ class Run:
         """Run the simulation. Raises Broken if a rule is violated."""
         self._give(ev.ManagerStarted(boot_id="b", incarnation=1, stored=NOTHING, wall_time=5_000))
         self._give(RIGHTS)
-        request = ActionRequest(
-            key="1:1:0:u",
+        request = make_request(
             node=NODE,
-            executor=NODE,
             resource="db",
             agent_class="lsb",
             provider=None,
@@ -113,9 +112,6 @@ class Run:
             operation="monitor",
             interval_ms=INTERVAL_S * 1000,
             timeout_ms=LIMIT_S * 1000,
-            target_rc=0,
-            parameters={},
-            meta={},
         )
         run = self._give(ev.EntryCommitted(entry=request, view_index=1, is_own=False))
         for number in range(MONITORS):

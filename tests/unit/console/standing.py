@@ -13,9 +13,9 @@ from quorate.base.frames import frame
 from quorate.console.manager import LiveCluster
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.model import entries
 from quorate.model.cib import operation_digest, status
 from quorate.model.messages import protocol, visits
+from tests.entries import make_result
 from tests.unit.core.manager.arbitration_inputs_helpers import WithArbiters
 from tests.unit.core.manager.fates_helpers import Several
 
@@ -101,18 +101,13 @@ class Standing:
         interval_ms: int = 0,
     ) -> None:
         """Record the result of an operation in every node's CIB."""
-        result = entries.ActionResult(
-            key="1:1:0:u",
+        result = make_result(
             node=node,
-            executor=node,
             resource=resource,
-            agent_class="ocf",
             provider="pacemaker",
-            agent="Dummy",
             operation=operation,
             interval_ms=interval_ms,
             rc=rc,
-            status=0,
             call_id=at % 1000 + 1,
             reason=reason,
             started_at=at,

@@ -28,26 +28,14 @@ from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import in_words, table, template_fields
 from tests import incident_samples
 from tests.console.standin import StandIn
+from tests.entries import make_request
 
 from .pages_helpers import CHINESE, page
 from .readings_helpers import AT, FENCED, GONE, LOST, POWER, RUNNING, TAKEN_OVER, history, node, recorded, reply
 
 AGENTS = "no route to host"  # an agent's own output
 ENGLISH = re.compile(r"[A-Za-z']{2,}(?:[ ,:;]+[a-z']{2,}){2,}")
-REQUEST = entries.ActionRequest(
-    key="1:1:0:u",
-    node="n1",
-    executor="n1",
-    resource="server",
-    agent_class="ocf",
-    provider="p",
-    agent="a",
-    operation="start",
-    interval_ms=0,
-    timeout_ms=20_000,
-    target_rc=0,
-    parameters={},
-)
+REQUEST = make_request(resource="server", provider="p", agent="a", operation="start")
 
 
 class Seen(StandIn):

@@ -7,6 +7,7 @@ import pytest
 
 from quorate.model import entries
 from quorate.model.cib import status
+from tests.entries import make_request
 
 from .rig import (
     RIGHTS,
@@ -58,20 +59,7 @@ def test_a_membership_change_neither_awaits_nor_repeats_actions() -> None:
 
 def test_a_new_dc_waits_for_what_the_former_began() -> None:
     rig = ControllerRig()
-    former = entries.ActionRequest(
-        key="9:4:0:former",
-        node="n3",
-        executor="n3",
-        resource="a",
-        agent_class="ocf",
-        provider="heartbeat",
-        agent="Dummy",
-        operation="start",
-        interval_ms=0,
-        timeout_ms=20_000,
-        target_rc=0,
-        parameters={},
-    )
+    former = make_request(key="9:4:0:former", node="n3", resource="a", operation="start")
     rig.presence(n1="online", n2="online", n3="online")
     rig.foreign(former)
     rig.situation()
@@ -193,19 +181,8 @@ def test_a_node_that_is_no_longer_the_dc_drops_its_state() -> None:
 
 
 def probe(node: str) -> entries.ActionRequest:
-    return entries.ActionRequest(
-        key=f"3:1:7:n1-{node}",
-        node=node,
-        executor="n2",
-        resource="web",
-        agent_class="ocf",
-        provider="heartbeat",
-        agent="Dummy",
-        operation="monitor",
-        interval_ms=0,
-        timeout_ms=20_000,
-        target_rc=7,
-        parameters={},
+    return make_request(
+        key=f"3:1:7:n1-{node}", node=node, executor="n2", resource="web", operation="monitor", target_rc=7
     )
 
 

@@ -11,6 +11,7 @@ from quorate.core.replication.notices import OwedNotice
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib
+from tests.entries import make_request
 
 from .rig import ControllerRig, change, cib_with, operation, result_of, synapse
 
@@ -29,20 +30,8 @@ EVERYBODY = {
 
 
 def request(what: str, node: str, key: str = "1:1:0:former", **meta: str) -> entries.ActionRequest:
-    return entries.ActionRequest(
-        key=key,
-        node=node,
-        executor=node,
-        resource="s",
-        agent_class="ocf",
-        provider="heartbeat",
-        agent="Dummy",
-        operation=what,
-        interval_ms=0,
-        timeout_ms=20_000,
-        target_rc=0,
-        parameters={"ip": "10.0.0.1"},
-        meta=EVERYBODY | meta,
+    return make_request(
+        key=key, node=node, resource="s", operation=what, parameters={"ip": "10.0.0.1"}, meta=EVERYBODY | meta
     )
 
 

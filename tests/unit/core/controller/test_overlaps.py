@@ -8,6 +8,7 @@ from quorate.core import events as ev
 from quorate.core.controller.overlaps import failover_record
 from quorate.model import entries
 from quorate.model.cib import overlap
+from tests.entries import make_result
 
 from .rig import RIGHTS, WALL, cib_with
 
@@ -19,21 +20,7 @@ RESOURCES = (
 
 
 def start_result(resource: str) -> entries.ActionResult:
-    return entries.ActionResult(
-        key="k",
-        node="n1",
-        executor="n1",
-        resource=resource,
-        agent_class="ocf",
-        provider="heartbeat",
-        agent="Dummy",
-        operation="start",
-        interval_ms=0,
-        rc=0,
-        status=0,
-        call_id=1,
-        reason="",
-    )
+    return make_result(key="k", resource=resource, operation="start")
 
 
 def test_the_starts_of_a_failover_read_the_configuration_once(monkeypatch: pytest.MonkeyPatch) -> None:

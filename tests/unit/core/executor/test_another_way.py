@@ -11,6 +11,7 @@ from quorate.core.executor.results import exit_outcome, read_parameter_metadata
 from quorate.model.entries import ActionRequest
 from quorate.model.return_codes import OP_STATUS_COMPLETE, OP_STATUS_ERROR
 from quorate.model.words import in_words
+from tests.entries import make_request
 
 METADATA = """<resource-agent name="x" version="7"><version>{api}</version><parameters>
 <parameter name="own" unique="1"/><parameter name="shared" unique="0"/><parameter name="live" unique="1" reloadable="1"/></parameters>
@@ -19,21 +20,7 @@ RELOAD, RELOAD_AGENT = '<action name="reload"/>', '<action name="reload-agent"/>
 
 
 def request(operation: str) -> ActionRequest:
-    return ActionRequest(
-        key="1:1:0:u",
-        node="a",
-        executor="a",
-        resource="r",
-        agent_class="ocf",
-        provider="p",
-        agent="x",
-        operation=operation,
-        interval_ms=0,
-        timeout_ms=20_000,
-        target_rc=0,
-        parameters={},
-        meta={},
-    )
+    return make_request(node="a", resource="r", provider="p", agent="x", operation=operation)
 
 
 @pytest.mark.parametrize(

@@ -11,23 +11,17 @@ from quorate.core import events as ev
 from quorate.core.executor import Executor
 from quorate.core.parts import EventContext
 from quorate.model.entries import ActionRequest
+from tests.entries import make_request
 from tests.messages import has_message
 
 
 def request(resource: str, **more: str) -> ActionRequest:
-    return ActionRequest(
+    return make_request(
         key=f"1:1:0:{resource}",
-        node="n1",
-        executor="n1",
         resource=resource,
         agent_class=more.get("agent_class", "ocf"),
         provider=None,
-        agent="Dummy",
         operation="start",
-        interval_ms=0,
-        timeout_ms=20_000,
-        target_rc=0,
-        parameters={},
     )
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from quorate.model.cib import status
 from quorate.model.entries import ActionResult
 from tests.build import device
+from tests.entries import make_result
 from tests.unit.core.controller.rig import WALL, ControllerRig, cib_with
 
 from .fencer_helpers import want
@@ -15,21 +16,8 @@ HEAD_START_MS = 15_000  # The fencing delay with a token timeout of one second a
 def started(rig: ControllerRig, node: str, resource: str, promoted: bool = False) -> ActionResult:
     """Record in the history that a resource runs on a node, and return the last result."""
     for call, what in enumerate(("start", "promote") if promoted else ("start",), 1):
-        result = ActionResult(
-            key=f"{call}:1:0:u",
-            node=node,
-            executor=node,
-            resource=resource,
-            agent_class="ocf",
-            provider="heartbeat",
-            agent="Dummy",
-            operation=what,
-            interval_ms=0,
-            rc=0,
-            status=0,
-            call_id=call,
-            reason="",
-            started_at=WALL,
+        result = make_result(
+            key=f"{call}:1:0:u", node=node, resource=resource, operation=what, call_id=call, started_at=WALL
         )
         status.record_result(rig.state.cib, result)
     return result

@@ -17,6 +17,7 @@ from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.fencing.configuration import read_devices
 from tests.build import device
+from tests.entries import make_result
 from tests.unit.core.controller.rig import cib_with
 
 from .fencer_helpers import lost, results, rig_with, want
@@ -58,20 +59,12 @@ def test_an_unmeasured_device_is_assumed_to_be_slow() -> None:
 
 def test_a_slow_login_makes_the_fencing_slow() -> None:
     slow = state()
-    monitor = entries.ActionResult(
-        key="1:1:0:u",
-        node="n1",
-        executor="n1",
+    monitor = make_result(
         resource="f",
         agent_class="stonith",
         provider="",
         agent="fence_x",
         operation="monitor",
-        interval_ms=0,
-        rc=0,
-        status=0,
-        call_id=1,
-        reason="",
         started_at=1,
         execution_ms=1_500,
     )

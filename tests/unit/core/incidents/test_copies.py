@@ -11,6 +11,7 @@ from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.copies import detect_multiple_active, multiple_active_findings
 from quorate.model.words import in_words
+from tests.entries import make_result
 from tests.messages import has_message
 from tests.unit.core.controller.rig import ControllerRig, cib_with
 from tests.unit.diagnosis.doctor.clusters import facts
@@ -26,20 +27,8 @@ def after() -> State:
 
 
 def probe(resource: str = "app", rc: int = 0, key: str = "1:1:7:u") -> entries.ActionResult:
-    return entries.ActionResult(
-        key=key,
-        node="n2",
-        executor="n2",
-        resource=resource,
-        agent_class="ocf",
-        provider="p",
-        agent="a",
-        operation="monitor",
-        interval_ms=0,
-        rc=rc,
-        status=0,
-        call_id=7,
-        reason="",
+    return make_result(
+        key=key, node="n2", resource=resource, provider="p", agent="a", operation="monitor", rc=rc, call_id=7
     )
 
 

@@ -7,6 +7,7 @@ import pytest
 from quorate.core.incidents.entries import facts_of_entry
 from quorate.model import entries
 from quorate.model.incidents import Fact, FactKind
+from tests.entries import make_result
 
 
 def change(xml: bytes, command: str) -> list[Fact]:
@@ -49,20 +50,14 @@ def test_a_command_is_reported_with_its_user(xml: bytes) -> None:
 
 
 def result(rc: int, target: int, interval_ms: int = 0, operation: str = "monitor") -> list[Fact]:
-    message = entries.ActionResult(
+    message = make_result(
         key=f"1:1:{target}:u",
-        node="n1",
-        executor="n1",
         resource="svc",
-        agent_class="ocf",
         provider="x",
         agent="y",
         operation=operation,
         interval_ms=interval_ms,
         rc=rc,
-        status=0,
-        call_id=1,
-        reason="",
         execution_ms=100,
     )
     return list(facts_of_entry(60_000_000_000, message))

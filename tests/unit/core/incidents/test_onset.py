@@ -9,6 +9,7 @@ from quorate.core.incidents.entries import facts_of_entry
 from quorate.model import entries
 from quorate.model.ids import SECOND
 from quorate.model.incidents import Fact
+from tests.entries import make_result
 
 from .onset_helpers import account
 from .told import done, runs
@@ -16,20 +17,14 @@ from .told import done, runs
 
 def failed(at_s: int, age_s: int | None, *, node: str = "n1", resource: str = "web", **fields: object) -> Fact:
     event = {"kind": "process", "name": "nginx", "is_confirmed": True, **fields}
-    result = entries.ActionResult(
-        key="1:1:0:u",
+    result = make_result(
         node=node,
-        executor=node,
         resource=resource,
-        agent_class="ocf",
-        provider="heartbeat",
         agent="nginx",
         operation="monitor",
         interval_ms=60_000,
         rc=7,
-        status=0,
         call_id=3,
-        reason="",
         event=msgspec.UNSET if age_s is None else entries.ServiceEvent(age_ms=age_s * 1000, **event),
     )
     (fact,) = facts_of_entry(at_s * SECOND, result)

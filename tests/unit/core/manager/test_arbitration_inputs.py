@@ -16,6 +16,7 @@ from quorate.model.engine import group
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
+from tests.entries import make_request
 
 from .arbitration_inputs_helpers import DELAY, GATE, LOCK, PERSON, WithArbiters
 from .requests_helpers import change
@@ -191,19 +192,8 @@ def test_services_kept_by_the_demote_policy_are_not_stopped_unless_an_arbiter_ob
     nodes = WithArbiters(GATE, count=3, watchdog_ms=15_000)
     nodes.views((1, 2, 3))
     assert set_option(nodes, 1, "no-quorum-policy", "demote") == 0
-    replica = entries.ActionRequest(
-        key="1:1:0:r",
-        node="n1",
-        executor="n1",
-        resource="replica",
-        agent_class="lsb",
-        provider=None,
-        agent="x",
-        operation="start",
-        interval_ms=0,
-        timeout_ms=20_000,
-        target_rc=0,
-        parameters={},
+    replica = make_request(
+        key="1:1:0:r", resource="replica", agent_class="lsb", provider=None, agent="x", operation="start"
     )
     nodes.managers["n1"].executor._activity.active[("n1", "replica")] = replica
     nodes.words = {("n1", "gate"): verdict}

@@ -27,6 +27,7 @@ from quorate.model.sentences import say
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.changes import change_link, remove_node
 from quorate.model.words import can_localize
+from tests.entries import make_request
 
 from .requests_helpers import OPTION, change
 from .rig import ManagerRig
@@ -473,19 +474,8 @@ def test_a_restarted_manager_still_says_that_its_configuration_is_a_fork():
 
 def started(node: ManagerRig, resource: str) -> None:
     """Start the resource on this node, as if the DC had requested it."""
-    request = entries.ActionRequest(
-        key=f"1:1:0:{resource}",
-        node="n1",
-        executor="n1",
-        resource=resource,
-        agent_class="lsb",
-        provider=None,
-        agent="x",
-        operation="start",
-        interval_ms=0,
-        timeout_ms=20_000,
-        target_rc=0,
-        parameters={},
+    request = make_request(
+        key=f"1:1:0:{resource}", resource=resource, agent_class="lsb", provider=None, agent="x", operation="start"
     )
     for effect in node.manager.executor.handle(
         ev.EntryCommitted(entry=request, view_index=1, is_own=True), EventContext(node.now)

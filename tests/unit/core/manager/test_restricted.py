@@ -14,6 +14,7 @@ from quorate.model.messages import protocol
 from quorate.model.messages.permissions import REQUEST_RIGHTS, RequestRights
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import capturing_invocation
+from tests.entries import make_result
 from tests.messages import has_message
 
 from .request_rights_helpers import example
@@ -191,20 +192,13 @@ def failed() -> ManagerRig:
         )
         assert rig.ask(asked).rc == 0
     for resource in ("web", "db"):
-        result = entries.ActionResult(
+        result = make_result(
             key=f"1:0:0:{resource}",
-            node="n1",
-            executor="n1",
             resource=resource,
-            agent_class="ocf",
             provider="pacemaker",
-            agent="Dummy",
             operation="monitor",
             interval_ms=10_000,
             rc=1,
-            status=0,
-            call_id=1,
-            reason="",
         )
         status.record_result(rig.manager.state.cib, result)
         status.set_attribute(rig.manager.state.cib, "n1", f"fail-count-{resource}#monitor_10000", "1")

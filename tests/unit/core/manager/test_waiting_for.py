@@ -23,6 +23,7 @@ from quorate.model.engine import group
 from quorate.model.ids import SECOND, NodeId
 from quorate.model.messages import protocol
 from quorate.model.words import in_words
+from tests.entries import make_result
 from tests.messages import has_message
 
 from .arbitration_inputs_helpers import LOCK, WithArbiters
@@ -147,18 +148,14 @@ DEVICE = (
 
 
 def ended(operation: str, rc: int, reason: str = "") -> entries.ActionResult:
-    return entries.ActionResult(
+    return make_result(
         key=f"{rc}:1:0:u",
         node="n2",
-        executor="n2",
         resource="db",
-        agent_class="ocf",
         provider="p",
         agent="d",
         operation=operation,
-        interval_ms=0,
         rc=rc,
-        status=0,
         call_id=1 + rc,
         reason=reason,
         started_at=1_700_000_000 + rc,

@@ -10,6 +10,7 @@ from quorate.core import events as ev
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.messages import protocol, remote
+from tests.entries import make_result
 from tests.unit.core.manager.requests_helpers import change
 from tests.unit.core.manager.rig import ManagerRig
 
@@ -36,20 +37,8 @@ def on_node(node: str, name: str, more: str = "") -> bytes:
 
 
 def result(resource: str, operation: str, executor: str, key: str = "k") -> entries.ActionResult:
-    return entries.ActionResult(
-        key=key,
-        node="far",
-        executor=executor,
-        resource=resource,
-        agent_class="ocf",
-        provider="heartbeat",
-        agent="pgsql",
-        operation=operation,
-        interval_ms=0,
-        rc=0,
-        status=0,
-        call_id=9,
-        reason="",
+    return make_result(
+        key=key, node="far", executor=executor, resource=resource, agent="pgsql", operation=operation, call_id=9
     )
 
 

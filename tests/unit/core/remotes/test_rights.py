@@ -14,6 +14,7 @@ from quorate.core.remotes import rights
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.messages import protocol
+from tests.entries import make_request
 from tests.unit.core.manager.requests_helpers import change
 from tests.unit.core.manager.rig import ManagerRig
 
@@ -135,20 +136,8 @@ def test_resource_defaults_can_make_all_remote_nodes_trusted(node: ManagerRig) -
 
 def test_a_remote_node_cannot_report_results_for_other_nodes(node: ManagerRig) -> None:  # noqa: F811
     def action(node: str, resource: str = "web") -> entries.ActionRequest:
-        return entries.ActionRequest(
-            key="k",
-            node=node,
-            executor="n1",
-            resource=resource,
-            agent_class="ocf",
-            provider="heartbeat",
-            agent="nginx",
-            operation="stop",
-            interval_ms=0,
-            timeout_ms=1,
-            target_rc=0,
-            parameters={},
-            meta={},
+        return make_request(
+            key="k", node=node, executor="n1", resource=resource, agent="nginx", operation="stop", timeout_ms=1
         )
 
     cib, outcome = node.manager.state.cib, result("web", "stop", "far")
@@ -202,20 +191,14 @@ def test_it_does_not_fill_the_memory_of_the_members(node: ManagerRig) -> None:  
 
 def test_an_agent_that_is_just_starting_writes_for_its_service_and_one_that_probes_does_not(node: ManagerRig) -> None:  # noqa: F811
     for serial, (operation, rc) in enumerate((("monitor", 4), ("start", 0)), start=2):
-        request = entries.ActionRequest(
+        request = make_request(
             key=f"{serial}:1:0:u",
             node="far",
             executor="n1",
             resource="web",
-            agent_class="ocf",
-            provider="heartbeat",
             agent="nginx",
             operation=operation,
-            interval_ms=0,
             timeout_ms=1,
-            target_rc=0,
-            parameters={},
-            meta={},
         )
         status.record_pending(node.manager.state.cib, request)
         assert ask(node, attribute("master-web", "n1")).rc == rc

@@ -18,6 +18,7 @@ from quorate.model import entries
 from quorate.model.cib import Cib, parse_fragment
 from quorate.model.ids import SECOND
 from quorate.model.messages import remote
+from tests.entries import make_request
 
 ALL = ev.PartitionRights(
     may_keep_services=True, may_fence=True, may_write=True, may_take_over=True, quorate=True, policy="stop"
@@ -203,7 +204,7 @@ class Near:
     def ask(
         self, operation: str, key: str, interval_ms: int = 0, resource: str = "web", p: str = "", kind: str = "ocf"
     ) -> None:
-        request = entries.ActionRequest(
+        request = make_request(
             key=key,
             node="far",
             executor=self.name,
@@ -213,10 +214,7 @@ class Near:
             agent="d",
             operation=operation,
             interval_ms=interval_ms,
-            timeout_ms=20_000,
-            target_rc=0,
             parameters={"p": p} if p else {},
-            meta={},
         )
         self.give(ev.EntryCommitted(entry=request, view_index=1, is_own=False))
 

@@ -12,6 +12,7 @@ from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.digests import operation_digest
 from tests.build import primitive
+from tests.entries import make_request
 
 RULES = ApplyContext(feature_set="3.16.1", can_commit_configuration=True)
 NOW = 1_700_000_000
@@ -65,7 +66,7 @@ class Cluster:
         target = 7 if operation == "monitor" else 0
         key = f"{self.calls}:7:{target}:fa2abf77-44e2-40bb-895d-e60b4c6a7e42"
         agent_class, provider, agent = AGENTS.get(resource, ("ocf", "p", "d"))
-        request = entries.ActionRequest(
+        request = make_request(
             key=key,
             node=node,
             executor="n2" if node == "far" else node,
@@ -74,10 +75,7 @@ class Cluster:
             provider=provider,
             agent=agent,
             operation=operation,
-            interval_ms=0,
-            timeout_ms=20_000,
             target_rc=target,
-            parameters={},
         )
         apply_entry(self.state, request, self.rules)
         return key

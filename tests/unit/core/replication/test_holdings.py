@@ -16,6 +16,7 @@ from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.holdings import holder_boot_ids, possibly_active_resources, reset_history_for_probing
 from quorate.model.entries import Position
+from tests.entries import make_request
 
 from .holdings_helpers import CIB, RULES, UUID, cluster, done, tasks
 
@@ -45,20 +46,7 @@ def test_a_clean_departure_proves_only_what_was_emptied(operations: list[tuple[s
 
 def test_an_operation_in_flight_is_remembered() -> None:
     state = cluster()
-    request = entries.ActionRequest(
-        key=f"1:7:0:{UUID}",
-        node="n2",
-        executor="n2",
-        resource="ip",
-        agent_class="ocf",
-        provider="heartbeat",
-        agent="Dummy",
-        operation="start",
-        interval_ms=0,
-        timeout_ms=20_000,
-        target_rc=0,
-        parameters={},
-    )
+    request = make_request(key=f"1:7:0:{UUID}", node="n2", resource="ip", operation="start")
     apply_entry(state, request, RULES)
     mark_stopped(state, "n2", Presence.LEFT)
     assert state.presence("n2") is Presence.LEFT_WITH_SERVICES
@@ -73,20 +61,7 @@ def test_a_probe_that_the_node_never_received_holds_nothing(ran: bool) -> None:
     if ran:
         done(state, "start")
         apply_entry(state, entries.HistoryCleared(request_id="q", node="n2", resource="ip", failures_only=False), RULES)
-    probe = entries.ActionRequest(
-        key=f"1:7:7:{UUID}",
-        node="n2",
-        executor="n2",
-        resource="ip",
-        agent_class="ocf",
-        provider="heartbeat",
-        agent="Dummy",
-        operation="monitor",
-        interval_ms=0,
-        timeout_ms=20_000,
-        target_rc=7,
-        parameters={},
-    )
+    probe = make_request(key=f"1:7:7:{UUID}", node="n2", resource="ip", operation="monitor", target_rc=7)
     apply_entry(state, probe, RULES)
     mark_stopped(state, "n2", Presence.LEFT)
     assert state.presence("n2") is (Presence.LEFT_WITH_SERVICES if ran else Presence.LEFT)
@@ -243,20 +218,7 @@ def test_a_deleted_resource_is_probed_once_and_then_stopped() -> None:
     state = with_a_deleted_one(("start", 0), maintenance=False)
     apply_entry(state, entries.HistoryCleared(request_id="q", node=None, resource=None), RULES)
     assert old(state) == {"monitor"}
-    request = entries.ActionRequest(
-        key=f"1:8:7:{UUID}",
-        node="n2",
-        executor="n2",
-        resource="old",
-        agent_class="ocf",
-        provider="heartbeat",
-        agent="Dummy",
-        operation="monitor",
-        interval_ms=0,
-        timeout_ms=20_000,
-        target_rc=7,
-        parameters={},
-    )
+    request = make_request(key=f"1:8:7:{UUID}", node="n2", resource="old", operation="monitor", target_rc=7)
     apply_entry(state, request, RULES)
     assert old(state) == {"monitor"}, "the same one, which is under way: nothing else happens to it"
     state.pending_actions.clear()
@@ -267,20 +229,7 @@ def test_a_deleted_resource_is_probed_once_and_then_stopped() -> None:
 def test_a_stop_with_an_unknown_outcome_is_no_reason_to_forget() -> None:
     """The node's manager died during the stop, and nothing else would probe a deleted resource."""
     state = with_a_deleted_one(("start", 0), maintenance=False)
-    request = entries.ActionRequest(
-        key=f"1:8:0:{UUID}",
-        node="n2",
-        executor="n2",
-        resource="old",
-        agent_class="ocf",
-        provider="heartbeat",
-        agent="Dummy",
-        operation="stop",
-        interval_ms=0,
-        timeout_ms=20_000,
-        target_rc=0,
-        parameters={},
-    )
+    request = make_request(key=f"1:8:0:{UUID}", node="n2", resource="old", operation="stop")
     apply_entry(state, request, RULES)
     reset_history_for_probing(state.cib, "n2")
     drop_pending_actions(state, "n2", kept_keys=())

@@ -16,6 +16,7 @@ from quorate.model.cib import Cib
 from quorate.model.cib.digests import operation_digest
 from quorate.model.cib.holdings import possibly_active_resources, reset_history_for_probing
 from quorate.model.return_codes import OCF_REFUSED
+from tests.entries import make_request
 
 RULES = ApplyContext(feature_set="3.16.1", can_commit_configuration=True)
 CIB = b"""<cib admin_epoch="0" epoch="1" num_updates="0" validate-with="pacemaker-3.9" crm_feature_set="3.16.1"
@@ -45,19 +46,12 @@ class Cluster:
     def asked(self, operation: str, node: str, target: int = 0) -> str:
         self.calls += 1
         key = f"{self.calls}:7:{target}:fa2abf77-44e2-40bb-895d-e60b4c6a7e42"
-        request = entries.ActionRequest(
+        request = make_request(
             key=key,
             node=node,
-            executor=node,
             resource="vm",
-            agent_class="ocf",
-            provider="heartbeat",
-            agent="Dummy",
             operation=operation,
-            interval_ms=0,
-            timeout_ms=20_000,
             target_rc=target,
-            parameters={},
             meta=self.move if "migrate" in operation else {},
         )
         apply_entry(self.state, request, RULES)

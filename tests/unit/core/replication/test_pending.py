@@ -14,6 +14,7 @@ from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib, status
 from quorate.model.cib.holdings import possibly_active_resources
+from tests.entries import make_request
 
 RULES = ApplyContext(feature_set="3.16.1", can_commit_configuration=True)
 
@@ -74,19 +75,14 @@ class Both:
 
 
 def request(key: str, operation: str, interval_ms: int = 0) -> entries.ActionRequest:
-    return entries.ActionRequest(
+    return make_request(
         key=f"1:{key}:0:u",
-        node="n1",
-        executor="n1",
         resource="r",
         agent_class="lsb",
         provider=None,
         agent="x",
         operation=operation,
         interval_ms=interval_ms,
-        timeout_ms=20_000,
-        target_rc=0,
-        parameters={},
     )
 
 

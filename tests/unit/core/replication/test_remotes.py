@@ -14,13 +14,13 @@ from quorate.model.cib import Cib, status
 from quorate.model.cib.holdings import connection_host, possibly_active_resources
 from quorate.model.cib.status_marks import is_awaiting_probe
 from quorate.model.entries import (
-    ActionRequest,
     ActionResult,
     AttributeUpdate,
     FenceRequest,
     FenceResult,
     PeerLeaseExpired,
 )
+from tests.entries import make_request
 
 from .bus import Bus, change
 from .holdings_helpers import done
@@ -150,19 +150,15 @@ def test_a_guest_whose_host_was_stopped_holds_nothing() -> None:
 
 def test_actions_that_its_lost_host_had_begun_there_are_probed() -> None:
     log = served()
-    stop = ActionRequest(
+    stop = make_request(
         key="9:1:0:u",
         node="far",
         executor="n1",
         resource="web",
-        agent_class="ocf",
         provider="p",
         agent="d",
         operation="stop",
-        interval_ms=0,
         timeout_ms=1,
-        target_rc=0,
-        parameters={},
     )
     apply_entry(log.state, stop, RULES)
     log.state.record("n1").presence = Presence.LOST

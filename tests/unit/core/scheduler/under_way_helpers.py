@@ -7,29 +7,17 @@ from lxml import etree
 from quorate.core.scheduler import schedule
 from quorate.model.cib import Cib
 from quorate.model.cib.status import record_pending
-from quorate.model.entries import ActionRequest
 from quorate.model.graph import Action, Graph
 from tests.build import NOW
+from tests.entries import make_request
 
 
 def begun(root: etree._Element, *operations: tuple[str, str, str], **meta: str) -> etree._Element:
     """Return the CIB with pending operations, given as (resource, task, node). Their keys end with TASK-NODE."""
     document = Cib.parse(etree.tostring(root))
     for number, (name, task, node) in enumerate(operations, 9):
-        request = ActionRequest(
-            key=f"9:{number}:0:{task}-{node}",
-            node=node,
-            executor=node,
-            resource=name,
-            agent_class="ocf",
-            provider="pacemaker",
-            agent="Dummy",
-            operation=task,
-            interval_ms=0,
-            timeout_ms=20_000,
-            target_rc=0,
-            parameters={},
-            meta=meta,
+        request = make_request(
+            key=f"9:{number}:0:{task}-{node}", node=node, resource=name, provider="pacemaker", operation=task, meta=meta
         )
         assert record_pending(document, request)
     return etree.fromstring(document.serialize())

@@ -30,6 +30,7 @@ from quorate.model.files import authkey, remote_key
 from quorate.model.messages import protocol, remote
 from quorate.model.secrets import MARK, Secret
 from quorate.tools.client import Connection
+from tests.entries import make_request
 from tests.messages import has_message
 from tests.ports import free_port
 from tests.waiting import async_until
@@ -81,20 +82,16 @@ class World:
 
 
 def monitor() -> ActionRequest:
-    return ActionRequest(
+    return make_request(
         key="1:1:7:u",
         node="far",
         executor="n1",
         resource="x",
-        agent_class="ocf",
         provider="none",
         agent="none",
         operation="monitor",
-        interval_ms=0,
         timeout_ms=60_000,
         target_rc=7,
-        parameters={},
-        meta={},
     )
 
 
@@ -260,20 +257,15 @@ def test_secrets_are_sent_for_the_action_that_needs_them(tmp_path: Path, is_late
         if not is_late:
             store()
         await world.connect()
-        request = ActionRequest(
-            key="1:1:0:u",
+        request = make_request(
             node="far",
             executor="n1",
             resource="x",
-            agent_class="ocf",
             provider="none",
             agent="none",
             operation="start",
-            interval_ms=0,
             timeout_ms=60_000,
-            target_rc=0,
             parameters={"password": MARK},
-            meta={},
         )
         world.say(remote.Committed(entry=request))
         if is_late:

@@ -13,25 +13,20 @@ from quorate.model.cib import Cib
 from quorate.model.cib.status_marks import LOCALIZED_REASON_ATTRIBUTE, exit_reason
 from quorate.model.sentences import say
 from quorate.model.words import in_words
+from tests.entries import make_result
 
 LATE = say("reasons.with-why", what=say("reasons.agent-late", time="20s"), why="waits for \x1b the disk")
 
 
 def recorded(later: int, said: entries.Sentence | None = LATE):
     state = ReplicatedState(cib=Cib.empty())
-    result = entries.ActionResult(
-        key="1:1:0:u",
-        node="n1",
-        executor="n1",
+    result = make_result(
         resource="db",
-        agent_class="ocf",
         provider="p",
         agent="a",
         operation="start",
-        interval_ms=0,
         rc=1,
         status=2,
-        call_id=1,
         reason=in_words(said) if said else "no disk",
         localized_reason=entries.localized_field(said or ""),
     )

@@ -22,6 +22,7 @@ from quorate.model.return_codes import (
     OP_STATUS_TIMEOUT,
 )
 from tests.conformance.shared import shared
+from tests.entries import make_result
 from tests.waiting import PATIENCE_SECONDS
 
 UUID = "fa2abf77-44e2-40bb-895d-e60b4c6a7e42"
@@ -508,21 +509,7 @@ def show(cib: Cib, tmp_path: Path) -> str:
 
 def test_a_failure_reported_by_hand_counts():
     cib = Cib.empty(feature_set="3.16.1")
-    result = ActionResult(
-        key="0:1:0:by-hand",
-        node="n1",
-        executor="n1",
-        resource="r",
-        agent_class="ocf",
-        provider="heartbeat",
-        agent="Dummy",
-        operation="asyncmon",
-        interval_ms=0,
-        rc=1,
-        status=0,
-        call_id=3,
-        reason="by hand",
-    )
+    result = make_result(key="0:1:0:by-hand", resource="r", operation="asyncmon", rc=1, call_id=3, reason="by hand")
     status.set_node_state(cib, "n1", "1", in_ccm=True, crmd="online", join="member", expected="member", origin="test")
     assert status.increment_fail_count(cib, result)
     assert status.get_attribute(cib, "n1", "fail-count-r#asyncmon_0") == "1"

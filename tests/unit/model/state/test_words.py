@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.model.cib import Cib, status
-from quorate.model.entries import ActionResult
+from tests.entries import make_result
 
 CONFIGURATION = b"""<cib validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0"><configuration><crm_config>
 <cluster_property_set id="o"><nvpair id="o-s" name="stonith-enabled" value="false"/></cluster_property_set></crm_config>
@@ -19,20 +19,14 @@ def fails(text: bytes, interval_ms: int = 0, at: int = 1001) -> str | None:
     """Return the fail count of `ip` after its start or its monitor has failed at wall-clock second `at`."""
     cib = Cib.parse(text)
     operation = "monitor" if interval_ms else "start"
-    failed = ActionResult(
+    failed = make_result(
         key="3:7:0:fa2abf77-44e2-40bb-895d-e60b4c6a7e42",
         node="a",
-        executor="a",
         resource="ip",
-        agent_class="ocf",
-        provider="heartbeat",
-        agent="Dummy",
         operation=operation,
         interval_ms=interval_ms,
         rc=1,
-        status=0,
         call_id=5,
-        reason="",
         started_at=1000,
         changed_at=at,
         execution_ms=21,
