@@ -132,7 +132,8 @@ def _order_guest_action(ws: WorkingSet, action: Action, node: Node, connection: 
         _order_start_then_action(ws, connection, action, 0)
     elif action.task in _STOP_LIKE_TASKS or action.task == "demote":
         if any(
-            each.rsc is connection and each.is_reverted and each.op.task == "start" for each in pending_operations(ws)
+            pending.rsc is connection and pending.is_reverted and pending.op.task == "start"
+            for pending in pending_operations(ws)
         ):
             _order_start_then_action(ws, connection, action, 0)
         elif not container.failed:
