@@ -129,6 +129,8 @@ elif [ "$engine" = emulators ]; then
     need dropbear dropbear-bin - - -
     need virsh libvirt-clients - - -
     need libvirtd libvirt-daemon - - -
+    need fence_xvm fence-virt - - -
+    need fence_virtd fence-virtd - - -
     need /usr/lib/python3/dist-packages/libvirt.py python3-libvirt - - -
 elif [ "$engine" = qemu ]; then
     need qemu-system-x86_64 qemu-system-x86 - - -
@@ -247,8 +249,8 @@ rm -f "$log"
 unpack_packages
 # These services are for the nodes, and must not start when this host boots.
 for service in nginx corosync corosync-qdevice corosync-qnetd pacemaker pcsd sbd prometheus apache2 redis-server mariadb \
-    haproxy keepalived etcd postgresql openipmi rabbitmq-server smbd nmbd samba-ad-dc; do
-    case $service in pcsd) package=pcs ;; ?mbd | samba-*) package=samba ;; *) package=$service ;; esac
+    haproxy keepalived etcd postgresql openipmi fence_virtd rabbitmq-server smbd nmbd samba-ad-dc; do
+    case $service in pcsd) package=pcs ;; fence_virtd) package=fence-virtd ;; ?mbd | samba-*) package=samba ;; *) package=$service ;; esac
     case $missing in
     *$package*) [ -d /run/systemd/system ] && systemctl disable --quiet $service 2>/dev/null ;;
     esac
