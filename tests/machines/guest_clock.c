@@ -25,7 +25,7 @@ static const volatile int64_t *total_ns;
 static bool is_witness(char **argv)
 {
     for (; *argv; argv++)
-        if (strstr(*argv, "/lab/observer.py") || strstr(*argv, "/parity/inside/"))
+        if (strstr(*argv, "/lab/observer.py") || strstr(*argv, "/inside/"))
             return true;
     return false;
 }
