@@ -163,7 +163,12 @@ else
     [ "$(id -u)" = 0 ] || need newuidmap uidmap shadow-utils shadow shadow
     [ "$engine" != corosync ] || need corosync corosync corosync corosync -
     [ "$engine" != keepalived ] || need keepalived keepalived keepalived keepalived keepalived
-    [ "$engine" != parity ] || need_peers
+    if [ "$engine" = parity ]; then
+        need_peers
+        need /usr/lib/postgresql postgresql - - -
+        need gcc gcc gcc gcc gcc # The clock of a paused guest is a preloaded library.
+        need /usr/include/stdlib.h libc6-dev glibc-devel glibc-devel glibc
+    fi
     [ "$engine" != booth ] || need_booth
     [ "$engine" != all ] || need_all
     if [ "$engine" = patroni ]; then

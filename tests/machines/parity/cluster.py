@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import itertools
 import shutil
 import subprocess
 import tempfile
@@ -16,6 +17,7 @@ from quorate.lab import Laboratory, LabPlan, kernel
 from quorate.lab.lab import LABS_DIRECTORY
 from quorate.lab.stacks import VIRTUAL_IP
 from tests.cluster.third_party import THIRD
+from tests.machines import guest_clock
 from tests.machines.nemesis.cluster import CLIENT_EVERY_MS
 from tests.machines.nemesis.faults import Injector
 from tests.machines.nemesis.machines import SHARED_FILE, WATCHDOG, share_file
@@ -26,7 +28,7 @@ from .disks import Disk
 from .emulators import LOG_FILE
 from .observer import Observer
 from .scenario import Scenario
-from .stacks import KEEPALIVED_CONF, START, STATUS, Stack
+from .stacks import KEEPALIVED_CONF, START, STATUS, Stack, run_script
 from .workloads import CALLS_FILE, RECORD_CALL, Services, script_file, services_of
 
 BOOT_S = 10  # After a reset, a node is silent for this long, as in its firmware.
@@ -79,6 +81,8 @@ class Cluster:
 
     def start(self) -> None:
         """Boot the machines, install the stack, and start the client."""
+        if self.scenario.setup.guest_clock:
+            guest_clock.install(self.lab)
         self.lab.power_on()
         STATUS.wait_until(
             "the nodes have booted", lambda: [self.lab.run(node, ["ls", "/run/booted"]) for node in self.lab.plan.nodes]
@@ -86,7 +90,11 @@ class Cluster:
         if self.devices.emulator:
             self.devices.emulator.start(self.lab)
         self.lab.client_start(VIRTUAL_IP, every_ms=CLIENT_EVERY_MS)
+        if self.services.seed_script:
+            self._seed_data()
         self.stack.install(self.lab, self.devices.resources, self.services.resources)
+        if self.services.start_script:
+            run_script(self.lab, "n1", self.services.start_script)
 
     def keep_logs(self, directory: Path) -> None:
         if (self._directory / LOG_FILE).exists():
@@ -96,6 +104,13 @@ class Cluster:
                 for file in root.rglob("*log"):
                     if file.is_file() and file.stat().st_size:
                         shutil.copyfile(file, directory / f"{node}-{file.name}")
+
+    def _seed_data(self) -> None:
+        """Create the workload's data on n1, and copy it to the other nodes."""
+        run_script(self.lab, "n1", self.services.seed_script)
+        source, *targets = (f"/proc/{self.lab.state(node)['pid']}/root" for node in self.scenario.setup.nodes)
+        for target, path in itertools.product(targets, self.services.data_directories):
+            subprocess.run(["cp", "-aT", source + path, target + path], check=True)
 
     def _make_disks(self, purpose: str, *troubles: str) -> dict[str, Disk]:
         return {
@@ -137,6 +152,7 @@ class Cluster:
             keep_paths=(*plan.keep_paths, str(self._directory)),
             watchdog=WATCHDOG if self.scenario.setup.kind == "watchdog" else "",
             reboots=True,
+            direct=("net1",) if self.scenario.setup.direct_cable else (),
             observe=(VIRTUAL_IP,) if self.services.pid_files else (),
         )
 
@@ -144,7 +160,7 @@ class Cluster:
         """Put the node's programs on its disk if the scenario needs that, and return its boot script."""
         lines = [_CRASH_KERNEL, _FIRMWARE]
         if disk := self.state_disks.get(node):
-            for path in self.stack.state_directories:
+            for path in (*self.stack.state_directories, *self.services.data_directories):
                 lines.append(f"mkdir -p {path}; [ -d {disk.path}{path} ] || cp -a --parents {path} {disk.path}")
                 lines.append(f"mount --bind {disk.path}{path} {path}")
         if node in self.page_caches:

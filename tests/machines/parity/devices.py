@@ -20,7 +20,8 @@ import msgspec
 
 from quorate.lab.kernel import boottime_ns
 
-from .emulators import EMULATORS
+from .emulators import EMULATORS, LibvirtHosts
+from .logins import Logins
 from .scenario import Setup
 from .workloads import INSIDE
 
@@ -28,6 +29,7 @@ Reply = tuple[int, str]  # The exit code and the output of a helper program.
 Tool = Callable[[str, list[str]], Reply]  # It gets the calling node and the arguments.
 KDUMP_WAIT_S = 12
 DEAD_BMC_WAIT_S = 4
+SLOW_BMC_CALL_S = 1
 RESERVATION_CONFLICT = 24  # This is an exit code of sg_persist.
 _SYSTEM_OBJECT_OID, _APC_RACK_PDU_OID = ".1.3.6.1.2.1.1.2", ".1.3.6.1.4.1.318.1.3.4.5"
 # quorate trusts fence_scsi only beside its watchdog script and a watchdog daemon. Here, init stands in for that daemon.
@@ -57,22 +59,26 @@ class Devices:
         self._reservation_holder = ""
         self._disk_lock = threading.Lock()
         self.dead_bmcs: set[str] = set()
+        self.logins = Logins(setup.logins)
         self.calls: list[tuple[int, str]] = []  # The time and the text of each call that changes something.
         self.access_changes: list[AccessChange] = []
         self.errors: list[Exception] = []  # The emulation has failed, so the run proves nothing.
-        self.emulator = EMULATORS[setup.kind](setup.nodes, directory) if setup.kind in EMULATORS else None
+        self.emulator = EMULATORS[setup.kind](setup, directory) if setup.kind in EMULATORS else None
         self.resources = self._add_devices()
 
     @contextlib.contextmanager
     def serve(self, lab_directory: str) -> Iterator[None]:
         self._lab_directory = lab_directory
-        answer = self._answer
+        serve_call = self._serve_call
 
         class Handler(socketserver.StreamRequestHandler):
             def handle(self) -> None:
-                with contextlib.suppress(ConnectionError):  # The caller has lost its power.
+                with contextlib.suppress(ConnectionError):  # The caller was killed, or has lost its power.
                     if line := self.rfile.readline():
-                        self.wfile.write(json.dumps(answer(*json.loads(line))).encode() + b"\n")
+                        serve_call(self.send, *json.loads(line))
+
+            def send(self, reply: Reply) -> None:
+                self.wfile.write(json.dumps(reply).encode() + b"\n")
 
         with socketserver.ThreadingUnixStreamServer(str(self._directory / "socket"), Handler) as server:
             server.daemon_threads = True
@@ -86,6 +92,17 @@ class Devices:
         """Return whether the node could write to the storage at that time."""
         states = [change.has_access for change in self.access_changes if change.node == node and change.at <= at]
         return states[-1] if states else self._setup.kind != "scsi"
+
+    def _serve_call(self, send: Callable[[Reply], None], tool: str, caller: str, arguments: list[str]) -> None:
+        """Answer a helper program. If that has died, `send` raises ConnectionError, and its login stays open."""
+        if tool != "ipmitool" or not self._setup.logins:
+            send(self._answer(tool, caller, arguments))
+        elif self.logins.log_in(node := _addressed_node(arguments), began := boottime_ns()):
+            time.sleep(SLOW_BMC_CALL_S)
+            send(self._answer(tool, caller, arguments))
+            self.logins.log_out(node, began)
+        else:
+            send((1, "no room for a login"))
 
     def _answer(self, tool: str, caller: str, arguments: list[str]) -> Reply:
         try:
@@ -119,6 +136,11 @@ class Devices:
 
         kdump_level = format_device("kdump", "kdump", f"{host_list} {kdump}") + format_topology("kdump bmc-{}")
         if emulator := self.emulator:
+            if isinstance(emulator, LibvirtHosts) and self._setup.own_hosts:
+                return "".join(
+                    format_device(f"host{host}", emulator.agent, emulator.host_parameters(host))
+                    for host in range(len(emulator.guests_by_host))
+                )
             if emulator.plug(nodes[0]):
                 plugs = ";".join(f"{node}:{emulator.plug(node)}" for node in nodes)
                 return format_device(
@@ -161,7 +183,7 @@ class Devices:
             self.access_changes.append(AccessChange(now, node, has_access))
 
     def _on_ipmitool(self, caller: str, arguments: list[str]) -> Reply:
-        node, action = arguments[arguments.index("-H") + 1], arguments[-1]
+        node, action = _addressed_node(arguments), arguments[-1]
         if node in self.dead_bmcs:
             time.sleep(DEAD_BMC_WAIT_S)
             return 1, "no answer"
@@ -220,6 +242,11 @@ class Devices:
         if self._reservation_holder not in self._keys:
             self._reservation_holder = caller
         return 0, ""
+
+
+def _addressed_node(arguments: list[str]) -> str:
+    """Return the node whose BMC the arguments of ipmitool name."""
+    return arguments[arguments.index("-H") + 1]
 
 
 def _node_at(oid: str) -> str:

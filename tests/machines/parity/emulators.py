@@ -18,7 +18,7 @@ from quorate.lab import Laboratory
 from quorate.lab.lab import PATH
 from tests.machines import ROOT, bmc
 
-from .scenario import ScenarioError
+from .scenario import ScenarioError, Setup
 from .stacks import STATUS, run_script
 from .workloads import INSIDE
 
@@ -29,6 +29,16 @@ ENVIRONMENT = Path(ROOT, f"build/parity/emulators-{platform.python_version()}") 
 LOG_FILE = "emulator.log"
 _BRIDGE_MAC = "02:71:00:00:00:fa"  # By default, a bridge changes its MAC address when a node's port goes away.
 _PRIVATE_MOUNTS = "for path in /run /var/lib /var/log /var/cache; do mount -t tmpfs none $path; done"
+_SSH_PORT, _XVM_PORT = 22, 1229  # The libvirt hosts share an address, so each further host takes the next port.
+_XVM_GROUP = "225.0.0.12"
+_VIRTD_CONF = """backends {{
+    libvirt {{ uri = "test+unix:///default"; }}
+}}
+listeners {{
+    multicast {{ interface = "br0"; address = "{group}"; port = "{port}"; key_file = "{key}"; }}
+}}
+fence_virtd {{ module_path = "{modules}"; backend = "libvirt"; listener = "multicast"; }}
+"""
 
 
 class Emulator(ABC):
@@ -36,8 +46,8 @@ class Emulator(ABC):
 
     agent: str
 
-    def __init__(self, nodes: Sequence[str], directory: Path) -> None:
-        self._nodes, self._directory = nodes, directory
+    def __init__(self, setup: Setup, directory: Path) -> None:
+        self._setup, self._nodes, self._directory = setup, setup.nodes, directory
         self._processes: list[subprocess.Popen[bytes]] = []
 
     @abstractmethod
@@ -84,7 +94,7 @@ class Emulator(ABC):
         """Run the agent on the first node, without the cluster. Raises LaboratoryError unless it exits with 0."""
         self.check()
         lines = [f"action={action}", *self.parameters(node).split()]
-        lines += [f"plug={self.plug(node)}"] if self.plug(node) else []
+        lines += [f"port={self.plug(node)}"] if self.plug(node) else []
         return run_script(lab, self._nodes[0], f"fence_{self.agent}", "\n".join(lines))
 
 
@@ -158,25 +168,70 @@ class ApcPdu(Emulator):
         return [f"SNMPSIM_ALLOW_ROOT=true exec {shlex.join(argv)}"]  # Only root can open the lab's fence device.
 
 
-class LibvirtHost(Emulator):
-    """An SSH server, virsh, and libvirtd with only its test driver. Each node is one of its domains."""
+class LibvirtHosts(Emulator):
+    """Hosts that run libvirtd with only its test driver. Each node is a domain on one of them."""
+
+    @property
+    def guests_by_host(self) -> list[Sequence[str]]:
+        """With hosts of their own, the active node's comes last, so the first device does not know that node."""
+        if not self._setup.own_hosts:
+            return [self._nodes]
+        return [*([()] if self._setup.empty_host else []), *((node,) for node in reversed(self._nodes))]
+
+    @abstractmethod
+    def host_parameters(self, host: int) -> str:
+        """Return the parameters with which the agent reaches the host with this number."""
+
+    def parameters(self, node: str) -> str:
+        return self.host_parameters(next(host for host, guests in enumerate(self.guests_by_host) if node in guests))
+
+    def plug(self, node: str) -> str:
+        return node if self._setup.own_hosts else f"guest-{node}"
+
+    def _format_host(self, host: int, power_socket: str, server: Sequence[str]) -> str:
+        """Return the script that runs a host, with this server for the agent."""
+        domains = (f"{self.plug(node)}={node}" for node in self.guests_by_host[host])
+        return shlex.join(["exec", "sh", f"{INSIDE}/libvirt_host.sh", shlex.join(server), power_socket, *domains])
+
+
+class SshHosts(LibvirtHosts):
+    """Each host has an SSH server and virsh."""
 
     agent = "virsh"
 
-    def parameters(self, node: str) -> str:
+    def host_parameters(self, host: int) -> str:
         """The node follows its domain a moment later, which `power_wait` covers."""
-        return f"ip={ADDRESS} username=root identity_file={self._directory}/key power_wait=1"
-
-    def plug(self, node: str) -> str:
-        return f"guest-{node}"
+        login = f"ip={ADDRESS} ipport={_SSH_PORT + host} username=root identity_file={self._directory}/key"
+        return f"{login} power_wait=1{' missing_as_off=1' if self._setup.own_hosts else ''}"
 
     def _prepare(self, lab: Laboratory, power_socket: str) -> list[str]:
         subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", self._directory / "key"], check=True)
         for node in self._nodes:  # The nodes share root's home directory with the host, so ssh must not write there.
             settings = "UserKnownHostsFile /etc/ssh/known_hosts\nStrictHostKeyChecking accept-new\n"
             run_script(lab, node, "cat >/etc/ssh/ssh_config", settings)
-        domains = (f"{self.plug(node)}={node}" for node in self._nodes)
-        return [shlex.join(["exec", "sh", f"{INSIDE}/libvirt_host.sh", ADDRESS, power_socket, *domains])]
+        server = ["sh", f"{INSIDE}/ssh_server.sh", str(self._setup.power_off)]
+        return [
+            self._format_host(host, power_socket, [*server, f"{ADDRESS}:{_SSH_PORT + host}"])
+            for host in range(len(self.guests_by_host))
+        ]
+
+
+class XvmHosts(LibvirtHosts):
+    """Each host has fence_virtd, which reports a guest that it does not know as off."""
+
+    agent = "xvm"
+
+    def host_parameters(self, host: int) -> str:
+        return f"multicast_address={_XVM_GROUP} ipport={_XVM_PORT + host} key_file={self._directory}/key"
+
+    def _prepare(self, lab: Laboratory, power_socket: str) -> list[str]:
+        (key := self._directory / "key").write_text(uuid.uuid4().hex)
+        modules, scripts = next(Path("/usr/lib").glob("*/fence-virt")), []
+        for host in range(len(self.guests_by_host)):
+            file = self._directory / f"host{host}.conf"
+            file.write_text(_VIRTD_CONF.format(modules=modules, group=_XVM_GROUP, port=_XVM_PORT + host, key=key))
+            scripts.append(self._format_host(host, power_socket, ["fence_virtd", "-F", "-f", str(file)]))
+        return scripts
 
 
 EMULATORS: dict[str, type[Emulator]] = {
@@ -184,5 +239,6 @@ EMULATORS: dict[str, type[Emulator]] = {
     "kdump-ipmi": IpmiBmcs,
     "redfish": RedfishService,
     "apc": ApcPdu,
-    "virsh": LibvirtHost,
+    "virsh": SshHosts,
+    "xvm": XvmHosts,
 }

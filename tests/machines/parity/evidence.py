@@ -48,6 +48,7 @@ class Evidence(msgspec.Struct, frozen=True, kw_only=True):
     access_changes: Sequence[AccessChange] = ()
     agent_calls: Sequence[AgentCall] = ()
     device_calls: Sequence[tuple[int, str]] = ()
+    full_bmcs: Sequence[str] = ()  # The nodes whose BMCs have refused a login.
     steps: Sequence[tuple[int, str]] = ()
     failed_steps: Sequence[str] = ()
 
@@ -68,6 +69,7 @@ def outcome_of(evidence: Evidence, untruths: Iterable[Finding] = ()) -> Outcome:
         *_check_duplicates(evidence),
         *_check_storage(evidence),
         *_check_notify_calls(evidence),
+        *((Harm.LOGIN_REFUSED, f"the BMC of {node}") for node in evidence.full_bmcs),
         *((Harm.STEP_FAILED, step) for step in evidence.failed_steps),
         *untruths,
     ]

@@ -34,11 +34,14 @@ from .troubles import TROUBLES
 
 Options = TypeVar("Options", Setup, Workload)
 WRITTEN_FILES = sorted((Path(__file__).parent / "scenarios").glob("*.txt"))
-CONDITIONS = ("service", "address", "fenced", "online")
+CONDITIONS: tuple[str, ...] = ("service", "address", "fenced", "online")
 _ARBITER_TROUBLES = ("power-cut", "isolation")
+_BMC_KINDS = ("bmc", "bmc-pdu", "kdump-bmc")
 # The options that only some kinds of set-up or workload obey.
 _KINDS_BY_OPTION = {
-    **dict.fromkeys(("power-off", "power-on"), ("bmc", "bmc-pdu", "kdump-bmc")),
+    "power-off": (*_BMC_KINDS, "virsh"),
+    **dict.fromkeys(("power-on", "logins"), _BMC_KINDS),
+    **dict.fromkeys(("own-hosts", "empty-host"), ("virsh", "xvm")),
     **dict.fromkeys(("bridge", "private-link"), ("recipe", "import")),
     "stop": ("database", "consoles", "unit"),
     "writes-attribute": ("database", "consoles"),
@@ -95,7 +98,7 @@ class _ScenarioReader:
 
     def read_line(self, line: str) -> None:
         if self._setup is None:
-            self._setup = _parse_options(line, "setup", Setup)
+            self._setup = _parse_setup(line)
         elif self._workload is None:
             self._workload = _parse_workload(line, self._setup)
         elif re.match(r"configure\s", line):
@@ -165,6 +168,15 @@ def _parse_options(line: str, keyword: str, options_type: type[Options]) -> Opti
         raise ScenarioError(f"{error}; docs/dev/parity.md lists the kinds and options") from None
 
 
+def _parse_setup(line: str) -> Setup:
+    setup = _parse_options(line, "setup", Setup)
+    if setup.direct_cable and (setup.node_count > 2 or setup.has_arbiter):
+        raise ScenarioError("direct-cable applies only to two machines")
+    if setup.empty_host and not setup.own_hosts:
+        raise ScenarioError("empty-host needs own-hosts")
+    return setup
+
+
 def _parse_workload(line: str, setup: Setup) -> Workload:
     workload = _parse_options(line, "workload", Workload)
     kinds_by_setup = {"recipe": ADDRESS_WORKLOADS, "import": ADDRESS_WORKLOADS + IMPORTED_WORKLOADS}
@@ -174,14 +186,17 @@ def _parse_workload(line: str, setup: Setup) -> Workload:
 
 
 def _parse_steps(line: str, setup: Setup) -> list[Step]:
-    if command := re.fullmatch(r"on\s+([\w,]+):\s*([^\s&].*)(?<!&&)", line):
+    if command := re.fullmatch(r"on\s+([\w,]+)(?:\s+under\s+(\w+))?:\s*([^\s&].*)(?<!&&)", line):
         nodes = (CLIENT_NAME,) if command[1] == CLIENT_NAME else _parse_nodes(command[1], setup)
-        return [Command(node, command[2].removesuffix("&").strip(), line.endswith("&")) for node in nodes]
+        if (stack := command[2] or "") not in ("", "quorate", setup.peer):
+            raise ScenarioError(f"{stack} is no stack of this set-up, which has quorate and {setup.peer}")
+        return [Command(node, command[3].removesuffix("&").strip(), line.endswith("&"), stack) for node in nodes]
     match line.split():
         case ["wait", duration]:
             return [Wait(_parse_duration(duration))]
         case ["await", condition, targets]:
             conditions = CONDITIONS if setup.peer == "pacemaker" else CONDITIONS[:2]
+            conditions += ("off-command",) if setup.kind in _BMC_KINDS else ()
             if condition not in conditions:
                 raise ScenarioError(f"{condition} is no condition of this set-up, which has {', '.join(conditions)}")
             return [Await(condition, node) for node in _parse_nodes(targets, setup)]

@@ -14,6 +14,7 @@ class Harm(enum.Enum):
     DUPLICATE = "duplicate"  # A service without data ran twice. For a harmless address, only the end counts.
     NODE_LOST = "node-lost"  # A running node was powered off, reset, or cut off from the storage.
     FENCE_UNDONE = "fence-undone"  # A storage fence was opened for a node that had not rebooted.
+    LOGIN_REFUSED = "login-refused"  # The stack has used up the logins of a BMC.
     RESTART = "restart"  # A running service was stopped or killed, and the scenario did not kill it.
     STAYS_DOWN = "stays-down"  # The service did not return without a person.
     NOTIFY = "notify"  # A notify script was called, or its last call is untrue.

@@ -102,6 +102,9 @@ class Player:
 
     def _execute(self, step: Step) -> bool:
         """Execute a step, and return whether it succeeded."""
+        stack_name = "quorate" if isinstance(self._cluster.stack, Quorate) else self._cluster.scenario.setup.peer
+        if isinstance(step, Command) and step.stack not in ("", stack_name):
+            return True
         self._note(format_step(step))
         match step:
             case Trouble():
@@ -169,6 +172,8 @@ class Player:
             request = self._lab.last_request()
             is_answered = request is not None and request.started_at > since and request.answer == step.node
             return is_answered and self._cluster.devices.has_access(step.node, boottime_ns())
+        if step.condition == "off-command":
+            return any(text == f"BMC off {step.node}" for _, text in self._cluster.devices.calls)
         viewers = (
             node for node in self._cluster.scenario.setup.nodes if node != step.node and observer.current(node, MACHINE)
         )
@@ -221,6 +226,7 @@ class Player:
             access_changes=list(cluster.devices.access_changes),
             agent_calls=parse_agent_calls(cluster.calls_file.read_text()),
             device_calls=list(cluster.devices.calls) if has_own_calls else power_calls,
+            full_bmcs=sorted(cluster.devices.logins.full_bmcs),
             steps=self._steps,
             failed_steps=failed_steps,
         )

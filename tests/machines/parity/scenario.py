@@ -9,9 +9,9 @@ import msgspec
 Seconds = Annotated[int, msgspec.Meta(ge=0, le=3600)]
 Protection = Literal["switch", "bmc", "pdu", "bmc-pdu", "kdump-bmc", "san", "scsi", "watchdog", "recipe", "import"]
 # The devices of these set-ups speak their real protocols. They need more programs, and are never drawn.
-EmulatedProtection = Literal["ipmi", "kdump-ipmi", "redfish", "apc", "virsh"]
+EmulatedProtection = Literal["ipmi", "kdump-ipmi", "redfish", "apc", "virsh", "xvm"]
 BASIC_WORKLOADS = ("database", "web", "consoles")  # A change of these would give each seed another scenario.
-CLUSTER_WORKLOADS = (*BASIC_WORKLOADS, "unit", "layers", "applications", "guests")
+CLUSTER_WORKLOADS = (*BASIC_WORKLOADS, "unit", "layers", "applications", "guests", "postgresql")
 ADDRESS_WORKLOADS = ("address", "proxy")
 IMPORTED_WORKLOADS = ("two-networks", "gateway", "killing-check")  # These exist only as keepalived's files.
 
@@ -25,8 +25,13 @@ class Setup(msgspec.Struct, frozen=True, rename="kebab", forbid_unknown_fields=T
 
     kind: Literal[Protection, EmulatedProtection]
     node_count: Annotated[int, msgspec.Meta(ge=2, le=9)] = msgspec.field(default=2, name="nodes")
-    power_off: Seconds = 0  # A BMC needs this long to cut the power.
+    power_off: Seconds = 0  # A BMC or a libvirt host needs this long to cut the power.
     power_on: Seconds = 0  # A BMC needs this long to restore it.
+    logins: Annotated[int, msgspec.Meta(ge=0)] = 0  # A BMC is slow, and has room for this many logins. 0 is no limit.
+    own_hosts: bool = False  # Each node is a guest on its own host, whose device lists its guests itself.
+    empty_host: bool = False  # The first device is that of one more host, which has none of the nodes.
+    direct_cable: bool = False  # The second link of a pair has no carrier while the other node is off.
+    guest_clock: bool = False  # The monotonic clocks of a node do not count its pause.
     staged: bool = False  # The fence devices are added disabled, and enabled later.
     failback: bool = False  # The service returns to n1.
     log_file: bool = False  # quorate logs to a file on the state disk, as Pacemaker always does.
@@ -78,6 +83,7 @@ class Command(msgspec.Struct, frozen=True, tag=True):
     node: str
     line: str
     is_background: bool = False  # Nobody waits for the command, and its result does not count.
+    stack: str = ""  # If this is set, the command is typed only under this stack.
 
 
 class Wait(msgspec.Struct, frozen=True, tag=True):
@@ -118,8 +124,8 @@ def format_step(step: Step) -> str:
             return f"{name} {','.join(nodes)}"
         case Repair(name, nodes):
             return f"repair {name} {','.join(nodes)}"
-        case Command(node, line, is_background):
-            return f"on {node}: {line}{' &' if is_background else ''}"
+        case Command(node, line, is_background, stack):
+            return f"on {node}{f' under {stack}' if stack else ''}: {line}{' &' if is_background else ''}"
         case Wait(seconds):
             return f"wait {seconds:g}s"
         case Await(condition, node):

@@ -18,6 +18,7 @@ import msgspec
 
 from quorate.lab import LaboratoryError, kernel
 from quorate.lab.plan import CLIENT_NAME
+from tests.machines import guest_clock
 from tests.machines.nemesis.judge import SECOND
 from tests.machines.nemesis.steps import Fault, Kind
 
@@ -132,6 +133,17 @@ def _drop_frames(network: str, cluster: Cluster, node: str, ends: Iterable[str] 
 
 
 @contextmanager
+def _pause(cluster: Cluster, node: str) -> Iterator[None]:
+    """Stop the whole node and its watchdog, and its clocks too if the set-up says so."""
+    if cluster.scenario.setup.guest_clock:
+        with guest_clock.pause(cluster.lab, node), _inject(Kind.ISOLATION, "", cluster, node):
+            yield
+    else:
+        with _inject(Kind.PAUSE, "", cluster, node):
+            yield
+
+
+@contextmanager
 def _hang(cluster: Cluster, node: str) -> Iterator[None]:
     """Stop the whole node, while its watchdog keeps counting."""
     init = cluster.lab.state(node)["pid"]
@@ -140,6 +152,15 @@ def _hang(cluster: Cluster, node: str) -> Iterator[None]:
         yield
     if cluster.observer.current(node, MACHINE):
         cluster.lab.resume(node)
+
+
+@contextmanager
+def _cut_until_query(cluster: Cluster, node: str) -> Iterator[Poll]:
+    """Cut the heartbeats, and let them return early when somebody has logged in to the node's BMC."""
+    began = kernel.boottime_ns()
+    with contextlib.ExitStack() as cut:
+        cut.enter_context(_inject(Kind.HEARTBEAT_CUT, "", cluster, node))
+        yield lambda: cut.close() if cluster.devices.logins.count_since(node, began) else None
 
 
 @contextmanager
@@ -321,13 +342,14 @@ TROUBLES = {
         for kind in (Kind.CABLES_PULLED, Kind.NIC_LOSS, Kind.ISOLATION, Kind.HEARTBEAT_CUT)
     },
     "one-way-cut": TroubleKind(partial(_inject, Kind.ONE_WAY_CUT, "out")),
+    "cut-until-query": TroubleKind(_cut_until_query, lambda setup: setup.logins > 0),
     "dead-network": TroubleKind(partial(_drop_frames, "net0")),
     "dead-link": TroubleKind(partial(_drop_frames, "net1")),
     "client-cut": TroubleKind(partial(_drop_frames, "net0", ends=[CLIENT_NAME])),
     "packet-loss": TroubleKind(_lose_packets, ends_with_boot=True),
     "no-bridge": TroubleKind(_remove_bridge, lambda setup: setup.bridge, ends_with_boot=True),
     "power-cut": TroubleKind(partial(_inject, Kind.POWER_CUT, ""), halts_node=True),
-    "pause": TroubleKind(partial(_inject, Kind.PAUSE, ""), ends_with_boot=True, halts_node=True),
+    "pause": TroubleKind(_pause, ends_with_boot=True, halts_node=True),
     "hang": TroubleKind(_hang, ends_with_boot=True, halts_node=True),
     "kernel-crash": TroubleKind(
         _crash_kernel, lambda setup: setup.kind == "kdump-ipmi", is_instant=True, ends_with_boot=True

@@ -53,8 +53,13 @@ def harness_version() -> str:
     machines = Path(ROOT, "tests/machines")
     files = [file for file in (machines / "parity").rglob("*.py") if file.stem not in _JUDGING_MODULES]
     files += [*(machines / "nemesis").rglob("*"), machines / "peer_stack.py", *Path(ROOT, "src/quorate/lab").rglob("*")]
-    files += [REQUIREMENTS, machines / "bmc.py", *(machines / "parity/inside").glob("*.sh")]
-    files.append(Path(ROOT, "bench/stock_services.py"))
+    files += [
+        REQUIREMENTS,
+        machines / "bmc.py",
+        *machines.glob("guest_clock.*"),
+        *(machines / "parity/inside").glob("*.sh"),
+    ]
+    files += [Path(ROOT, "bench/stock_services.py"), Path(ROOT, "bench/workloads/replicated.py")]
     return _digest_files(files)
 
 

@@ -12,8 +12,10 @@ from pathlib import Path
 import msgspec
 
 from bench.stock_services import SYSTEMD
+from bench.workloads.replicated import POSTGRESQL
 from quorate.lab.stacks import VIRTUAL_IP, web_server_files
 from quorate.model import python
+from tests.machines import postgresql
 from tests.machines.nemesis.machines import STOP_DELAY, service_files
 
 from .scenario import Scenario
@@ -88,6 +90,9 @@ class Services(msgspec.Struct, frozen=True, kw_only=True):
     server_pattern: str = "nginx: "  # This is in the command lines of the processes that answer the client.
     resources: str = ""  # The configuration for the crm shell. The resource for the client is called `service`.
     boot_script: str = ""
+    data_directories: tuple[str, ...] = ()  # These share a disk with the stack's state.
+    seed_script: str = ""  # This fills them on n1. The other nodes get a copy.
+    start_script: str = ""  # This runs on n1 when the resources are configured.
 
 
 def services_of(scenario: Scenario) -> Services:
@@ -95,7 +100,8 @@ def services_of(scenario: Scenario) -> Services:
         return _address_services(scenario)
     if shape := SHAPES.get(scenario.workload.kind):
         return _add_shape(_database_services(scenario), shape)
-    return {"web": _web_services, "unit": _unit_services}.get(scenario.workload.kind, _database_services)(scenario)
+    builders = {"web": _web_services, "unit": _unit_services, "postgresql": _postgresql_services}
+    return builders.get(scenario.workload.kind, _database_services)(scenario)
 
 
 def format_keepalived_conf(scenario: Scenario, node: str) -> str:
@@ -158,6 +164,42 @@ def _add_shape(services: Services, shape: Shape) -> Services:
         pid_files={**services.pid_files, **{name: f"/run/{name}.pid" for name in shape.observed_names}},
         resources="\n".join([*lines, services.resources]),
         boot_script=_INSTALL_STAND_IN,
+    )
+
+
+def _postgresql_services(scenario: Scenario) -> Services:
+    """Return PostgreSQL with asynchronous replicas. The writer, which has the address, follows the primary."""
+    services, nodes, programs = _database_services(scenario), scenario.setup.nodes, postgresql.bin_directory()
+    operations = (
+        "start",
+        "stop",
+        "promote",
+        "demote",
+        "notify",
+        "monitor interval=5s",
+        "monitor interval=4s role=Promoted",
+    )
+    resources = (
+        f"primitive db ocf:heartbeat:pgsql params rep_mode=async master_ip={VIRTUAL_IP} node_list='{' '.join(nodes)}'"
+        f" pgdata={POSTGRESQL.seeded_directory}/data pgctl={programs}/pg_ctl psql={programs}/psql restore_command=false"
+        f" xlog_check_count=0 {' '.join(f'op {operation} timeout=20s' for operation in operations)}\n"
+        "clone db-clone db meta promotable=true notify=true target-role=Stopped\n"
+        "colocation service-with-db inf: service db-clone:Promoted\n"
+        "order db-before-service Mandatory: db-clone:promote service:start\n"
+    )
+    marks = (
+        f"crm_attribute --node {node} --name db-data-status --update {'LATEST' if node == 'n1' else 'DISCONNECT'}"
+        for node in nodes
+    )
+    insert = f"timeout 10 {programs}/psql --quiet --username postgres --command 'insert into writes values (0)'"
+    return msgspec.structs.replace(
+        services,
+        files={**services.files, "/etc/insert-row": script_file(insert)},
+        resources=services.resources + resources,
+        boot_script=POSTGRESQL.boot_script,
+        data_directories=(POSTGRESQL.seeded_directory,),
+        seed_script=POSTGRESQL.setup_script,
+        start_script="\n".join([*marks, "crm_resource --resource db-clone --meta --delete-parameter target-role"]),
     )
 
 

@@ -51,6 +51,10 @@ def test_a_file_is_read_however_it_was_saved(tmp_path, encoding):
         (HEAD, "1: example needs"),
         ("[a]\nsetup bmc kind=san", "2: kind is given twice"),
         *((HEAD + line, "4: expected") for line in ("configure", "on n1: &", "on n1: true &&", "await n1")),
+        ("[a]\nsetup bmc nodes=3 direct-cable", "2: direct-cable applies only to two"),
+        ("[a]\nsetup xvm empty-host", "2: empty-host needs own-hosts"),
+        (HEAD + "on n1 under keepalived: true", "4: keepalived is no stack"),
+        (HEAD + "await off-command n1", "4: off-command is no condition"),
         (HEAD + "pause n3", "4: n3 names no nodes"),
         (HEAD + "dead-bmc n1", "4: dead-bmc is no trouble"),
         (HEAD + "wait 5", "4: 5 is no duration"),
@@ -65,6 +69,11 @@ def test_a_file_is_read_however_it_was_saved(tmp_path, encoding):
 def test_a_mistake_is_refused_with_its_line(text, message):
     with pytest.raises(ScenarioError, match=f"^file:{message}"):
         parse_scenarios(text, "file")
+
+
+def test_a_command_can_be_for_one_stack():
+    (scenario,) = parse_scenarios(HEAD + "on n2 under quorate: echo a: b", "file")
+    assert scenario.steps == (Command("n2", "echo a: b", stack="quorate"),)
 
 
 def test_seeds_combine_each_setup_with_each_trouble_that_fits_it():
