@@ -50,6 +50,7 @@ nav:
       - setup/install.md
       - setup/protection.md
       - setup/fencing.md
+      - setup/fence-race.md
       - setup/lock-service.md
       - setup/quorum-disk.md
       - setup/witness.md

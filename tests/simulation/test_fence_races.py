@@ -5,15 +5,18 @@ import pytest
 
 from quorate.analysis.shell import run_crm
 from quorate.core.controller import firing
-from quorate.core.fencing import device_times, race_delays, race_times, request_delays, shared_devices, turns
+from quorate.core.fencing import device_times, power_evidence, race_delays, race_times, request_delays, turns
 from quorate.core.fencing.last_owners import SharedLoadTracker
+from quorate.core.messaging.ordered_delivery import OrderedDelivery
+from quorate.core.messaging.rounds import ViewChangeProtocol
 from quorate.model import entries
+from quorate.model.engine import group
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.tools.monitor.overview import format_status
 from tests import REPO_ROOT
 from tests.simulation.fence_races import LONG_TOKEN_MS, Device, Pair, simulate_split
-from tests.simulation.pair_race import NODES
+from tests.simulation.pair_race import NODES, split
 from tests.unit.tools.served_cluster import status
 
 NEVER = float("inf")
@@ -140,6 +143,36 @@ def token_that_only_one_node_has_changed():
     return pair
 
 
+def pause_with_clock(pair, seconds):
+    pair.split()
+    pair.cluster.nodes["n1"].pause(round(seconds * SECOND), with_watchdog=True, with_clock=True)
+    pair.wait(seconds)
+    pair.cluster.network.heal()
+    return pair
+
+
+def resume_during_the_standbys_command():
+    return pause_with_clock(patient_pair(5), 22)
+
+
+def cut_just_after_a_resume():
+    pair = pause_with_clock(patient_pair(), 12)
+    pair.wait(0.5)
+    split(pair.cluster)
+    return pair
+
+
+def brief_meeting_during_the_standbys_command():
+    pair = patient_pair()
+    pair.devices["bmc-n2"].works_from = 15
+    pair.split()
+    pair.wait(21.5)
+    pair.cluster.network.heal()
+    pair.wait(2)
+    split(pair.cluster)
+    return pair
+
+
 def forget_agreed_token(times, *arguments, **keywords):
     return race_delays.begin_turns(msgspec.structs.replace(times, token_ms=0), *arguments, **keywords)
 
@@ -153,6 +186,9 @@ def ignore_device_time(self, needed_ms, earliest, command_window=turns.Turns.com
 
 
 MUTANTS = {
+    resume_during_the_standbys_command: (ViewChangeProtocol, "on_dropped_by", lambda *_: None),
+    cut_just_after_a_resume: (OrderedDelivery, "dated_echo", lambda self, node: self.echoed_at.get(node, 0)),
+    brief_meeting_during_the_standbys_command: (race_times.RaceSchedule, "command_ms", lambda *_: 0),
     staggered_cut_with_tight_delay: (race_times.RaceSchedule, "first_patience_ms", 0),
     crossed_cuts_and_late_devices: (race_times, "LATER_TURN_PATIENCES", 1),
     paused_node_on_corosync: (race_delays, "extra_patience_ms", lambda token_ms: 0),
@@ -233,6 +269,36 @@ def test_the_delay_counts_two_whole_tokens_until_both_nodes_are_upgraded(monkeyp
     pair = patient_pair(engine="views")
     assert status(pair.cluster).fence_race.second_after_ms == 26_000
     assert hang_active_node(pair) == pytest.approx(32.5, abs=0.1)
+
+
+def test_a_node_that_resumes_before_the_standbys_turn_is_readmitted():
+    pair = pause_with_clock(patient_pair(2), 12)
+    pair.wait(20)
+    assert not pair.commands and all(node.synced for node in status(pair.cluster).nodes)
+
+
+def lose_carrier(pair, node):
+    fault = group.Diagnosis(code="send-error", peer=None, link="net1", fields={"cause": "no carrier"})
+    pair.cluster.nodes[node].on_engine_event(fault)
+    pair.after(10, lambda: lose_carrier(pair, node))
+
+
+@pytest.mark.parametrize("engine", ["heartbeat", "corosync"])
+@pytest.mark.parametrize("is_reported_earlier", [False, True])
+def test_a_lost_carrier_leaves_the_standby_the_delay_that_the_status_has_announced(engine, is_reported_earlier):
+    pair = patient_pair(2, engine=engine)
+    pair.after(0.01, lambda: lose_carrier(pair, "n2"))
+    pair.wait(10 * is_reported_earlier)
+    announced_ms = status(pair.cluster).fence_race.second_after_ms
+    assert (announced_ms > 60_000) == is_reported_earlier
+    assert hang_active_node(pair) == pytest.approx((LONG_TOKEN_MS + announced_ms) / 1_000, abs=1)
+
+
+def test_a_direct_cable_costs_a_turn_until_both_nodes_are_upgraded(monkeypatch):
+    monkeypatch.setattr(entries, "PLAIN_TURNS", entries.RULES + 1)
+    pair = patient_pair(2, engine="views")
+    pair.after(0.01, lambda: lose_carrier(pair, "n2"))
+    assert hang_active_node(pair) == pytest.approx(79, abs=1)
 
 
 def test_a_standby_whose_engine_restarts_does_not_begin_early():
@@ -318,15 +384,15 @@ def test_the_standbys_query_leaves_a_shared_device_to_the_active_node(login_s):
     assert pair.commands[0][0] < 5
 
 
-@pytest.mark.parametrize("rule", [(shared_devices, "is_shared"), (firing, "_disturbs_fence_race")])
+@pytest.mark.parametrize("rule", [(power_evidence, "_release_at"), (firing, "_disturbs_fence_race")])
 def test_a_long_query_or_a_start_of_the_device_would_cost_the_active_node_its_turn(rule, monkeypatch):
-    monkeypatch.setattr(*rule, lambda *arguments: False)
+    monkeypatch.setattr(*rule, lambda *arguments: None)
     pair = split_with_one_session(4)
     pair.wait(14)
     assert pair.commands == []
 
 
-def test_a_query_that_was_cut_short_is_repeated():
+def test_a_shared_device_is_asked_once_the_active_node_can_no_longer_begin():
     pair = split_with_one_session(4)
     pair.cluster.nodes["n1"].power_off()
     pair.wait(11)
@@ -364,4 +430,4 @@ def test_the_status_names_the_winner_as_the_manual_shows():
     (line,) = (
         line for line in format_status(status(Pair(for_both("bmc", 2)).cluster)).splitlines() if "Split:" in line
     )
-    assert line in (REPO_ROOT / "docs/setup/fencing.md").read_text().splitlines()
+    assert line in (REPO_ROOT / "docs/setup/fence-race.md").read_text().splitlines()

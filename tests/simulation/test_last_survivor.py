@@ -6,9 +6,11 @@ from unittest import mock
 
 import pytest
 
+from quorate.core.fencing import Fencer, power_evidence
+from quorate.core.fencing.execution import FenceExecution
 from quorate.core.manager.last_survivor import LastSurvivor
 from quorate.core.manager.signs_of_life import SIGNS_OF_LIFE_ATTRIBUTE, SignOfLife, encode_signs
-from quorate.core.replication import entry_log, survivor_mark
+from quorate.core.replication import survivor_mark
 from quorate.core.replication.machine import ReplicationMachine
 from quorate.core.replication.survivor_mark import LONE_STARTS_MAX
 from quorate.model.ids import SECOND
@@ -16,7 +18,7 @@ from quorate.model.ids import SECOND
 from .outages import Outage
 from .regressions import assert_catches
 
-MARK_AT_ANY_RESULT = mock.patch.object(entry_log, "count_lone_starts", lambda *_, **__: LONE_STARTS_MAX)
+IGNORE_POWER_AT_COMMAND = mock.patch.object(FenceExecution, "_requires_off", lambda *_: False)
 
 
 def outlive_n2() -> Outage:
@@ -37,18 +39,48 @@ def let_n2_go_on(outage: Outage) -> None:
     assert outage.owners == ["n2"]
 
 
-def test_the_survivor_goes_on_three_times_and_its_peer_never() -> None:
+def test_the_survivor_goes_on_whenever_its_peer_is_off() -> None:
     outage = outlive_n2()
-    for count in range(1, LONE_STARTS_MAX + 1):
+    for count in range(1, LONE_STARTS_MAX + 2):
+        outage.power_off("n2")
         outage.reboot("n1")
         assert (outage.owners, outage.fenced) == (["n1"], ["n2"] * count)
-    outage.reboot("n1")
-    assert (outage.owners, outage.fenced) == ([], ["n2"] * LONE_STARTS_MAX)
+
+
+@pytest.mark.parametrize("restarts_manager", [False, True])
+def test_a_peer_that_is_switched_on_while_the_fencing_fails_is_left_alone(restarts_manager: bool) -> None:
+    def scenario() -> None:
+        outage = outlive_n2()
+        outage.cluster.fence_device.fail_probability = 1.0
+        outage.power_off("n2")
+        outage.reboot("n1")
+        outage.nodes["n2"].boot()
+        if restarts_manager:
+            outage.nodes["n1"].kill_manager()
+        outage.wait(5)
+        outage.cluster.fence_device.fail_probability = 0
+        outage.wait(200)
+        assert (outage.owners, outage.fenced) == ([], []), "a live peer is fenced"
+        outage.power_off("n2")
+        outage.wait(100)
+        assert outage.owners == ["n1"]
+
+    assert_catches(IGNORE_POWER_AT_COMMAND, scenario, "live peer")
+
+
+def test_a_survivor_whose_manager_restarts_keeps_managing_beside_a_running_peer() -> None:
+    outage = outlive_n2()
+    outage.nodes["n1"].kill_manager()
+    outage.wait(10)
+    outage.cluster.crash_service("n1", "web")
+    outage.wait(30)
+    assert (outage.owners, outage.fenced) == (["n1"], [])
 
 
 def test_nothing_starts_until_the_fencing_succeeds_and_the_status_says_so() -> None:
     outage = outlive_n2()
     outage.cluster.fence_device.fail_probability = 1.0
+    outage.power_off("n2")
     outage.reboot("n1")
     assert outage.owners == [] and outage.crm("resource stop web")[0]
     manager = outage.nodes["n1"].manager
@@ -90,19 +122,21 @@ def test_the_mark_is_erased_before_the_peer_can_go_on() -> None:
     assert_catches(mutant, scenario, "has gone on")
 
 
-def test_a_peer_that_was_told_to_go_on_is_fenced_first_and_does_not_fence_back() -> None:
+def test_a_peer_that_was_told_to_go_on_keeps_serving_and_gets_no_mark() -> None:
     def scenario() -> None:
         outage = outlive_n2()
         let_n2_go_on(outage)
         outage.reboot("n1")
         outage.wait(120)
-        assert outage.fenced == ["n2"], "fenced back"
-        assert (outage.owners, outage.has_run_twice) == (["n1"], False)
+        assert not outage.status().quorate, "quorum beside a running peer"
+        assert (outage.owners, outage.fenced, outage.has_run_twice) == (["n2"], [], False)
+        assert not outage.nodes["n2"].machine.disk.lone_starts
 
-    assert_catches(MARK_AT_ANY_RESULT, scenario, "fenced back")
+    assert_catches(mock.patch.object(Fencer, "is_reported_off", lambda *_: True), scenario, "running peer")
 
 
-def test_a_peer_that_shows_a_sign_of_life_is_left_alone() -> None:
+def test_a_peer_that_shows_a_sign_of_life_is_left_alone_despite_a_wrong_off() -> None:
+    @mock.patch.object(power_evidence, "STATUS_OFF", 0)
     def scenario() -> None:
         outage = outlive_n2()
         let_n2_go_on(outage)
@@ -116,18 +150,12 @@ def test_a_peer_that_shows_a_sign_of_life_is_left_alone() -> None:
     assert_catches(mock.patch.object(LastSurvivor, "_is_silent", lambda *_: True), scenario, "live peer")
 
 
-@pytest.mark.soak
-def test_two_marks_give_neither_two_owners_nor_endless_fencing() -> None:
-    def scenario() -> None:
-        outage = outlive_n2()
-        outage.power_off("n2")
-        outage.nodes["n2"].machine.disk.lone_starts = LONE_STARTS_MAX
-        outage.reboot("n2")
-        outage.wait(600)
-        assert 0 < len(outage.fenced) <= 2 * LONE_STARTS_MAX, "fence loop"
-        assert (len(outage.owners), outage.has_run_twice) == (1, False)
-
-    assert_catches(MARK_AT_ANY_RESULT, scenario, "fence loop")
+def test_a_second_mark_from_a_restored_disk_fences_nobody() -> None:
+    outage = outlive_n2()
+    outage.power_off("n2")
+    outage.nodes["n2"].machine.disk.lone_starts = LONE_STARTS_MAX
+    outage.reboot("n2")
+    assert (outage.owners, outage.fenced, outage.has_run_twice) == (["n1"], [], False)
 
 
 @pytest.mark.parametrize(
@@ -138,7 +166,8 @@ def test_a_survivor_that_would_not_fence_keeps_waiting(option: str) -> None:
     def scenario() -> None:
         outage = outlive_n2()
         assert outage.crm(f"configure property {option}")[0] == 0
-        outage.reboot("n1")
+        with mock.patch.object(Fencer, "is_reported_off", lambda *_: True):
+            outage.reboot("n1")
         assert not outage.status().quorate, "quorum without fencing"
 
     assert_catches(mock.patch.object(LastSurvivor, "_would_fence", lambda *_: True), scenario, "without fencing")

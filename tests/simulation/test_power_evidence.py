@@ -8,9 +8,10 @@ import pytest
 
 from quorate.campaigns.daily.configuration import format_primitive
 from quorate.core import effects as fx
+from quorate.core import events as ev
 from quorate.core.controller.absence import AbsentNodeWaits
-from quorate.core.fencing import power_evidence
-from quorate.core.fencing.power_evidence import EvidenceContext, PowerEvidence
+from quorate.core.fencing import plan, power_evidence
+from quorate.core.fencing.power_evidence import PowerEvidence
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.simulation.cluster import FenceDevice, SimulatedCluster
@@ -22,8 +23,17 @@ from .regressions import assert_catches
 
 HOSTS = "n1 n2 n3"
 POWER = device("power", pcmk_host_list=HOSTS)
-SPARE = device("spare", pcmk_host_list=HOSTS)
+SPARE = device("spare", "fence_apc", pcmk_host_list=HOSTS)
 ON, ERROR, OFF, HANGS = 0, 1, 2, None
+BMCS = device("power", pcmk_host_list="n1") + device("other", pcmk_host_list="n2")
+
+
+def topology(*levels):
+    elements = (
+        f'<fencing-level id="level{index}" target-pattern=".*" index="{index}" devices="{devices}"/>'
+        for index, devices in enumerate(levels, 1)
+    )
+    return f"<fencing-topology>{''.join(elements)}</fencing-topology>"
 
 
 class Cluster:
@@ -116,17 +126,14 @@ def test_a_stuttering_node_does_not_flood_its_device():
 
 @pytest.mark.parametrize("nodes", [2, 3])
 def test_a_wrong_off_leads_to_one_fencing_and_no_second_owner(nodes):
-    cluster = Cluster(nodes)
+    cluster = Cluster(nodes, BMCS)
     cluster.answers["power"] = OFF
     cluster.isolate(3)
     assert len(cluster.commands) == len(cluster.simulated.owners("web")) == 1
 
 
 def test_all_supplies_must_be_off():
-    level = (
-        '<fencing-topology><fencing-level id="both" target="n1" index="1" devices="power,spare"/></fencing-topology>'
-    )
-    cluster = Cluster(devices=POWER + SPARE, sections=level)
+    cluster = Cluster(devices=POWER + SPARE, sections=topology("power,spare"))
     cluster.answers = {"power": OFF, "spare": ON}
     cluster.isolate(3)
     assert not cluster.commands
@@ -135,8 +142,9 @@ def test_all_supplies_must_be_off():
     assert cluster.commands
 
 
-def test_the_next_level_is_asked_after_an_error():
-    cluster = Cluster(devices=POWER + SPARE)
+def test_the_next_level_is_asked_after_an_error_and_then_goes_first():
+    cluster = Cluster(devices=POWER + SPARE, sections=topology("power", "spare"))
+    cluster.simulated.devices["power"].hang_probability = 1
     cluster.answers["power"] = ERROR
     cluster.nodes["n1"].power_off()
     cluster.assert_failover_within(2.5)
@@ -150,9 +158,20 @@ def test_the_next_level_is_asked_after_an_error():
         {"devices": device("power", pcmk_host_list=HOSTS, pcmk_status_action="monitor")},
         {"devices": device("power", "fence_quorate_witness", pcmk_host_list=HOSTS)},
         {"devices": device("power", plug="7")},
+        {"devices": device("power", pcmk_host_list=HOSTS, missing_as_off="1")},
+        {"devices": POWER + SPARE},
         {"options": {"stonith-enabled": "false"}},
     ],
-    ids=["fabric", "kdump-and-disk", "other-action", "witness", "foreign-plug", "no-fencing"],
+    ids=[
+        "fabric",
+        "kdump-and-disk",
+        "other-action",
+        "witness",
+        "foreign-plug",
+        "missing-as-off",
+        "alternative",
+        "no-fencing",
+    ],
 )
 def test_a_device_whose_answer_would_prove_nothing_is_not_asked(configuration):
     cluster = Cluster(**configuration)
@@ -176,8 +195,7 @@ def test_a_hanging_query_ends_before_the_rival_of_a_pair_fences():
         cluster.isolate(3)
         assert len(cluster.queries) == 2 and cluster.commands == ["n2"]
 
-    own_timeout = property(lambda inquiry: inquiry.silence.heard_at + 6 * SECOND)
-    assert_catches(mock.patch.object(power_evidence.Inquiry, "ends_at", own_timeout), scenario, "occupies")
+    assert_catches(mock.patch.object(power_evidence, "_release_at", lambda *_: None), scenario, "occupies")
 
 
 def test_a_hanging_query_makes_way_for_a_fencing():
@@ -191,7 +209,7 @@ def test_a_hanging_query_makes_way_for_a_fencing():
         cluster.wait(1)
         assert not cluster.hanging_keys, "a query occupies the device"
 
-    assert_catches(mock.patch.object(EvidenceContext, "is_fencing", False), scenario, "occupies")
+    assert_catches(mock.patch.object(power_evidence, "_is_needed", lambda *_: False), scenario, "occupies")
 
 
 def test_a_fenced_member_is_not_waited_for():
@@ -210,3 +228,50 @@ def test_a_power_cut_soon_after_all_nodes_have_met_does_not_wait_for_late_nodes(
         cluster.assert_failover_within(1)
 
     assert_catches(mock.patch.object(AbsentNodeWaits, "_on_all_returned", lambda *_: None), scenario, "no failover")
+
+
+def test_a_query_outlasts_the_silence_and_its_answer_is_ignored():
+    cluster = Cluster(2, BMCS)
+    cluster.answers["power"] = HANGS
+    cluster.isolate(1)
+    cluster.simulated.network.partition([1], [2])
+    cluster.wait(1)
+    ((node, key),) = cluster.hanging_keys
+    cluster.nodes[node].deliver(ev.AgentExited(key=key, rc=OFF))
+    cluster.isolate(2)
+    assert not cluster.commands and cluster.simulated.owners("web") == ["n1"]
+
+
+def test_a_host_that_may_lack_the_guest_fences_nobody_in_a_hiccup():
+    def scenario():
+        cluster = Cluster(2, POWER + device("host", pcmk_host_list=HOSTS), sections=topology("power", "host"))
+        cluster.answers["power"] = OFF
+        cluster.isolate(2)
+        assert not cluster.commands, "fenced"
+
+    assert_catches(mock.patch.object(plan, "is_trusted", lambda *_: True), scenario, "fenced")
+
+
+@pytest.mark.parametrize("nodes", [2, 3])
+def test_a_wrong_off_does_not_shorten_the_way_to_another_device(nodes):
+    def scenario():
+        cluster = Cluster(nodes, POWER + SPARE, sections=topology("power", "spare"))
+        cluster.answers["power"] = OFF
+        cluster.simulated.devices["power"].fail_probability = 1
+        cluster.isolate(3)
+        cluster.wait(8)
+        assert cluster.commands
+        assert all(node.machine.is_on and node.machine.boot_count == 1 for node in cluster.nodes.values()), "fenced"
+
+    assert_catches(mock.patch.object(power_evidence, "CAUSE_REPORTED_OFF", "never"), scenario, "fenced")
+
+
+def test_a_power_cut_during_the_fencing_delay_ends_it():
+    def scenario():
+        cluster = Cluster(2, BMCS)
+        cluster.nodes["n1"].pause(60 * SECOND, with_watchdog=True)
+        cluster.wait(10)
+        cluster.nodes["n1"].power_off()
+        cluster.assert_failover_within(3)
+
+    assert_catches(mock.patch.object(power_evidence, "POLL_NS", 60 * SECOND), scenario, "no failover")

@@ -107,6 +107,7 @@ INCIDENTS = 18  # The members exchange their incident records.
 HEALING = 19  # Harmless services recover by themselves, and may be changed provisionally while a node is lost.
 CONFIRMED_RIVALS = 20  # A minority that is told that a member is off probes the remote nodes again.
 STACK_NAME = 21  # The DC keeps `cluster-infrastructure` at `corosync`.
+PLAIN_TURNS = 21  # The second node of a fence race skips no turn for a new link fault, and any meeting ends a race.
 NODE_CORES = 21  # The status section records the CPU cores of each node.
 LATE_REMOTE_RESULTS = 21  # An action that fails because its remote node has been fenced is not recorded.
 # The newest rule version that this release supports. Each shared setting has a rule version too.

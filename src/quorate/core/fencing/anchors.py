@@ -12,7 +12,7 @@ from itertools import islice
 
 from quorate.model.cib import Cib
 from quorate.model.engine import group
-from quorate.model.ids import MILLISECOND
+from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings.agreed import AgreedSettingsError, agreed_settings
 
 # The other node counts from at most this long after its own last echo. The favored node's last echo is not later: its
@@ -31,6 +31,14 @@ def contacts_at_loss(known_contacts: LastContacts, event: group.ViewChanged) -> 
     return {
         peer: known_contacts.get(peer, (heard_at, echoed_at)) for peer, heard_at, echoed_at in event.last_contacts or ()
     }
+
+
+def contact_after_meeting(contact: tuple[int, int], met_at: int, token_ms: int) -> tuple[int, int]:
+    """Let a common view count as an echo if it was too short for one. The last echo then belongs to an earlier race."""
+    heard_at, echoed_at = contact
+    met_at = min(met_at, heard_at)
+    is_echo_outdated = echoed_at < met_at - token_ms * MILLISECOND and heard_at < met_at + SECOND
+    return heard_at, met_at if is_echo_outdated else echoed_at
 
 
 def can_use_anchors(cib: Cib) -> bool:

@@ -48,7 +48,6 @@ from quorate.model.settings.patience import pace_ms
 from quorate.model.state.fencings import NEW_BOOT_DEVICE
 from quorate.model.words import in_words
 
-from . import shared_devices
 from .device_times import is_passive
 from .host_lists import HostLists
 from .jobs import CONTROLLER_CLIENT, FenceJob
@@ -74,13 +73,11 @@ from .unfencing import is_followed_by_off, refencing_steps, unfencing_obstacle
 from .wall import WallTime
 from .watchdog_fencing import RESET_ORDER, SelfFenceWaits, no_reset_reason, self_fence_waits
 
-STATUS_OFF = 2  # The exit code of a fence agent's `status` action if the target is off.
 JOB_TIMER = "fencing-job:"
 _STEP_MESSAGES = {"off": "reasons.step-off", "on": "reasons.step-on", "reboot": "reasons.step-reboot"}
 # A node that was really powered off drops out of the view within this many token timeouts plus this time.
 LEAVE_VIEW_TOKENS, LEAVE_VIEW_NS = 5, 5 * SECOND
-# While a retry waits for its turn, the device is asked at this interval whether the target is off.
-STATUS_POLL_NS = 10 * SECOND
+OFF_VALID_NS = 30 * SECOND  # An answer that a node is off counts for this long, unless a later one differs.
 
 
 class FenceExecution:
@@ -91,10 +88,9 @@ class FenceExecution:
     """
 
     def __init__(
-        self, node: str, agent_capabilities: Mapping[str, AgentCapabilities], wall: WallTime, token_ms: int
+        self, node: str, agent_capabilities: Mapping[str, AgentCapabilities], wall: WallTime, outputs: fx.Effects
     ) -> None:
         self.node = node
-        self.set_token_timeout(token_ms)
         self.jobs: dict[str, FenceJob] = {}
         self.unapplied_results: dict[str, entries.FenceResult] = {}
         # For the successes among `unapplied_results`: how long the devices took, also if the target was off already.
@@ -102,11 +98,15 @@ class FenceExecution:
         # By target: the turns in the fence races in which this node has requested fencing.
         self.turns_by_target: dict[str, AnyTurns] = {}
         self.observed_times: dict[str, StoredFenceTime] = {}  # Those that may not be in the configuration yet.
+        # By target: its boot id, the devices that have reported it as off, and when (`power_evidence`).
+        self.off_reports: dict[str, tuple[str, tuple[FenceDevice, ...], int]] = {}
+        self.token_ends_at: dict[str, int] = {}  # For the nodes that were given up before their token ran out.
+        self.unmet_peer = ""  # The peer of a last survivor that has booted. It is fenced only if it is off.
         self._agent_capabilities = agent_capabilities  # What each fence agent supports, by agent name.
         self._wall = wall
         self._known_hosts = HostLists()
         self._situation: ev.ClusterSituation | None = None  # None until the first one arrives.
-        self._effects: list[fx.Effect] = []
+        self._outputs = outputs
 
     def set_token_timeout(self, token_ms: int) -> None:
         self._leave_view_ns = LEAVE_VIEW_NS + LEAVE_VIEW_TOKENS * token_ms * MILLISECOND
@@ -125,14 +125,14 @@ class FenceExecution:
 
     def start_job(
         self, request: entries.FenceRequest, now: int, state: ReplicatedState, metadata_deadlines: Mapping[str, int]
-    ) -> list[fx.Effect]:
+    ) -> None:
         """Start executing a committed request that names this node as its executor.
 
         `metadata_deadlines` has the agents whose metadata is being loaded, each with the end of the wait for it.
         """
         fence = state.fences.get(request.id)
         if request.id in self.jobs or fence is None or not fence.is_open:
-            return []
+            return
         delay_ms = max(0, request.delay_ms)
         job = FenceJob(
             request=request,
@@ -141,114 +141,97 @@ class FenceExecution:
             was_absent=not is_present(state.presence(request.target)),
         )
         self.jobs[request.id] = job
+        job.not_before = job.delay_ends_at
+        if self._requires_off(job):
+            self.off_reports.pop(request.target, None)  # The peer may have been switched on since.
+            job.not_before = max(job.not_before, now + CHECK_TIMEOUT_MS * MILLISECOND)
+        elif job.is_for_lost_node:
+            job.not_before = max(job.not_before, self.token_ends_at.get(request.target, 0))
+        job.deadline += job.not_before - job.delay_ends_at
         if request.target == self.node and request.action != "on":
             if self._situation is not None and may_self_fence(self._situation, self.node) and not request.devices:
                 self._report("critical", "self-fencing", job, cause=request.cause)
                 stop_mode = "off" if request.action == "off" else "reboot"
-                self._effects.append(
+                self._outputs.append(
                     fx.StopNode(mode=stop_mode, cause=f"no quorum, no-quorum-policy=suicide: {request.cause}")
                 )
-                return self._drain_effects()
+                return
             self._fail_job(job, now, reason=say("reasons.own-fencing"))
-            return self._drain_effects()
+            return
         if yields_to_earlier_request(request, state):
             self._fail_job(job, now, reason=say("dlm.crossed"), is_obsolete=True)
-            return self._drain_effects()
+            return
         self._report("notice", "fencing-begun", job, devices=" ".join(request.devices), cause=request.cause)
         agent_names = {device.agent for device in read_devices(state.cib) if _may_use(request, device)}
         job.awaited_agents = agent_names & set(metadata_deadlines)
         if job.awaited_agents:
             self._wait(job, max(metadata_deadlines[agent] for agent in job.awaited_agents))
         else:
-            self._wait_for_delay(job, now, state)
-        return self._drain_effects()
-
-    def _wait_for_delay(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
-        """Wait for the fencing delay, or start the first level if it is over. The agents' metadata has been loaded, or
-        the wait for it has timed out.
-        """
-        job.awaited_agents.clear()
-        if now < job.delay_ends_at:
-            self._wait(
-                job, min(job.delay_ends_at, now + STATUS_POLL_NS) if job.request.attempt > 1 else job.delay_ends_at
-            )
-            if not job.status_probes:
-                self._probe_power_status(job, now, state)
-        else:
             self._start_next_level(job, now, state)
 
-    def _probe_power_status(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
-        """Ask the next level that can stop the target whether it is already off, while this node waits in a fence race.
+    def _requires_off(self, job: FenceJob) -> bool:
+        return job.is_for_lost_node and job.request.target == self.unmet_peer
 
-        A target without power cannot fence this node, so the delay is then unnecessary.
-        """
-        # `has_exclusive_fencing` means that no other partition can have permission to fence.
-        is_race = self._situation is not None and not self._situation.has_exclusive_fencing
-        if not is_race or not job.was_absent or job.request.client != CONTROLLER_CLIENT:
-            return
-        has_configured_delay = options_at(state.cib, self._wall.local_time).priority_fencing_delay_ms is not None
-        if has_configured_delay and not isinstance(self._turns_of(job), Turns):
-            return  # The former turns keep such a delay in full.
-        devices = first_active_devices(job.levels[job.level_index :] or self._levels(job.request, state))
-        capabilities = {device.id: self._agent_capabilities.get(device.agent, UNKNOWN_AGENT) for device in devices}
-        if any(not capabilities[device.id].supports("status") for device in devices):
-            return
-        turns, limit_ms = self._turns_of(job), (job.delay_ends_at - now) // MILLISECOND
-        if isinstance(turns, Turns) and shared_devices.is_shared(devices, state.cib, self.node, job.request.target):
-            limit_ms = min(limit_ms, shared_devices.query_limit_ms(turns, self.node, now))
-            job.probes_again_at = shared_devices.rival_closes_at(turns, self.node, now) + SECOND
-        for number, device in enumerate(devices):
-            key = f"fence:{job.request.id}:look{number}-{(job.delay_ends_at - now) // SECOND}"
-            job.status_probes.add(key)
-            timeout_ms = min(device.action_timeout_ms("status", CHECK_TIMEOUT_MS), limit_ms)
-            self._effects.append(self._agent_effect(key, device, "status", max(1, timeout_ms), job, state))
+    def off_devices(self, target: str, boot_id: str, now: int) -> tuple[FenceDevice, ...] | None:
+        """Return the trusted devices that have just reported this boot of the target as off, if there are any."""
+        reported_boot_id, devices, at = self.off_reports.get(target, (None, None, 0))
+        return devices if reported_boot_id == boot_id and now < at + OFF_VALID_NS else None
 
-    def _on_status_probe_exited(self, job: FenceJob, event: ev.AgentExited, now: int, state: ReplicatedState) -> None:
-        job.status_probes.discard(event.key)
-        if event.rc != STATUS_OFF or event.timed_out:
-            job.status_probes.clear()  # The results of the other probes no longer matter.
-            if event.timed_out and job.level_index < 0 < job.probes_again_at < job.timer_fires_at:
-                self._wait(job, max(now, job.probes_again_at))
-        elif not job.status_probes and not job.agent_key and not job.is_result_submitted and now < job.delay_ends_at:
-            self._report("notice", "fencing-at-once", job)
-            job.was_off = True
-            job.delay_ends_at, job.timer_fires_at = now, 0
-            self._continue_job(job, now, state)
+    def on_reported_off(
+        self, target: str, boot_id: str, devices: tuple[FenceDevice, ...], now: int, state: ReplicatedState
+    ) -> None:
+        """Let a waiting job run the level of these devices. A node without power cannot fence this one."""
+        self.off_reports[target] = (boot_id, devices, now)
+        for job in list(self.jobs.values()):
+            if job.is_waiting(now) and self._off_level(job, now):
+                job.level_index -= bool(job.steps)  # The level that waited for a turn has not failed.
+                job.steps, job.timer_fires_at = [], 0
+                self._start_next_level(job, now, state)
 
-    def on_metadata_loaded(self, agent: str, now: int, state: ReplicatedState) -> list[fx.Effect]:
+    def _off_level(self, job: FenceJob, now: int) -> FenceLevel | None:
+        devices = self.off_devices(job.request.target, job.request.boot_id, now) if job.is_for_lost_node else None
+        return next((level for level in job.remaining_levels if level.trusted_devices == devices), None)
+
+    def end_race(self, target: str) -> None:
+        """Let no job use the turns against a node that is in the view again, even if the cut returns at once."""
+        for job in self.jobs.values():
+            job.has_met_target |= job.request.target == target and target in self.turns_by_target
+
+    def on_metadata_loaded(self, agent: str, now: int, state: ReplicatedState) -> None:
         for job in list(self.jobs.values()):
             if agent in job.awaited_agents:
                 job.awaited_agents.discard(agent)
                 if not job.awaited_agents:
-                    self._wait_for_delay(job, now, state)
-        return self._drain_effects()
+                    self._start_next_level(job, now, state)
 
-    def on_situation(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> list[fx.Effect]:
+    def on_situation(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> None:
         """Handle a change of the membership or of the permissions.
 
         Once the members have synchronized, this resubmits the results and requests that the log lacks, resumes paused
         jobs, and ends those that must not continue.
         """
         self._situation = situation
+        if situation.synced and state.presence(self.unmet_peer) is not Presence.UNSEEN:
+            self.unmet_peer = ""
         for job in self.jobs.values():
             if (watch := job.power_off_watch).runs:
                 watch.left_at = 0 if self._is_in_view(job.request.target, state) else watch.left_at or now
         if not situation.synced:
             for job in self.jobs.values():
                 job.virtual_wait_until = 0  # The target may have rejoined in the meantime, so the wait starts over.
-            return []
+            return
         for key, result in sorted(self.unapplied_results.items()):
             fence = state.fences.get(key)
             if fence is None or not fence.is_open:
                 del self.unapplied_results[key]
                 self.device_ms_by_request.pop(key, None)
             else:
-                self._effects.append(fx.SubmitEntry(entry=result))
+                self._outputs.log(result)
         for job in list(self.jobs.values()):
             if job.is_irrevocable and job.is_missing_from_state(state):
                 context = {"cause": job.request.cause, "attempt": str(job.request.attempt)}
                 self._report("notice", "fencing-requested", job, executor=self.node, **context)
-                self._effects.append(fx.SubmitEntry(entry=job.request))
+                self._outputs.log(job.request)
                 continue
             if job.is_paused:
                 job.is_paused = False
@@ -266,23 +249,20 @@ class FenceExecution:
             ):
                 self._continue_job(job, now, state)
         self._start_queued(now, state)
-        return self._drain_effects()
 
     def _is_in_view(self, node: str, state: ReplicatedState) -> bool:
         view = self._situation.view if self._situation is not None else None
         return view is not None and node_id(state, node) in view.nodes
 
-    def on_configuration_changed(self, now: int) -> list[fx.Effect]:
+    def on_configuration_changed(self, now: int) -> None:
         """End the jobs that wait for a turn after a failure, so that the turn is used with the repaired devices."""
         for job in list(self.jobs.values()):
-            is_waiting = not (job.agent_key or job.has_acted or job.is_result_submitted) and now < job.delay_ends_at
-            if not is_waiting or not isinstance(self._turns_of(job), Turns):
+            if not job.is_waiting(now) or job.has_acted or not isinstance(self._turns_of(job), Turns):
                 continue
             if job.level_failure_reasons:
                 self._fail_job(job, now, reason=join_reasons(job.level_failure_reasons))
             elif job.request.attempt > 1:
                 self._fail_job(job, now, reason=say("reasons.replanned"), is_obsolete=True)
-        return self._drain_effects()
 
     def _ends_earlier(self, job: FenceJob, state: ReplicatedState) -> bool:
         """Return whether the wait of a virtual device has become shorter, as when all members have stated a silence."""
@@ -292,55 +272,46 @@ class FenceExecution:
         ends_at = self._self_fence_waits(job.request.target, state).ends_at(device)
         return bool(device.self_fence_wait_ms) and 0 < ends_at < job.virtual_wait_until
 
-    def on_timer(self, name: str, now: int, state: ReplicatedState) -> list[fx.Effect]:
+    def on_timer(self, name: str, now: int, state: ReplicatedState) -> None:
         job = self.jobs.get(name.removeprefix(JOB_TIMER))
         if job is None or job.agent_key or not job.timer_fires_at or now < job.timer_fires_at:
-            return []
+            return
         job.timer_fires_at = 0
-        if job.awaited_agents or job.level_index < 0 and now < job.delay_ends_at:
-            self._wait_for_delay(job, now, state)
-        else:
-            self._continue_job(job, now, state)
-        return self._drain_effects()
+        job.awaited_agents.clear()
+        self._continue_job(job, now, state)
 
-    def on_result_applied(self, result: entries.FenceResult, now: int) -> list[fx.Effect]:
+    def on_result_applied(self, result: entries.FenceResult, now: int) -> None:
         """End the job for a request whose result is now in the log, whichever node submitted it."""
         self.unapplied_results.pop(result.id, None)
         job = self.jobs.get(result.id)
         if job is not None and not job.is_result_submitted:
             job.is_result_submitted = True  # There is nothing left to report. A running agent is allowed to finish.
-            if not job.agent_key:
+            if not job.agent_key and not job.successful_device:
                 self._drop_job(job)
-        return self._drain_effects()
 
-    def on_result_lost(self, result: entries.FenceResult, state: ReplicatedState) -> list[fx.Effect]:
+    def on_result_lost(self, result: entries.FenceResult, state: ReplicatedState) -> None:
         """Resubmit a result of this node that the log has lost, at the latest in the next view."""
         pending_result = self.unapplied_results.get(result.id)
         fence = state.fences.get(result.id)
         if pending_result is None or fence is None or not fence.is_open:
             self.unapplied_results.pop(result.id, None)
             self.device_ms_by_request.pop(result.id, None)
-            return []
-        if self._situation is not None and self._situation.synced:
-            return [fx.SubmitEntry(entry=pending_result)]
-        return []
+        elif self._situation is not None and self._situation.synced:
+            self._outputs.log(pending_result)
 
-    def on_agent_exited(self, event: ev.AgentExited, now: int, state: ReplicatedState) -> list[fx.Effect]:
+    def on_agent_exited(self, event: ev.AgentExited, now: int, state: ReplicatedState) -> None:
         job = self.jobs.get(event.key.split(":")[1]) if event.key.count(":") == 2 else None
-        if job is not None and event.key in job.status_probes:
-            self._on_status_probe_exited(job, event, now, state)
-            return self._drain_effects()
         if job is None or event.key != job.agent_key:
-            return []
+            return
         if event.is_refused:  # The turn closed before the agent could start, or the monitor had the device's session.
             job.agent_key = job.running_device = ""
             job.begins_try = True
             self._drop_job(job) if job.is_result_submitted else self._await_turn(job, now, now)
             self._start_queued(now, state)
-            return self._drain_effects()
+            return
         succeeded = event.rc == 0 and not event.timed_out
         context = {"device": job.running_device, "step": job.action, "target": job.request.target}
-        self._effects += fx.agent_reports(event.errors, failed=not succeeded, **context)
+        self._outputs += fx.agent_reports(event.errors, failed=not succeeded, **context)
         job.agent_key = job.running_device = ""
         device, job.checked_device = job.checked_device, None
         if device is not None:
@@ -348,7 +319,6 @@ class FenceExecution:
         else:
             self._on_step_exited(job, event, now, state)
         self._start_queued(now, state)
-        return self._drain_effects()
 
     def _continue_job(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
         """Resume a job from the point at which it was waiting."""
@@ -357,19 +327,35 @@ class FenceExecution:
         elif job.queued_run is not None:
             if not self._stop_if_needed(job, now, state):
                 self._start_queued(now, state)
-        elif job.level_index < 0:
+        elif not job.steps:
             self._start_next_level(job, now, state)
         else:
             self._run_step(job, now, state)
 
     def _start_next_level(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
-        """Begin the next fencing level, or fail the job if none is left."""
+        """Begin the next fencing level, or fail the job if none is left. One that reports "off" goes first, at once."""
         if self._stop_if_needed(job, now, state):
             return
         if job.level_index < 0:
             job.levels = self._levels(job.request, state)
             if job.request.attempt > 1 and isinstance(turns := self._turns_of(job), Turns):
                 job.levels = order_after_failure(turns, job.levels, job.request.target, state.cib, now)
+        job.steps, job.step_index, job.timer_fires_at = [], 0, 0
+        off_level, levels = self._off_level(job, now), job.remaining_levels
+        job.was_off = off_level is not None
+        if job.was_off:
+            job.levels = (*job.levels[: job.level_index + 1], *sorted(levels, key=lambda level: level is not off_level))
+            if now < job.delay_ends_at:
+                self._report("notice", "fencing-at-once", job)
+                job.delay_ends_at = now
+        elif now < job.not_before and (levels or job.level_index < 0):
+            job.delay_ends_at = job.not_before
+            self._wait(job, job.not_before)
+            return
+        elif levels and self._requires_off(job):
+            reason = join_reasons(job.level_failure_reasons) or say("reasons.not-off", node=job.request.target)
+            self._fail_job(job, now, reason=reason)
+            return
         job.level_index += 1
         if job.level_index >= len(job.levels):
             self._fail_job(
@@ -414,9 +400,8 @@ class FenceExecution:
         )
 
     def _turns_of(self, job: FenceJob) -> AnyTurns | None:
-        request = job.request
-        is_race = job.was_absent and not job.was_off and request.client == CONTROLLER_CLIENT and request.action != "on"
-        return self.turns_against(request.target, request.boot_id) if is_race else None
+        is_race = job.is_for_lost_node and not job.was_off
+        return self.turns_against(job.request.target, job.request.boot_id) if is_race else None
 
     def _await_turn(self, job: FenceJob, opens_at: int, now: int) -> None:
         """Put off the agent run that the job has just prepared, because it is not this partition's turn."""
@@ -533,29 +518,16 @@ class FenceExecution:
 
         Return None if the device never returned a list and can be asked for the target's status instead.
         """
-        if self._known_hosts.has_list(device):
-            self._report(
-                "warning",
-                "fencing-list-failed",
-                job,
-                device=device.id,
-                reason=agent_failure_message(event),
-                instead="its last list",
-            )
+        has_list, capabilities = self._known_hosts.has_list(device), self._agent_capabilities.get(device.agent)
+        supports_status = len(host_check_actions(device, capabilities or UNKNOWN_AGENT)) > 1
+        if not has_list and (not supports_status or event.is_not_installed or event.is_still_alive):
+            return False
+        reason, instead = agent_failure_message(event), "its last list" if has_list else "status"
+        self._report("warning", "fencing-list-failed", job, device=device.id, reason=reason, instead=instead)
+        if has_list:
             return self._known_hosts.is_listed(device, job.request.target)
-        supports_status = len(host_check_actions(device, self._agent_capabilities.get(device.agent, UNKNOWN_AGENT))) > 1
-        if supports_status and not event.is_not_installed and not event.is_still_alive:
-            self._report(
-                "warning",
-                "fencing-list-failed",
-                job,
-                device=device.id,
-                reason=agent_failure_message(event),
-                instead="status",
-            )
-            self._known_hosts.fall_back_to_status(device)
-            return None
-        return False
+        self._known_hosts.fall_back_to_status(device)
+        return None
 
     def _on_host_check_exited(
         self, job: FenceJob, device: FenceDevice, event: ev.AgentExited, now: int, state: ReplicatedState
@@ -631,8 +603,6 @@ class FenceExecution:
             opens_at, start_by = turns.window(run, state.cib, now)
             if opens_at > now:
                 self._await_turn(job, opens_at, now)
-                if opens_at > now + STATUS_POLL_NS and not job.status_probes:
-                    self._probe_power_status(job, now, state)
                 return
         if not is_check and "on" not in (action, job.request.action) and self._is_in_view(job.request.target, state):
             job.power_off_watch.runs.append((device, now))
@@ -641,16 +611,23 @@ class FenceExecution:
         job.agent_key = f"fence:{job.request.id}:{job.run_count}"
         job.step_began_at = job.step_began_at or now
         job.running_device, job.action = device.id, action
-        effect = self._agent_effect(job.agent_key, device, action, timeout_ms, job, state)
-        self._effects.append(msgspec.structs.replace(effect, start_by=start_by))
-
-    def _agent_effect(
-        self, key: str, device: FenceDevice, action: str, timeout_ms: int, job: FenceJob, state: ReplicatedState
-    ) -> fx.RunFenceAgent:
-        capabilities = self._agent_capabilities.get(device.agent, UNKNOWN_AGENT)
         target, boot_id = job.request.target, job.request.boot_id
         if action == "off" and (rival := job.steps[job.step_index].rival):
             target, boot_id = rival, state.boot_ids.get(rival, "")
+        effect = self.agent_effect(job.agent_key, device, action, timeout_ms, target, boot_id, state)
+        self._outputs.append(msgspec.structs.replace(effect, start_by=start_by))
+
+    def agent_effect(
+        self,
+        key: str,
+        device: FenceDevice,
+        action: str,
+        timeout_ms: int,
+        target: str,
+        boot_id: str,
+        state: ReplicatedState,
+    ) -> fx.RunFenceAgent:
+        capabilities = self._agent_capabilities.get(device.agent, UNKNOWN_AGENT)
         node = None if action == "list" else target
         parameters = device.agent_parameters(capabilities, action, node, node_id(state, target), boot_id)
         return fx.RunFenceAgent(
@@ -758,7 +735,7 @@ class FenceExecution:
             self._wait(job, now + SECOND)  # The request is being resubmitted.
             return
         if fence is None or not fence.is_open:
-            self._drop_job(job)
+            self._restore_power(job, now, state)
             return
         is_alive = job.is_target_still_sending(self._situation, self._agent_capabilities, state)
         leave_deadline = job.success_reported_at + self._leave_view_ns
@@ -780,6 +757,11 @@ class FenceExecution:
             reason=say("reasons.ran-on") if is_alive else "",
             took_ms=0 if job.was_off else device_ms,
         )
+        self._restore_power(job, now, state)
+
+    def _restore_power(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
+        """Run the `on` steps of a reboot, whichever result has ended the request."""
+        job.is_result_submitted, job.successful_device = True, ""
         if job.step_index < len(job.steps):
             self._run_step(job, now, state)
         else:
@@ -861,25 +843,21 @@ class FenceExecution:
         )
         job.is_result_submitted = True
         self.unapplied_results[request.id] = result
-        self._effects.append(fx.SubmitEntry(entry=result))
+        self._outputs.log(result)
 
     def _drop_job(self, job: FenceJob) -> None:
         self.jobs.pop(job.request.id, None)
 
     def _wait(self, job: FenceJob, until: int) -> None:
         job.timer_fires_at = until
-        self._effects.append(fx.SetTimer(name=JOB_TIMER + job.request.id, at=until))
+        self._outputs.append(fx.SetTimer(name=JOB_TIMER + job.request.id, at=until))
 
     def _report(self, severity: str, code: str, job: FenceJob, **fields: LocalizedText) -> None:
         request = job.request
         rival = job.steps[job.step_index].rival if job.step_index < len(job.steps) else ""
         context = {"target": rival or request.target, "action": request.action, "request": request.id}
         texts = {name: in_words(field) for name, field in fields.items()}
-        self._effects.append(fx.Report(severity=severity, code=code, fields=context | texts))
-
-    def _drain_effects(self) -> list[fx.Effect]:
-        effects, self._effects = self._effects, []
-        return effects
+        self._outputs.append(fx.Report(severity=severity, code=code, fields=context | texts))
 
 
 def _may_use(request: entries.FenceRequest, device: FenceDevice) -> bool:

@@ -49,6 +49,13 @@ class FencerForController(FencerView, Protocol):
     def drop_cluster_requests(self) -> None: ...
 
 
+class FencerForSurvivor(Protocol):
+    """A last survivor goes on only if its peer is off."""
+
+    def fence_only_if_off(self, peer: str) -> None: ...
+    def is_reported_off(self, node: str, now: int, state: ReplicatedState) -> bool: ...
+
+
 class FencerForClients(FencerView, Protocol):
     """Operators and the DLM request fencings."""
 

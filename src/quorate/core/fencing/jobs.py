@@ -29,9 +29,10 @@ class FenceJob(msgspec.Struct):
     request: entries.FenceRequest
     deadline: int
     delay_ends_at: int = msgspec.field(name="acts_at")
+    not_before: int = 0  # Until then, only a level that has reported the target as off may run.
     levels: tuple[FenceLevel, ...] = ()
     level_index: int = msgspec.field(default=-1, name="level")  # -1 before the first level.
-    steps: list[FenceStep] = msgspec.field(default_factory=list)
+    steps: list[FenceStep] = msgspec.field(default_factory=list)  # Empty between two levels.
     step_index: int = msgspec.field(default=0, name="step")
     step_tries: int = msgspec.field(default=0, name="tries")
     # The number of agent runs so far, which makes their keys unique.
@@ -54,7 +55,8 @@ class FenceJob(msgspec.Struct):
     running_device: str = msgspec.field(default="", name="device")  # The device whose agent is running.
     action: str = ""  # The action of the last agent run.
     was_absent: bool = False  # The target was absent when the job began.
-    was_off: bool = False  # The device reported the target as off before any power action.
+    was_off: bool = False  # The current level has reported the target as off.
+    has_met_target: bool = False  # The target has been in a view since the job's fence race began.
     has_acted: bool = msgspec.field(default=False, name="acted")  # An agent has completed an action on the target.
     # The device that has just reported success, until the target is seen to have left the view.
     successful_device: str = msgspec.field(default="", name="off_by")
@@ -62,9 +64,6 @@ class FenceJob(msgspec.Struct):
     # The result has been submitted or is in the log. Later steps (`on` after `off`) are best effort.
     is_result_submitted: bool = msgspec.field(default=False, name="told")
     level_failure_reasons: list[LocalizedText] = msgspec.field(name="reasons", default_factory=list)
-    # The keys of running `status` probes that check whether the target is already off.
-    status_probes: set[str] = msgspec.field(name="looks", default_factory=set)
-    probes_again_at: int = 0  # When a probe that was cut short is repeated (`shared_devices`).
     # The next agent run begins a try: it is the first of a level, or repeats a failed action. It must begin in a turn.
     begins_try: bool = True
     power_off_watch: PowerOffWatch = msgspec.field(default_factory=PowerOffWatch)  # That of the current level.
@@ -77,6 +76,20 @@ class FenceJob(msgspec.Struct):
         return not self.is_result_submitted and (
             bool(self.agent_key) and self.checked_device is None or bool(self.successful_device)
         )
+
+    @property
+    def is_for_lost_node(self) -> bool:
+        """Whether the cluster itself fences a node because it is absent."""
+        return self.was_absent and self.request.client == CONTROLLER_CLIENT and self.request.action != "on"
+
+    @property
+    def remaining_levels(self) -> tuple[FenceLevel, ...]:
+        return self.levels[self.level_index + (not self.steps) :]
+
+    def is_waiting(self, now: int) -> bool:
+        """Return whether the job waits before it acts against a lost node."""
+        is_busy = self.agent_key or self.is_result_submitted or self.awaited_agents
+        return self.is_for_lost_node and now < self.delay_ends_at and not is_busy
 
     def must_restart_wait(self) -> bool:
         """Return whether a view change has interrupted the wait of a virtual device."""
@@ -113,7 +126,7 @@ class FenceJob(msgspec.Struct):
         - "booted": the target has rebooted since the request was made.
         - "no-right": this partition has lost its permission to fence.
         - "postponed": the cluster now waits before it acts against the target (`arbitration/lost_node_waits`).
-        - "back": the target is online again.
+        - "back": the target is online again, or was for a moment.
         - "fenced": the target of the cluster's unfencing is lost or is being fenced.
         - "timeout": the job's deadline has passed.
 
@@ -134,7 +147,7 @@ class FenceJob(msgspec.Struct):
         if self.was_absent and not self.has_acted and self.request.client == CONTROLLER_CLIENT:
             if situation is not None and self.request.target in situation.postponed_nodes:
                 return "postponed"
-            if state.presence(self.request.target) is Presence.ONLINE:
+            if self.has_met_target or state.presence(self.request.target) is Presence.ONLINE:
                 return "back"
         return "timeout" if now > self.deadline else ""
 

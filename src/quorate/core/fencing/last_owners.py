@@ -107,6 +107,7 @@ class RaceFacts(msgspec.Struct, frozen=True, kw_only=True):
     shares_fence_times: bool
     has_former_turns: bool
     has_paced_turns: bool = False
+    has_plain_turns: bool = False
 
 
 class _LoadCounter:
@@ -214,6 +215,8 @@ class LoadTrackerForRecorder(Protocol):
     has_former_turns: bool
     has_older_version: bool
     has_paced_turns: bool
+    has_plain_turns: bool
+    may_peer_be_fencing: bool
     shares_fence_times: bool
 
     def enter_view(self, members: Collection[int]) -> None: ...
@@ -254,6 +257,8 @@ class SharedLoadTracker:
         self.shares_fence_times = False
         self.has_former_turns = False  # The last shared view had a member that lacks `entries.CONFIGURED_TURNS`.
         self.has_paced_turns = True  # The last shared view had no member that lacks `entries.PATIENCE`.
+        self.has_plain_turns = False  # All members of the last shared view knew `entries.PLAIN_TURNS`.
+        self.may_peer_be_fencing = False  # Another member may have entered that view with a command under way.
         self.begun_turns: dict[str, Turns] = {}  # By target: this partition's turns since the loss.
         self.has_unsaved_facts = False  # The result of `facts` may have changed.
         self._members: frozenset[int] = frozenset()
@@ -279,6 +284,7 @@ class SharedLoadTracker:
             shares_fence_times=self.shares_fence_times,
             has_former_turns=self.has_former_turns,
             has_paced_turns=self.has_paced_turns,
+            has_plain_turns=self.has_plain_turns,
         )
 
     def restore(self, facts: RaceFacts) -> None:
@@ -286,7 +292,7 @@ class SharedLoadTracker:
         self._members, self.lost_members = frozenset(facts.members), frozenset(facts.lost_members)
         self._snapshots.extend([facts.snapshot] if facts.snapshot else [])
         self.shared_loads, self.shared_race_times = facts.shared_loads, facts.shared_race_times
-        self.begun_turns = dict(facts.begun_turns)
+        self.begun_turns, self.has_plain_turns = dict(facts.begun_turns), facts.has_plain_turns
         self.has_older_version, self.has_former_turns = facts.has_older_version, facts.has_former_turns
         self.shares_fence_times, self.has_paced_turns = facts.shares_fence_times, facts.has_paced_turns
 

@@ -81,14 +81,15 @@ class Fencer(ManagerPart):
         self.load_tracker = SharedLoadTracker()
         self._metadata_loads = MetadataLoads()
         self._wall = WallTime()
-        self._execution = FenceExecution(node, self._metadata_loads.capabilities, self._wall, token_ms)
+        self._execution = FenceExecution(node, self._metadata_loads.capabilities, self._wall, self._outputs)
+        self._execution.set_token_timeout(token_ms)
         self._late_commands = LateFenceCommands(token_ms)
         # Send errors on this node's links, which lengthen its fencing delay.
         self._link_faults = LinkFaultTracker(node, token_ms)
         self.failover_reporter = FailoverReporter(node)
         # Device -> a node that kept running although the device reported it as off. These have been logged already.
         self._refuted_devices: dict[str, str] = {}
-        self._power_evidence = PowerEvidence()
+        self._power_evidence = PowerEvidence(self._outputs)
         self._operator_confirmations = OperatorConfirmations(node, self._wall, self._outputs)
         self._expiry = RequestExpiry(node, self._wall, self._outputs)
         self._delays = RequestDelays(token_ms, self.load_tracker, self._link_faults, self._execution, self._wall)
@@ -130,6 +131,13 @@ class Fencer(ManagerPart):
         """Return the devices of the open request to fence a lost node, in the order in which they are tried."""
         fence = find_open_fence((target, "down"), state)
         return () if fence is None else fence.request.devices
+
+    def fence_only_if_off(self, peer: str) -> None:
+        """Ask about the peer's power for as long as it is unseen, and send no command unless it is off."""
+        self._execution.unmet_peer = peer
+
+    def is_reported_off(self, node: str, now: int, state: ReplicatedState) -> bool:
+        return self._execution.off_devices(node, state.boot_ids.get(node, ""), now) is not None
 
     def race_times(self, state: ReplicatedState) -> RaceTimes:
         return self._delays.race_times(state)
@@ -224,13 +232,17 @@ class Fencer(ManagerPart):
             case ev.EntryLost():
                 self._on_entry_lost(event, now, state)
             case ev.AgentExited():
-                self._outputs += self._execution.on_agent_exited(event, now, state)
+                self._execution.on_agent_exited(event, now, state)
             case ev.MetadataLoaded():
                 self._on_metadata_loaded(event, now, state)
             case ev.TimerFired():
                 self._on_timer(event.name, now, state)
             case group.ViewChanged():
                 self._delays.on_view_changed(event, now)
+                for node in map(moment.name_of, sorted({*event.view.members} - {*event.view.transitional})):
+                    if self.load_tracker.has_plain_turns:
+                        self._execution.end_race(node)
+                        self._requester.forget_failures(node)
             case group.LinkChanged():
                 self.failover_reporter.on_link_changed(moment.name_of(event.peer), event.link, event.up, now)
                 if event.up:
@@ -244,17 +256,17 @@ class Fencer(ManagerPart):
                 self._outputs += self._link_faults.publish_faults(self._requester.situation, now, state)
             case _:
                 pass
-        if self._power_evidence.is_active or type(event) is group.EngineStatus:
-            context = EvidenceContext(
-                moment, self._requester.situation, self._execution, self._metadata_loads.capabilities, self._wall
-            )
-            # These effects come first, so that a query is killed before a fence agent starts.
-            self._outputs[:0] = self._power_evidence.handle(event, context)
+        execution, capabilities = self._execution, self._metadata_loads.capabilities
+        is_engine_report = isinstance(event, (group.EngineStatus, group.LinkChanged))
+        if self._power_evidence.is_active or execution.jobs or execution.unmet_peer or is_engine_report:
+            situation = self._requester.situation
+            context = EvidenceContext(moment, situation, execution, capabilities, self._wall, self.token_ms)
+            self._power_evidence.handle(event, context)
         self._outputs += self.failover_reporter.handle(event, now, state)
         return self._outputs.take() if self._outputs else []  # Most events have no effect here.
 
     def _on_situation(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> None:
-        self._outputs += self._execution.on_situation(situation, now, state)
+        self._execution.on_situation(situation, now, state)
         self._requester.on_situation(situation, now)
         if not situation.synced:
             return
@@ -272,7 +284,7 @@ class Fencer(ManagerPart):
             case entries.Change():
                 if self._metadata_loads.is_configuration_new(state.cib):
                     self._requester.end_backoff(now)
-                    self._outputs += self._execution.on_configuration_changed(now)
+                    self._execution.on_configuration_changed(now)
                 self._outputs += self._metadata_loads.request_new_agents(state.cib, now)
                 if self._execution.observed_times:
                     self._execution.observed_times = times_to_store(self._execution.observed_times, state.cib)
@@ -299,11 +311,11 @@ class Fencer(ManagerPart):
             self._outputs += own_fencing.obey_reset_order(request, state)
         elif request.executor == self.node:
             deadlines = self._metadata_loads.deadlines(now)
-            self._outputs += self._execution.start_job(request, now, state, deadlines)
+            self._execution.start_job(request, now, state, deadlines)
 
     def _on_result(self, result: entries.FenceResult, now: int, state: ReplicatedState, *, is_repeat: bool) -> None:
         device_ms = self._execution.device_ms_by_request.pop(result.id, None)
-        self._outputs += self._execution.on_result_applied(result, now)
+        self._execution.on_result_applied(result, now)
         began_at = self._expiry.close(result.id, now)
         self._requester.on_result(result, began_at, now, state)
         self._outputs.append(report_result(result, device_ms, state, is_repeat=is_repeat))
@@ -320,11 +332,11 @@ class Fencer(ManagerPart):
             elif entry.by_hand:
                 self._operator_confirmations.on_lost(entry, event.cause, now)
             else:
-                self._outputs += self._execution.on_result_lost(entry, state)
+                self._execution.on_result_lost(entry, state)
 
     def _on_timer(self, name: str, now: int, state: ReplicatedState) -> None:
         if name.startswith(JOB_TIMER):
-            self._outputs += self._execution.on_timer(name, now, state)
+            self._execution.on_timer(name, now, state)
         elif name == DUE_TIMER:
             self._requester.submit_due(now, state)
         elif name == EXPIRY_TIMER:
@@ -338,7 +350,7 @@ class Fencer(ManagerPart):
         if not event.agent.startswith("stonith:"):
             return
         self._outputs += self._metadata_loads.on_loaded(event, now, state.cib)
-        self._outputs += self._execution.on_metadata_loaded(event.agent.removeprefix("stonith:"), now, state)
+        self._execution.on_metadata_loaded(event.agent.removeprefix("stonith:"), now, state)
         self._requester.on_metadata_loaded(now, state)
 
     def _report_refuted_devices(self, state: ReplicatedState) -> None:

@@ -30,8 +30,10 @@ from quorate.model.fencing.devices import (
     HostCheck,
     failure_reason,
 )
+from quorate.model.fencing.trust import is_trusted
 from quorate.model.sentences import LocalizedText, Sentence, map_texts, say
 
+from .device_times import is_passive
 from .watchdog_fencing import NO_SELF_FENCING, WATCHDOG_AGENT, WATCHDOG_DEVICE, SelfFenceWaits, usable_devices_by_id
 
 WAIT_MARGIN_MS = 1_000  # The margin for the timer of a virtual device.
@@ -56,6 +58,8 @@ class FenceLevel(msgspec.Struct, frozen=True, kw_only=True):
     """A fencing level: devices that must all succeed."""
 
     devices: tuple[FenceDevice, ...]
+    # Those that can stop the target, if the "off" of each counts (`model/fencing/trust`); otherwise none.
+    trusted_devices: tuple[FenceDevice, ...] = ()
 
 
 def levels_for(
@@ -110,6 +114,9 @@ def levels_for(
     def capabilities_of(device: FenceDevice) -> AgentCapabilities:
         return capabilities_by_agent.get(device.agent, UNKNOWN_AGENT)
 
+    def make_level(level: tuple[FenceDevice, ...]) -> FenceLevel:
+        return FenceLevel(devices=level, trusted_devices=_trusted_devices(level, cib, target, capabilities_by_agent))
+
     if action == "on":
         unable = {name for name, device in suitable_devices.items() if device.lacks_on_action(capabilities_of(device))}
         suitable_devices = {name: device for name, device in suitable_devices.items() if name not in unable}
@@ -125,7 +132,7 @@ def levels_for(
         )
         pairs = zip(levels, topology_levels, strict=True)
         usable_levels = (level for level, names in pairs if len(level) == len(names) and is_sufficient(level))
-        return (*(FenceLevel(devices=level) for level in usable_levels if level), *last_resort) or only_resort
+        return (*(make_level(level) for level in usable_levels if level), *last_resort) or only_resort
     certain_levels: list[FenceLevel] = []
     uncertain_levels: list[FenceLevel] = []
     for device in suitable_devices.values():
@@ -136,10 +143,21 @@ def levels_for(
             continue
         capabilities = capabilities_of(device)
         is_certain = not host_check_actions(device, capabilities) and not capabilities.metadata_error
-        (certain_levels if is_certain else uncertain_levels).append(FenceLevel(devices=(device,)))
+        (certain_levels if is_certain else uncertain_levels).append(make_level((device,)))
     if not certain_levels and not uncertain_levels and watchdog is not None:
         certain_levels.append(FenceLevel(devices=(watchdog,)))
     return (*certain_levels, *uncertain_levels, *last_resort) or only_resort
+
+
+def _trusted_devices(
+    level: Sequence[FenceDevice], cib: Cib, target: str, capabilities_by_agent: Mapping[str, AgentCapabilities]
+) -> tuple[FenceDevice, ...]:
+    devices, ids = tuple(device for device in level if not is_passive(device)), [device.id for device in level]
+    are_trusted = (
+        is_trusted(device, ids, cib, target, capabilities_by_agent.get(device.agent, UNKNOWN_AGENT))
+        for device in devices
+    )
+    return devices if all(are_trusted) else ()
 
 
 def steps_of(
@@ -153,7 +171,8 @@ def steps_of(
     """Return the steps of one level.
 
     As in Pacemaker, a reboot by one device that cannot reboot is `off` alone. A reboot by several devices is `off` on
-    all of them, and then `on` on those that restore power.
+    all of them, and then `on` on those that restore power. So is a reboot by one trusted device whose agent would do
+    the same, because that agent would wait for ever for a machine that cannot start.
     """
     delays = {device.id: device_delay_ms(device, target, request_id) for device in level.devices}
 
@@ -179,6 +198,15 @@ def steps_of(
     def can_reboot(device: FenceDevice) -> bool:
         return device.can_reboot(capabilities_by_agent.get(device.agent, UNKNOWN_AGENT))
 
+    if action == "reboot" and len(level.devices) == len(level.trusted_devices) == 1:
+        (device,) = level.devices
+        if device.reboots_by_off_and_on(capabilities_by_agent.get(device.agent, UNKNOWN_AGENT)):
+            reboot = make_step(device, action, delayed=True)  # Both steps keep at least its timeout, and its tries.
+            off_ms, on_ms = (max(reboot.timeout_ms, device.action_timeout_ms(name, 0)) for name in ("off", "on"))
+            return [
+                msgspec.structs.replace(reboot, action="off", timeout_ms=off_ms),
+                msgspec.structs.replace(reboot, action="on", timeout_ms=on_ms, delay_ms=0, is_essential=False),
+            ]
     if action != "reboot" or (len(level.devices) == 1 and can_reboot(level.devices[0])):
         return [make_step(device, action, delayed=action != "on") for device in level.devices]
     off_steps = [make_step(device, "off", delayed=True) for device in level.devices]

@@ -1,10 +1,10 @@
-"""Asks a power device whether a silent node is off, so that the engine need not wait for the token.
+"""Asks the trusted devices of a fencing level whether a node is off. No other module asks that.
 
-The answer only ends that wait. The node is then lost, and is fenced like any other.
+This node asks about a silent member that it would fence, about the target of a job that waits, and about the peer of a
+last survivor. "Off" from all of them ends the wait for the token, and lets that level run at once. It is no fencing.
 
-- Only the node that would execute the fencing asks, and it runs one query at a time.
-- All power devices of a fencing level must say "off". After an error, the next level is asked.
-- No query runs beside a fencing, or when the token is about to run out, because many devices allow only one session.
+- One query runs at a time. After an error, the next level is asked.
+- A query is left to finish and log out, unless a fencing needs its device: many devices allow only one session.
 - A device that has just fenced a member has reported it as off too.
 
 Source: docs/decisions/0770-patient-with-silence-quick-with-evidence.md.
@@ -18,25 +18,32 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.membership.silence import CAUSE_LOST_ELSEWHERE, CAUSE_REPORTED_OFF
 from quorate.core.parts import ClusterEventContext
 from quorate.core.replication.refuted import refuted_devices
 from quorate.model.cib import options_at
 from quorate.model.engine import group
 from quorate.model.fencing.agents import is_power_device
+from quorate.model.fencing.configuration import read_devices
 from quorate.model.fencing.devices import CHECK_TIMEOUT_MS, UNKNOWN_AGENT, AgentCapabilities, FenceDevice
 from quorate.model.ids import MILLISECOND, SECOND
 
 from .device_times import is_passive
-from .execution import STATUS_OFF, FenceExecution
-from .plan import FenceLevel, choose_executor, host_check_actions, levels_for
+from .execution import FenceExecution
+from .jobs import FenceJob
+from .plan import FenceLevel, choose_executor, levels_for
+from .turns import Turns
 from .wall import WallTime
 
 TIMER = "fencing-evidence"
 QUERY_KEY_PREFIX = "fence:evidence-"
-REPEAT_NS_MIN = SECOND  # The pause before a device is asked again. It grows with the silence.
+STATUS_OFF = 2  # The exit code of a fence agent's `status` action if the target is off.
+CHECK_NS = SECOND  # The shortest pause before a device is asked again. During a silence, the pause grows with it.
+# The pause while a job waits, and the longer one for a device that the target may need or for a wait without an end.
+POLL_NS, SLOW_POLL_NS = 2 * SECOND, 15 * SECOND
 # After a burst of this many queries, a node runs only one in each interval.
 BURST_QUERIES, QUERY_INTERVAL_NS = 12, 5 * SECOND
-DEVICE_RELEASE_NS = 500 * MILLISECOND  # A query ends this long before the token runs out.
+DEVICE_RELEASE_NS = 500 * MILLISECOND  # A device must be free this long before the target may need it.
 # A fenced member must be silent for this long. If it still runs, its heartbeats expose the device meanwhile.
 FENCED_SILENCE_NS = SECOND
 
@@ -49,209 +56,232 @@ class EvidenceContext(msgspec.Struct, frozen=True):
     execution: FenceExecution
     capabilities_by_agent: Mapping[str, AgentCapabilities]
     wall: WallTime
-
-    @property
-    def is_fencing(self) -> bool:
-        return bool(self.execution.jobs) or any(fence.is_open for fence in self.moment.state.fences.values())
-
-    def capabilities_of(self, device: FenceDevice) -> AgentCapabilities:
-        return self.capabilities_by_agent.get(device.agent, UNKNOWN_AGENT)
+    token_ms: int
 
 
 class Inquiry(msgspec.Struct):
-    """The queries about one uninterrupted silence of a peer."""
+    """The queries about one boot of a node, since it was last heard."""
 
-    silence: group.SilentPeer
+    target: str
+    boot_id: str
+    silence: group.SilentPeer | None = None
+    job: FenceJob | None = None  # The job that waits.
     due_at: int = 0
     failure_count: int = 0  # It selects the level.
-    # The devices of the level that have not said "off" yet. The first one is being asked, or is next.
-    remaining_devices: tuple[FenceDevice, ...] = ()
-    agent_key: str = ""  # The key of the running query; "" if none runs.
-    is_reported: bool = False
+    devices: tuple[FenceDevice, ...] = ()  # Those of the level that is being asked.
+    off_count: int = 0  # How many of them have said "off".
+    took_ns: int = 0  # The time of the last answer.
+    is_reported: bool = False  # The engine has been told.
 
-    @property
-    def ends_at(self) -> int:
-        return self.silence.timeout_at - DEVICE_RELEASE_NS
+
+class Query(msgspec.Struct):
+    """A running `status` action."""
+
+    key: str
+    inquiry: Inquiry
+    device: FenceDevice
+    began_at: int
 
 
 class PowerEvidence:
-    """Turns the engine's silent peers into queries, and their answers into `PeerOffRequest`s."""
+    """Runs the queries, and passes their answers to the engine and to the jobs."""
 
-    def __init__(self) -> None:
-        self.is_active = False  # While this is false, only an `EngineStatus` needs to be handled.
-        self._inquiries: list[Inquiry] = []
+    def __init__(self, outputs: fx.Effects) -> None:
+        self.is_active = False  # Some inquiry is open, or a query runs.
+        self._silent_peers: tuple[group.SilentPeer, ...] = ()
+        self._inquiry_by_target: dict[str, Inquiry] = {}
+        self._query: Query | None = None
         self._query_count = 0
         self._burst_restored_at = 0  # When a whole burst of queries is allowed again.
-        self._effects: list[fx.Effect] = []
+        self._outputs = outputs
 
-    def handle(self, event: ev.RoutedEvent, context: EvidenceContext) -> list[fx.Effect]:
+    def handle(self, event: ev.RoutedEvent, context: EvidenceContext) -> None:
         now = context.moment.now
+        self._on_event(event, context)
+        self._update_inquiries(context)
+        if (query := self._query) and isinstance(event, ev.AgentExited) and event.key == query.key:
+            self._on_answer(query, event, context)
+        elif query and _is_needed(query.device, query.inquiry, context):
+            self._outputs.insert(0, fx.KillAgent(key=query.key))  # It precedes the start of the fence agent.
+            self._query, query.inquiry.off_count = None, 0
+        times: list[int] = []
+        for inquiry in sorted(self._inquiry_by_target.values(), key=lambda inquiry: inquiry.due_at):
+            if silence := inquiry.silence:
+                times.append(silence.heard_at + FENCED_SILENCE_NS)
+                if now >= times[-1] and _is_fenced(inquiry, context):
+                    self._report_off(inquiry)
+            if self._query is None and now >= max(inquiry.due_at, self._query_allowed_at):
+                self._start_query(inquiry, now, context)
+            times.append(max(inquiry.due_at, self._query_allowed_at))
+        if query := self._query:
+            times.append(_release_at(query.device, query.inquiry, context) or 0)
+        if next_at := min((at for at in times if at > now), default=0):
+            self._outputs.append(fx.SetTimer(name=TIMER, at=next_at))
+        self.is_active = bool(self._inquiry_by_target or self._query)
+
+    def _on_event(self, event: ev.RoutedEvent, context: EvidenceContext) -> None:
+        moment = context.moment
         match event:
             case group.EngineStatus():
-                self._on_silent_peers(event.silent_peers)
+                for silence in self._silent_peers:
+                    is_heard = any(link.up for link in event.links if link.peer == silence.peer)
+                    if is_heard and silence not in event.silent_peers:
+                        self._forget(moment.name_of(silence.peer), context)
+                self._silent_peers = event.silent_peers
             case group.EngineDied():
-                self._on_silent_peers(())
-            case ev.AgentExited():
-                self._on_agent_exited(event, now)
-        for inquiry in self._inquiries:
-            if now >= inquiry.ends_at or context.is_fencing:
-                self._kill_query(inquiry)
-            if now >= inquiry.silence.heard_at + FENCED_SILENCE_NS and _is_fenced(inquiry, context):
-                self._report_off(inquiry)
-        for inquiry in sorted(self._inquiries, key=lambda inquiry: inquiry.due_at):
-            if self._may_query(inquiry, context):
-                self._start_query(inquiry, context)
-        self._set_timer(now)
-        effects, self._effects = self._effects, []
-        return effects
+                self._silent_peers = ()
+            case group.LinkChanged(up=True):
+                self._forget(moment.name_of(event.peer), context)
+            case group.LinkChanged() if event.cause in (CAUSE_REPORTED_OFF, CAUSE_LOST_ELSEWHERE):
+                context.execution.token_ends_at[moment.name_of(event.peer)] = next(
+                    (silence.timeout_at for silence in self._silent_peers if silence.peer == event.peer),
+                    moment.now + context.token_ms * MILLISECOND,
+                )
 
-    def _on_silent_peers(self, silent_peers: tuple[group.SilentPeer, ...]) -> None:
-        former_inquiries = {inquiry.silence: inquiry for inquiry in self._inquiries}
-        self._inquiries = [former_inquiries.pop(silence, Inquiry(silence)) for silence in silent_peers]
-        self.is_active = bool(silent_peers)
-        for inquiry in former_inquiries.values():
-            self._kill_query(inquiry)
+    def _forget(self, target: str, context: EvidenceContext) -> None:
+        """Discard all answers about a node that is heard again, also the one that is still to come."""
+        if inquiry := self._inquiry_by_target.pop(target, None):
+            inquiry.silence = inquiry.job = None
+        context.execution.off_reports.pop(target, None)
+        context.execution.token_ends_at.pop(target, None)
 
-    def _on_agent_exited(self, event: ev.AgentExited, now: int) -> None:
-        inquiry = next((inquiry for inquiry in self._inquiries if inquiry.agent_key == event.key), None)
-        if inquiry is None:
-            return
-        inquiry.agent_key = ""
-        if event.rc == STATUS_OFF and not event.timed_out:
-            inquiry.remaining_devices = inquiry.remaining_devices[1:]
-            if not inquiry.remaining_devices:
-                self._report_off(inquiry)
-        else:
-            inquiry.remaining_devices = ()
-            inquiry.failure_count += event.rc != 0
-            inquiry.due_at = now + max(REPEAT_NS_MIN, now - inquiry.silence.heard_at)
+    def _update_inquiries(self, context: EvidenceContext) -> None:
+        moment, execution = context.moment, context.execution
+        silences = {moment.name_of(silence.peer): silence for silence in self._silent_peers}
+        jobs = {job.request.target: job for job in execution.jobs.values() if job.is_waiting(moment.now)}
+        targets = {*silences, *jobs, execution.unmet_peer} - {""}
+        for target in sorted(targets | self._inquiry_by_target.keys()):
+            boot_id = moment.state.boot_ids.get(target, "")
+            inquiry = self._inquiry_by_target.setdefault(target, Inquiry(target, boot_id))
+            if target in jobs and inquiry.job is None:
+                inquiry.due_at = 0
+            inquiry.silence, inquiry.job = silences.get(target), jobs.get(target)
+            if target not in targets and not (self._query and self._query.inquiry is inquiry):
+                del self._inquiry_by_target[target]
 
     @property
     def _query_allowed_at(self) -> int:
         return self._burst_restored_at - (BURST_QUERIES - 1) * QUERY_INTERVAL_NS
 
-    def _may_query(self, inquiry: Inquiry, context: EvidenceContext) -> bool:
-        is_due = max(inquiry.due_at, self._query_allowed_at) <= context.moment.now < inquiry.ends_at
-        return is_due and not (
-            inquiry.is_reported or context.is_fencing or any(other.agent_key for other in self._inquiries)
-        )
-
-    def _start_query(self, inquiry: Inquiry, context: EvidenceContext) -> None:
-        now, target = context.moment.now, context.moment.name_of(inquiry.silence.peer)
-        if not inquiry.remaining_devices:
-            levels = self._own_levels(target, context)
-            if not levels:
-                inquiry.due_at = now + REPEAT_NS_MIN  # The node that should ask may fall silent too.
-                return
-            inquiry.remaining_devices = levels[inquiry.failure_count % len(levels)].devices
-        device, boot_id = inquiry.remaining_devices[0], context.moment.state.boot_ids.get(target, "")
+    def _start_query(self, inquiry: Inquiry, now: int, context: EvidenceContext) -> None:
+        job, silence = inquiry.job, inquiry.silence
+        inquiry.due_at = now + CHECK_NS
+        if not inquiry.off_count:
+            levels = [level for level in self._own_levels(inquiry, context) if level.trusted_devices]
+            inquiry.devices = levels[inquiry.failure_count % len(levels)].trusted_devices if levels else ()
+        # A query that a fencing would cut short is not begun.
+        ends_at = now + inquiry.took_ns + DEVICE_RELEASE_NS
+        is_late = (job and ends_at + CHECK_NS > job.delay_ends_at) or (silence and ends_at > silence.timeout_at)
+        if not inquiry.devices or is_late or _is_needed(inquiry.devices[inquiry.off_count], inquiry, context):
+            inquiry.off_count = 0
+            return
         self._burst_restored_at = max(self._burst_restored_at, now) + QUERY_INTERVAL_NS
         self._query_count += 1
-        inquiry.agent_key = f"{QUERY_KEY_PREFIX}{self._query_count}"
-        limit_ms = max(1, (inquiry.ends_at - now) // MILLISECOND)
-        self._effects.append(
-            fx.RunFenceAgent(
-                key=inquiry.agent_key,
-                agent=device.agent,
-                action="status",
-                timeout_ms=min(device.action_timeout_ms("status", CHECK_TIMEOUT_MS), limit_ms),
-                parameters=device.agent_parameters(
-                    context.capabilities_of(device), "status", target, inquiry.silence.peer, boot_id
-                ),
-                device=device.id,
-                target=target,
+        key, device = f"{QUERY_KEY_PREFIX}{self._query_count}", inquiry.devices[inquiry.off_count]
+        self._query = Query(key, inquiry, device, now)
+        timeout_ms = device.action_timeout_ms("status", CHECK_TIMEOUT_MS)
+        self._outputs.append(
+            context.execution.agent_effect(
+                key, device, "status", timeout_ms, inquiry.target, inquiry.boot_id, context.moment.state
             )
         )
 
-    def _own_levels(self, target: str, context: EvidenceContext) -> list[FenceLevel]:
-        """Return the levels that this node should ask about the target. There are none unless it is the one to ask."""
-        situation, state = context.situation, context.moment.state
-        if situation is None or not situation.synced or not situation.rights.may_fence:
-            return []
-        silent_nodes = {context.moment.name_of(inquiry.silence.peer) for inquiry in self._inquiries}
+    def _own_levels(self, inquiry: Inquiry, context: EvidenceContext) -> tuple[FenceLevel, ...]:
+        """Return the levels that this node may ask. There are none unless it is the one that would run them."""
+        situation, state, target = context.situation, context.moment.state, inquiry.target
+        if inquiry.job is not None:
+            return inquiry.job.remaining_levels
+        if situation is None or not situation.synced:
+            return ()
+        if target != context.execution.unmet_peer and not (inquiry.silence and situation.rights.may_fence):
+            return ()
+        silent_nodes = {context.moment.name_of(silence.peer) for silence in self._silent_peers}
         heard_nodes = [name for name in situation.online if name not in silent_nodes]
         is_cut_off = 2 * len(heard_nodes) < len(situation.online)
         # Without fencing, a wrong answer would start the services a second time.
         if is_cut_off or not options_at(state.cib, context.wall.local_time).stonith_enabled:
-            return []
-        levels = _power_levels(target, context)
-        asker = choose_executor(state, heard_nodes, target, "off", levels, context.capabilities_by_agent, 1, "")
-        if asker != situation.node:
-            return []
-        return [level for level in levels if all(asker not in device.banned_nodes for device in level.devices)]
+            return ()
+        capabilities, node = context.capabilities_by_agent, situation.node
+        levels = levels_for(
+            state.cib,
+            target,
+            capabilities,
+            distrusted=refuted_devices(state),
+            executor=node,
+            wall_time=context.wall.local_time,
+        )
+        if choose_executor(state, heard_nodes, target, "off", levels, capabilities, 1, situation.dc or "") != node:
+            return ()
+        return tuple(level for level in levels if all(node not in device.banned_nodes for device in level.devices))
 
-    def _kill_query(self, inquiry: Inquiry) -> None:
-        if inquiry.agent_key:
-            self._effects.append(fx.KillAgent(key=inquiry.agent_key))
-        inquiry.agent_key, inquiry.remaining_devices = "", ()
+    def _on_answer(self, query: Query, event: ev.AgentExited, context: EvidenceContext) -> None:
+        self._query = None
+        now, inquiry = context.moment.now, query.inquiry
+        if self._inquiry_by_target.get(inquiry.target) is not inquiry:
+            return
+        is_off = event.rc == STATUS_OFF and not event.timed_out
+        has_failed = bool(event.rc) and not is_off
+        inquiry.failure_count += has_failed
+        inquiry.took_ns = 0 if has_failed else now - query.began_at
+        inquiry.off_count = (inquiry.off_count + 1) % len(inquiry.devices) if is_off else 0
+        if inquiry.off_count:
+            inquiry.due_at = now
+            return
+        if inquiry.silence:
+            inquiry.due_at = now + max(CHECK_NS, now - inquiry.silence.heard_at)
+        elif inquiry.job and _release_at(query.device, inquiry, context) is None:
+            inquiry.due_at = now + POLL_NS
+        else:
+            inquiry.due_at = now + SLOW_POLL_NS
+        context.execution.off_reports.pop(inquiry.target, None)
+        if is_off:
+            self._report_off(inquiry)
+            context.execution.on_reported_off(
+                inquiry.target, inquiry.boot_id, inquiry.devices, now, context.moment.state
+            )
 
     def _report_off(self, inquiry: Inquiry) -> None:
-        if not inquiry.is_reported:
+        if inquiry.silence and not inquiry.is_reported:
             inquiry.is_reported = True
             request = group.PeerOffRequest(peer=inquiry.silence.peer, heard_at=inquiry.silence.heard_at)
-            self._effects.append(fx.ToEngine(request=request))
+            self._outputs.append(fx.ToEngine(request=request))
 
-    def _set_timer(self, now: int) -> None:
-        times = [
-            at
-            for inquiry in self._inquiries
-            for at in (
-                inquiry.ends_at if inquiry.agent_key else max(inquiry.due_at, self._query_allowed_at),
-                inquiry.silence.heard_at + FENCED_SILENCE_NS,
-            )
-            if at > now
-        ]
-        if times:
-            self._effects.append(fx.SetTimer(name=TIMER, at=min(times)))
+
+def _is_needed(device: FenceDevice, inquiry: Inquiry, context: EvidenceContext) -> bool:
+    """Return whether a fencing by any node, the target included, may want the device's session now."""
+    execution, state, now = context.execution, context.moment.state, context.moment.now
+    if (release_at := _release_at(device, inquiry, context)) is not None and now >= release_at:
+        return True
+    used_ids = {job.running_device or job.successful_device for job in execution.jobs.values()}
+    for fence in state.fences.values():
+        if fence.is_open and fence.request.executor != execution.node:
+            used_ids.update(fence.request.devices)
+    used_devices = (other for other in read_devices(state.cib, execution.node) if other.id in used_ids)
+    return any(other.endpoint == device.endpoint for other in used_devices)
+
+
+def _release_at(device: FenceDevice, inquiry: Inquiry, context: EvidenceContext) -> int | None:
+    """Return when the device must be free because the target may fence this node with it, or None if it never would."""
+    node, now = context.execution.node, context.moment.now
+    rival_devices = read_devices(context.moment.state.cib, inquiry.target)
+    if all(other.endpoint != device.endpoint or other.excludes_node(node, UNKNOWN_AGENT) for other in rival_devices):
+        return None
+    if inquiry.silence:
+        return inquiry.silence.timeout_at - DEVICE_RELEASE_NS
+    turns = context.execution.turns_against(inquiry.target, inquiry.boot_id) if inquiry.job else None
+    if isinstance(turns, Turns):
+        return turns.rival_opens_at(node, now) - DEVICE_RELEASE_NS
+    return None if turns is None else now
 
 
 def _is_fenced(inquiry: Inquiry, context: EvidenceContext) -> bool:
-    """Return whether a trusted power device has fenced the peer, and the job only waits for it to leave the view."""
-    target = context.moment.name_of(inquiry.silence.peer)
+    """Return whether a power device has fenced the peer, and the job only waits for it to leave the view."""
     return any(
-        step.device.id == job.successful_device
-        and _switches_power(step.device, context)
-        and step.device.id not in refuted_devices(context.moment.state)
+        device.id == job.successful_device
+        and is_power_device(device)
+        and not (is_passive(device) or device.unfences(context.capabilities_by_agent.get(device.agent, UNKNOWN_AGENT)))
+        and device.id not in refuted_devices(context.moment.state)
         for job in context.execution.jobs.values()
-        if job.request.target == target and job.request.action != "on"
-        for step in job.steps
-    )
-
-
-def _power_levels(target: str, context: EvidenceContext) -> list[FenceLevel]:
-    """Return the power devices of each trusted level in which all of them can be asked about the target."""
-    state = context.moment.state
-    levels = levels_for(
-        state.cib,
-        target,
-        context.capabilities_by_agent,
-        distrusted=refuted_devices(state),
-        executor=context.execution.node,
-        wall_time=context.wall.local_time,
-    )
-    supplies = (tuple(device for device in level.devices if _switches_power(device, context)) for level in levels)
-    return [
-        FenceLevel(devices=devices)
-        for devices in supplies
-        if devices and all(_can_report_status(device, context.capabilities_of(device)) for device in devices)
-    ]
-
-
-def _switches_power(device: FenceDevice, context: EvidenceContext) -> bool:
-    return is_power_device(device) and not is_passive(device) and not device.unfences(context.capabilities_of(device))
-
-
-def _can_report_status(device: FenceDevice, capabilities: AgentCapabilities) -> bool:
-    """Return whether the device has a `status` action whose answer is about the target.
-
-    Without a host list, a device with a fixed plug may belong to another machine. A query through the witness could
-    not be killed, and may share the answer to an older one.
-    """
-    has_fixed_plug = "port" in device.parameters or "plug" in device.parameters or not capabilities.port_parameter
-    return (
-        capabilities.supports("status")
-        and not capabilities.metadata_error
-        and device.agent != "fence_quorate_witness"
-        and device.action_name("status") == "status"
-        and not (has_fixed_plug and host_check_actions(device, capabilities))
+        if job.request.target == inquiry.target and job.request.action != "on"
+        for device in (step.device for step in job.steps)
     )

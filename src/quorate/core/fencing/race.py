@@ -3,10 +3,8 @@ next boot.
 
 When nothing else prevents both partitions from fencing each other (two nodes without an arbiter as tie-breaker, or
 no-quorum-policy=ignore), one of them waits for a *fencing delay*. The partition that runs the services is *favored*,
-and should win unless it knows that it is unhealthy. Both agree on which is favored, because both have a record of the
-last state that they shared. A partition cannot tell that the other one is unhealthy. So an unhealthy partition waits
-longer than any healthy one, favored or not. After a failed attempt, the partitions retry in alternating time slots,
-their *turns*.
+and should win unless it knows of a fault of its own. Both agree on which is favored, because both have a record of the
+last state that they shared. After a failed attempt, the partitions retry in alternating time slots, their *turns*.
 
 `race_times` derives the length of the delay, and `turns` says when an agent may start.
 
@@ -62,6 +60,7 @@ class LinkFaultTracker:
         self.set_token_timeout(token_ms)
         self._last_error_at: dict[str, int] = {}  # Link -> time of its last send error, in ns.
         self._faulty_until = 0
+        self.reported_at = 0  # When this manager's last report of a fault was applied.
         self._submitted_at = -RESUBMIT_NS
         self._update_count = 0
 
@@ -82,8 +81,12 @@ class LinkFaultTracker:
         return count or int(now < self._faulty_until or has_reported_fault(state.cib, self._node))
 
     def on_attribute_applied(self, entry: entries.AttributeUpdate, now: int) -> None:
-        if (entry.node, entry.name, entry.value) == (self._node, FAULTY_LINKS_ATTRIBUTE, None):
+        if (entry.node, entry.name) != (self._node, FAULTY_LINKS_ATTRIBUTE):
+            return
+        if entry.value is None:
             self._faulty_until = now + self._withdrawal_hold_ns
+        else:
+            self.reported_at = now
 
     def publish_faults(
         self, situation: ev.ClusterSituation | None, now: int, state: ReplicatedState
@@ -135,6 +138,12 @@ class RacePartitions(msgspec.Struct, frozen=True, kw_only=True):
         False  # This manager has never been in a view with the target, which may be about to fence.
     )
     is_target_faulty: bool  # The target has reported a fault of its own, and therefore waits.
+    is_fault_new: bool = False  # This partition's fault was not reported before the last contact.
+    has_plain_turns: bool = False  # Both partitions know `entries.PLAIN_TURNS`.
+
+    def skips_for_fault(self, *, is_favoured: bool) -> bool:
+        """Return whether this partition's fault costs it a turn. A direct cable also fails when the peer dies."""
+        return self.is_faulty and (is_favoured or not (self.is_fault_new and self.has_plain_turns))
 
 
 def race_partitions(
@@ -143,6 +152,7 @@ def race_partitions(
     target: str,
     faulty_links: int,
     load_tracker: SharedLoadTracker,
+    is_report_old: bool = True,
 ) -> RacePartitions | None:
     """Return the partitions of the fence race against an absent node, or None if that node cannot fence this one.
 
@@ -157,12 +167,14 @@ def race_partitions(
     local_nodes, other_nodes = (*situation.online, *situation.nodes_in_grace_period), situation.absent
     if node_id(state, target) in load_tracker.lost_members:
         other_nodes = tuple(name for name in other_nodes if node_id(state, name) in load_tracker.lost_members)
-    loads = load_tracker.shared_loads
+    loads, is_red = load_tracker.shared_loads, any(is_unhealthy(state.cib, node) for node in local_nodes)
     return RacePartitions(
         local_nodes=local_nodes or (situation.node,),
         other_nodes=other_nodes or (target,),
         is_heavier=partition_weight(state, local_nodes, loads) > partition_weight(state, other_nodes, loads),
-        is_faulty=bool(faulty_links) or any(is_unhealthy(state.cib, node) for node in local_nodes),
+        is_faulty=bool(faulty_links) or is_red,
+        is_fault_new=not (is_red or (is_report_old and has_reported_fault(state.cib, situation.node))),
+        has_plain_turns=load_tracker.has_plain_turns,
         is_target_unseen=node_id(state, target) not in load_tracker.seen_members,
         is_target_faulty=len(local_nodes) == len(other_nodes) == 1 and has_reported_fault(state.cib, target),
     )

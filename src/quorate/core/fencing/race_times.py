@@ -138,6 +138,11 @@ class RaceSchedule(msgspec.Struct, frozen=True, kw_only=True):
             return min(bound_ms, max(self.limit_ms, time.observed_ms))
         return bound_ms
 
+    def command_ms(self, target: str) -> int:
+        """Return for how long a fencing of the target may go on once it has begun."""
+        steps = (step for step in self.times.steps_by_target.get(target, ()) if not step.is_passive)
+        return sum(step.delay_ms + self.power_off_ms(self.times.power_off_times[step.device]) for step in steps)
+
     def span_ms(self, target: str) -> int:
         """Return the time from the earliest first command against the target until its last level has stopped it."""
         steps = self.times.steps_by_target.get(target, ())

@@ -51,11 +51,14 @@ class RequestDelays:
         self._wall = wall
         self._last_contacts: anchors.LastContacts = {}
         self._view_changed_at = 0
+        self._met_at = 0  # When a node last joined the view.
         self._late_until = 0  # A view change before this time may have been delayed by a pause of this node.
 
     def on_view_changed(self, event: group.ViewChanged, now: int) -> None:
         self._last_contacts = anchors.contacts_at_loss(self._last_contacts, event)
         self._view_changed_at = now
+        if event.view.members != event.view.transitional:
+            self._met_at, self._load_tracker.may_peer_be_fencing = now, True
 
     def on_paused(self, now: int) -> None:
         self._late_until = now + waits.loss_notice_ns(self.token_ms)
@@ -86,14 +89,16 @@ class RequestDelays:
         target, boot_id = due_request.target, due_request.boot_id
         turns = self._execution.turns_against(target, boot_id) if attempt > 1 else None
         self._execution.turns_by_target.pop(target, None)
+        tracker, faults = self._load_tracker, self._link_faults
+        contact = self._last_contacts.get(race.node_id(state, target)) if tracker.shares_fence_times else None
+        heard_at = contact[0] if contact else self._view_changed_at - waits.loss_notice_ns(self.token_ms)
+        if contact and tracker.has_plain_turns:
+            contact = anchors.contact_after_meeting(contact, self._met_at, self.token_ms)
         partitions = race.race_partitions(
-            state, situation, target, self._link_faults.faulty_count(now, state), self._load_tracker
+            state, situation, target, faults.faulty_count(now, state), tracker, faults.reported_at <= heard_at
         )
         if partitions is None:
             return due_request.delay_ms
-        contact = (
-            self._last_contacts.get(race.node_id(state, target)) if self._load_tracker.shares_fence_times else None
-        )
         if isinstance(turns, FenceRaceTurns) or (turns is None and self._load_tracker.has_former_turns):
             return self._former_delay_ms(due_request, turns, partitions, contact, attempt, now, state)
         earliest, inherited_turns = now, self._load_tracker.begun_turns.get(target)
@@ -114,9 +119,15 @@ class RequestDelays:
                 was_paused=self._view_changed_at < self._late_until,
             )
             self._load_tracker.on_turns_begun(target, turns)
-        elif partitions.is_target_unseen or (partitions.is_faulty and not turns.schedule.is_set_by_devices):
+        elif partitions.is_target_unseen or (
+            partitions.skips_for_fault(is_favoured=not turns.first_turn % 2) and not turns.schedule.is_set_by_devices
+        ):
             earliest = max(now, last_failed_at + turns.skipped_ns())
         self._execution.turns_by_target[target] = turns
+        if (
+            tracker.may_peer_be_fencing
+        ):  # A split has healed for a moment, and a command of the last race may still act.
+            earliest = max(earliest, self._met_at + turns.schedule.command_ms(situation.node) * MILLISECOND)
         options = self._options(state)
         starts_at = request_start(turns, levels, target, state.cib, options, earliest, is_first_attempt=attempt == 1)
         return -((now - starts_at) // MILLISECOND)

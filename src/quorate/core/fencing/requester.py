@@ -279,6 +279,9 @@ class FenceRequester:
             boot for boot in self._reported_postponements if boot[0] in situation.postponed_nodes
         }
 
+    def forget_failures(self, target: str) -> None:
+        self._failures = {key: failures for key, failures in self._failures.items() if key[0] != target}
+
     def retry_operator_requests(self, now: int, state: ReplicatedState) -> None:
         """Retry the operators' requests that a membership change voided before they began."""
         for key, due_request in sorted(self._operator_requests.items()):

@@ -105,6 +105,12 @@ class Turns(msgspec.Struct, frozen=True, kw_only=True):
         )
         return next((opens_at, closes_at) for opens_at, closes_at in periods if opens_at <= closes_at)
 
+    def rival_opens_at(self, node: str, now: int) -> int:
+        """Return the first moment, from now on, at which the other partition may send a command against the node."""
+        needed_ms = max(map(self.schedule.power_off_ms, self.schedule.times.first_device_times([node])))
+        rival_turns = msgspec.structs.replace(self, first_turn=self.rival_turn, rival_turn=self.first_turn)
+        return rival_turns.command_window(needed_ms, now)[0]
+
     def skipped_ns(self) -> int:
         """Return the pause after a failure in a partition with a fault of its own, which should not win if both live."""
         return BACKOFF_NS_MAX if self.first_turn % 2 else min(BACKOFF_NS_MAX, 2 * self.schedule.turn_ms * MILLISECOND)

@@ -56,6 +56,13 @@ class NodeLoadRecorder(ManagerPart):
                 self._last_owners.shares_fence_times = not replica.members_older_than(entries.STORED_FENCE_TIMES)
                 self._last_owners.has_former_turns = bool(replica.members_older_than(entries.CONFIGURED_TURNS))
                 self._last_owners.has_paced_turns = not replica.members_older_than(entries.PATIENCE)
+                self._last_owners.has_plain_turns = not replica.members_older_than(entries.PLAIN_TURNS)
+                self._last_owners.may_peer_be_fencing &= any(
+                    key.startswith("fence:")
+                    for hello in replica.hellos.values()
+                    for key in hello.running
+                    if hello.node != cluster.node
+                )
             self._last_owners.record_loads(
                 # The two-node key-value store counts as load only if every member's release supports that (`WON_KEYS`).
                 replica.applied_index,

@@ -588,6 +588,8 @@ class HeartbeatEngine:
             if node == self._own_id:
                 link.rtt_us = max(0, now // 1000 - timestamp_us - held_us)
                 self.renewals.on_echo(peer, beat, timestamp_us * 1000, now)
+        if self._own_id not in beat.heard_peers:
+            self._view_changes.on_dropped_by(peer, now)
         self._view_changes.observe_counter(beat.counter)
         self._view_changes.on_view_confirmed(peer, beat.view)
         if beat.flags & wire.FLAG_FROZEN and beat.view < self._delivery.view_key:

@@ -93,6 +93,7 @@ class OrderedDelivery:
         self._answered_rounds: list[wire.ViewKey] = []  # rounds answered since the view began
         self._beat_arrived_at: dict[int, int] = {}  # by peer, also over links that have been removed since
         self.echoed_at: dict[int, int] = {}  # by peer: when the last heartbeat that it echoed was sent (renewals.py)
+        self.clock_doubted_at = 0  # the clock may have stood still just before this, so earlier echoes date no loss
         self.member_since = 0  # the counter of the view in which this node joined its current fellow members
         # The peers whose heartbeats count as proof that this node is still a member and need not self-fence
         # (renewals.py). Such a peer has been in every view of this node since the local manager was last a member. The
@@ -398,12 +399,17 @@ class OrderedDelivery:
                     transitional=tuple(node for node in members if node in transitional_nodes),
                 ),
                 last_contacts=tuple(
-                    (node, max(peer.heard_at, self._beat_arrived_at.get(node, 0)), self.echoed_at.get(node, 0))
+                    (node, max(peer.heard_at, self._beat_arrived_at.get(node, 0)), self.dated_echo(node))
                     for node, peer in self._detector.peers.items()
                     if node not in view.nodes
                 ),
             )
         )
+
+    def dated_echo(self, node: int) -> int:
+        """Return when the last heartbeat that the node echoed was sent, or 0 if its age is unknown."""
+        echoed_at = self.echoed_at.get(node, 0)
+        return echoed_at if echoed_at > self.clock_doubted_at else 0
 
     def on_submitted(self, peer: NodeId, packet: wire.SubmittedBlocks, now: int) -> None:
         if self.is_frozen or self.sequencer is None or packet.view != self.view_key:

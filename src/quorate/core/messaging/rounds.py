@@ -31,6 +31,7 @@ These rules handle competing rounds and unresponsive nodes:
 * After this node was paused, it asks for a new round and takes no part in earlier ones. For a while, it also proposes
   and accepts no view that drops a former member that it still hears. That member has probably dropped this node during
   the pause, and needs time to readmit it. With a long token, this ends once all have shown that they kept it.
+  A node of a pair also waits so if its peer has dropped it sooner than its own clock can explain.
 """
 
 from __future__ import annotations
@@ -545,6 +546,20 @@ class ViewChangeProtocol:
             self._keep_members_after_pause_until = 0
         self._delivery.confirm_view_installed()
         self._outbox.report("view", view=view.id, nodes=view.nodes, protocol=view.version)
+
+    def on_dropped_by(self, peer: NodeId, now: int) -> None:
+        """Handle a heartbeat of a peer that does not hear this node.
+
+        After a one-way cut, the last echo is a whole token old by then. If it is younger, this node was paused together
+        with its clock. Alone in a view, it would fence a peer whose own command may be under way.
+        """
+        view, state, configuration = self._delivery.view, self._detector.peers[peer], self._configuration
+        if view is None or len(view.nodes) != 2 or view.runs.get(peer) != state.run:
+            return
+        echoed_at = self._delivery.dated_echo(peer)
+        if echoed_at and now - echoed_at < configuration.least_patience_ns - configuration.pace_ns // 10:
+            self._delivery.clock_doubted_at = now
+            self.on_stall(0, now)
 
     def on_stall(self, gap_ns: int, now: int) -> None:
         """Handle a stall in which this node did nothing for `gap_ns`, which is more than half the token timeout (the

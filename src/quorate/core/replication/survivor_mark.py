@@ -3,8 +3,7 @@
 The mark says that a device has powered off the peer, and that the two have not met since. The peer waits for this node
 after its boot (`wait_for_all`), so it has done nothing that this node does not know.
 
-The mark is the number of starts that the node may still make alone. If a restored disk gives both nodes a mark, they
-therefore do not fence each other without end.
+The mark is stored as a number of starts, which release 0.3.0 counts down. Here any number but 0 is a mark.
 
 Source: docs/decisions/0760-nodes-that-stay-away.md.
 """
@@ -35,4 +34,4 @@ def count_lone_starts(state: ReplicatedState, result: FenceResult, lone_starts: 
         return lone_starts
     if not stops_node_immediately(state.cib, result.device):
         return 0
-    return LONE_STARTS_MAX if has_seen_peer and result.boot_id else max(0, lone_starts - 1)
+    return LONE_STARTS_MAX if has_seen_peer and result.boot_id else lone_starts

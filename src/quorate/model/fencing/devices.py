@@ -59,6 +59,7 @@ class AgentCapabilities(msgspec.Struct, frozen=True, kw_only=True):
     takes_boot_id: bool = False  # The agent accepts the boot ID of the target.
     takes_node_id: bool = False  # The agent accepts the node ID of the target.
     metadata_error: str = ""  # Why the agent has no usable metadata, or "" if it has.
+    reboot_method: str = ""  # How the agent reboots by default: "onoff", "cycle", or "" if that is unknown.
 
     def supports(self, action: str) -> bool:
         return not self.actions or action in self.actions
@@ -137,6 +138,21 @@ class FenceDevice(msgspec.Struct, frozen=True, kw_only=True):
             return True
         configured_action = self.options.get("pcmk_reboot_action", "off")
         return bool(capabilities.metadata_error) if configured_action == "reboot" else configured_action != "off"
+
+    def reboots_by_off_and_on(self, capabilities: AgentCapabilities) -> bool:
+        """Return whether `off` and then `on` do what the agent's `reboot` does, and the user has set none of them."""
+        return (
+            bool(capabilities.reboot_method)
+            and (self.parameters.get("method") or capabilities.reboot_method).lower() == "onoff"
+            and {"off", "reboot"} <= capabilities.actions
+            and self.restores_power(capabilities)
+            and not any(f"pcmk_{action}_action" in self.options for action in ("reboot", "off", "on"))
+        )
+
+    @property
+    def endpoint(self) -> tuple[str, str]:
+        """What the agent connects to. Several resources may share it."""
+        return device_address(self.parameters) or self.id, self.parameters.get("ipport", "")
 
     def lacks_on_action(self, capabilities: AgentCapabilities) -> bool:
         """Return whether the device is known to have no action `on`."""
@@ -275,7 +291,9 @@ def parse_agent_capabilities(xml: bytes, agent: str) -> AgentCapabilities:
     """Parse the relevant parts of a fence agent's metadata. Raises AgentError if it cannot be read."""
     metadata = parse_metadata(xml, agent)
     port = next((name for name in _PLUG_NAMES if metadata.parameter(name) is not None), "")
-    on_action = metadata.action("on")
+    on_action, method = metadata.action("on"), metadata.parameter("method")
+    # The library of fence-agents adds this parameter to each agent. It reboots by off and on unless `method` differs.
+    uses_library = metadata.parameter("retry_on") is not None
     return AgentCapabilities(
         actions=frozenset(action.name for action in metadata.actions),
         port_parameter=port,
@@ -283,6 +301,7 @@ def parse_agent_capabilities(xml: bytes, agent: str) -> AgentCapabilities:
         unfences_on_join=metadata.requires_unfencing,
         takes_boot_id=metadata.parameter("boot_id") is not None,
         takes_node_id=metadata.parameter("nodeid") is not None,
+        reboot_method="" if not uses_library else "onoff" if method is None else method.default or "",
     )
 
 

@@ -184,7 +184,7 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         kind=SettingType.BOOLEAN,
         default_description="true with two_node, else false",
         description="After each start of its cluster software, a node has no quorum until it has seen all nodes at the same time. "
-        "The last survivor of a pair fences its peer instead.",
+        "The last survivor of a pair goes on if its peer is off.",
     ),
     SettingsKey(
         table="quorum",

@@ -24,6 +24,11 @@ def want(rig: ControllerRig, target: str = "n3", action: str = "reboot", delay_m
     rig.carry(effects)
 
 
+def commands(rig: ControllerRig) -> list[str]:
+    """Return the actions of the agents, without the queries."""
+    return [agent.action for agent in rig.agents() if agent.action != "status"]
+
+
 def requests(rig: ControllerRig) -> list[entries.FenceRequest]:
     return [entry for entry in rig.logged if isinstance(entry, entries.FenceRequest)]
 

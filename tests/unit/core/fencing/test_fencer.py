@@ -17,7 +17,7 @@ from tests.build import device
 from tests.messages import has_message
 from tests.unit.core.controller.rig import RIGHTS, ControllerRig, agent_metadata, cib_with
 
-from .fencer_helpers import DEVICE, lost, request_for, requests, results, rig_with, want
+from .fencer_helpers import DEVICE, commands, lost, request_for, requests, results, rig_with, want
 
 
 def test_a_request_is_executed_and_settles_the_node() -> None:
@@ -90,11 +90,11 @@ def test_a_priority_delay_comes_first() -> None:
     rig = rig_with()
     lost(rig)
     want(rig, delay_ms=15_000)
-    assert rig.agents() == []
+    assert commands(rig) == []
     rig.wait(14_000)
-    assert rig.agents() == []
+    assert commands(rig) == []
     rig.wait(2_000)
-    assert len(rig.agents()) == 1
+    assert commands(rig) == ["reboot"]
 
 
 def test_the_delay_of_a_device_is_applied_once() -> None:

@@ -11,7 +11,7 @@ from quorate.model import entries
 from tests.unit.core.controller.rig import ControllerRig
 from tests.unit.core.replication.bus import Bus
 
-from .fencer_helpers import lost, request_for, requests, results, rig_with, want
+from .fencer_helpers import commands, lost, request_for, requests, results, rig_with, want
 
 
 def test_a_command_that_the_others_do_not_know_of_is_announced_again() -> None:
@@ -56,7 +56,7 @@ def test_a_command_that_was_not_sent_yet_is_dropped() -> None:
     rig.state.fences.clear()
     rig.all_online()
     rig.wait(10_000)
-    assert rig.agents() == [] and len(requests(rig)) == 1 and rig.fencer.unfinished_requests() == ()
+    assert commands(rig) == [] and len(requests(rig)) == 1 and rig.fencer.unfinished_requests() == ()
 
 
 @pytest.mark.parametrize("rules", [entries.ORDERS_END, entries.REFUTED_FENCINGS])

@@ -158,8 +158,9 @@ def test_a_node_that_waits_for_a_later_turn_notices_that_the_target_is_off() -> 
     want(rig, target="n1")
     rig.wait(1_000)
     rig.agent_exits(rc=1)
-    rig.wait(10_000)
-    assert rig.agents()[-1].action == "status"
+    asked_count = len(rig.agents())
+    rig.wait(20_000)
+    assert [agent.action for agent in rig.agents()[asked_count:]] == ["status"]
     rig.agent_exits(rc=2)
     assert rig.agents()[-1].action == "reboot"
 
@@ -243,14 +244,17 @@ def test_whoever_is_ill_the_shots_are_a_head_start_apart() -> None:
     assert times["n1", True] > times["n2", False] and times["n1", True] < times["n2", True]
 
 
-@pytest.mark.parametrize(("rc", "waited_ms"), [(2, 0), (0, HEAD_START_MS), (1, HEAD_START_MS)])
+@pytest.mark.parametrize(("rc", "waited_ms"), [(2, 4_000), (0, HEAD_START_MS), (1, HEAD_START_MS)])
 def test_a_target_without_power_cannot_fence_and_is_not_waited_for(rc: int, waited_ms: int) -> None:
     rig = half("n2")
     want(rig, target="n1")
+    rig.wait(3_500)
+    assert not rig.agents(), "the active node may need the shared device"
+    rig.wait(500)
     (probe,) = rig.agents()
     assert probe.action == "status"
     rig.give(ev.AgentExited(key=probe.key, rc=rc))
-    for waited in range(0, 30_000, 250):
+    for waited in range(4_000, 30_000, 250):
         if len(rig.agents()) > 1:
             assert waited == waited_ms and rig.agents()[1].action == "reboot"
             return

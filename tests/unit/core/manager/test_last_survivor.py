@@ -25,7 +25,7 @@ READY = {
     "cluster.situation.rights.quorate": False,
     "cluster.situation.rights.denial_reasons": (("fence", "wait-for-all"),),
     "cluster.situation.view.nodes": (1,),
-    "fencer.device_ids.return_value": ("ipmi",),
+    "fencer.is_reported_off.return_value": True,
     "signs.best_sign.return_value": None,
 }
 
@@ -52,7 +52,7 @@ def test_only_the_marked_node_stops_waiting():
         ("cluster.options.maintenance_mode", True),
         ("cluster.log.own_disk_problem", "stalled"),
         ("cluster.situation.view.nodes", (1, 2)),
-        ("fencer.device_ids.return_value", ()),
+        ("fencer.is_reported_off.return_value", False),
         ("signs.best_sign.return_value", "ping"),
     ],
 )

@@ -111,13 +111,7 @@ def test_a_fencing_of_8512d10f_keeps_its_fields() -> None:
     words = (b"quorate.core.fencing.execution", b"Job")
     named = b"".join(b"\x8c" + bytes([len(word)]) + word for word in words) + b"\x93"
     job = PickleReader(named + b"(" + b"".join(b"K" + bytes([place]) for place in range(26)) + b"tR.", {}).read()
-    assert (job.was_absent, job.has_acted, job.is_result_submitted, job.level_failure_reasons, job.status_probes) == (
-        21,
-        22,
-        23,
-        24,
-        25,
-    )
+    assert (job.was_absent, job.has_acted, job.is_result_submitted, job.level_failure_reasons) == (21, 22, 23, 24)
 
 
 def test_an_old_checkpoint_can_be_written_again() -> None:

@@ -32,6 +32,9 @@ CHANGED = {
     ("engine change", 0): ["submit arbiter"],
     # The shorter renewal interval is over at this event, so the grant is released earlier.
     ("quorum regained", 98): ["report notice arbiter-says", "submit arbiter"],
+    # A device that the rival may need is not asked, so the recorded answer is ignored (`core/fencing/power_evidence`).
+    **{("head start", number): [] for number in (0, 1)},
+    **{("pause after a failed fencing", number): ["report notice fencing-begun"] for number in (5, 59)},
     # A retry that would reach into the other node's turn is left out (`core/fencing/turns`).
     ("pause after a failed fencing", 43): ["report warning fencing-step-failed", "submit fenced"],
     ("pause after a failed fencing", 48): [],

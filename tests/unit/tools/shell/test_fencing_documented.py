@@ -39,7 +39,8 @@ def test_the_examples_are_accepted(tmp_path: Path, monkeypatch: pytest.MonkeyPat
     shell = Desk(tmp_path, monkeypatch).shell
     install_fence_agents(tmp_path / "fence")
     monkeypatch.setattr(agents, "FENCE_DIRECTORIES", (str(tmp_path / "fence"),))
-    for block in read_transcript((REPO_ROOT / "docs/setup/fencing.md").read_text()):
+    pages = (REPO_ROOT / "docs/setup" / name for name in ("fencing.md", "fence-race.md"))
+    for block in read_transcript("\n".join(page.read_text() for page in pages)):
         command, _, document = block.script.replace("\\\n", "").partition(" - <<END\n")
         program, *arguments = shlex.split(command)
         if document:

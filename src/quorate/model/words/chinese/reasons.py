@@ -139,6 +139,7 @@ SENTENCES: Mapping[str, str] = {
     "own-fencing": "节点不能隔离自身，而且没有其他在线节点可以执行",
     "booted-since": "{node} 此后已重新启动",
     "member-again": "{node} 又成为成员，没有对它执行操作",
+    "not-off": "没有可信的设备报告 {node} 已关机，而单独启动的节点绝不会关闭仍在运行的对端",
     "replanned": "配置已更改，因此重新规划隔离",
     "postponed": "对 {node} 的接管已推迟",
     "reset-unconfirmed": "已命令 {node} 重启，但此分区失去了法定票数，无法确认结果",

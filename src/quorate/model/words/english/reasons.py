@@ -161,6 +161,7 @@ SENTENCES: Mapping[str, str] = {
     "own-fencing": "a node does not fence itself, and no other node is here that can do it",
     "booted-since": "{node} has booted since",
     "member-again": "{node} is a member again and was not touched",
+    "not-off": "no trusted device reports {node} as off, and a node that has booted alone never powers off a running peer",
     "replanned": "the configuration has changed, so the fencing is planned again",
     "postponed": "the takeover from {node} is postponed",
     "reset-unconfirmed": "{node} was ordered to reset, but this partition has lost quorum and cannot confirm it",

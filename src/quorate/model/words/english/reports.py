@@ -427,7 +427,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "back before it is fenced",
     ),
     # a lost node's promise has expired
-    "last-survivor": ("This node has fenced {node} and not met it since: it no longer waits, and fences it again",),
+    "last-survivor": ("This node has fenced {node}, which is still off: it no longer waits, and fences it again",),
     "right-lapsed": ("The promise of {node} to self-fence has expired: its services can fail over",),
     "electorate-changes": ("The voting nodes are now {voters}: {why}",),
     "scheduler": ("The scheduler warns: {text}",),
