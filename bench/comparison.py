@@ -20,6 +20,7 @@ from pathlib import Path
 import msgspec
 
 from bench import outages, scheduler, scheduler_cibs
+from bench.bmc_pairs import compare_bmc_pairs
 from bench.measures import INSIDE
 from bench.nodes import THREE, TWO, IdleCost, measure_idle_cost, pinned_dummies
 from bench.patience import DefaultQuorateStack, compare_defaults
@@ -234,6 +235,7 @@ def compare_schedulers(names: Sequence[str], repeat: int) -> Iterator[list[Row]]
 
 GROUPS: Mapping[tuple[str, ...], Group] = {
     ("power-off", "hang", "pause"): compare_defaults,
+    ("bmc-power-off", "bmc-hang"): compare_bmc_pairs,
     ("cib", "killed"): compare_three_nodes,
     ("cut",): compare_two_nodes,
     ("move",): compare_moves,
@@ -241,7 +243,7 @@ GROUPS: Mapping[tuple[str, ...], Group] = {
     ("scheduler",): compare_schedulers,
 }
 # This is the order of the table.
-NAMES = ("power-off", "hang", "pause", "killed", "cut", "move", "idle", "cib", "scheduler")
+NAMES = ("power-off", "hang", "pause", "bmc-power-off", "bmc-hang", "killed", "cut", "move", "idle", "cib", "scheduler")
 
 
 def run_groups(groups: Mapping[tuple[str, ...], Group], wanted: Sequence[str], repeat: int, report: Report) -> bool:

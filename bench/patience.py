@@ -47,7 +47,7 @@ def compare_defaults(names: Sequence[str], repeat: int) -> Iterator[list[Row]]:
 
         if "power-off" in names:
             yield measure_row(
-                _power_off,
+                measure_power_off,
                 repeat,
                 name="Outage, a power-off that the device reports; defaults",
                 target=0.15,
@@ -55,7 +55,7 @@ def compare_defaults(names: Sequence[str], repeat: int) -> Iterator[list[Row]]:
             )
         if "hang" in names:
             yield measure_row(
-                _hang,
+                measure_hang,
                 repeat,
                 name="Outage, a silent hang; defaults",
                 target=1.0,
@@ -82,12 +82,12 @@ def find_longest_pause(survives: Callable[[float], bool]) -> float:
     return PAUSES_S[index - 1]
 
 
-def _power_off(side: Side) -> float:
+def measure_power_off(side: Side) -> float:
     with outages.watch_service(side.lab) as victim:
         return outages.kill_node(side.lab, victim)
 
 
-def _hang(side: Side) -> float:
+def measure_hang(side: Side) -> float:
     with outages.watch_service(side.lab) as victim:
         fault_at = boottime_ns()
         with _pause(side.lab, victim):

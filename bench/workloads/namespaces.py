@@ -26,6 +26,7 @@ from .recipe import SHARED_DEVICE, Recipe
 from .site import Site
 
 CLIENT = Path(__file__).parent / "inside/client.py"
+UNTHROTTLED = "property load-threshold=10000%"
 
 
 class UndelayedPacemaker(Pacemaker):
@@ -35,7 +36,7 @@ class UndelayedPacemaker(Pacemaker):
     """
 
     def install(self, lab: Laboratory, devices: str, resources: str) -> None:
-        self._configure(lab, devices, f"{resources}property load-threshold=10000%\n")
+        self._configure(lab, devices, f"{resources}{UNTHROTTLED}\n")
 
 
 class RecordingCluster(Cluster):
