@@ -6,6 +6,7 @@
 # packages.sh podman: ensure that it can build and run the containers of `make bundles-podman`.
 # packages.sh qemu: ensure that it can build and run the virtual machines of `make watchdog-drivers`.
 # packages.sh modules: ensure that it has modprobe, with which `make defects` looks for kernel modules.
+# packages.sh splits: ensure that it has the fence agent and the C compiler of `make soak-splits`.
 # packages.sh keepalived: ensure that it has keepalived, besides what the lab's nodes need.
 # packages.sh parity: ensure that it has the peers of `make parity`, besides what the lab's nodes need.
 # packages.sh emulators: ensure that it has the emulated fence devices of `make parity`, and their agents' helper programs.
@@ -118,6 +119,10 @@ elif [ "$engine" = managers ]; then
     need_managers
 elif [ "$engine" = ansible ]; then
     need ansible-playbook ansible-core ansible-core ansible-core ansible-core
+elif [ "$engine" = splits ]; then
+    need /usr/sbin/fence_ipmilan fence-agents fence-agents-all fence-agents -
+    need gcc gcc gcc gcc gcc
+    need /usr/include/stdlib.h libc6-dev glibc-devel glibc-devel glibc
 elif [ "$engine" = modules ]; then
     need modprobe kmod kmod kmod kmod
 elif [ "$engine" = emulators ]; then
