@@ -10,7 +10,7 @@ from quorate.campaigns.crossed.commands import enable_fencing
 from quorate.campaigns.crossed.coverage import PairCoverage
 from quorate.campaigns.crossed.faults import FAULTS
 from quorate.campaigns.crossed.mutants import BUGS
-from quorate.campaigns.crossed.plan import NO_FAULT, VALUES, draw_plan
+from quorate.campaigns.crossed.plan import DIMENSIONS, NO_FAULT, VALUES, draw_plan
 from quorate.model.ids import SECOND
 from quorate.simulation.faults.surroundings import RemoteNodeCut
 from quorate.simulation.world import Violation
@@ -23,6 +23,7 @@ EXPOSING_VALUES = {
     "migration-target-unbound": ("guest pair-lock move isolation", "two-owners"),
     "bound-before-quorum": ("late-storage three no-command blackout", "reset-before-quorum"),
     "last-node-bound": ("unmanaged three stop-in-turn no-fault", "needless-reset"),
+    "reload-impatient": ("primitive pair-lock device token-6s heartbeat reload short-cut", "needless-reset"),
     "lease-ignored": ("spread pair-disk-held no-command power-cut", "needless-reset"),
 }
 
@@ -30,7 +31,8 @@ EXPOSING_VALUES = {
 @pytest.mark.parametrize("name", BUGS)
 def test_a_mutant_is_caught_among_the_values_that_expose_it(name):
     words, code = EXPOSING_VALUES[name]
-    values = (*USUAL, *words.split())
+    narrowed = {value for values in DIMENSIONS.values() if {*values} & {*words.split()} for value in values}
+    values = (*(value for value in USUAL if value not in narrowed), *words.split())
     outcomes = (run_seed(seed, run_crm, values, BUGS[name]) for seed in range(40))
     caught = next(outcome for outcome in outcomes if outcome.violation)
     assert caught.violation.startswith(code)

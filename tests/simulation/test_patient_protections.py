@@ -77,7 +77,7 @@ class PatientCluster(Observer):
         cluster.observers[:] = [self]
 
     def on_report(self, node, report):
-        if report.code in ("quorum-lost", "manager-gone"):
+        if report.code in ("quorum-lost", "manager-gone", "no-view"):
             self.harm.append((node, report.code))
 
     def on_service_stopped(self, node, resource):

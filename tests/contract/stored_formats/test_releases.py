@@ -34,8 +34,8 @@ COMMITS = (
     "d96ebfdb",  # the last with format 1 of the quorum disk
     LAST_WITHOUT_NUMBERS,
 )
-# These fixtures have only restart facts of format 2. The second is from a node with a full disk.
-FACTS_COMMITS = ("a18a5f3f", "c0901f9a")
+# These fixtures have only restart facts, of formats 2, 2 and 3. The second is from a node with a full disk.
+FACTS_COMMITS = ("a18a5f3f", "c0901f9a", "25be449b0")
 RETIRED_FACTS = {"keepless_since", "quorum"}  # The promises to self-fence have replaced them.
 LOCKS = {"locks": [samples.LOCK], "plain_locks": [samples.PLAIN_LOCK], "last_token": samples.LAST_TOKEN}
 
@@ -123,7 +123,7 @@ def test_an_earlier_release_reads_what_this_one_writes(commit, tmp_path, etcd_ur
     manager.replication.unstored_expiries = (((1, 0), "n2", 7),)
     effects = manager.handle(ev.TimerFired(name="node-facts"), SECOND)
     facts = next(effect.data for effect in effects if isinstance(effect, fx.SaveRestartFacts))
-    assert samples.read_facts(facts).format == 3 and samples.read_facts(facts).race is not None
+    assert samples.read_facts(facts).format == 4 and samples.read_facts(facts).race is not None
     assert samples.read_facts(facts).unsaved is not None
     written = {"facts": facts, "disks": [samples.write_disk(), samples.write_disk(spare_disks=1)]}
     for kind, place in samples.lock_stores(tmp_path, etcd_url).items():

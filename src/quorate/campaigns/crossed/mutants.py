@@ -9,6 +9,7 @@ from unittest import mock
 from quorate.campaigns.runner import ScenarioMutant, register_mutant
 from quorate.core.manager.feeder_terms import FeederLink
 from quorate.core.manager.leave_consent import LeaveConsent
+from quorate.core.manager.restart_patience import RestartPatience
 from quorate.model.arbiters import Arbiter
 
 BUGS: dict[str, ScenarioMutant] = {}
@@ -28,6 +29,11 @@ def bound_before_quorum() -> list[Any]:
 @mutant("leaving nodes take their votes from a node that is still bound by its promise")
 def last_node_bound() -> list[Any]:
     return [mock.patch.object(LeaveConsent, "awaited_members", lambda *_: ())]
+
+
+@mutant("a node that is silent during a reload does not get its token timeout")
+def reload_impatient() -> list[Any]:
+    return [mock.patch.object(RestartPatience, "update_excused_nodes", lambda *_: None)]
 
 
 @mutant("the promise leaves no time for the lease of a dead holder to expire")

@@ -14,6 +14,7 @@ executed, so it may power off the new boot. Function names call it `late_order` 
 | manager grace   | the node is up, but its manager is gone           | `manager_grace_ms`                          |
 | engine restart  | the node is lost, but its machine still responds  | at most 5 s (*)                             |
 | engine change   | all nodes begin to switch to another engine       | 18 s plus one token timeout (*)             |
+| rest of token   | a reload or a restart has dropped the node early  | one token timeout of silence, plus the pace |
 | failover delay  | the node is lost, and such a delay is configured  | `takeover_ms`, or until an operator decides |
 | never seen      | the DC's manager starts, and the node is missing  | `dc-deadtime`; 5 s for harmless services    |
 | quorum regained | this partition regains permission to fence        | one token timeout plus the pace             |
@@ -43,6 +44,7 @@ track the times, set the timers and log the waits:
 
 * `controller/absence`: manager grace, never seen, quorum regained, rejoin
 * `manager/engine_restarts`: engine restart, engine change
+* `manager/restart_patience`: rest of token
 * `arbitration/failover_delays`: failover delay
 * `fencing/race`: stale request, second boot
 * `manager/watchdog_waits`: promise expiry
@@ -125,6 +127,11 @@ def engine_change_until(announced_at: int, token_ms: int, stop_services_ms: int)
     """
     own_end = announced_at + CHANGE_LEAD_NS + CHANGE_GRACE_NS
     return own_end + CHANGE_LEAD_NS + (token_ms + stop_services_ms) * MILLISECOND
+
+
+def rest_of_token_until(silent_since: int, token_ms: int) -> int:
+    """Return when the wait ends for a member that a restart has dropped early. The pace is its time to join again."""
+    return silent_since + (token_ms + pace_ms(token_ms)) * MILLISECOND
 
 
 def failover_delay_until(lost_at: int, decision: str, postponing_arbiters: Iterable[Arbiter]) -> int:
@@ -229,7 +236,7 @@ def promise_expiry_until(renewed_until: int, granted_at: int, wait_ms: int) -> i
 
 
 def postponed_nodes(failover_delayed: Iterable[str], engine_awaited: Iterable[str]) -> tuple[str, ...]:
-    """Return the nodes that are in a failover delay, an engine restart or an engine change, sorted.
+    """Return the nodes that are in a failover delay, an engine restart or change, or the rest of a token, sorted.
 
     Every member knows this list, not only the DC. So a member that is about to fence one of these nodes on the DC's
     behalf gives up too, unless it has already started the fence agent.

@@ -43,6 +43,7 @@ from quorate.model.storage import dlm
 from .cluster import ClusterWithLog
 from .engine_restarts import EngineRestarts, EngineRestartsView
 from .last_man_standing import VOTERS_TIMER, LastManStanding
+from .restart_patience import RestartPatience, RestartPatienceView
 
 NODE_RETURN_TIMER = "arbitration-return"
 _VOTING_PRESENCES = (Presence.ONLINE, Presence.IN_GRACE_PERIOD)  # the states in which a node's votes count
@@ -57,6 +58,8 @@ class ArbitrationInputsView(Protocol):
     def arbitration(self) -> ArbitrationView: ...
     @property
     def engine_restarts(self) -> EngineRestartsView: ...
+    @property
+    def patience(self) -> RestartPatienceView: ...
     def arbiter_verdicts(self, now: int) -> ArbiterAnswers: ...
     def postponed_nodes(self, now: int) -> tuple[str, ...]: ...
 
@@ -83,6 +86,7 @@ class ArbitrationInputs(ManagerPart):
         group.LinkChanged,
         group.ViewChanged,
         group.EngineDied,
+        group.EngineStatus,
     )
     TIMERS = ("arbitration-",)
 
@@ -99,6 +103,7 @@ class ArbitrationInputs(ManagerPart):
         # a node's manager restarts.
         self.ring_id = (0, 0)
         self.engine_restarts = EngineRestarts()
+        self.patience = RestartPatience(cluster)
         self._carrier = OwnCarrier()
         self._awaited_nodes: set[str] = set()  # lost nodes that were already reported as expected back
         self.arbitration = Arbitration(
@@ -151,7 +156,7 @@ class ArbitrationInputs(ManagerPart):
     @property
     def version(self) -> int:
         """A counter that grows whenever the state of arbitration or the set of nodes that are expected back changes."""
-        return self.arbitration.version + self.engine_restarts.version
+        return self.arbitration.version + self.engine_restarts.version + self.patience.version
 
     def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         now = moment.now
@@ -165,6 +170,7 @@ class ArbitrationInputs(ManagerPart):
             case ev.HeartbeatRefused():
                 return self._on_sign_of_life(moment.name_of(event.peer), now)
             case group.LinkChanged() if event.cause in group.PEER_ENGINE_EXIT_CAUSES:
+                self.patience.on_peer_engine_exited(moment.name_of(event.peer), now)
                 return self._on_sign_of_life(moment.name_of(event.peer), now)
             case group.LinkChanged() if event.up:
                 self._carrier.on_link_up(event.link)
@@ -174,7 +180,10 @@ class ArbitrationInputs(ManagerPart):
                 self._carrier.has_client_carrier = event.has_carrier
             case group.ViewChanged():
                 return self._on_view_changed(event.view, now)
+            case group.EngineStatus():
+                self.patience.on_engine_status(event)
             case group.EngineDied():
+                self.patience.on_own_engine_exited(now)
                 return self.arbitration.on_view_changed(now)
             case ev.TimerFired():
                 return self._on_timer(event.name, now)
@@ -184,6 +193,7 @@ class ArbitrationInputs(ManagerPart):
         self.arbitration.expire(now)
 
     def _on_view_changed(self, view: group.View, now: int) -> list[fx.Effect]:
+        self.patience.on_view_changed(view, now)
         if (view.id.counter, view.id.coordinator) != self.ring_id:
             self.ring_id = (view.id.counter, view.id.coordinator)
             self._reset_loss_times(view)
@@ -265,9 +275,11 @@ class ArbitrationInputs(ManagerPart):
             for name in lost_nodes
             if cluster.options.stonith_enabled and dlm.has_lockspaces(cluster.state.cib, name)
         ]
-        next_check_at = self.engine_restarts.update_spared_nodes(
+        spared_until = self.engine_restarts.update_spared_nodes(
             cluster.state.presences, grace_ms * MILLISECOND, now, dlm_nodes
         )
+        excused_until = self.patience.update_excused_nodes({*lost_nodes} - {*dlm_nodes}, now)
+        next_check_at = min((at for at in (spared_until, excused_until) if at is not None), default=None)
         self._awaited_nodes &= set(self.engine_restarts.spared_nodes)
         known_nodes = (
             self._awaited_nodes | cluster.state.nodes_being_fenced
@@ -366,7 +378,8 @@ class ArbitrationInputs(ManagerPart):
 
     def postponed_nodes(self, now: int) -> tuple[str, ...]:
         """Return the lost nodes that must not be fenced or presumed off yet."""
-        return waits.postponed_nodes(self.arbitration.postponed_nodes(now), self.engine_restarts.spared_nodes)
+        awaited_nodes = (*self.engine_restarts.spared_nodes, *self.patience.excused_nodes)
+        return waits.postponed_nodes(self.arbitration.postponed_nodes(now), awaited_nodes)
 
     def _on_situation_changed(
         self, previous: ev.ClusterSituation, situation: ev.ClusterSituation, now: int

@@ -10,11 +10,15 @@ from quorate.core.effects import ManagerOutput
 from quorate.core.executor.interface import ExecutorForStops
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.replication.interface import ReplicaForInput
+from quorate.core.replication.machine import HELLO_TIMER
 from quorate.model.engine import group
+from quorate.model.ids import SECOND
 
 from .cluster import ClusterWithLog
 from .departure import DepartureView
 from .restart_facts import RestartFactsForSaving
+
+CATCH_UP_NS = SECOND  # The engine delivers what a silence has held up within this time.
 
 
 class LogInput(ManagerPart):
@@ -26,6 +30,7 @@ class LogInput(ManagerPart):
         group.SubmissionLost,
         group.FlowControl,
         group.EngineDied,
+        group.EngineStatus,
         ev.SaveFinished,
     )
     TIMERS = ("replication-",)
@@ -42,6 +47,8 @@ class LogInput(ManagerPart):
         self._departure = departure
         self._executor = executor
         self._restart_facts = restart_facts
+        self._has_silent_member = False
+        self._hellos_due_at = 0  # The hellos that the last silence has held up have arrived by then.
 
     def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         match event:
@@ -55,9 +62,19 @@ class LogInput(ManagerPart):
                 return self._on_engine_event(event, moment.now)
             case ev.SaveFinished():
                 return self._cluster.log.handle_saved(event, moment.now)
+            case group.EngineStatus():
+                if self._has_silent_member:
+                    self._hellos_due_at = moment.now + CATCH_UP_NS
+                self._has_silent_member = bool(event.silent_peers)
+            case ev.TimerFired() if event.name == HELLO_TIMER and self._may_hellos_be_held_up(moment.now):
+                return [fx.SetTimer(name=HELLO_TIMER, at=moment.now + CATCH_UP_NS)]
             case ev.TimerFired():
                 return self._cluster.log.handle_timer(event.name, moment.now)
         return ()
+
+    def _may_hellos_be_held_up(self, now: int) -> bool:
+        """Return whether a silence explains a missing hello. The token timeout then decides who stays a member."""
+        return self._has_silent_member or now < self._hellos_due_at
 
     def _on_engine_event(self, event: group.EngineEvent, now: int) -> Sequence[ManagerOutput]:
         """Pass an engine event to the replica.

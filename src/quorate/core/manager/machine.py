@@ -149,7 +149,9 @@ class Manager:
         # computes the time by which a lost node must have self-fenced
         self.watchdog_waits = WatchdogWaits(cluster, self.promise_records, arbitration, self.silences)
         # what the cluster is waiting for, for the status
-        self.waiting_for = WaitReporter(cluster, arbitration, engine_restarts, self.fencer, signs)
+        self.waiting_for = WaitReporter(
+            cluster, arbitration, engine_restarts, self.arbitration_inputs.patience, self.fencer, signs
+        )
         self.last_survivor = LastSurvivor(cluster, self.fencer, signs)
         self.degraded_nodes = DegradedNodeReporter(cluster)
         self.disk_prober = DiskProber(cluster)

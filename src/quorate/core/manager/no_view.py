@@ -8,6 +8,7 @@ from collections.abc import Sequence
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.effects import ManagerOutput
 from quorate.core.executor.interface import ExecutorForStops
 from quorate.core.parts import ClusterEventContext, ManagerPart
@@ -16,6 +17,7 @@ from quorate.model.ids import SECOND
 
 from .cluster import ClusterView, OutputCollector
 from .departure import DepartureView
+from .restart_patience import needs_proof_of_stop
 from .settings.interface import SettingsView
 
 NO_VIEW_STOP_NS = 5 * SECOND  # how long the node may be without a view before it stops its services
@@ -25,7 +27,7 @@ NO_VIEW_TIMER = "node-no-view"
 class NoViewTimeout(ManagerPart):
     """The part of the manager (the node's main cluster process) that enforces this timeout."""
 
-    EVENTS = (ev.ManagerStarted, group.ViewChanged, group.EngineDied, ev.DriverEventHandled)
+    EVENTS = (ev.ManagerStarted, group.ViewChanged, group.EngineDied, group.EngineStatus, ev.DriverEventHandled)
     TIMERS = (NO_VIEW_TIMER,)
 
     def __init__(
@@ -44,6 +46,7 @@ class NoViewTimeout(ManagerPart):
         self._settings = settings
         self._no_view_since: int | None = None  # since when there is no view, in ns; None while there is one
         self._timer_at: int | None = None
+        self._silence_ends_at = 0  # Until then, a silent member may keep this manager from joining.
 
     def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         match event:
@@ -52,7 +55,11 @@ class NoViewTimeout(ManagerPart):
             case ev.ManagerStarted():
                 self._no_view_since = moment.now
             case group.ViewChanged():
-                self._no_view_since = None
+                self._no_view_since, self._silence_ends_at = None, 0
+            case group.EngineStatus() if event.silent_peers and self._no_view_since is not None:
+                silent_since = min(member.heard_at for member in event.silent_peers)
+                if needs_proof_of_stop(self._cluster) and not self._silence_ends_at:
+                    self._silence_ends_at = waits.rest_of_token_until(silent_since, event.token_ms)
             case group.EngineDied() if self._no_view_since is None:
                 # The engine (the membership process) has exited. Only its first exit starts the clock, because the
                 # other nodes do not extend their wait for later exits.
@@ -68,7 +75,7 @@ class NoViewTimeout(ManagerPart):
         stop_at = (
             None
             if self._no_view_since is None
-            else max(self._no_view_since + NO_VIEW_STOP_NS, self._settings.engine_change_until)
+            else max(self._no_view_since + NO_VIEW_STOP_NS, self._settings.engine_change_until, self._silence_ends_at)
         )
         if stop_at != self._timer_at:
             self._timer_at = stop_at

@@ -245,6 +245,7 @@ class RestartFacts(ManagerPart):
                 unsaved=None if is_exiting and not activities else replica.unsaved_state(),
                 lineage_ceiling=replica.lineage_ceiling if replica.own_disk_problem else None,
                 unstored_expiries=replica.unstored_expiries,
+                excused_until={} if is_exiting else dict(arbitration_inputs.patience.deadlines),
             )
         )
 

@@ -13,7 +13,7 @@ from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.messages.protocol import NodeLoss
 
-FACTS_FORMAT = 3  # docs/operate/upgrade.md, "What is stored". Every release ignores the fields that it does not know.
+FACTS_FORMAT = 4  # docs/operate/upgrade.md, "What is stored". Every release ignores the fields that it does not know.
 
 
 class SavedAbsentNode(msgspec.Struct, frozen=True, array_like=True):
@@ -64,4 +64,5 @@ class SavedFacts(msgspec.Struct, frozen=True, kw_only=True):
     unsaved: UnsavedState | None = None
     lineage_ceiling: int | None = None  # as in `Replica`, together with `unsaved`
     unstored_expiries: tuple[entries.UnstoredExpiry, ...] = ()  # as in `Replica`
+    excused_until: dict[str, int] = {}  # as `RestartPatience.deadlines`
     format: int = 1

@@ -58,6 +58,7 @@ from .fencing_waits import (
 )
 from .harmless_waits import format_absence, format_consequences, is_anonymous_instance
 from .provisional_changes import may_write_provisionally
+from .restart_patience import RestartPatienceView
 from .signs_of_life import SignOfLife, SignsOfLife
 
 WAIT_REPORT_TIMER = "node-standstill"
@@ -107,12 +108,14 @@ class WaitReporter(ManagerPart):
         cluster: ClusterView,
         arbitration: ArbitrationView,
         engine_restarts: EngineRestartsView,
+        patience: RestartPatienceView,
         fencer: FencerView,
         signs_of_life: SignsOfLife,
     ) -> None:
         self._cluster = cluster
         self._arbitration = arbitration
         self._engine_restarts = engine_restarts
+        self._patience = patience
         self._fencer = fencer
         self._signs_of_life = signs_of_life
         self._began_at: dict[str, int] = {}  # when each wait began, in ns, by `_wait_key`
@@ -486,6 +489,11 @@ class WaitReporter(ManagerPart):
 
     def _postponed_wait(self, name: str, sign: SignOfLife | None, now: int) -> ClusterWait:
         """Describe a failover that is postponed or that an operator has denied."""
+        if name in self._patience.excused_nodes:
+            seconds = max(0, -(-(self._patience.deadlines[name] - now) // SECOND))
+            return ClusterWait(
+                code="engine", localized_message=say("manager.rest-of-token", node=name, seconds=seconds)
+            )
         if sign is not None:
             message = say("manager.alive-postponed", node=name, sign=sign.description, remedy=sign.remedy)
             return ClusterWait(code="takeover", localized_message=message)

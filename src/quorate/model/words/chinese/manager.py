@@ -128,6 +128,7 @@ SENTENCES: Mapping[str, str] = {
         "如果在运行，请修复这里与那里之间的网络（`quorate links`）；如果已关闭，请启动。"
         "只有确定太多节点已关闭且无法恢复时，才强制移除它们（docs/operate/backup.md）"
     ),
+    "rest-of-token": "在重新加载或重启期间与 {node} 失去联系：再等待 {seconds} 秒让它响应",
     "engine-expected": "{node} 有响应，但它的集群引擎已退出：最多等待 {seconds} 秒让它重新启动，暂不接管它的服务",
     "takeover-asked": (
         "{node} 失联{held}；是否接管它的服务需要人工决定。\n请查看 {node} 是否仍在提供服务，然后决定。"

@@ -194,6 +194,7 @@ SENTENCES: Mapping[str, str] = {
         "{nodes:it is|they are} off, start {nodes:it|them}. Only if too many nodes are permanently off, remove "
         "them by force (docs/operate/backup.md)"
     ),
+    "rest-of-token": "Contact with {node} was lost during a reload or restart: it has {seconds} s more to answer",
     "engine-expected": (  # the cluster waits for the engine to restart
         "{node} answers, but its engine has exited: it is given up to {seconds} s to restart, and its services do "
         "not fail over"

@@ -1,0 +1,59 @@
+"""An outage that is shorter than the token timeout does no harm during a reload either."""
+
+from unittest import mock
+
+import pytest
+
+from quorate.core.manager import no_view, situation
+from quorate.core.manager.log_input import LogInput
+from quorate.core.manager.restart_patience import RestartPatience
+from quorate.model.cib.handovers import RELOAD_ATTRIBUTE
+from quorate.model.ids import SECOND
+from tests.simulation import test_patient_protections
+from tests.simulation.regressions import assert_catches
+from tests.simulation.test_patient_protections import PROTECTIONS, PatientCluster
+
+
+def reload(patient, name, trouble, offset_s):
+    """Reload a node. The trouble begins this long after its engine has exited."""
+    node, world = patient.nodes[name], patient.cluster.world
+    node.set_attribute("reload", RELOAD_ATTRIBUTE, str(node.wall_time))
+    world.after(round((4 + offset_s) * SECOND), trouble)
+    patient.wait(4)
+    for replace_process in (node.replace_engine, node.replace_manager):
+        replace_process()
+        patient.wait(0.1)
+        world.wait_for(lambda: node.manager and node.manager.situation.synced, 10 * SECOND, SECOND // 10)
+        patient.wait(0.3)
+
+
+@pytest.mark.parametrize(
+    ("protection", "reloaded", "cut_off", "offset_s", "owner", "rule"),
+    [
+        ("lock", "n1", "n2", -0.5, RestartPatience, "on_own_engine_exited"),
+        ("pair", "n2", "n1", 0.02, RestartPatience, "on_peer_engine_exited"),
+        ("three", "n1", "n3", -0.5, situation, "needs_proof_of_stop"),
+        ("three", "n1", "n1", 0.65, LogInput, "_may_hellos_be_held_up"),
+        ("pair", "n2", "n1", 0.65, no_view, "needs_proof_of_stop"),
+    ],
+)
+def test_six_seconds_of_silence_do_no_harm(monkeypatch, protection, reloaded, cut_off, offset_s, owner, rule):
+    monkeypatch.setattr(test_patient_protections, "TROUBLE_S", 6)
+
+    def scenario():
+        patient = PatientCluster(**PROTECTIONS[protection])
+        reload(patient, reloaded, lambda: patient.black_out([cut_off]), offset_s)
+        patient.wait(8)
+        assert {harm for _, harm in patient.harm} <= {"manager-gone"}, "harmed"
+
+    assert_catches(mock.patch.object(owner, rule, lambda *_: False), scenario, "harmed")
+
+
+def test_the_silence_before_a_reload_counts():
+    patient = PatientCluster(**PROTECTIONS["lock"])
+    cluster, cut_at = patient.cluster, patient.cluster.world.now + SECOND
+    reload(patient, "n1", lambda: cluster.network.partition(*([node.id] for node in patient.nodes.values())), -3)
+    (wait,) = patient.nodes["n1"].manager.waiting_for.current_waits(patient.nodes["n1"].now)
+    assert wait.code == "engine"
+    assert cluster.world.wait_for(lambda: ("n2", "is fenced") in patient.harm, 10 * SECOND, SECOND // 10)
+    assert 6.5 * SECOND < cluster.world.now - cut_at < 8 * SECOND
