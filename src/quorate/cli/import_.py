@@ -21,6 +21,7 @@ import msgspec
 from quorate import __version__
 from quorate.base.locations import config_path, corosync_conf_path
 from quorate.diagnosis.doctor import DoctorFacts, Severity, examine_cluster
+from quorate.diagnosis.doctor.long_delay import LONG_DELAY_CODE
 from quorate.host import clock
 from quorate.migration import boot_start, old_cluster, other_files, steps, switch, unit_ties
 from quorate.migration.core import BehaviourDifference, MigrationError
@@ -391,7 +392,7 @@ def format_summary(plan: ImportPlan) -> Iterator[str]:
 
 
 def _configuration_problems(plan: ImportPlan) -> Iterator[str]:
-    """Yield what would be wrong or unsafe after `manage`."""
+    """Yield what would be wrong, unsafe or very slow after `manage`."""
     settings, cib = plan.conversion.settings, plan.initial_cib
     if plan.sbd_refusal:
         yield f"SBD could not be fully inspected, and the import would be refused here: {plan.sbd_refusal}"
@@ -405,6 +406,8 @@ def _configuration_problems(plan: ImportPlan) -> Iterator[str]:
     for finding in examine_cluster(facts).findings:
         if finding.severity >= Severity.UNSAFE:
             yield f"{in_words(finding.problem)}; {in_words(finding.remedy)} ({finding.code})"
+        elif finding.code == LONG_DELAY_CODE and finding.severity is Severity.WARNING:
+            yield f"{in_words(finding.problem)}. {in_words(finding.remedy)} ({finding.code})"
 
 
 def format_dry_run(plan: ImportPlan, settings_path: Path) -> Sequence[str]:

@@ -18,6 +18,7 @@ from quorate.console.live.submitter import RequestSubmitter
 from quorate.console.live.visible_status import VisibleStatus, local_now
 from quorate.console.manager import LiveCluster
 from quorate.console.reading.status import digest
+from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.state import FenceState
 from quorate.model import entries
 from quorate.model.cib import Cib
@@ -395,6 +396,16 @@ def test_effects_of_a_forced_reboot(
     assert [text.startswith("No device can fence n1, so this would fail") for text in problems] == [True] * (
         len(changes) == 2
     )
+
+
+@pytest.mark.parametrize("presence", [Presence.UNSEEN, Presence.LOST])
+def test_the_preview_of_a_confirmation_warns_if_the_peer_was_never_met(tmp_path: Path, presence: Presence) -> None:
+    backend = cluster(2, PERSON)
+    backend.nodes.views((1,), (2,))
+    backend.nodes.managers["n1"].state.record("n2").presence = presence
+    preview = run(backend, tmp_path, lambda found: post(found, "/nodes/n2/confirm?dry_run=true", {"confirm": ""}))
+    codes = [finding["code"] for finding in preview.json["findings"]]
+    assert ("effects.older-data" in codes) == (presence is Presence.UNSEEN)
 
 
 def test_an_irreversible_action_requires_typing_the_name(tmp_path: Path) -> None:

@@ -44,6 +44,7 @@ from quorate.model.cib.clearing import clear_history
 from quorate.model.dates.zones import LocalTime
 from quorate.model.fencing.advice import unfenceable_nodes
 from quorate.model.fencing.configuration import read_devices
+from quorate.model.fencing.older_data import older_data_warning
 from quorate.model.messages import protocol
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.node_names import canonical_name
@@ -528,11 +529,10 @@ def _fencing_effects(context: PlanContext, node: str, action: str) -> Effects:
 
 def _plan_confirm_off(context: PlanContext, node: str) -> ActionPlan:
     request = protocol.ConfirmFencingRequest(serial=0, request="", target=node)
-    return ActionPlan(
-        effects=_node_event_effects(context, NodeIsConfirmedOff(node=node), node, "off"),
-        extra_requests=(request,),
-        confirmation_text=node,
-    )
+    effects = _node_event_effects(context, NodeIsConfirmedOff(node=node), node, "off")
+    if (warning := older_data_warning(context.full_status, node)) is not None:
+        effects = msgspec.structs.replace(effects, findings=(message_text(warning, "warning"), *effects.findings))
+    return ActionPlan(effects=effects, extra_requests=(request,), confirmation_text=node)
 
 
 def _plan_answer(context: PlanContext, action: Answer) -> ActionPlan:

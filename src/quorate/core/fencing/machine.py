@@ -26,6 +26,7 @@ from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.fencing.stored_times import fence_times_xml
+from quorate.model.ids import MILLISECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import LocalizedText, say
 
@@ -138,6 +139,17 @@ class Fencer(ManagerPart):
 
     def is_reported_off(self, node: str, now: int, state: ReplicatedState) -> bool:
         return self._execution.off_devices(node, state.boot_ids.get(node, ""), now) is not None
+
+    def delay_left_ns(self, target: str, now: int, state: ReplicatedState) -> int:
+        """Return how long the open request to fence a lost node still waits. Only its executor knows of later turns."""
+        if (fence := find_open_fence((target, "down"), state)) is None:
+            return 0
+        request = fence.request
+        if (job := self._execution.jobs.get(request.id)) is not None:
+            return max(0, job.delay_ends_at - now)
+        if request.id in self._execution.unapplied_results:
+            return 0
+        return max(0, self._expiry.open_since.get(request.id, now) + request.delay_ms * MILLISECOND - now)
 
     def race_times(self, state: ReplicatedState) -> RaceTimes:
         return self._delays.race_times(state)

@@ -15,6 +15,7 @@ from quorate.model.cib.failures import describe_failure, failed_resource
 from quorate.model.cib.fencing_needs import FencingNeeds, fencing_needs
 from quorate.model.cib.holdings import possibly_active_resources
 from quorate.model.cib.private import get_any_attribute
+from quorate.model.ids import SECOND
 from quorate.model.sentences import say
 from quorate.model.store import won
 
@@ -33,6 +34,7 @@ def lost_node_wait(
     fencer: FencerView,
     node: str,
     sign: SignOfLife | None,
+    now: int,
 ) -> ClusterWait:
     """Describe the wait for the fencing of a lost node.
 
@@ -43,8 +45,11 @@ def lost_node_wait(
     last_failure = fencer.last_failure(node, state)
     # The operator is asked only after all devices have failed.
     if last_failure is None and (devices := fencer.devices_in_use(node, state)):
-        wait = ClusterWait(code="device", localized_message=say("manager.being-fenced", node=node, devices=devices))
-        return except_harmless(wait, needs)
+        if seconds := delay_left_s(state, fencer, node, now):
+            message = say("manager.fencing-delayed", node=node, devices=devices, seconds=seconds)
+        else:
+            message = say("manager.being-fenced", node=node, devices=devices)
+        return except_harmless(ClusterWait(code="device", localized_message=message), needs)
     running_elsewhere = resources_active_on(state, online)
     waiting_services = tuple(
         resource
@@ -83,6 +88,11 @@ def lost_node_wait(
     else:
         message = say("manager.unfenced-idle", node=node, look=hint, command=command)
     return ClusterWait(code="fencing", localized_message=message, command=safe_command_of(hint) or command)
+
+
+def delay_left_s(state: ReplicatedState, fencer: FencerView, node: str, now: int) -> int:
+    """Return what is left of the delay before a lost node is fenced, rounded up."""
+    return -(-fencer.delay_left_ns(node, now, state) // SECOND)
 
 
 def resources_active_on(state: ReplicatedState, nodes: Collection[str]) -> set[str]:

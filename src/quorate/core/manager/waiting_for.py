@@ -51,6 +51,7 @@ from .fencing_hints import fencing_hint, safe_command_of
 from .fencing_waits import (
     CONFIRM_COMMAND,
     LISTED_SERVICES_MAX,
+    delay_left_s,
     except_harmless,
     lost_node_wait,
     member_fencing_waits,
@@ -91,7 +92,7 @@ class WaitsView(Protocol):
     def reported_keys(self) -> Collection[str]: ...
     def current_waits(self, now: int) -> tuple[ClusterWait, ...]: ...
     def reported_waits(self, now: int) -> tuple[ClusterWait, ...]: ...
-    def lost_remote_waits(self) -> Iterator[ClusterWait]: ...
+    def lost_remote_waits(self, now: int) -> Iterator[ClusterWait]: ...
 
 
 class WaitReporter(ManagerPart):
@@ -137,7 +138,7 @@ class WaitReporter(ManagerPart):
             *self._unjoined_node_waits(),
         )
 
-    def lost_remote_waits(self) -> Iterator[ClusterWait]:
+    def lost_remote_waits(self, now: int) -> Iterator[ClusterWait]:
         """Yield a wait for each lost remote node that no device fences.
 
         These waits are only for the status, because no `SituationChanged` marks their beginning or their end.
@@ -154,7 +155,7 @@ class WaitReporter(ManagerPart):
             elif options.stonith_enabled:
                 is_awaited = (services or connection_host(state.cib, name)) and self._fencer.last_failure(name, state)
                 if is_awaited:
-                    yield lost_node_wait(state, situation.online, self._fencer, name, None)
+                    yield lost_node_wait(state, situation.online, self._fencer, name, None, now)
             elif options.have_watchdog and services and not is_connected(state.cib, name):
                 command, names = f"{CONFIRM_COMMAND} {name}", format_with_spaces(services, LISTED_SERVICES_MAX)
                 message = say("manager.unfenced", node=name, services=names, look="", command=command)
@@ -253,7 +254,7 @@ class WaitReporter(ManagerPart):
         is_settled = cluster.situation.rights.may_fence and Presence.LOST not in cluster.state.presences.values()
         if is_settled and not (cluster.situation.absent and self._nodes_without_startup_fencing()):
             if cluster.situation.absent and cluster.log.lone_starts:
-                yield from self._unseen_peer_waits()
+                yield from self._unseen_peer_waits(now)
             return
         needs = fencing_needs(cluster.state.cib)
         if needs.are_all_exempt:
@@ -281,12 +282,13 @@ class WaitReporter(ManagerPart):
             return []
         return [name for name in situation.absent if state.presence(name) is Presence.UNSEEN]
 
-    def _unseen_peer_waits(self) -> Iterator[ClusterWait]:
+    def _unseen_peer_waits(self, now: int) -> Iterator[ClusterWait]:
         """Yield the wait of a last survivor that has booted, and has yet to fence its peer."""
         state, situation = self._cluster.state, self._cluster.situation
         for name in situation.absent:
             if state.presence(name) is Presence.UNSEEN:
-                yield lost_node_wait(state, situation.online, self._fencer, name, self._signs_of_life.best_sign(name))
+                sign = self._signs_of_life.best_sign(name)
+                yield lost_node_wait(state, situation.online, self._fencer, name, sign, now)
 
     def _peer_waits(self, now: int) -> Iterator[ClusterWait]:
         """Yield a wait for each absent node of a cluster whose services are all harmless.
@@ -303,7 +305,10 @@ class WaitReporter(ManagerPart):
             if presence is Presence.LOST and name in situation.postponed_nodes:
                 yield self._postponed_wait(name, sign, now)
             elif last_failure is None and (devices := self._fencer.devices_in_use(name, state)):
-                message = say("harmless.being-fenced", node=name, devices=devices)
+                if seconds := delay_left_s(state, self._fencer, name, now):
+                    message = say("harmless.fencing-delayed", node=name, devices=devices, seconds=seconds)
+                else:
+                    message = say("harmless.being-fenced", node=name, devices=devices)
                 yield ClusterWait(code="device", localized_message=message)
             else:
                 services = possibly_active_resources(state.cib, name)
@@ -485,7 +490,7 @@ class WaitReporter(ManagerPart):
                 message = say("promise.unproven", node=name, promise=describe_promise(record.promise), command=command)
                 yield ClusterWait(code="unproven", localized_message=message, command=command)
             else:
-                yield lost_node_wait(cluster.state, situation.online, self._fencer, name, sign)
+                yield lost_node_wait(cluster.state, situation.online, self._fencer, name, sign, now)
 
     def _postponed_wait(self, name: str, sign: SignOfLife | None, now: int) -> ClusterWait:
         """Describe a failover that is postponed or that an operator has denied."""

@@ -9,31 +9,38 @@ import msgspec
 
 from quorate.core.fencing.device_times import ASSUMED_POWER_OFF_MS, OBSERVED_FACTOR, is_passive
 from quorate.core.fencing.race_times import RETRIES_MS, RaceTimes, decisive_lead_ms, read_race_times, schedule_race
+from quorate.core.quorum.agreement import settings_xml
+from quorate.model.cib import Cib, parse_fragment
 from quorate.model.fencing.stored_times import observed_ms
 from quorate.model.sentences import say
+from quorate.model.settings import Settings
+from quorate.model.settings.agreed import SETTINGS_SET_ID, AgreedSettings
 
 from .facts import DoctorFacts, SplitBrainProtection
 from .findings import CONFIGURATION_LOCATION, Finding, Severity
-
-SAVING_MS_MIN = 20_000  # A shorter delay is only advised if it saves this much.
+from .long_delay import LONG_DELAY_CODE, SAVING_MS_MIN, SET_DELAY_COMMAND, long_delay_finding
 
 
 def fencing_delay_findings(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
-    """Yield a finding if a configured delay is too short, or if tests show that the automatic one is far too long."""
+    """Yield a finding if the delay is too short, is above a minute, or is far longer than tested devices need."""
     cib = facts.cib
     if not protection.both_may_continue or cib is None:
         return
     names = [node.name for node in facts.settings.nodes]
-    times = read_race_times(cib, facts.options, facts.settings.token_ms, names)
+    times = read_race_times(_with_settings(cib, facts.settings), facts.options, facts.settings.token_ms, names)
     device_ms = [observed_ms(cib, device) for device in protection.devices if not is_passive(device)]
     leads_ms = [_lead_ms(times, name, [other for other in names if other != name]) for name in names]
     is_tested = bool(device_ms) and all(device_ms)
+    advised_s = _advised_s(times, max(device_ms, default=0))
+    long_delay = long_delay_finding(facts, times, protection.devices, advised_s if is_tested else None)
+    if long_delay is not None:
+        yield long_delay
     if times.configured_delay_ms is None:
-        advised_s = _advised_s(times, max(device_ms, default=0))
         advised_times = msgspec.structs.replace(times, configured_delay_ms=advised_s * 1000)
-        if is_tested and leads_ms[0] - _lead_ms(advised_times, names[0], names[1:]) >= SAVING_MS_MIN:
+        saving_ms = leads_ms[0] - _lead_ms(advised_times, names[0], names[1:])
+        if long_delay is None and is_tested and saving_ms >= SAVING_MS_MIN:
             yield Finding(
-                code="fencing-delay-long",
+                code=LONG_DELAY_CODE,
                 severity=Severity.ADVICE,
                 problem=say("doctor.fencing-delay-long", lead_ms=max(leads_ms), took_ms=max(device_ms)),
                 location=CONFIGURATION_LOCATION,
@@ -60,6 +67,16 @@ def fencing_delay_findings(facts: DoctorFacts, protection: SplitBrainProtection)
         )
 
 
+def _with_settings(cib: Cib, settings: Settings) -> Cib:
+    """Return the CIB as a manager has it. The delay depends on the agreed settings, which clients are not shown."""
+    if cib.find_id(SETTINGS_SET_ID) is not None:
+        return cib
+    cib = cib.copy()
+    for section in cib.configuration.iterchildren("crm_config"):
+        section.append(parse_fragment(settings_xml(AgreedSettings.from_settings(settings).text)))
+    return cib
+
+
 def _lead_ms(times: RaceTimes, node: str, rivals: Sequence[str]) -> int:
     """Return the time between the first commands of the two partitions if this node is the active one."""
     if times.configured_delay_ms != 0:
@@ -75,4 +92,4 @@ def _advised_s(times: RaceTimes, device_ms: int) -> int:
 
 
 def _format_command(seconds: int) -> str:
-    return f"crm configure property priority-fencing-delay={seconds}s"
+    return f"{SET_DELAY_COMMAND}{seconds}s"

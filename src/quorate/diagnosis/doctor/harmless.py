@@ -16,7 +16,15 @@ from .findings import Finding, Severity, as_sentence, location_in_configuration
 REFUSED_CODE = "overlap-refused"
 # These findings say that a service could run twice, or would wait for fencing.
 _FENCING_CODES = frozenset(
-    {"no-fencing", "fencing-disabled", "no-watchdog", "watchdog-not-fencing", "node-without-device", "shared-power"}
+    {
+        "no-fencing",
+        "fencing-disabled",
+        "no-watchdog",
+        "watchdog-not-fencing",
+        "node-without-device",
+        "shared-power",
+        "fencing-delay-long",
+    }
 )
 # These matter for a harmless service only if it has `requires=quorum`.
 _QUORUM_CODES = frozenset(

@@ -76,6 +76,7 @@ _HARMLESS_WAIT_MESSAGES = (
     "harmless.unseen",
     "harmless.alive",
     "harmless.being-fenced",
+    "harmless.fencing-delayed",
     "provisional.was-confirmed",
 )
 # `Presence` values of a node that left cleanly, without or with running services. Its machine is presumably still on.

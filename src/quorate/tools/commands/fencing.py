@@ -16,7 +16,9 @@ from quorate.model.agents import AgentError, format_fence_agent_input
 from quorate.model.cib import Cib
 from quorate.model.cib.resolved import resolved
 from quorate.model.fencing.devices import UNKNOWN_AGENT, FenceDevice, parameters_for_agent, parse_agent_capabilities
+from quorate.model.fencing.older_data import older_data_warning
 from quorate.model.messages import protocol
+from quorate.model.sentences import LocalizedText
 from quorate.model.store import won
 from quorate.tools.monitor.formatting import newest_first
 
@@ -100,6 +102,17 @@ def false_confirmation_warning(backend: Backend, target: str) -> str:
             "runs twice: in that case cut its power at once"
         )
     return ""
+
+
+def query_older_data_warning(backend: Backend, target: str) -> LocalizedText:
+    """Return the warning of older data that applies to confirming this node, or "".
+
+    A failed query must not prevent the confirmation, which reports its own errors.
+    """
+    try:
+        return older_data_warning(backend.status(), target) or ""
+    except CommandFailed:
+        return ""
 
 
 def fencing_history(backend: Backend, target: str | None) -> list[protocol.FenceRecord]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from lxml import etree
 
 from quorate.model.messages import protocol
+from quorate.model.words import in_words
 from quorate.tools.monitor.formatting import format_count, format_iso_time, format_resolved_suffix
 
 from ..backends import Backend, open_backend
@@ -178,11 +179,14 @@ def _run(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
         if operation == "confirm":
             is_quiet = "quiet" in parsed or output.is_xml
             warning = "" if is_quiet else fencing.false_confirmation_warning(backend, value)
+            data_warning = "" if is_quiet else fencing.query_older_data_warning(backend, value)
             fencing.confirm_node_down(backend, value, forced="force" in parsed)
             if not is_quiet:
                 output.print_line(f"{value} counts as off now: what it ran may start on the other nodes")
             if warning:
                 output.print_line(warning)
+            if data_warning:
+                call.print_error(f"warning: {in_words(data_warning)}")
             return 0
         if operation == "history" and not backend.live:
             raise CommandFailed(Exit.DISCONNECT, "This needs a running cluster; CIB_file or CIB_shadow is set")

@@ -236,7 +236,7 @@ BITES: list[tuple[str, Severity, DoctorFacts]] = [
     (
         "fencing-delay-long",
         A,
-        facts(configuration=observed(delayed("0s", priority_fencing_delay="#default", power_timeout="60"), 2_000)),
+        facts(configuration=observed(delayed("0s", priority_fencing_delay="#default", power_timeout="40"), 2_000)),
     ),
     (
         "head-start-short",
@@ -473,7 +473,9 @@ SOUND = {
         configuration=pair_cib(POWER, WEB, priority_fencing_delay="10s", status=started("power")),
         fencing_attempts=TOOK_4_S,
     ),
-    "a slow device with a delay of its own": facts(configuration=delayed("n1:6s;n2:0s"), fencing_attempts=TOOK_4_S),
+    "a slow device with a delay of its own": facts(
+        configuration=delayed("n1:6s;n2:0s", priority_fencing_delay="54s"), fencing_attempts=TOOK_4_S
+    ),
     "a random delay below that for priorities": facts(
         configuration=delayed("0s", MATTERS, pcmk_delay_max="15s", priority_fencing_delay="30s"),
         fencing_attempts=TOOK_4_S,

@@ -105,7 +105,7 @@ class StatusReplyBuilder:
         backoff_waits = [
             ClusterWait(code="slowed-down", localized_message=message) for message in self._controller.delay_messages()
         ]
-        waits = (*self._waiting_for.current_waits(now), *self._waiting_for.lost_remote_waits(), *backoff_waits)
+        waits = (*self._waiting_for.current_waits(now), *self._waiting_for.lost_remote_waits(now), *backoff_waits)
         # The warnings about fencing and quorum do not concern harmless services.
         needs_protection = not fencing_needs(cluster.state.cib).are_all_exempt
         quorum_warning = quorum_at_risk_banner(cluster, self._arbitration, now) if needs_protection else None

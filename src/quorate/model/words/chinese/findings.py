@@ -53,7 +53,7 @@ SENTENCES: Mapping[str, str] = {
     "fencing-failed": "对某个节点的上一次隔离失败",
     "fencing-untested": "某个节点从未被隔离过，因此没有人知道对它的隔离是否有效",
     "fencing-test-old": "对某个节点的上一次成功隔离已超过 {days} 天",
-    "fencing-delay-long": "自动隔离延迟远长于已测试设备所需的时间",
+    "fencing-delay-long": "隔离延迟超过一分钟，或远长于已测试设备所需的时间",
     "head-start-short": "两个节点可能互相关闭，因为隔离所需的时间超过其中一个的先机",
     "shared-power": "某个节点只能由它自己的管理控制器隔离，而节点断电时该控制器也会失效",
     "policy-ignore": "no-quorum-policy=ignore，而且没有仲裁器投票",

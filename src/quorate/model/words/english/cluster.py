@@ -49,10 +49,10 @@ SENTENCES: Mapping[str, str] = {
     "work-stop": "stopped",
     "work-both": "started or stopped",
     "being-fenced": (
-        "{nodes:several} {nodes:is|are} being fenced. {nodes:Its|Their} services fail over when fencing has succeeded"
+        "The fencing of {nodes:several} is pending. {nodes:Its|Their} services fail over when it has succeeded"
     ),
     "lost": "{nodes:several} {nodes:is|are} lost{runs}",
-    "down-fencing": "{nodes:several} {nodes:is|are} lost and {nodes:is|are} being fenced. After that, {names:several} {names:is|are} "
+    "down-fencing": "{nodes:several} {nodes:is|are} lost, and fencing is pending. After that, {names:several} {names:is|are} "
     "started elsewhere",
     "down-asked": (  # the operator must decide about the failover
         "{names:several} {names:waits|wait} for your decision: {nodes:several} {nodes:is|are} lost, and it is "
@@ -233,7 +233,7 @@ SENTENCES: Mapping[str, str] = {
     # Titles of incidents. {by} is whoever decided. "now" and "no" are the two answers to a question about a failover.
     "incident-lost": "{node} was lost",
     "incident-fenced": "{node} was lost and fenced",
-    "incident-fencing": "{node} is lost and is being fenced",
+    "incident-fencing": "{node} is lost, and fencing is pending",
     "incident-fencing-failed": "{what}",  # {what} is "lost-unfenced" or "not-fenced"
     "lost-unfenced": "{node} was lost, and its fencing failed",
     "not-fenced": "The fencing of {node} failed",

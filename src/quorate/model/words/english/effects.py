@@ -39,6 +39,12 @@ SENTENCES: Mapping[str, str] = {
     # this and the next: a constraint that the action leaves behind
     "left": "The constraint {name} stays until it is cleared",
     "left-for-a-while": "The constraint {name} stays in effect for {minutes} {minutes:minute|minutes}",
+    "older-data": (
+        "{node} has not met {peer} since it started, so its replicated data may be older than {peer}'s. \nCheck that "
+        "before clients write. Once {node} goes on, {peer} has the older data. If {peer} was the last survivor, it goes "
+        "on by itself with that data when it boots while {node} is off. So boot {peer} only while {node} runs and can "
+        "reach it"
+    ),
     "done": "Done",
     "done-idle": "Done, and the cluster has applied it",
     "done-busy": "Done. The cluster is still applying it",

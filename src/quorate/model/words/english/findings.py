@@ -68,7 +68,7 @@ SENTENCES: Mapping[str, str] = {
     "fencing-failed": "the last fencing of a node failed",
     "fencing-untested": "a node has never been fenced, so it is unknown whether its fencing works",
     "fencing-test-old": "the last successful fencing of a node was more than {days} days ago",
-    "fencing-delay-long": "the automatic fencing delay is much longer than the tested devices need",
+    "fencing-delay-long": "the fencing delay is above a minute, or much longer than the tested devices need",
     # "head start" is the fencing delay
     "head-start-short": "two nodes may fence each other, because fencing takes longer than the fencing delay",
     "shared-power": "a node can be fenced only by its own BMC, which fails if the node's power supply fails",

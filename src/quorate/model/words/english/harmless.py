@@ -21,6 +21,10 @@ SENTENCES: Mapping[str, str] = {
         "definitely powered off, confirm that: {command}"
     ),
     "alive": "{node} is alive, but not in the cluster: {sign}{effects}. \n{remedy}",
+    "fencing-delayed": (
+        "{node} was lost. Its fencing ({devices:row}) waits for the fencing delay, which ends in {seconds} s. "
+        "No service waits for that"
+    ),
     "being-fenced": "{node} was lost and is being fenced ({devices:row}). No service waits for that",
     "unfenced-idle": (
         "{node} was lost and is not fenced. Until it is, only services with overlap=harmless can fail over. "

@@ -233,6 +233,10 @@ SENTENCES: Mapping[str, str] = {
         "{look}Or stop {resource} there by hand, then `crm resource cleanup {resource} {node}`. Or power off "
         "{node} by hand, then confirm that: {command}"
     ),
+    "fencing-delayed": (
+        "{node} was lost. Its fencing ({devices:row}) waits for the fencing delay, which ends in {seconds} s. "
+        "Its services fail over when fencing has succeeded"
+    ),
     "being-fenced": (
         "{node} was lost and is being fenced ({devices:row}). Its services fail over when fencing has succeeded"
     ),

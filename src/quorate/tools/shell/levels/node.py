@@ -8,8 +8,9 @@ from lxml import etree
 
 from quorate.model.cib.remotes import remote_and_guest_names
 from quorate.model.node_names import is_same_name
-from quorate.model.words import in_words
+from quorate.model.words import in_words, problem_and_remedy
 
+from ...commands.fencing import query_older_data_warning
 from ...commands.nodes import confirm_standby
 from ...failure import CommandFailed, Exit
 from .. import completions
@@ -214,7 +215,10 @@ def _clearstate(session: Session, args: list[str]) -> int:
     if len(args) != 1:
         raise session.usage_error("clearstate NODE")
     name = _node_name(require_node(session, args[0]))
-    if not session.confirm(f"you confirm that {name} is off; if it is not, data will be lost; go on"):
+    question = f"you confirm that {name} is off; if it is not, data will be lost; go on"
+    if warning := query_older_data_warning(session.backend, name):  # stonith_admin adds what to do
+        question = f"{in_words(problem_and_remedy(warning)[0])}; {question}"
+    if not session.confirm(question):
         return session.error(f"nothing was done; to skip the confirmation: crm -F node clearstate {name}")
     if not session.is_live:
         raise CommandFailed(Exit.DISCONNECT, "this needs a running cluster; CIB_file or CIB_shadow is set")
