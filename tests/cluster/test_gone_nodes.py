@@ -25,6 +25,11 @@ def wait_for_n1(cluster: Daily) -> None:
     until(retrying(lambda: cluster.holders() == ["n1"]), "n1 serves")
 
 
+def has_stopped_for_good(cluster: Daily, node: str) -> bool:
+    script = "test -e /var/lib/quorate/removed && ! crm_node --quorum"
+    return not cluster.lab.run(node, ["sh", "-c", script], check=False, timeout=PATIENCE).returncode
+
+
 @pytest.mark.parametrize("engine", ["heartbeat", "corosync"])
 def test_one_of_three_removes_the_others(engine: str) -> None:
     cluster = Daily(engine, token_ms=SHORT_TOKEN_MS)
@@ -43,6 +48,13 @@ def test_one_of_three_removes_the_others(engine: str) -> None:
     lab.power_off("n1")
     lab.power_on("n1")
     wait_for_n1(cluster)
+    if engine == "heartbeat":
+        lab.power_on("n2", "n3")
+        for node in ("n2", "n3"):
+            until(lambda node=node: has_stopped_for_good(cluster, node), f"{node} has learned of its removal")
+        assert cluster.run("crm_mon", "-1", node="n1").count("A REMOVED OR UNKNOWN NODE") == 2
+        assert cluster.holders() == ["n1"] and "n1" not in cluster.fenced()
+        assert not lab.overlapping_holdings(VIRTUAL_IP)
 
 
 def test_only_the_last_survivor_goes_on_after_a_boot() -> None:

@@ -91,7 +91,7 @@ def test_an_arbiter_that_is_gone_too_is_removed_only_with_the_node() -> None:
 
 @pytest.mark.soak
 def test_removed_nodes_act_again_only_with_their_old_majority() -> None:
-    """This limit is inherent: to them, the survivor is a node that is lost."""
+    """This limit is inherent behind a cut: to them, the survivor is a node that is lost."""
     outage = Outage(3, UNFENCED, tables=WATCHDOG)
     outage.power_off("n2", "n3")
     outage.confirm("n2", "n3")

@@ -182,19 +182,22 @@ def remove(cluster: SettingsClient, options: ChangeOptions, name: str, stop: boo
 
 
 def _absent_node_warnings(cluster: SettingsClient, name: str, force: bool) -> Iterator[str]:
+    yield _format_unaware_warning(cluster, name)
     if force and not cluster.status().quorate:
         yield (
-            f"{name} and the other absent nodes keep their old quorum: if they boot, they can fence the remaining nodes "
-            "or run the services a second time. Keep them off until their disks are erased"
+            f"{name} and the other absent nodes keep their old quorum: if they boot and are not told, they can fence "
+            "the remaining nodes or run the services a second time. If you can, keep them off until their disks are "
+            "erased"
         )
-    else:
-        yield _format_unaware_warning(name)
 
 
-def _format_unaware_warning(name: str) -> str:
+def _format_unaware_warning(cluster: SettingsClient, name: str) -> str:
+    remedy = f"on {name}: systemctl disable quorate"
+    if cluster.shared_settings.engine == "corosync":
+        return f"{name} cannot be told of its removal, and may act alone if quorate starts there; {remedy}"
     return (
-        f"{name} cannot be told of its removal, and may act alone if quorate starts there; "
-        f"on {name}: systemctl disable quorate"
+        f"{name} learns of its removal and stops when it next reaches a remaining node. Behind a network cut, after a "
+        f"change of the key, or with release 0.3.0 or earlier it cannot be told, and may act alone; {remedy}"
     )
 
 
@@ -216,7 +219,7 @@ def _evacuate_and_stop(cluster: SettingsClient, name: str) -> None:
     click.echo(f"Evacuating and stopping {name} ...")
     try:
         if not cluster.mark_removed(name, is_removed=True):
-            click.echo(f"warning: {_format_unaware_warning(name)}", err=True)
+            click.echo(f"warning: {_format_unaware_warning(cluster, name)}", err=True)
         cluster.stop_node(name)
     except (CommandFailed, KeyboardInterrupt):
         if not cluster.mark_removed(name, is_removed=False):

@@ -142,6 +142,10 @@ class SaveRestartFacts(msgspec.Struct, frozen=True, kw_only=True):
     data: bytes
 
 
+class SaveRemovalMark(msgspec.Struct, frozen=True):
+    """Store that this node was removed from the cluster, so that it does not start again. There is no answer."""
+
+
 class SaveSettings(msgspec.Struct, frozen=True, kw_only=True):
     """Adopt new cluster-wide settings. There is no answer.
 
@@ -341,6 +345,7 @@ Effect = Union[
     SaveFork,
     SaveRestartFacts,
     SaveSettings,
+    SaveRemovalMark,
     SwitchEngine,
     RunAgent,
     RunFenceAgent,

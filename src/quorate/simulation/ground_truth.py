@@ -64,6 +64,7 @@ class SimulatedDisk(msgspec.Struct):
     delay_range_ns: tuple[int, int] = msgspec.field(default=DISK_DELAY_RANGE_NS, name="delay_ns")
     busy_until: int = 0  # the time at which the last queued write completes
     lone_starts: int = 0  # the mark of a pair's last survivor
+    has_removal_mark: bool = False  # the node has learned that it was removed
     is_stalled: bool = False  # writes neither complete nor fail
 
 

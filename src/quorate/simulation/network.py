@@ -140,6 +140,10 @@ class Network:
             since = max(since, cut_at)
         return since
 
+    def is_cut(self, source: int, target: int) -> bool:
+        """Return whether all links from `source` to `target` are cut, whatever the settings of the two."""
+        return all((link, source, target) in self._cuts for link in self.links)
+
     def has_cuts(self) -> bool:
         return bool(self._cuts or self._mismatched_pairs)
 

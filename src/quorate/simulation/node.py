@@ -316,6 +316,8 @@ class SimulatedNode(SimulatedSupervisor):
                 self._save(effect)
             case fx.SaveFork():
                 self.machine.disk.forks[effect.name] = effect.cib.serialize()
+            case fx.SaveRemovalMark():
+                self.machine.disk.has_removal_mark |= not (self.machine.disk.is_full or self.machine.disk.is_stalled)
             case fx.SaveSettings():
                 self._store_settings(effect.agreed_settings)
                 self.manager_configuration = msgspec.structs.replace(

@@ -108,7 +108,7 @@ class SimulatedSupervisor:
         return agreed_settings is not None and agreed_settings.name_of(self.machine.id) is None
 
     def _start_software(self) -> None:
-        self.has_departed = self.is_removed
+        self.has_departed = self.is_removed or self.machine.disk.has_removal_mark
         self.has_given_up = False
         self._member_count = 0
         if self.has_departed:

@@ -7,15 +7,23 @@ Link changes, network problems (`Diagnosis`) and view (membership) changes are a
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Protocol
 
 from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.model.engine import group
+from quorate.model.ids import SECOND
+from quorate.model.sentences import Sentence, say
+from quorate.model.settings.agreed import agreed_settings
 
 from .cluster import ClusterView, OutputCollector
+
+# How long the status shows a sender that is not in the settings, by the code of the diagnosis. A removed node is heard
+# only for a moment, because it stops when it is notified.
+OUTSIDER_SHOWN_NS = {group.OUTSIDER_NOTIFIED: 600 * SECOND, "unknown-node": 3 * group.DIAGNOSIS_INTERVAL_NS}
+OUTSIDERS_MAX = 8  # Beyond this number, the one that was heard longest ago is forgotten.
 
 
 class LinkReportsView(Protocol):
@@ -29,6 +37,7 @@ class LinkReportsView(Protocol):
     def link_change_count(self) -> int: ...
     @property
     def links(self) -> Mapping[tuple[int, str], group.LinkChanged]: ...
+    def outsider_banners(self, now: int) -> Iterator[Sentence]: ...
 
 
 class EngineLinkReports(ManagerPart):
@@ -50,6 +59,7 @@ class EngineLinkReports(ManagerPart):
         self.link_change_count = 0  # how often a link has gone up or down
         self.engine_status: group.EngineStatus | None = None  # None until the engine has reported it
         self.key_state: group.KeyState | None = None  # None until the engine has reported it
+        self._outsiders: dict[int, tuple[group.Diagnosis, int]] = {}  # the last report and its time, by claimed ID
 
     def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         name_of, report = moment.name_of, self._outputs.report
@@ -66,7 +76,11 @@ class EngineLinkReports(ManagerPart):
                 )
             case group.Diagnosis(code=group.MTU_RESTORED) if event.peer is not None:
                 report("notice", event.code, peer=name_of(event.peer), link=event.link or "", **event.fields)
+            case group.Diagnosis(code=group.OUTSIDER_NOTIFIED):
+                self._record_outsider(event, moment.now)
+                report("notice", event.code, link=event.link or "", **event.fields)
             case group.Diagnosis():
+                self._record_outsider(event, moment.now)
                 peer_name = "" if event.peer is None else name_of(event.peer)
                 report("warning", "wire-" + event.code, peer=peer_name, link=event.link or "", **event.fields)
             case group.EngineStatus():
@@ -78,6 +92,28 @@ class EngineLinkReports(ManagerPart):
             case group.EngineDied():
                 self.key_state = None
         return ()
+
+    def outsider_banners(self, now: int) -> Iterator[Sentence]:
+        """Yield a warning for each machine that has lately sent as a node, and is not in the settings."""
+        agreed = agreed_settings(self._cluster.state.cib)
+        for node_id, (diagnosis, heard_at) in sorted(self._outsiders.items()):
+            address, age_ns = diagnosis.fields["source"], now - heard_at
+            is_member = agreed is not None and address in agreed.endpoints_of(node_id)
+            if is_member or age_ns >= OUTSIDER_SHOWN_NS[diagnosis.code]:
+                continue
+            if diagnosis.code == group.OUTSIDER_NOTIFIED:
+                yield say("manager.outsider-notified", id=node_id, address=address, age_s=age_ns // SECOND)
+            else:
+                yield say("manager.outsider-runs", id=node_id, address=address)
+
+    def _record_outsider(self, diagnosis: group.Diagnosis, now: int) -> None:
+        if diagnosis.code not in OUTSIDER_SHOWN_NS or "claims" not in diagnosis.fields:
+            return
+        node_id = int(diagnosis.fields["claims"])
+        self._outsiders.pop(node_id, None)
+        self._outsiders[node_id] = (diagnosis, now)
+        if len(self._outsiders) > OUTSIDERS_MAX:
+            del self._outsiders[next(iter(self._outsiders))]
 
     def _report_view(self, view: group.View) -> None:
         previous_view, name_of = self._cluster.log.view, self._cluster.configuration.name_of

@@ -79,6 +79,7 @@ from .node_loads import NodeLoadRecorder
 from .option_dates import OptionChangeTimer
 from .own_promise import OwnPromise
 from .promise_records import PromiseRecords
+from .removal import REMOVAL_CAUSE, NodeRemoval
 from .restart_facts import RestartFacts
 from .router import receivers
 from .safety import SplitBrainGuard
@@ -184,6 +185,7 @@ class Manager:
             own_promise=self.own_promise,
             feeder_link=self.feeder_link,
         )
+        self.removal = NodeRemoval(cluster, self.departure, self.executor, self.restart_facts)
         page = StatusReplyBuilder(
             cluster,
             arbitration=arbitration,
@@ -329,12 +331,16 @@ class Manager:
         """Route an event of the driver, converted to the form in which the parts expect it."""
         cluster = self._cluster
         match event:
+            case ev.FromEngine() if self.removal.is_removed:
+                pass
             case ev.FromEngine(event=group.Diagnosis(code=code, peer=peer)) if (
                 code == HEARTBEAT_REFUSED_CODE and peer is not None
             ):
                 self._route(ev.HeartbeatRefused(peer=peer), now)
             case ev.FromEngine():
                 self._route(event.event, now)
+                if self.removal.is_removed:  # Without a view, no part starts, fences or writes anything.
+                    self._route(group.EngineDied(cause=REMOVAL_CAUSE), now)
             case ev.WallClock():
                 cluster.wall_time, cluster.local_time = event.wall_time, LocalTime(event.wall_time, event.zone)
                 self._route(event, now)

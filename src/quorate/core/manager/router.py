@@ -42,6 +42,7 @@ from .node_loads import NodeLoadRecorder
 from .option_dates import OptionChangeTimer
 from .own_promise import OwnPromise
 from .promise_records import PromiseRecords
+from .removal import NodeRemoval
 from .restart_facts import RestartFacts
 from .safety import SplitBrainGuard
 from .settings import SettingsTracker
@@ -67,6 +68,7 @@ PARTS: Mapping[str, type[ManagerPart]] = {  # the keys are attribute names of `M
     "settings": SettingsTracker,
     "updating": RollingUpdateCoordinator,
     "departure": NodeDeparture,
+    "removal": NodeRemoval,
     "attributes": AttributeDampener,
     "executor": Executor,
     "hosts": RemoteConnections,  # after the executor, which at startup reports the earlier remote connections

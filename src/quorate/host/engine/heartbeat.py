@@ -38,12 +38,14 @@ from quorate.core.membership import configuration
 from quorate.core.membership.configuration import engine_configuration_for
 from quorate.core.messaging import interface, replay
 from quorate.core.messaging.engine import HeartbeatEngine
+from quorate.core.messaging.removal_notices import RemovalNotices
 from quorate.host import clock, keys, places
 from quorate.host.event_loop.timers import Timers
 from quorate.host.log import Log
 from quorate.host.process import confinement
 from quorate.host.shared_memory.shared_record import RecordWriter
 from quorate.host.shared_memory.stamp import StampReader
+from quorate.host.state.kept_settings import load_agreed_settings
 from quorate.model import settings
 from quorate.model.access.confinement import Need
 from quorate.model.engine import control as engine_control
@@ -56,6 +58,7 @@ from quorate.model.words import LANGUAGES, table
 from . import parts
 from . import process as engine_process
 from .adapters import Link, LinkError
+from .adapters.udp import UdpLink
 from .carrier import drain_netlink_monitor, open_netlink_monitor
 from .counter_file import ViewCounterFile
 from .link_set import LinkSet, make_links, open_links
@@ -102,6 +105,7 @@ class EngineProcess:
         log: Log,
         random_bytes: Callable[[int], bytes] = os.urandom,
         renewals_writer: RecordWriter | None = None,
+        stored_settings: AgreedSettings | None = None,
     ) -> None:
         self._renewals_writer = renewals_writer
         self._renewals_published_at = 0
@@ -120,6 +124,7 @@ class EngineProcess:
         self._last_reconfigured: group.ReconfigureReply | None = None
         self._reported_problem = ""
         self._replay_guard = replay.ReplayGuard(())
+        self._removal_notices = RemovalNotices(incarnation, stored_settings)
         self._key_rotation = KeyRotation({}, tuple(key.epoch for key in auth_keys))
         self._cipher.set_send_epoch(self._key_rotation.send_epoch)
         self._keys_check_at = 0
@@ -251,15 +256,18 @@ class EngineProcess:
             return
         sender = NodeId(header.source)
         is_peer = sender in self._peers  # false also for a packet that carries this node's own ID
+        is_at_its_address = is_peer and link.is_from(sender, source)
+        if not is_at_its_address or sender in self._config.leaving_nodes:
+            self._answer_outsider(link, header, datagram, source, now)
         if not is_peer and (sender != self._config.node or header.incarnation == self._incarnation):
             self._report_problem("unknown-node", None, link, source=source, claims=str(sender))
             return
         if is_peer and header.link != link.number:
             self._report_problem("garbage", sender, link, source=source)
             return
-        if sender in self._config.leaving_nodes and not link.is_from(sender, source):
+        if sender in self._config.leaving_nodes and not is_at_its_address:
             return  # the sender was removed from the cluster and does not know yet
-        if is_peer and not link.is_from(sender, source):
+        if is_peer and not is_at_its_address:
             self._report_problem("address-mismatch", sender, link, source=source, configured=link.address_of(sender))
             return
         if is_peer and self._replay_guard.is_replay(sender, header.link, header.incarnation, header.sequence):
@@ -283,19 +291,51 @@ class EngineProcess:
             # another engine has the cluster key and uses this node's ID
             self._report_problem("duplicate-id", sender, link, source=source)
             return
+        self._on_body(link, header, body, source, now)
+
+    def _on_body(self, link: Link, header: wire.Header, body: bytes, source: str, now: int) -> None:
+        """Decode the authenticated body of a peer's datagram, and pass it on."""
+        sender = NodeId(header.source)
         if not wire.VERSION_OLDEST <= header.version <= wire.VERSION_NEWEST:
             self._report_problem(
                 "version", sender, link, version=str(header.version), oldest=str(header.oldest_version)
             )
             return
         try:
-            packet = wire.decode(body)
+            packet = wire.decode_packet_or_notice(body)
         except ValueError:
             self._report_problem("undecodable", sender, link, source=source)
             return
         if self._key_rotation.is_superseded(sender, header.incarnation, header.key_epoch):
             return  # the sender already uses a newer key, so this packet is late or forged
-        self._on_packet(link, header, packet, len(datagram), now)
+        if isinstance(packet, wire.RemovalNotice):
+            self._removal_notices.on_notice(sender, packet)
+            self._forward_removal_notice(now)
+        else:
+            self._on_packet(link, header, packet, wire.HEADER_BYTES + len(body) + wire.AEAD_TAG_BYTES, now)
+
+    def _answer_outsider(self, link: Link, header: wire.Header, datagram: bytes, source: str, now: int) -> None:
+        """Send a removal notice to a machine that has the cluster's key, but no place in the settings."""
+        notices, sender = self._removal_notices, NodeId(header.source)
+        is_own_packet = header.incarnation == self._incarnation
+        if is_own_packet or not isinstance(link, UdpLink) or not notices.admit_packet(source, now):
+            return
+        try:
+            packet = wire.decode(self._cipher.unseal(header, datagram, now))
+        except (DecryptionError, ValueError):
+            return  # The caller reports the packet.
+        if (notice := notices.answer_packet(sender, header.incarnation, packet)) is None:
+            return
+        sealed = self._cipher.seal(header.link, wire.encode(notice), epoch=header.key_epoch)
+        if not link.send_to_address(source, sealed) or sender in self._config.leaving_nodes:
+            return  # A node that was stopped for its removal may still be heard for a moment.
+        if (report := notices.report_answer(sender, link.name, source, now)) is not None:
+            self._local_socket.send_to_manager(report, now)
+
+    def _forward_removal_notice(self, now: int) -> None:
+        peer_epochs = (peer.epoch for peer in self._state_machine.detector.peers.values())
+        if (notice := self._removal_notices.current_notice(peer_epochs)) is not None:
+            self._local_socket.send_to_manager(notice, now)
 
     def _report_foreign_packet(self, code: str, link: Link, source: str) -> None:
         """Report a packet that is not from this cluster.
@@ -407,6 +447,7 @@ class EngineProcess:
     def _adopt_configuration(self, config: configuration.EngineConfiguration) -> None:
         """Update the tables of peers, links and names from the configuration that the state machine now uses."""
         self._config = config
+        self._removal_notices.update_settings(config.agreed)
         self._link_configs = {link.name: link for link in config.links}
         self._link_names = {link.number: link.name for link in config.links}
         self._mtu_bytes = max((link.mtu_bytes for link in config.links), default=0)
@@ -459,6 +500,8 @@ class EngineProcess:
         elif isinstance(request, group.ReconfigureRequest):
             self._process_events(clock.now())  # finish any earlier reconfiguration first
             self._pending_settings = request.settings
+        elif isinstance(request, group.JoinRequest):
+            self._forward_removal_notice(clock.now())
         self._enqueue(interface.ManagerRequest(request=request))
 
     def on_manager_gone(self, cause: str) -> None:
@@ -683,6 +726,7 @@ def run(node_settings: settings.Settings, may_start_without_links: bool) -> int:
     try:
         places.make_places(paths)
         auth_keys = keys.load_keys(Path(node_settings.key_file))
+        stored_settings = load_agreed_settings(paths.state_dir)
         open_links(links, may_start_without_links, log)
     except (places.PlaceError, authkey.AuthKeyError, LinkError) as error:
         return report_start_failure(error, log, node_settings)
@@ -698,6 +742,7 @@ def run(node_settings: settings.Settings, may_start_without_links: bool) -> int:
         node_settings.manager_stall_ms,
         log,
         renewals_writer=RecordWriter(paths.lease_renewals_file),
+        stored_settings=stored_settings,
     )
     confinement.enter_and_log("engine", _needed_paths(node_settings, paths), log)
     process.stop(run_until_stopped(process, log, process.start, process.on_sighup, warm_up_crypto))

@@ -44,6 +44,7 @@ _IGNORED_DIAGNOSIS_CODES = (  # diagnoses that are not a sign of life from a pee
     "large-lost",
     "small-mtu",
     group.MTU_RESTORED,
+    group.OUTSIDER_NOTIFIED,
     "proving",
     "paused",
     "replay",

@@ -455,6 +455,8 @@ class ManagerDriver:
                 pass
             case effects.SaveSettings():
                 self._settings_follower.store_settings(effect.agreed_settings, effect.obsolete_edit)
+            case effects.SaveRemovalMark():
+                self._settings_follower.store_removal_mark()
             case effects.SwitchEngine():
                 self._switch_engine(effect)
             case effects.SaveRestartFacts():

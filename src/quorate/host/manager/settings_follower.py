@@ -21,7 +21,7 @@ from quorate.core import effects, events
 from quorate.host import places
 from quorate.host.event_loop.disk_threads import read_in_thread
 from quorate.host.places import Places
-from quorate.host.state import kept_settings, wanted_engine
+from quorate.host.state import kept_settings, removal_mark, wanted_engine
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.agreed import AgreedSettings
 
@@ -71,10 +71,20 @@ class SettingsFollower:
         """Store a switch to another engine (to or from Corosync) in the background, and then notify the supervisor."""
         self._start_task(self._switch_engine(effect))
 
+    def store_removal_mark(self) -> None:
+        """Store in the background that this node was removed. `close` waits for the write."""
+        self._start_task(self._store_removal_mark())
+
     def _start_task(self, coroutine: Coroutine[None, None, None]) -> None:
         task = asyncio.get_running_loop().create_task(coroutine)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
+
+    async def _store_removal_mark(self) -> None:
+        try:
+            await asyncio.to_thread(removal_mark.set_removal_mark, self._paths.state_dir, is_removed=True)
+        except OSError as error:
+            self._report("error", "storage-failed", {"what": "The removal of this node", "error": str(error.strerror)})
 
     async def _switch_engine(self, effect: effects.SwitchEngine) -> None:
         async with self._write_lock:

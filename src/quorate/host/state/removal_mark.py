@@ -1,7 +1,7 @@
 """Keeps a node that was removed from its cluster from starting again.
 
-A node stops before it is removed, so its own settings still give it a vote. The others no longer answer it, and it
-would take them for lost.
+A node is absent when it is removed, so its own settings still give it a vote. Behind a cut, it would take the others
+for lost. The mark is written before the node stops for its removal, or when it returns and learns of it.
 """
 
 from __future__ import annotations
@@ -29,6 +29,7 @@ def refuse_if_removed(state_dir: Path) -> None:
     path = state_dir / REMOVAL_MARK_FILE
     if os.path.exists(path):
         raise PlaceError(
-            f"{path}: this node was stopped to be removed from its cluster; delete this file only if "
-            "`quorate node list` on a remaining node shows this node"
+            f"{path}: this node was removed from its cluster, or stopped for that; delete this file only if "
+            "`quorate node list` on a remaining node shows this node, and move the whole directory away if the node "
+            "was added again"
         )

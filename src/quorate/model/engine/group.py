@@ -35,6 +35,7 @@ from quorate.model.settings.agreed import AgreedSettings
 MESSAGE_BYTES_MAX = 16 * 1024 * 1024
 DIAGNOSIS_INTERVAL_NS = 10 * SECOND  # The minimum time between two diagnoses of the same kind.
 MTU_RESTORED = "mtu-restored"  # The code of the only Diagnosis that reports a recovery.
+OUTSIDER_NOTIFIED = "outsider-notified"  # The code of the Diagnosis that a removal notice was sent.
 
 
 class View(msgspec.Struct, frozen=True, kw_only=True):
@@ -176,6 +177,18 @@ class NewerSettingsSeen(msgspec.Struct, frozen=True, kw_only=True, tag="settings
     settings: AgreedSettings = msgspec.field(name="agreed")  # The settings that all nodes share, as that peer has them.
 
 
+class RemovalNoticeReceived(msgspec.Struct, frozen=True, kw_only=True, tag="removal-notice"):
+    """Reports that a peer does not accept this node as a member. A manager that joins gets it before any view.
+
+    The fields after `peer` are those of `wire.RemovalNotice`.
+    """
+
+    peer: NodeId
+    cluster_id: str
+    epoch: int
+    endpoints: tuple[str, ...]
+
+
 class EngineDied(msgspec.Struct, frozen=True, kw_only=True, tag="gone"):
     """The engine itself has died. The manager's connection to the engine generates this event. Until a new view
     arrives, this node may only stop resources.
@@ -195,6 +208,7 @@ EngineEvent = Union[
     KeyState,
     ReconfigureReply,
     NewerSettingsSeen,
+    RemovalNoticeReceived,
     EngineDied,
 ]
 

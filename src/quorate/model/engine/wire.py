@@ -389,6 +389,18 @@ class SettingsPacket(_Packet, frozen=True, array_like=True, gc=False, tag=15):
     compressed_settings: bytes = msgspec.field(name="agreed")
 
 
+class RemovalNotice(_Packet, frozen=True, array_like=True, gc=False, tag=16):
+    """The answer to a heartbeat from a machine that the sender's settings do not contain.
+
+    It is no `Packet`, because it never reaches the engine's state machine (core/messaging/removal_notices.py).
+    """
+
+    run: int  # The run that sent the heartbeat. No other run accepts the notice.
+    cluster_id: str
+    epoch: int  # The epoch of the sender's settings.
+    endpoints: tuple[str, ...]  # The addresses and serial devices of the node that has the receiver's ID now, if any.
+
+
 Packet = Union[
     Heartbeat,
     GoodBye,
@@ -409,9 +421,10 @@ Packet = Union[
 
 _encoder = msgspec.msgpack.Encoder()
 _decoder: msgspec.msgpack.Decoder[Packet] = msgspec.msgpack.Decoder(Packet)
+_body_decoder: msgspec.msgpack.Decoder[Packet | RemovalNotice] = msgspec.msgpack.Decoder(Union[Packet, RemovalNotice])
 
 
-def encode(packet: Packet) -> bytes:
+def encode(packet: Packet | RemovalNotice) -> bytes:
     return _encoder.encode(packet)
 
 
@@ -421,6 +434,11 @@ def decode(body: bytes) -> Packet:
     Raises msgspec.ValidationError or msgspec.DecodeError (both are ValueError).
     """
     return decoded(_decoder, body)
+
+
+def decode_packet_or_notice(body: bytes) -> Packet | RemovalNotice:
+    """Decode like `decode`, but also accept a removal notice."""
+    return decoded(_body_decoder, body)
 
 
 def is_mtu_test(packet: Packet) -> bool:

@@ -118,6 +118,12 @@ class AgreedSettings(SharedSettings, frozen=True, omit_defaults=True):
     def name_of(self, node_id: int) -> str | None:
         return next((node.name for node in self.nodes if node.id == node_id), None)
 
+    def endpoints_of(self, node_id: int) -> tuple[str, ...]:
+        """Return the node's address or serial device on each of its links."""
+        name = self.name_of(node_id)
+        tables = (link.devices if isinstance(link, SerialLink) else link.addresses for link in self.links)
+        return () if name is None else tuple(table[name] for table in tables if name in table)
+
     @property
     def node_names(self) -> tuple[str, ...]:
         return tuple(node.name for node in self.nodes)

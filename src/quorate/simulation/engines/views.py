@@ -407,6 +407,30 @@ class ViewModel:
                     and self._can_hear(peer_engine.host.id, engine.host.id)
                 ):
                     engine.host.on_engine_event(group.NewerSettingsSeen(settings=peer_settings))
+                elif self._is_answered_as_outsider(engine, peer_engine):
+                    notice = group.RemovalNoticeReceived(
+                        peer=NodeId(peer_engine.host.id),
+                        cluster_id=peer_settings.cluster_id,
+                        epoch=peer_settings.epoch,
+                        endpoints=(),
+                    )
+                    engine.host.on_engine_event(notice)
+
+    def _is_answered_as_outsider(self, engine: _EngineState, peer_engine: _EngineState) -> bool:
+        """Return whether a node's heartbeats reach a peer that has removed it, and the answer reaches its manager."""
+        node, peer = engine.host.id, peer_engine.host.id
+        own_settings, peer_settings = engine.agreed_settings, peer_engine.agreed_settings
+        return (
+            own_settings is not None
+            and peer_settings is not None
+            and own_settings.engine == peer_settings.engine == "heartbeat"
+            and own_settings.name_of(peer) is not None
+            and peer_settings.name_of(node) is None
+            and engine.manager_run != 0
+            and engine.down_since is None
+            and peer_engine.down_since is None
+            and not (self.network.is_cut(node, peer) or self.network.is_cut(peer, node))
+        )
 
     def _report_links_down(self, engine: _EngineState, peer: int, cause: str) -> None:
         if engine.manager_run:

@@ -259,6 +259,7 @@ def test_removing_a_node_that_cannot_be_told_warns(cluster, monkeypatch, online_
     monkeypatch.setattr(cluster, "mark_removed", lambda name, is_removed: False)
     done = quorate("node remove n2 --stop --yes")
     assert done.return_value == 0 and "on n2: systemctl disable quorate" in done.stderr
+    assert "Behind a network cut" in done.stderr
 
 
 @pytest.mark.parametrize("holder", ["n1", "n2"])

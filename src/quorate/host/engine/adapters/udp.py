@@ -206,6 +206,16 @@ class UdpLink:
                     cause = f"sending to {self.address_of(peer)} failed: {error.strerror}"
         return cause
 
+    def send_to_address(self, address: str, datagram: bytes) -> bool:
+        """Send a datagram to the link's port on a machine that is no peer. Return whether the kernel accepted it."""
+        if self._socket is None:
+            return False
+        try:
+            self._socket.sendto(datagram, (address, self._port))
+        except OSError:
+            return False  # This is no fault of the link, which needs routes only to the peers.
+        return True
+
     def _group_for_sending(self, datagrams: Sequence[bytes]) -> list[tuple[bytes, int]]:
         """Group the datagrams into the (data, size) pairs that `_send_part` sends in one call each."""
         return join_runs(datagrams) if self._sends_runs else [(datagram, 0) for datagram in datagrams]

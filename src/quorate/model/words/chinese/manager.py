@@ -37,6 +37,14 @@ SENTENCES: Mapping[str, str] = {
         "{node} 运行的 quorate 版本较旧，不认识本集群的远程节点或 bundle：它收不到任何数据，也不计票。"
         "请在那里安装新版本，然后重新启动"
     ),
+    "outsider-notified": (
+        "{age_s} 秒前收到已移除或未知节点（ID {id}，{address}）的心跳，已告知它不是集群成员。"
+        "如果它继续运行，服务可能重复运行。请在该机器上执行：systemctl disable --now quorate"
+    ),
+    "outsider-runs": (
+        "已移除或未知的节点（ID {id}，{address}）正在运行，服务可能重复运行。"
+        "请在该机器上执行：systemctl disable --now quorate"
+    ),
     "stranger": (
         "{node} 保存的是另一个同名集群的状态：它收不到任何数据，也不计票。"
         "如果它应属于本集群，请停止它（`quorate stop`），移走它的 state_dir，然后重新启动"

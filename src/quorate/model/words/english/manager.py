@@ -61,6 +61,14 @@ SENTENCES: Mapping[str, str] = {
         "{node} RUNS AN OLDER VERSION of quorate, which does not support this cluster's remote nodes or bundles: "
         "it is excluded from the cluster. Install the new version there and restart it"
     ),
+    "outsider-notified": (
+        "A REMOVED OR UNKNOWN NODE (ID {id}, {address}) was heard {age_s} s ago, and was told that it is no member. If "
+        "it keeps running, services can run twice. On that machine: systemctl disable --now quorate"
+    ),
+    "outsider-runs": (
+        "A REMOVED OR UNKNOWN NODE (ID {id}, {address}) IS RUNNING, so services can run twice. On that machine: "
+        "systemctl disable --now quorate"
+    ),
     "stranger": (  # a node from another cluster
         "{node} HOLDS THE STATE OF ANOTHER CLUSTER with the same name: it is excluded from this cluster. To let it "
         "join, stop it (quorate stop), move its state_dir away and start it again"

@@ -216,6 +216,12 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     ),
     "departure-waits": ("This node keeps its vote until these nodes can do without it: {nodes}",),
     "no-view": ("No membership for {after_s} s: this node stops its services",),
+    "node-removed": (
+        "{peer} reports that this node was removed from the cluster: it stops its services, and does not start again",
+    ),
+    "outsider-notified": (
+        "A removed or unknown node (ID {claims}, {source}, link {link}) was told that it is no member",
+    ),
     "wire-wrong-key": (
         "A packet from {source} on link {link} was not made with this node's key; copy the key file (/etc/quorate/authkey) from the node "
         "that runs the services to the other one, then `quorate key reload` there",
