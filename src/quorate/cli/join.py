@@ -22,7 +22,7 @@ import msgspec
 
 from quorate.base.handshake import AuthenticationError
 from quorate.base.locations import config_path
-from quorate.host.state.removal_mark import set_removal_mark
+from quorate.host.state.removal_mark import REMOVAL_MARK_FILE, set_removal_mark
 from quorate.model.cib import Cib, CibError
 from quorate.model.messages import enrolment
 from quorate.model.settings import Settings, SettingsError
@@ -196,7 +196,20 @@ def write_files(plan: JoinPlan, key: str, settings_path: Path) -> None:
             backup_path.unlink(missing_ok=True)
             os.link(path, backup_path)
         write_atomically(path, content, mode)
-    set_removal_mark(Path(plan.settings.state_dir), is_removed=False)
+    _forget_removal(plan.settings)
+
+
+def _forget_removal(settings: Settings) -> None:
+    """Let a removed node start again, as a new one. Raises OSError.
+
+    Its state is kept aside. That has its former ID, and outranks the cluster's if it had its old majority behind a cut.
+    """
+    state_dir = Path(settings.state_dir)
+    if os.path.exists(state_dir / REMOVAL_MARK_FILE) and not is_manager_running(settings):
+        from quorate.migration.steps import archive_cluster_state
+
+        archive_cluster_state(state_dir)
+    set_removal_mark(state_dir, is_removed=False)
 
 
 def _write_imported_cib(settings: Settings, cib: Cib) -> None:

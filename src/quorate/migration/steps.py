@@ -124,7 +124,7 @@ def write_state(settings: Settings, pacemaker_cib: Cib, initial_cib: Cib) -> Non
 def write_initial_state(settings: Settings, initial_cib: Cib, origin_file: str, origin_text: str) -> None:
     """Write the first CIB, and a file that records what it was imported from."""
     state_dir = Path(settings.state_dir)
-    _archive_cluster_state(state_dir)
+    archive_cluster_state(state_dir)
     directories.own(state_dir, 0o750)
     write_atomically(state_dir / origin_file, origin_text, 0o600)
     write_first_cib(settings, initial_cib)
@@ -146,7 +146,7 @@ def retire_imported_files(settings: Settings, settings_path: Path, origin_file: 
     state_dir = Path(settings.state_dir)
     if not (state_dir / origin_file).exists():
         raise CommandFailed(Exit.NOSUCH, f"{settings_path} was not imported, so there is nothing to undo")
-    _archive_cluster_state(state_dir)
+    archive_cluster_state(state_dir)
     save_disks(settings, ())
     boot_start.forget_disabled_units(settings)
     (state_dir / origin_file).unlink()
@@ -165,7 +165,7 @@ def _backup_path(path: Path) -> Path:
     return path.with_name(f"{path.name}.old")
 
 
-def _archive_cluster_state(state_dir: Path) -> None:
+def archive_cluster_state(state_dir: Path) -> None:
     """Move a previous cluster's state aside, by renaming `cib`, `settings`, `history` and `removed` to NAME.oldN.
 
     An imported configuration that was never started is deleted instead.

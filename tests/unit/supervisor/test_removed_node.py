@@ -38,5 +38,5 @@ def test_only_the_start_of_a_removed_node_is_refused(
 
 def test_an_import_sets_the_mark_aside_with_the_former_state(tmp_path: Path) -> None:
     set_removal_mark(tmp_path, is_removed=True)
-    steps._archive_cluster_state(tmp_path)
+    steps.archive_cluster_state(tmp_path)
     assert not (tmp_path / REMOVAL_MARK_FILE).exists()

@@ -144,6 +144,21 @@ def test_a_machine_is_the_node_whose_address_it_has(tmp_path: Path) -> None:
             problem()
 
 
+@pytest.mark.parametrize(
+    ("before", "after"), [({"settings", "removed"}, {"settings.old1", "removed.old1"}), ({"settings"}, {"settings"})]
+)
+def test_only_a_removed_node_joins_without_its_state(tmp_path: Path, before: set[str], after: set[str]) -> None:
+    plan = join.plan_join(offer(tmp_path, "web"), wishes(tmp_path, "n2", False), lambda _: True, "n2")
+    state_dir = tmp_path / "former-state"
+    state_dir.mkdir()
+    for name in before:
+        (state_dir / name).touch()
+    settings = msgspec.structs.replace(plan.settings, state_dir=str(state_dir), run_dir=str(tmp_path))
+    plan = msgspec.structs.replace(plan, settings=settings)
+    join.write_files(plan, authkey.format_key_file(KEYS), tmp_path / "new/quorate.toml")
+    assert {path.name for path in state_dir.iterdir()} == after
+
+
 def test_files_of_another_cluster_are_kept(tmp_path: Path) -> None:
     def plan(force: bool = False, cluster: str = "web") -> join.JoinPlan:
         return join.plan_join(offer(tmp_path, cluster), wishes(tmp_path, "n2", force), lambda _: True, "n2")
