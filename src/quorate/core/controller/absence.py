@@ -8,6 +8,8 @@ cases (`arbitration/lost_node_waits` defines for how long):
 - A node is up, but its manager has exited (`ManagerGrace`).
 - A node that left the cluster with its services running is now to be fenced (`RejoinWait`).
 
+A leaving node also waits for a node that is just joining, whose vote may have to replace its own.
+
 A lost node whose fencing is held back is called *spared*.
 
 With fencing disabled, no device confirms that a node is off. An absent node *lapses* when the DC begins to count it as
@@ -34,6 +36,7 @@ from quorate.model.cib.holdings import mark_return_awaited
 from quorate.model.cib.overlap import POSTPONED_ATTRIBUTE
 from quorate.model.cib.status import find_node_state
 from quorate.model.graph import Graph
+from quorate.model.ids import MILLISECOND
 from quorate.model.options import ClusterOptions
 
 from .transition import is_fencing
@@ -41,6 +44,7 @@ from .transition import is_fencing
 LAPSE_TIMER = "controller-lapse"
 DEADTIME_TIMER = "controller-patience"
 QUORUM_REGAINED_TIMER = "controller-return"  # the end of the wait for other nodes after quorum is regained
+JOIN_TIMER = "controller-join"
 
 
 class AbsentNodeWaits:
@@ -58,10 +62,13 @@ class AbsentNodeWaits:
         self._fence_permitted_at: int | None = None  # when this partition got permission to fence, in ns
         self._have_all_returned = False  # whether some membership since then has lacked only stopped nodes
         self._deadtime_timer_at = 0
+        self._view_nodes: tuple[int, ...] = ()
+        self._joining_until: dict[int, int] = {}  # by the ID of a node whose engine has joined before its manager
 
     def on_situation(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> None:
         if self.started_at is None:
             self.started_at = now
+        self._track_joining_nodes(situation, now, state)
         if situation.synced and not situation.rights.is_decision_pending:
             if situation.rights.may_fence and not self._could_fence:
                 self._fence_permitted_at, self._have_all_returned = now, False
@@ -69,6 +76,24 @@ class AbsentNodeWaits:
             self._could_fence = situation.rights.may_fence
             if not any(blocks_failover(state.presence(name)) for name in situation.absent):
                 self._on_all_returned(now)
+
+    def _track_joining_nodes(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> None:
+        """Give each node that has entered the view a token timeout to come online."""
+        if situation.view is None:
+            return
+        nodes = situation.view.nodes
+        online_ids = {state.record(name).id for name in situation.online}
+        new_nodes = [node for node in nodes if self._view_nodes and node not in self._view_nodes]
+        deadlines = self._joining_until | dict.fromkeys(new_nodes, now + self.token_ms * MILLISECOND)
+        self._joining_until = {node: at for node, at in deadlines.items() if node in nodes and node not in online_ids}
+        self._view_nodes = nodes
+
+    def wait_for_joining_nodes(self, now: int) -> bool:
+        """Return whether a node is still expected to come online, and set a timer for the end of that wait."""
+        deadline = max(self._joining_until.values(), default=0)
+        if now < deadline:
+            self._effects.set_timer(JOIN_TIMER, deadline)
+        return now < deadline
 
     def _on_all_returned(self, now: int) -> None:
         """Shorten the wait after regained quorum.

@@ -296,8 +296,10 @@ class ActionDispatcher:
                 return True
             # wait for the results of all the graph's actions on the node, including probes
             if action.operation == "do_shutdown":
-                return transition.is_done_on(action.node or "") and not _has_operations_in_flight(
-                    action.node or "", state
+                return (
+                    transition.is_done_on(action.node or "")
+                    and not _has_operations_in_flight(action.node or "", state)
+                    and not self._absence.wait_for_joining_nodes(now)
                 )
             if is_fencing(action):
                 target = action.node or ""

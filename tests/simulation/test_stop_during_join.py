@@ -1,0 +1,39 @@
+"""A leaving node waits for one whose engine has joined, and whose manager is still starting."""
+
+from unittest import mock
+
+from quorate.core.controller.absence import AbsentNodeWaits
+from quorate.model.ids import SECOND
+from tests.simulation.regressions import assert_catches
+from tests.simulation.test_patient_protections import PatientCluster
+
+
+def stop_n2_while_n3_starts(start_s):
+    patient = PatientCluster(3)
+    node, world = patient.nodes["n3"], patient.cluster.world
+    node.ask_to_stop()
+    patient.wait(2)
+    start_manager = node._start_manager
+    node._start_manager = lambda boot: world.after(start_s * SECOND, lambda: start_manager(boot))
+    node.start_software()
+    patient.wait(1)
+    patient.nodes["n2"].ask_to_stop()
+    return patient
+
+
+def test_the_vote_is_replaced_before_it_goes():
+    def scenario():
+        patient = stop_n2_while_n3_starts(3)
+        patient.wait(4)
+        assert not {("n1", "quorum-lost"), ("n1", "web has stopped")} & {*patient.harm}, "outage"
+        assert patient.nodes["n2"].has_departed
+
+    assert_catches(mock.patch.object(AbsentNodeWaits, "wait_for_joining_nodes", lambda *_: False), scenario, "outage")
+
+
+def test_the_wait_ends_after_a_token_timeout():
+    patient = stop_n2_while_n3_starts(100)
+    patient.wait(5)
+    assert not patient.nodes["n2"].has_departed
+    patient.wait(1.5)
+    assert patient.nodes["n2"].has_departed
