@@ -20,6 +20,7 @@ from quorate.model.settings.agreed import agreed_settings
 from quorate.model.settings.changes import remove_node
 from quorate.simulation.faults.nodes import KillManager, PowerCut
 from quorate.simulation.faults.surroundings import Partition, RemoteNodeCut
+from quorate.simulation.remotes import SimulatedRemote
 from tests.simulation.regressions import assert_catches
 from tests.simulation.remote_cluster import form_guest, form_remote
 
@@ -87,6 +88,8 @@ def test_nothing_waits_for_a_node_that_the_operator_has_fenced():
         (form_remote, "configure property maintenance-mode=true", "configure property maintenance-mode=false"),
         (form_remote, "resource unmanage edge", "resource manage edge"),
         (form_guest, "resource unmanage vm", "resource manage vm"),
+        (form_remote, "node maintenance n1", "node ready n1"),
+        (form_guest, "node maintenance n1", "node ready n1"),
     ],
 )
 def test_the_daemon_is_stopped_and_started_during_maintenance(form, begin, end):
@@ -103,7 +106,43 @@ def test_the_daemon_is_stopped_and_started_during_maintenance(form, begin, end):
         cluster.crash_service("edge", "site")
         assert cluster.wait_until(lambda: cluster.owners("site") == ["edge"], 12 * SECOND)
 
-    assert_catches(disable(hosts, "is_connection_unmanaged"), scenario, "hangs")
+    rule = "is_in_maintenance" if begin.startswith("node") else "is_connection_unmanaged"
+    assert_catches(disable(hosts, rule), scenario, "hangs")
+
+
+def test_a_daemon_that_is_still_stopped_after_the_maintenance_of_its_host_is_fenced():
+    cluster = form_remote()
+    cluster.run("node maintenance n1", 1)
+    cluster.remotes["edge"].stop_daemon()
+    cluster.wait(15 * SECOND)
+    cluster.run("node ready n1", 12)
+    assert cluster.changes[0] == "fence edge" and cluster.owners("site")
+
+
+def crash_daemon_in_maintenance(form, down_s):
+    cluster = form()
+    cluster.run("configure op_defaults timeout=60s", 1)
+    cluster.run("node maintenance edge", 1)
+    with mock.patch("quorate.simulation.remotes.RESTART_DELAY_NS", down_s * SECOND):
+        SimulatedRemote.kill_daemon(cluster.remotes["edge"])  # A guest's machine stays on.
+    cluster.wait(55 * SECOND)
+    return cluster
+
+
+@on_both_kinds
+def test_a_crashed_daemon_in_maintenance_has_the_start_timeout_to_return(form):
+    def scenario():
+        cluster = crash_daemon_in_maintenance(form, 55)
+        cluster.wait(10 * SECOND)
+        cluster.run("node ready edge", 3)
+        assert not cluster.changes, "disturbed"
+
+    assert_catches(disable(hosts, "maintenance_grace_ns", 0), scenario, "disturbed")
+
+
+def test_a_crashed_daemon_in_maintenance_is_fenced_after_the_start_timeout():
+    cluster = crash_daemon_in_maintenance(form_remote, 100)
+    assert cluster.wait_until(lambda: "fence edge" in cluster.changes, 10 * SECOND)
 
 
 def test_a_daemon_that_stops_between_two_sessions_is_drained():

@@ -12,10 +12,11 @@ scheduler handles the consequences of a loss: the node is fenced before any of i
 A lost connection is retried for `RECONNECT_GRACE_NS` before the loss is reported, so nothing moves when
 `quorate remote` or a network switch restarts. In the meantime the remote node's resources are not started elsewhere,
 because the status still shows the connection as up. A node that is only silent has as long as the timeout of the
-connection's monitor, as with Pacemaker.
+connection's monitor, as with Pacemaker. The crashed daemon of a node in maintenance has the timeout of its start.
 
 The scheduler does nothing for an unmanaged connection. So the host itself lets such a node leave, and connects to it
-again when it is back. Otherwise the node would be fenced at the end of the maintenance.
+again when it is back. Otherwise the node would be fenced at the end of the maintenance. If only the host is in
+maintenance, the scheduler would fence a lost node at once. So the host does not report one that it has let leave.
 """
 
 from __future__ import annotations
@@ -52,7 +53,13 @@ from quorate.model.sentences import LocalizedText, say
 from quorate.model.values import parse_digits
 from quorate.model.words import in_words
 
-from .options import is_connection_unmanaged, monitor_timeout_ns, secrets_in_use
+from .options import (
+    is_connection_unmanaged,
+    is_in_maintenance,
+    maintenance_grace_ns,
+    monitor_timeout_ns,
+    secrets_in_use,
+)
 
 CONNECTION_TIMER_PREFIX = "remotes-"
 RESUBMIT_TIMER = (
@@ -113,6 +120,9 @@ class RemoteConnection(msgspec.Struct, kw_only=True):
     )
     # History cleanups to forward once the connection is back.
     unsent_cleanups: list[entries.HistoryCleared] = msgspec.field(name="unsent", default_factory=list)
+    # The last loss was in maintenance. Recurring monitors pass until `deadline`, which their timeout must not shorten.
+    has_maintenance_grace: bool = False
+    has_left: bool = False  # The daemon was allowed to stop during the maintenance of this node, and is not back yet.
 
 
 class RemoteConnectionsView(Protocol):
@@ -307,6 +317,8 @@ class RemoteConnections(ManagerPart):
             self._finish_action(
                 effect.key, OCF_ERROR if effect.interval_ms else OCF_NOT_RUNNING, connection.failure_cause
             )
+        elif connection.has_maintenance_grace and effect.interval_ms:
+            self._finish_action(effect.key, 0)
         else:
             connection.pending_actions[effect.key] = effect.interval_ms > 0
 
@@ -369,6 +381,8 @@ class RemoteConnections(ManagerPart):
         connection = self._connections.get(name.removeprefix(CONNECTION_TIMER_PREFIX))
         if connection is None or connection.phase is ConnectionPhase.UP or self._awaits_stop(connection, cib):
             return
+        if connection.has_left and is_in_maintenance(cib, self.node):
+            connection.deadline = now + RECONNECT_GRACE_NS
         if now >= connection.deadline and connection.phase is not ConnectionPhase.FAILED:
             self._give_up(connection, now)
         elif connection.is_attempt_in_flight:
@@ -380,7 +394,9 @@ class RemoteConnections(ManagerPart):
         connection.is_attempt_in_flight, connection.failure_cause, connection.greeting = False, cause, None
         if connection.phase is ConnectionPhase.UP:
             timeout_ns = monitor_timeout_ns(cib, connection.name) if cause == SILENCE_CAUSE else 0
-            grace_ns = max(RECONNECT_GRACE_NS, timeout_ns - IDLE_TIMEOUT_S * SECOND)
+            restart_ns = 0 if cause == SILENCE_CAUSE else maintenance_grace_ns(cib, connection.name)
+            connection.has_maintenance_grace = restart_ns > 0
+            grace_ns = max(RECONNECT_GRACE_NS, timeout_ns - IDLE_TIMEOUT_S * SECOND, restart_ns)
             self._report(
                 "warning",
                 "remote-silent",
@@ -487,6 +503,9 @@ class RemoteConnections(ManagerPart):
                 self._log_result(result, sender=connection.name)
             case remote.RemoteShutdownRequest() if is_connection_unmanaged(cib, connection.name):
                 self._send(connection, remote.End())
+            case remote.RemoteShutdownRequest() if is_in_maintenance(cib, self.node):
+                connection.has_left = True
+                self._send(connection, remote.End())
             case remote.RemoteShutdownRequest() if now - connection.shutdown_requested_at >= SECOND:
                 connection.shutdown_requested_at = now
                 self._id_counter += 1
@@ -508,6 +527,7 @@ class RemoteConnections(ManagerPart):
             connection.last_run_id = ""  # It has missed entries, so it is probed as after a restart.
             cleanup = entries.HistoryCleared(request_id="", node=self.node, resource=connection.name)
             self._outputs.append(fx.SubmitEntry(entry=cleanup))
+        connection.has_left = False
         previous_run, connection.last_run_id = connection.last_run_id, greeting.run_id
         was_up, connection.phase, connection.is_attempt_in_flight = (
             connection.phase in (ConnectionPhase.RECONNECTING, ConnectionPhase.FAILED),

@@ -7,12 +7,13 @@ from quorate.model.cib.document import Element
 from quorate.model.cib.handovers import active_on
 from quorate.model.cib.options import options_at
 from quorate.model.cib.remotes import GUEST
-from quorate.model.cib.resolved import META, guest_node_name, resolved
+from quorate.model.cib.resolved import META, guest_node_name, parse_timeout_ms, resolved
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.secrets import MARK, Secret
 from quorate.model.values import is_true
 
 GUEST_MONITOR_TIMEOUT_NS = 30 * SECOND  # As in Pacemaker, the monitor of a guest's connection cannot be configured.
+GUEST_CONNECT_TIMEOUT = "60s"  # the default of `remote-connect-timeout`
 
 
 def providing_resource(cib: Cib, node: str) -> Element | None:
@@ -32,6 +33,23 @@ def monitor_timeout_ns(cib: Cib, node: str) -> int:
         return GUEST_MONITOR_TIMEOUT_NS
     timeouts_ms = (connection.timeout_ms("monitor", monitor.interval_ms) for monitor in connection.monitors)
     return min(timeouts_ms, default=0) * MILLISECOND
+
+
+def is_in_maintenance(cib: Cib, node: str) -> bool:
+    return is_true(resolved(cib).node_attributes(node).get("maintenance"))
+
+
+def maintenance_grace_ns(cib: Cib, node: str) -> int:
+    """Return the start timeout of the connection to a node in maintenance, or 0 for any other node."""
+    element = providing_resource(cib, node)
+    if element is None or element.tag != "primitive" or not is_in_maintenance(cib, node):
+        return 0
+    resource = resolved(cib).resource(element)
+    if resource.is_remote_connection:
+        return resource.timeout_ms("start") * MILLISECOND
+    return (
+        parse_timeout_ms(resource.own_values(META).get("remote-connect-timeout", GUEST_CONNECT_TIMEOUT)) * MILLISECOND
+    )
 
 
 def is_connection_unmanaged(cib: Cib, node: str) -> bool:
