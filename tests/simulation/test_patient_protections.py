@@ -7,6 +7,7 @@ import pytest
 from quorate.campaigns.daily.configuration import format_primitive
 from quorate.core.addresses import address
 from quorate.core.arbitration import requests as arbiter_requests
+from quorate.model.arbiters import Arbiter
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
 from quorate.simulation.cluster import SimulatedCluster
@@ -33,6 +34,10 @@ def format_address(**attributes):
     )
 
 
+def format_new_lock(size):
+    return LOCK + f"lease_ms = {Arbiter(name='office', kind='lock').patient_lease_ms(size, LONG_TOKEN_MS)}\n"
+
+
 PROTECTIONS = {
     "pair": {},
     "three": {"size": 3},
@@ -45,7 +50,7 @@ PROTECTIONS = {
     "reference": {"arbiter": REFERENCE},
     "harmless": {"service": format_address(overlap="harmless"), "has_device": False},
     "lock-and-one-of-two": {"arbiter": LOCK, "absent": ["n2"]},
-    "lock-and-two-of-four": {"size": 4, "arbiter": LOCK + "lease_ms = 16000\n", "absent": ["n3", "n4"]},
+    "lock-and-two-of-four": {"size": 4, "arbiter": format_new_lock(4), "absent": ["n3", "n4"]},
     "reference-and-two-of-three": {"size": 3, "arbiter": REFERENCE, "absent": ["n3"]},
 }
 
@@ -102,8 +107,8 @@ class PatientCluster(Observer):
         cluster.network.partition(*([self.nodes[name].id] for name in names), other_ids)
         for model in cluster.arbiters.voting_models:
             model.cut_off_nodes.update(names)
-        cluster.world.after(TROUBLE_S * SECOND, cluster.network.heal)
-        cluster.world.after(TROUBLE_S * SECOND, cluster.arbiters.heal)
+        cluster.world.after(round(TROUBLE_S * SECOND), cluster.network.heal)
+        cluster.world.after(round(TROUBLE_S * SECOND), cluster.arbiters.heal)
 
     def suffer(self, trouble):
         """Let it hit the active node, a standby and all nodes, each time with a write due. Return the harm."""
@@ -127,6 +132,13 @@ def test_five_seconds_of_silence_do_no_harm(protection):
     assert patient.suffer(PatientCluster.pause) == []
     assert patient.suffer(PatientCluster.black_out) == []
     assert patient.cluster.owners("web") == ["n1"]
+
+
+@pytest.mark.parametrize(("size", "absent"), [(2, ["n2"]), (4, ["n3", "n4"])])
+def test_only_the_lease_of_a_new_arbiter_outlasts_nearly_a_token_timeout(monkeypatch, size, absent):
+    monkeypatch.setitem(globals(), "TROUBLE_S", 6.2)
+    assert PatientCluster(size, arbiter=format_new_lock(size), absent=absent).suffer(PatientCluster.black_out) == []
+    assert PatientCluster(size, arbiter=LOCK, absent=absent).suffer(PatientCluster.black_out)
 
 
 def test_an_address_with_the_shortest_lifetime_would_expire(monkeypatch):

@@ -32,7 +32,9 @@ def arbiter() -> None:
 @settings_change_command
 def add_arbiter(cluster: SettingsClient, options: ChangeOptions, name: str, kind: str, values: Sequence[str]) -> int:
     """Add the arbiter NAME. If it votes, the same change removes two_node."""
-    propose_settings(cluster, options, change.add_arbiter(cluster.shared_settings, name, kind, parse_pairs(values)))
+    propose_settings(
+        cluster, options, change.add_patient_arbiter(cluster.shared_settings, name, kind, parse_pairs(values))
+    )
     return Exit.OK
 
 

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from quorate.core import effects as fx
 from quorate.model import entries
-from quorate.model.arbiters import Arbiter, Operation, Question, Verdict
+from quorate.model.arbiters import RENEWAL_INTERVAL_MS_MIN, Arbiter, Operation, Question, Verdict
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.self_fencing.promises import UNPLUGGED_MS
 from quorate.model.settings.patience import extra_patience_ms
@@ -29,7 +29,6 @@ IDLE_POLL_INTERVALS = 5  # An arbiter whose verdict is not needed now is polled 
 # partition wins. The delay covers how far apart two healthy nodes notice a split.
 PASSIVE_DELAY_NS = 500 * MILLISECOND
 RETRY_NS = 200 * MILLISECOND  # The delay before a retry, for example of an entry that the log lost.
-RENEWAL_INTERVAL_NS_MIN = 500 * MILLISECOND  # A long token timeout makes renewals no more frequent than this.
 ANSWER_MARGIN_NS = SECOND  # An arbiter counts as silent when its answer is this much later than its timeout.
 
 
@@ -137,7 +136,7 @@ class RequestSender:
             self._arbiter_set.token_ns if self._partition.peers else 0
         )
         spare_ns = counted_ns - self._arbiter_set.token_ns - arbiter.timeout_ms * MILLISECOND
-        return min(interval_ns, max(RENEWAL_INTERVAL_NS_MIN, spare_ns))
+        return min(interval_ns, max(RENEWAL_INTERVAL_MS_MIN * MILLISECOND, spare_ns))
 
     def _awaits_old_arbiters(self, state: ArbiterState, now: int) -> bool:
         """Return whether the request to a newly added arbiter must wait.

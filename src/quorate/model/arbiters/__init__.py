@@ -26,6 +26,8 @@ from quorate.model.sentences import Sentence, say
 ARBITERS_MAX = 8
 
 LEASE_MS_DEFAULT = 8_000
+LEASE_MS_LONG = 30_000  # quorate chooses no longer lease for a new arbiter, because a failover may wait for it.
+RENEWAL_INTERVAL_MS_MIN = 500  # A long token timeout makes renewals no more frequent than this.
 TIMEOUT_MS_DEFAULT = 2_000
 # A settings change may add an arbiter. Until that change is in force, the new arbiter's name carries this suffix.
 COMING = " (next)"
@@ -393,6 +395,15 @@ class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
         longer lease of `lease_for_token_timeout` is not needed.
         """
         return self.lease_for_token_timeout(token_ms) if node_count > 2 else self.lease_ms
+
+    def patient_lease_ms(self, node_count: int, token_ms: int) -> int:
+        """Return a lease with which a needed grant outlasts a token timeout of silence, rounded up to 100 ms.
+
+        The silence may begin just before a renewal, and swallow a request at its end. The holder's peers count the
+        grant for one token timeout less.
+        """
+        needed_ms = RENEWAL_INTERVAL_MS_MIN + token_ms * (2 if node_count > 2 else 1) + self.timeout_ms + 1
+        return min(LEASE_MS_LONG, -(-needed_ms * 10_000 // (1_000_000 - self.drift_ppm)) * 100)
 
     def handover_ms(self, node_count: int, token_ms: int) -> int:
         """Return how long the survivors of a holder may have to ask before they get its grant.

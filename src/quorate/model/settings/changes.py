@@ -286,6 +286,16 @@ def add_arbiter(agreed: AgreedSettings, name: str, kind: str, values: Mapping[st
     return validate_raw(agreed, raw)
 
 
+def add_patient_arbiter(agreed: AgreedSettings, name: str, kind: str, values: Mapping[str, str]) -> AgreedSettings:
+    """Add an arbiter as `add_arbiter` does. One that votes gets a lease that fits the token timeout, unless one is given."""
+    changed = add_arbiter(agreed, name, kind, values)
+    arbiter = next(arbiter for arbiter in changed.arbiters if arbiter.name == name)
+    lease_ms = arbiter.patient_lease_ms(len(agreed.nodes), agreed.token_ms)
+    if "lease_ms" in values or not arbiter.quorum_votes or lease_ms <= arbiter.lease_ms:
+        return changed
+    return add_arbiter(agreed, name, kind, {**values, "lease_ms": str(lease_ms)})
+
+
 def change_arbiter(agreed: AgreedSettings, name: str, values: Mapping[str, str]) -> AgreedSettings:
     raw = to_raw(agreed)
     row = _find_row(raw, "arbiters", name)

@@ -272,7 +272,8 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         minimum=1_000,
         maximum=600_000,
         description="How long a grant, or an answer without a veto, is valid. Must exceed interval_ms plus twice "
-        "timeout_ms. With three or more nodes, quorate extends it to cover token_ms.",
+        "timeout_ms. With three or more nodes, quorate extends it to cover token_ms. `quorate arbiter add` writes a "
+        "longer one if a vote needs it to outlast an outage of token_ms.",
     ),
     SettingsKey(
         table="arbiters",

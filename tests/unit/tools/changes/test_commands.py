@@ -192,6 +192,16 @@ def test_an_arbiter_that_a_node_cannot_ask_is_not_counted_on(cluster):
     assert cluster.shared_settings.arbiters and not cluster.shared_settings.quorum.two_node
 
 
+@pytest.mark.parametrize(
+    ("token_ms", "values", "lease_ms"),
+    [(6_500, "", 9_100), (6_500, "lease_ms=8000", 8_000), (1_100, "", 8_000), (30_000, "", 30_000)],
+)
+def test_a_new_arbiter_gets_a_lease_for_the_token_timeout(cluster, token_ms, values, lease_ms):
+    quorate(f"set token_ms={token_ms} --yes")
+    quorate(f"arbiter add office lock url=https://lock.example.net:5480 token_file=/etc/quorate/token {values} --yes")
+    assert cluster.shared_settings.arbiters[0].lease_ms == lease_ms
+
+
 def test_a_file_that_was_edited_by_hand_comes_first(cluster):
     other = msgspec.structs.replace(cluster.shared_settings.without_change_state, token_ms=500)
     cluster.says["n2"] = CheckSettingsResult(
