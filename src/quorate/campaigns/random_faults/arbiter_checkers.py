@@ -42,9 +42,14 @@ class ArbiterChecker(Observer):
         # (arbiter, node) -> since when the arbiter objects or is silent
         self._objecting_since: dict[tuple[str, str], int] = {}
         self._deliberating_since: dict[str, int] = {}  # node -> since when it awaits an arbiter's decision
+        self._patient_until: dict[str, int] = {}  # node -> the end of the token timeout after its engine's last exit
         self._rival_quorum_since: dict[
             str, int
         ] = {}  # node -> since when it has had quorum although a larger partition has it too
+
+    def on_report(self, node: str, report: fx.Report) -> None:
+        if report.code == "engine-gone":
+            self._patient_until[node] = self._cluster.world.now + self._plan.token_ms * MILLISECOND + POLL_SLACK_NS
 
     def on_arbiter_granted(self, arbiter: Arbiter, holder: str) -> None:
         """Check that no node of another partition still counts the grant, whatever its clock and its view."""
@@ -154,6 +159,8 @@ class ArbiterChecker(Observer):
             self._deliberating_since.pop(name, None)
             return
         since = self._deliberating_since.setdefault(name, now)
+        if now < self._patient_until.get(name, 0):
+            return  # It may still wait for its former members, as it would without the restart.
         if now - since > manager.arbitration_inputs.arbitration.longest_grace_ms * MILLISECOND + 2 * SECOND:
             raise Violation(
                 "thinks-too-long", f"{name} has kept its resources for {(now - since) // SECOND} s without an arbiter"
