@@ -1,14 +1,16 @@
 """A formed cluster of `quorate simulate --crossed` with all its checkers, for tests that have their own schedule."""
 
+import msgspec
+
 from quorate.analysis.shell import run_crm
 from quorate.campaigns.crossed.cluster import CrossedCluster
 from quorate.campaigns.crossed.plan import draw_plan
 from quorate.model.ids import SECOND
 
 
-def form_cluster(workload, fencing, nodes="pair-lock"):
-    plan = draw_plan(1, (workload, fencing, nodes, "token-1s", "time-auto", "views"))
-    cluster = CrossedCluster(1, plan, run_crm)
+def form_cluster(workload, fencing, nodes="pair-lock", token="token-1s"):
+    plan = draw_plan(1, (workload, fencing, nodes, token, "time-auto", "views"))
+    cluster = CrossedCluster(1, msgspec.structs.replace(plan, voters=nodes), run_crm)
     cluster.agents.duration_override = lambda node, effect: SECOND // 20
     for node in cluster.all_nodes.values():
         node.boot()

@@ -35,6 +35,9 @@ VIOLATIONS = {
     "gap-remains": "not-caught-up",
     "slow-is-stalled": "needless-failure",
     "unknown-is-refused": "false-refusal",
+    "arbiter-not-told": "outdated-start",
+    "bad-disk-vetoes": "needless-failure",
+    "attribute-in-memory": "not-on-disk",
 }
 
 
@@ -173,22 +176,24 @@ def test_the_status_warns_of_a_stall_before_a_database_has_to_write() -> None:
         outage.wait(20)
         DiskStall(node="n1").begin(outage.cluster)
         outage.wait(16)
-        assert {"manager.no-takeover-write", "manager.no-takeover-now"} <= banners(outage).keys(), "no warning"
+        assert "manager.no-takeover-write" in banners(outage), "no warning"
+        assert "manager.no-takeover-now" not in banners(outage)
         outage.cut("n2")
         outage.power_off("n2")
+        outage.wait(30)
         assert outage.fenced == ["n2"] and "manager.no-takeover-now" in banners(outage)
         assert "nothing was changed" in outage.crm("node attribute n1 set db-data-status LATEST")[1]
 
     assert_catches(mock.patch.object(DiskProber, "handle", lambda *_: ()), scenario, "no warning")
 
 
-def test_the_healthy_node_of_a_pair_stores_attributes_once_its_degraded_peer_is_fenced() -> None:
-    outage, command = Outage(2), "node attribute n1 set db-data-status"
+def test_the_healthy_node_of_a_pair_stores_any_attribute_once_its_degraded_peer_is_fenced() -> None:
+    outage, command = Outage(2), "node attribute n1 set standby"
     DiskFull(node="n2").begin(outage.cluster)
-    assert outage.crm(f"{command} SYNC")[0]
+    assert outage.crm(f"{command} off")[0]
     outage.cut("n2")
     outage.power_off("n2")
-    assert outage.crm(f"{command} LATEST")[0] == 0
+    assert outage.crm(f"{command} false")[0] == 0
 
 
 def test_no_failover_relies_on_an_assumed_promise_that_its_node_has_forgotten() -> None:

@@ -108,6 +108,7 @@ HEALING = 19  # Harmless services recover by themselves, and may be changed prov
 CONFIRMED_RIVALS = 20  # A minority that is told that a member is off probes the remote nodes again.
 STACK_NAME = 21  # The DC keeps `cluster-infrastructure` at `corosync`.
 PLAIN_TURNS = 21  # The second node of a fence race skips no turn for a new link fault, and any meeting ends a race.
+SOLE_DISK = 21  # The only working disk of a pair stores the attributes of agents.
 NODE_CORES = 21  # The status section records the CPU cores of each node.
 LATE_REMOTE_RESULTS = 21  # An action that fails because its remote node has been fenced is not recorded.
 # The newest rule version that this release supports. Each shared setting has a rule version too.
@@ -584,6 +585,7 @@ class LineageOpened(msgspec.Struct, frozen=True, kw_only=True, tag="lineage"):
     """Begins a new lineage in a view that has no majority of the nodes, so that an arbiter can record that lineage.
 
     Without this entry, such a view begins its lineage only with its first configuration change.
+    Since `SOLE_DISK`, a pair with one working disk uses it too.
     """
 
 

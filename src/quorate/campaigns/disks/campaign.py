@@ -16,10 +16,10 @@ from quorate.campaigns.daily.run import Shell
 from quorate.campaigns.runner import ScenarioMutant, bug_applied, parse_options, run_campaign
 
 from .mutants import BUGS
-from .run import EXTENTS, TROUBLES, DiskRun
+from .run import EXTENTS, TROUBLES, WRITERS, DiskRun
 
 _ASSUMED_TIME = "time-compatible"  # With assumed promises, a node with a bad disk leaves.
-VALUES = (*TROUBLES, *EXTENTS, PLAIN_PAIR, *(value for value in crossed.VALUES if value != _ASSUMED_TIME))
+VALUES = (*TROUBLES, *EXTENTS, *WRITERS, PLAIN_PAIR, *(value for value in crossed.VALUES if value != _ASSUMED_TIME))
 # Each of these sets replaces its dimension in a share of the seeds, unless the user has chosen a value there.
 _FAVOURITES = (
     ("voters", 0.3, (PLAIN_PAIR,)),
@@ -37,7 +37,9 @@ def run_seed(
     for dimension, share, favourites in _FAVOURITES:
         if rng.random() < share and values.isdisjoint(crossed.DIMENSIONS[dimension]):
             values.update(favourites)
-    trouble, extent = (rng.choice([name for name in names if name in values] or names) for names in (TROUBLES, EXTENTS))
+    trouble, extent, writer = (
+        rng.choice([name for name in names if name in values] or names) for names in (TROUBLES, EXTENTS, WRITERS)
+    )
     plan = crossed.draw_plan(seed, values)
     if plan.failover_time == _ASSUMED_TIME:
         plan = msgspec.structs.replace(plan, failover_time="time-unset")
@@ -45,7 +47,7 @@ def run_seed(
         faults = tuple(fault for fault in plan.faults if not fault.startswith("arbiter-"))
         plan = msgspec.structs.replace(plan, voters=PLAIN_PAIR, fencing="device", faults=faults)
     with bug_applied(mutant):
-        return DiskRun(seed, plan, shell, trouble, extent).run()
+        return DiskRun(seed, plan, shell, trouble, extent, writer).run()
 
 
 def main(arguments: Sequence[str], shell: Shell) -> int:

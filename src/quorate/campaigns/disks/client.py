@@ -19,8 +19,10 @@ ANSWER_NS_MAX = 8 * SECOND  # A disk counts as stalled after 5 s, and may have b
 class WritingClient:
     """With `is_quiet`, nothing but the disks is wrong, so the answers must also be prompt and name a node."""
 
-    def __init__(self, cluster: CrossedCluster, *, is_quiet: bool, is_only_slow: bool) -> None:
-        self._cluster, self._is_quiet, self._is_only_slow = cluster, is_quiet, is_only_slow
+    answer_ns_max = ANSWER_NS_MAX
+
+    def __init__(self, cluster: CrossedCluster, *, is_quiet: bool, must_succeed: bool) -> None:
+        self._cluster, self._is_quiet, self._must_succeed = cluster, is_quiet, must_succeed
         self._rng = cluster.world.random_stream("disk-client")
         self._remaining_writes = self._rng.randint(0, WRITES_MAX)
         self._must_exist: dict[str, bool] = {}  # By id: the changes that a majority has stored, and the refused ones.
@@ -40,12 +42,15 @@ class WritingClient:
         if (node := cluster.pick_login_node()) is None:
             return
         serial, name = cluster.new_request("note")
-        xml = f'<cluster_property_set id="{name}"/>'.encode()
-        change = protocol.CibChange(
-            serial=serial, request=name, client="simulated", kind="create", section="crm_config", xml=xml
-        )
+        change = self._build_change(serial, name)
         cluster.world.note("client", f"writes {name} on {node}")
         cluster.ask(node, change, partial(self._on_answer, node, name, cluster.world.now))
+
+    def _build_change(self, serial: int, name: str) -> protocol.CibChange:
+        xml = f'<cluster_property_set id="{name}"/>'.encode()
+        return protocol.CibChange(
+            serial=serial, request=name, client="simulated", kind="create", section="crm_config", xml=xml
+        )
 
     def _on_answer(self, node: str, name: str, asked_at: int, answer: protocol.Answer) -> None:
         cluster = self._cluster
@@ -57,15 +62,17 @@ class WritingClient:
             self._must_exist[name] = False
         if not self._is_quiet or answer.rc == 0:
             return
-        if self._is_only_slow:
-            raise Violation("needless-failure", f"the disks are only slow, and {name} fails: {answer.message}")
-        if cluster.world.now - asked_at > ANSWER_NS_MAX or not any(peer in answer.message for peer in cluster.nodes):
+        if self._must_succeed:
+            raise Violation("needless-failure", f"enough disks work, and {name} fails: {answer.message}")
+        if cluster.world.now - asked_at > self.answer_ns_max or not any(
+            peer in answer.message for peer in cluster.nodes
+        ):
             raise Violation("bad-answer", f"{name} fails late, or without naming a node: {answer.message}")
 
     def _check_stored(self, node: str, name: str) -> None:
         nodes, manager = self._cluster.nodes, self._cluster.nodes[node].manager
         assert manager is not None
-        holders = {peer for peer in nodes if _has_change(nodes[peer].machine.disk, name)}
+        holders = {peer for peer in nodes if has_change(nodes[peer].machine.disk, name)}
         if 2 * len(holders) > len(nodes):
             self._must_exist[name] = True
         elif not holders >= {node, *manager.situation.online}:
@@ -79,5 +86,5 @@ class WritingClient:
                 raise Violation("lost-write" if must_exist else "false-refusal", f"the answer to {name} was wrong")
 
 
-def _has_change(disk: SimulatedDisk, name: str) -> bool:
+def has_change(disk: SimulatedDisk, name: str) -> bool:
     return any(f'id="{name}"'.encode() in data for data in (disk.cib or b"", *(record for _, record in disk.journal)))

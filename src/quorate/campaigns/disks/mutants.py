@@ -1,4 +1,4 @@
-"""The mutants of `quorate simulate --disks`. Each breaks a rule of decision 0771."""
+"""The mutants of `quorate simulate --disks`. Each breaks a rule of decision 0771 or 0966."""
 
 from __future__ import annotations
 
@@ -16,7 +16,9 @@ from quorate.model.entries import Synced
 
 BUGS: dict[str, ScenarioMutant] = {}
 mutant = functools.partial(register_mutant, BUGS)
-_SIMPLE = "primitive token-1s time-auto views at-rest"
+_SETUP = "primitive token-1s time-auto views at-rest"
+_SIMPLE = f"{_SETUP} admin-writes"
+_AGENT = f"{_SETUP} agent-writes no-command disk-fails one-disk"
 _QUIET_PAIR = f"{_SIMPLE} pair no-command no-fault"
 
 
@@ -87,3 +89,18 @@ def slow_is_stalled() -> list[Any]:
 @mutant("a change that is already in the log is reported as refused", f"{_QUIET_PAIR} disk-stalls")
 def unknown_is_refused() -> list[Any]:
     return [mock.patch.object(logged_requests.LoggedRequests, "_may_be_in_log", lambda *_: False)]
+
+
+@mutant("an agent's attribute needs both disks of a pair", f"{_AGENT} pair no-fault")
+def bad_disk_vetoes() -> list[Any]:
+    return [mock.patch.object(ReplicationMachine, "sole_storing_member", None)]
+
+
+@mutant("an agent is answered before the working disk has its attribute", f"{_AGENT} pair no-fault")
+def attribute_in_memory() -> list[Any]:
+    return [mock.patch.object(ReplicationMachine, "is_on_sole_disk", lambda *_: True)]
+
+
+@mutant("an arbiter admits a disk that lacks an agent's attribute", f"{_AGENT} pair-lock watchdog blackout")
+def arbiter_not_told() -> list[Any]:
+    return [mock.patch.object(logged_requests, "is_sole_disk_enough", lambda cluster: cluster.log.sole_storing_member)]

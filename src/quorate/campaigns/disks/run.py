@@ -15,11 +15,13 @@ from quorate.simulation.faults import Fault
 from quorate.simulation.faults.nodes import DiskFull, DiskStall, SlowDisk
 from quorate.simulation.world import Violation
 
+from .agent_client import AgentClient
 from .checkers import DiskChecker
 from .client import WritingClient
 
 TROUBLES = ("disk-stalls", "disk-fails", "disk-flaps", "disk-slow")
 EXTENTS = ("one-disk", "two-disks", "all-disks")
+WRITERS = ("admin-writes", "agent-writes")  # Only a pair treats them differently.
 SLOW_WRITE_NS = (500 * MILLISECOND, 3 * SECOND)
 CATCH_UP_NS = 60 * SECOND
 
@@ -29,7 +31,7 @@ class DiskRun(CrossedRun):
 
     may_refuse_commands = True
 
-    def __init__(self, seed: int, plan: CrossedPlan, shell: Shell, trouble: str, extent: str) -> None:
+    def __init__(self, seed: int, plan: CrossedPlan, shell: Shell, trouble: str, extent: str, writer: str) -> None:
         super().__init__(seed, plan, shell)
         self.cluster.failover_times.remove(COMPATIBLE)
         self._trouble, self._extent = trouble, extent
@@ -38,11 +40,17 @@ class DiskRun(CrossedRun):
         self._is_troubled = False
         self._disk_faults: dict[str, Fault] = {}
         self._checker = DiskChecker(self.cluster)
-        self._client = WritingClient(self.cluster, is_quiet=self._is_quiet, is_only_slow=trouble == "disk-slow")
+        is_agent = writer == "agent-writes" and len(self.cluster.nodes) == 2
+        self._writer = writer if is_agent else "admin-writes"
+        self._client = (AgentClient if is_agent else WritingClient)(
+            self.cluster,
+            is_quiet=self._is_quiet,
+            must_succeed=trouble == "disk-slow" or (is_agent and extent == "one-disk"),
+        )
 
     def _disturb(self) -> None:
         cluster, rng = self.cluster, self._rng
-        self._outcome.scenario_counts.update((self._trouble, self._extent))
+        self._outcome.scenario_counts.update((self._trouble, self._extent, self._writer))
         self._is_troubled = True
         count = {"one-disk": 1, "two-disks": 2}.get(self._extent, len(cluster.nodes))
         for name in rng.sample(list(cluster.nodes), count):
@@ -78,6 +86,10 @@ class DiskRun(CrossedRun):
     def on_report(self, node: str, report: fx.Report) -> None:
         if report.code in ("storage-failed", "storage-hangs"):
             raise Violation("manager-quits", f"the manager of {node} exits because of its disk")
+
+    def on_service_started(self, node: str, resource: str) -> None:
+        if isinstance(self._client, AgentClient) and node in self.cluster.nodes:
+            self._client.check_start(node)
 
     def on_service_stopped(self, node: str, resource: str) -> None:
         if self._is_quiet and self._is_troubled:

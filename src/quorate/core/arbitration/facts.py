@@ -39,6 +39,8 @@ class ArbitrationFacts(msgspec.Struct, frozen=True, kw_only=True):
     # Absent nodes that left with services running.
     left_with_services: tuple[str, ...] = msgspec.field(default=(), name="holding")
     is_unplugged: bool = False  # This node has lost all others, and has no carrier (see `own_carrier`).
+    # The member that needs the grant for a moment, so that the arbiters record a lineage which only its disk has.
+    recording_member: str | None = None
 
     @property
     def needs_arbiters(self) -> bool:

@@ -284,6 +284,9 @@ class Arbitration:
         if not previous_facts.needs_arbiters and facts.needs_arbiters:
             for state in self._arbiter_set.states.values():
                 self._requests.schedule_first_request(state, now)
+        elif facts.has_all_voters and previous_facts.recording_member != facts.recording_member:
+            for state in self._arbiter_set.states.values():
+                state.next_request_at = now
         self._recount(now)
         self._advance(now)
         return self._outputs.take()

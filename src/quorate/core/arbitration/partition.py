@@ -58,6 +58,7 @@ class Partition:
             return False  # The votes would not be enough, so leave them to another partition.
         return (
             state.arbiter.always_holds_grant
+            or facts.recording_member is not None
             or facts.votes < needed_votes
             or (not facts.has_all_voters and facts.votes - facts.max_member_votes < needed_votes)
         )
@@ -90,6 +91,8 @@ class Partition:
         moves. If no member holds it, the DC asks.
         """
         facts = self.facts
+        if facts.recording_member is not None:
+            return facts.recording_member == self.node
         if not state.arbiter.always_holds_grant:
             return facts.is_dc
         if facts.has_all_voters and facts.votes >= self._arbiter_set.electorate.needed_votes:

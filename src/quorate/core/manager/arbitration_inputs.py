@@ -41,6 +41,7 @@ from quorate.model.ids import MILLISECOND
 from quorate.model.storage import dlm
 
 from .cluster import ClusterWithLog
+from .degraded_nodes import find_recording_member
 from .engine_restarts import EngineRestarts, EngineRestartsView
 from .last_man_standing import VOTERS_TIMER, LastManStanding
 from .restart_patience import RestartPatience, RestartPatienceView
@@ -356,6 +357,7 @@ class ArbitrationInputs(ManagerPart):
             is_unplugged=bool(lost_nodes)
             and voting_nodes == {cluster.node}
             and self._carrier.is_lost(cluster.configuration.network_links, now),
+            recording_member=find_recording_member(cluster),
             joining=tuple(sorted(replica.hellos.keys() - voting_nodes)),
             known_stopped=tuple(
                 name for name in electorate.votes if stop_evidence(presences.get(name, Presence.UNSEEN)) is not None

@@ -56,6 +56,20 @@ def find_needed_disks(replica: ReplicaView) -> Mapping[str, str]:
     return degraded if degraded and not replica.has_majority_without(degraded) else {}
 
 
+def find_recording_member(cluster: ClusterView) -> str | None:
+    """Return the only member with a working disk, if it has begun a lineage that the arbiters have not recorded."""
+    replica = cluster.log
+    is_due = replica.has_sole_lineage and cluster.promises.trusted_lineage < replica.epoch
+    return replica.sole_storing_member if is_due else None
+
+
+def is_sole_disk_enough(cluster: ClusterView) -> bool:
+    """Return whether one disk may store an agent's attribute now. No arbiter may admit the other disk any more."""
+    if cluster.log.sole_storing_member is None or not cluster.situation.rights.quorate:
+        return False
+    return not cluster.electorate.arbiter_votes or (cluster.log.has_sole_lineage and not find_recording_member(cluster))
+
+
 def format_write_failure(problems: Mapping[str, str], *, is_refused: bool) -> Sentence:
     """Return the message for a change that needs these members' disks. Unless it is refused, its outcome is unknown."""
     nodes, cause = tuple(problems), format_cause(next(iter(problems.values())))
@@ -70,6 +84,8 @@ def format_degraded_banners(cluster: ClusterView) -> Iterator[Sentence]:
     if replica is None or not (degraded := replica.degraded_members):
         return
     effect = say("manager.changes-refused") if find_needed_disks(replica) else say("manager.changes-elsewhere")
+    if storing_member := replica.sole_storing_member:
+        effect = say("manager.changes-only-attributes", node=storing_member)
     for name, problem in degraded.items():
         yield say("manager.degraded", node=name, cause=format_cause(problem), effect=effect)
         if name in replica.marked_survivors:
@@ -84,7 +100,7 @@ def format_degraded_banners(cluster: ClusterView) -> Iterator[Sentence]:
             if degraded.keys() - {name} and not replica.has_majority_without({name, *degraded}):
                 peers = tuple(peer for peer in replica.synced_names if peer != name)
                 yield say("manager.no-takeover-write", nodes=peers, node=name, resources=resources)
-        if find_needed_disks(replica):
+        if find_needed_disks(replica) and not storing_member:
             yield say("manager.no-takeover-now", nodes=tuple(degraded), resources=resources)
 
 
@@ -92,7 +108,10 @@ def _lacks_lineage(cluster: ClusterView, node: str) -> bool:
     """Return whether an arbiter may have recorded a higher lineage than the degraded node presents."""
     hello = cluster.log.hellos[node]
     ceiling = hello.lineage_ceiling if isinstance(hello.lineage_ceiling, int) else hello.position.lineage
-    is_behind = min(ceiling, cluster.promises.trusted_lineage) < cluster.state.position.lineage
+    lineage = cluster.state.position.lineage
+    if cluster.log.has_sole_lineage:  # It is open to every member that had the previous one.
+        lineage = max(member.position.lineage for member in cluster.log.hellos.values())
+    is_behind = min(ceiling, cluster.promises.trusted_lineage) < lineage
     return is_behind and node in cluster.log.unstored_members
 
 

@@ -324,9 +324,14 @@ class PromiseRecords(ManagerPart):
 
     def _lasting_term(self) -> QuorumTerm:
         """Return the current term, or that of the lineage if a reboot could make a majority forget the current one."""
-        if self._may_forget_term():
-            return self._cluster.state.position.lineage // MAJORITY_STEP, 0
-        return self._current_term()
+        if not self._may_forget_term():
+            return self._current_term()
+        cluster = self._cluster
+        lineage = cluster.state.position.lineage
+        if cluster.electorate.arbiter_votes and len(cluster.electorate.names) == 2:
+            # One disk may have begun the lineage. It then lasts only once the arbiters have recorded it.
+            lineage = min(lineage, cluster.promises.trusted_lineage)
+        return lineage // MAJORITY_STEP, 0
 
     def _may_forget_term(self) -> bool:
         replica = self._cluster.log
@@ -512,5 +517,7 @@ class PromiseRecords(ManagerPart):
             return
         stored_nodes = tuple(name for name in cluster.situation.online if name not in cluster.log.unstored_members)
         opened_by_majority = lineage == cluster.log.epoch and cluster.electorate.has_majority(stored_nodes)
-        if opened_by_majority or self._have_quorum(stored_nodes, now, lineage):
+        # The holder's peer may never count a short lease. But the arbiter's record outlasts the lease.
+        judged_at = -_LAST if cluster.log.has_sole_lineage else now
+        if opened_by_majority or self._have_quorum(stored_nodes, judged_at, lineage):
             table.trusted_lineage = lineage

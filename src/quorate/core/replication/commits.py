@@ -89,7 +89,12 @@ class CommitTracker:
 
     def has_uncommitted_entry(self, request: str) -> bool:
         """Return whether an entry of this request is applied but not committed yet."""
-        return any(getattr(slot.entry, "request_id", "") == request for slot in self._uncommitted.values())
+        return self.find_uncommitted_index(request) > 0
+
+    def find_uncommitted_index(self, request: str) -> int:
+        """Return the index of this request's first entry that is applied but not committed, or 0."""
+        slots = self._uncommitted.values()
+        return next((slot.index for slot in slots if getattr(slot.entry, "request_id", "") == request), 0)
 
     @property
     def has_uncommitted_configuration(self) -> bool:

@@ -34,6 +34,7 @@ from quorate.model.words import in_words
 
 from . import apply as rules
 from . import overlap_permits, provisional
+from .agent_attributes import is_agent_attribute
 from .commits import NEEDS_ACK, RECEIPT_DELAY_NS, RECEIPT_TIMER, UncommittedEntry
 from .membership import apply_with_membership
 from .replica import Phase, Replica
@@ -66,6 +67,10 @@ class EntryLog(Replica):
                 self._leave_and_rejoin("too many entries while waiting for the snapshot")
             return
         self._apply(sender, entry, is_own=is_own)
+        if isinstance(entry, entries.LineageOpened) and self.may_commit_config:
+            if self.sole_storing_member not in (None, self.identity.node):
+                # This node's disk has the present lineage, and only a new view can have another.
+                self._leave_and_rejoin("the arbiter must learn that this node's disk is out of date")
 
     def _apply(self, sender: int, entry: entries.Entry, *, is_own: bool) -> None:
         """Apply an entry to the state, journal it if it changes the configuration, and acknowledge and commit what is
@@ -75,8 +80,10 @@ class EntryLog(Replica):
         self._commits.applied_index += 1
         index = self.applied_index
         plan = self._plan
+        has_sole_disk = not self.may_commit_config and self.sole_storing_member is not None
+        may_change = self.may_commit_config or (has_sole_disk and is_agent_attribute(self.state.cib, entry))
         shared_rules = rules.ApplyContext(
-            feature_set=plan.feature_set, can_commit_configuration=self.may_commit_config, version=plan.rules_version
+            feature_set=plan.feature_set, can_commit_configuration=may_change, version=plan.rules_version
         )
         if isinstance(entry, entries.Change) and plan.rules_version >= entries.PATIENCE:
             outcome = self._apply_change(entry, shared_rules)
@@ -106,6 +113,8 @@ class EntryLog(Replica):
                 self._note_settings_change(index)
             if isinstance(entry, entries.LineageOpened) and self._is_lineage_due:
                 self._begin_lineage(index=0)
+            elif isinstance(entry, entries.LineageOpened) and has_sole_disk and not self.has_sole_lineage:
+                self._begin_sole_lineage()
             # a vote from an external tie-breaker (`ArbiterGrant`) can mark absent nodes as lost
             if isinstance(entry, _PRESENCE_ENTRIES) or (
                 isinstance(entry, entries.ArbiterGrant) and (entry.no_longer_known_stopped or entry.may_follow_rival)

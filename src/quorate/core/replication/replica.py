@@ -195,6 +195,36 @@ class Replica:
         return self.electorate.has_majority(tuple(name for name in self._hellos if name not in names))
 
     @property
+    def sole_storing_member(self) -> str | None:
+        """The member of a pair whose disk is enough for an agent's attribute, because its peer is degraded.
+
+        There is none if that peer's own votes or its survivor's mark would let it start from its outdated disk.
+        """
+        if not self.disk_problems or len(self._synced) != 2 or len(self.degraded_members) != 1:
+            return None
+        (name,), electorate = self._synced.keys() - self.degraded_members.keys(), self.electorate
+        if len(electorate.names) != 2 or electorate.former is not None or self.members_older_than(entries.SOLE_DISK):
+            return None
+        if not self.blocking_disks or name in self.unstored_members or self.marked_survivors:
+            return None
+        is_needed = electorate.two_node or electorate.arbiter_votes or electorate.denies_others_quorum((name,))
+        return name if is_needed and not self.state.is_provisional else None
+
+    @property
+    def has_sole_lineage(self) -> bool:
+        """Whether the `sole_storing_member` has begun a lineage that its peer has never stored."""
+        return (
+            self.sole_storing_member is not None
+            and not self.may_commit_config
+            and self.state.position.lineage == self.epoch
+        )
+
+    def is_on_sole_disk(self, request: str) -> bool:
+        """Return whether the `sole_storing_member` has stored an applied change, and its peer has received it."""
+        name, index = self.sole_storing_member, self._commits.find_uncommitted_index(request)
+        return name is not None and self._commits.have_all_stored((name,), index) and self.have_all_received(index)
+
+    @property
     def marked_survivors(self) -> set[str]:
         """The members that have not yet been able to erase the mark of a last survivor."""
         return {
@@ -325,6 +355,8 @@ class Replica:
         if is_majority or (len(stored_names) == member_count and self._have_absent_voters_stopped_writing()):
             self.may_commit_config = True
             self._end_suspension()
+            if self.state.position.lineage == self.epoch:
+                return  # One disk has begun it, and it may have changes already.
             if is_majority or self._hellos[self._plan.source].dirty:
                 self._begin_lineage(index=0)
             else:
@@ -344,6 +376,17 @@ class Replica:
         self.state.position = Position(self.epoch, index)
         if index == 0:  # Otherwise the change's journal record carries the new lineage.
             self._disk_saver.save_new_lineage(self.epoch, self._now)
+
+    def _begin_sole_lineage(self) -> None:
+        """Begin a lineage with one disk of a pair.
+
+        No promise is recorded in it without the other disk. So a member that could present the previous lineage to an
+        arbiter may present this one, until a reboot makes it forget.
+        """
+        if self.lineage_ceiling is not None and self.lineage_ceiling >= self.state.position.lineage:
+            self.lineage_ceiling = self.epoch
+        self._begin_lineage(index=0)
+        self.change_counter += 1
 
     def _have_absent_voters_stopped_writing(self) -> bool:
         """Return whether every voting node is either in sync or known to write no more.

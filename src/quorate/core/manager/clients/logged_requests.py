@@ -7,6 +7,9 @@ A configuration change is answered when it is committed and every synced member 
 answered when it is applied on this node. An outcome is reported only when it can no longer be undone: a change that
 is applied but has not reached a majority is not done yet. A request that cannot proceed (no view, no quorum) waits at
 most `REQUEST_TIMEOUT_NS`, and is then refused with an explanation.
+
+In a pair with a degraded member, an agent's attribute is answered once the other disk has it. For everything else it
+stays uncommitted (docs/decisions/0966-one-disk-stores-an-agents-attribute.md).
 """
 
 from __future__ import annotations
@@ -19,6 +22,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.access import changes
 from quorate.core.effects import ManagerOutput
+from quorate.core.replication.agent_attributes import is_agent_attribute
 from quorate.core.replication.confirmations import find_unconfirmed_nodes
 from quorate.core.replication.interface import ReplicaView
 from quorate.core.replication.outbox import NO_ROOM_CAUSES
@@ -29,7 +33,7 @@ from quorate.model.messages.reply_codes import RC_DISCONNECTED, RC_INDETERMINATE
 from quorate.model.sentences import LocalizedText, say
 
 from ..cluster import ClusterView
-from ..degraded_nodes import find_needed_disks, format_write_failure
+from ..degraded_nodes import find_needed_disks, format_write_failure, is_sole_disk_enough
 from ..provisional_changes import may_write_provisionally, with_quorum_remedy
 from . import fencing_repairs, overlap_changes
 from .answers import reply_to_request
@@ -66,6 +70,8 @@ class LoggedRequests:
         outputs: list[ManagerOutput] = [fx.SetTimer(name=TIMER, at=now + SECOND)]
         if request_id not in self._cluster.state.request_outcomes:
             outputs += self._submit_if_allowed(request_id, open_request, entry)
+        else:
+            open_request.is_agent_attribute = is_agent_attribute(self._cluster.state.cib, entry)
         return outputs
 
     def final_outcome(self, key: str, entry: entries.Entry | None = None) -> tuple[int, str] | None:
@@ -94,6 +100,8 @@ class LoggedRequests:
         if not isinstance(entry, entries.Change) or entry.changes_only_status:
             return True
         state, wall = self._cluster.state, self._cluster.wall_time
+        if is_sole_disk_enough(self._cluster) and is_agent_attribute(state.cib, entry):
+            return True
         return self._cluster.situation.rights.may_write or (
             entry.forced and not acl.is_restricted(state.cib, entry.user, wall)
         )
@@ -102,7 +110,9 @@ class LoggedRequests:
         """Submit an entry in the form that fits the current state, or close the request if the change is refused.
         Return nothing if the entry has to wait.
         """
-        if self._cluster.log.disk_problems and _needs_disks(entry) and self._cluster.log.blocking_disks:
+        open_request.is_agent_attribute = is_agent_attribute(self._cluster.state.cib, entry)
+        is_blocked = self._cluster.log.disk_problems and _needs_disks(entry) and self._cluster.log.blocking_disks
+        if is_blocked and not (open_request.is_agent_attribute and is_sole_disk_enough(self._cluster)):
             return []  # `advance` submits or refuses it when the disks have turned out to be slow or unusable.
         may_be_provisional = _needs_disks(entry) and may_write_provisionally(self._cluster)
         if not self._may_submit(entry) and (
@@ -187,7 +197,10 @@ class LoggedRequests:
         """Reply to the request if its outcome is final, or submit its entry if that is still needed."""
         if open_request.is_applied and open_request.view != self._view():  # its index belongs to a view that has ended
             open_request.is_submitted = open_request.is_applied = open_request.is_committed = False
-        if replica.disk_problems and (problems := self._find_awaited_disks(open_request, replica)):
+        if open_request.is_agent_attribute and not open_request.forbids_overlap and replica.sole_storing_member:
+            if outputs := self._advance_on_sole_disk(key, open_request, replica):
+                return outputs
+        elif replica.disk_problems and (problems := self._find_awaited_disks(open_request, replica)):
             return [self._close_for_disks(key, open_request, problems)]
         if not open_request.is_submitted and replica.is_synced:
             outcome = self.final_outcome(key, entry)
@@ -204,6 +217,17 @@ class LoggedRequests:
             else []
         )
 
+    def _advance_on_sole_disk(self, key: str, open_request: OpenRequest, replica: ReplicaView) -> list[ManagerOutput]:
+        """Reply if the only working disk of a pair has the attribute, or request the lineage that an arbiter needs."""
+        if is_sole_disk_enough(self._cluster):
+            outcome = self._cluster.state.request_outcomes.get(key)
+            if outcome is not None and replica.is_on_sole_disk(key):
+                return [self._close_applied(key, open_request, outcome[0], open_request.message or outcome[1])]
+        elif self._cluster.electorate.arbiter_votes and open_request.lineage_view != self._view():
+            open_request.lineage_view = self._view()
+            return [fx.SubmitEntry(entry=entries.LineageOpened())]
+        return []
+
     def _find_awaited_disks(self, open_request: OpenRequest, replica: ReplicaView) -> Mapping[str, str]:
         """Return the degraded members without whose disks the request cannot succeed, with their problems."""
         if not _needs_disks(open_request.entry) or self._can_reply(open_request, replica):
@@ -211,6 +235,10 @@ class LoggedRequests:
         degraded = replica.degraded_members
         if open_request.forbids_overlap:
             return degraded
+        if open_request.is_agent_attribute and len(replica.hellos) == 2:
+            starting_members = (replica.hellos.keys() - replica.synced_names) | replica.unstored_members
+            if starting_members - degraded.keys():
+                return {}  # The other disk may be enough once it has the start of this view.
         if self._awaits_promise_release(open_request):
             bound_nodes = self._cluster.unreleased_nodes
             return find_needed_disks(replica) or {name: degraded[name] for name in bound_nodes if name in degraded}

@@ -54,6 +54,8 @@ class OpenRequest(msgspec.Struct):
     forbids_overlap: bool = False  # the change is complete only when every node has it (`overlap_changes`)
     was_submitted: bool = False  # in this view or an earlier one
     is_provisional: bool = False  # the change was last submitted as a provisional one (`provisional_changes`)
+    is_agent_attribute: bool = False  # one disk of a pair is enough for the change (`replication/agent_attributes`)
+    lineage_view: ViewId | None = None  # the last view in which a lineage was requested for it
 
 
 def _is_from_root(event: ev.Asked) -> bool:

@@ -71,6 +71,7 @@ SENTENCES: Mapping[str, str] = {
     "请修复它的磁盘，之后该节点会自行同步（docs/troubleshoot/README.md）",
     "disk-stalled": "状态磁盘没有响应",
     "changes-refused": "配置更改会被拒绝，包括资源代理设置的永久属性",
+    "changes-only-attributes": "资源代理设置的永久属性仅由 {node} 保存，其他配置更改会被拒绝",
     "changes-elsewhere": "配置更改由其他节点保存",
     "no-takeover-arbiter": "{node} 可能无法接管：仲裁者可能要求该节点尚未保存的配置。\n请修复它的磁盘",
     "no-takeover-mark": "如果 {node} 失联，{nodes:listed} 无法接管：{node} 的磁盘仍将它标记为最后存活的节点。\n请修复该磁盘",

@@ -102,8 +102,9 @@ SENTENCES: Mapping[str, str] = {
         "{effect}. \nRepair its disk; the node then catches up by itself (docs/troubleshoot/README.md)"
     ),
     "disk-stalled": "the state disk does not answer",
-    # These two are inserted into "degraded" as {effect}.
+    # These three are inserted into "degraded" as {effect}.
     "changes-refused": "Configuration changes are refused, including the permanent attributes of agents",
+    "changes-only-attributes": "{node} alone stores the permanent attributes of agents; other changes are refused",
     "changes-elsewhere": "The other nodes store configuration changes",
     "no-takeover-arbiter": (
         "{node} MAY BE UNABLE TO TAKE OVER: the arbiter may ask for a configuration that this node has not stored. \n"
