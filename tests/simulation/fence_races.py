@@ -3,11 +3,14 @@
 A seed draws the token timeout, the engine, each node's levels, devices of 0.3 to 60 s, their own delays, failures,
 repairs, one-way cuts, a pause and crashes of daemons. Every device keeps to the time that its configuration, or an
 earlier test, gives it.
+
+That is every fifth seed. The others try the exceptions to the turns (`race_sites`), some beside a node of 0.3.0.
 """
 
 from __future__ import annotations
 
 import argparse
+import gc
 import random
 import sys
 from collections import Counter
@@ -27,6 +30,8 @@ from quorate.simulation.engines.views_node import ViewsEngines
 from quorate.simulation.world import World
 from tests.build import cib_xml, device
 from tests.simulation.pair_race import NODES, boot_ids, split, survivors
+from tests.simulation.race_sites import release
+from tests.simulation.race_sites.campaign import STORIES, simulate_site
 from tests.simulation.virtual_time import advance_until
 from tests.unit.tools.served_cluster import format_settings, status
 
@@ -256,11 +261,20 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seeds", type=int, default=2000)
     parser.add_argument("--first", type=int, default=0)
+    stories = {story.__name__.replace("_", "-"): story for story in STORIES}
+    parser.add_argument("--story", choices=stories, help="run this story with every seed")
+    parser.add_argument("--trace", action="store_true", help="print the events of each story")
     arguments = parser.parse_args()
+    if not release.unpack_release():
+        print(f"Skipped the mixed pairs, because {release.MISSING}")
+    gc.set_threshold(50_000)  # Frequent collections would scan the modules of both releases again and again.
     reached, failures = Counter(), 0
     for seed in range(arguments.first, arguments.first + arguments.seeds):
         try:
-            reached.update(simulate_split(seed))
+            if seed % 5 or arguments.story:
+                reached.update(simulate_site(seed, stories.get(arguments.story), shows_trace=arguments.trace))
+            else:
+                reached.update(simulate_split(seed))
         except AssertionError as error:
             failures += 1
             print(f"seed {seed}: {error}", flush=True)

@@ -1,0 +1,109 @@
+"""Runs the fence agents of a site against its devices, and records what they did. Times are in seconds."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import partial
+
+from quorate.model.ids import MILLISECOND, SECOND
+from quorate.simulation.services import FENCE_AGENT_METADATA
+
+from .devices import NEVER
+from .release import import_for
+
+STATUS_OFF, TIMED_OUT = 2, 124
+BOOT_S = 40
+LIBRARY_METADATA = FENCE_AGENT_METADATA.replace(
+    b"</parameters>", b'<parameter name="retry_on"><content type="integer" default="1"/></parameter></parameters>'
+)
+
+
+@dataclass
+class Command:
+    """An `off` or a `reboot` that an agent has tried."""
+
+    at: float
+    sender: str
+    could_stop: bool  # It would stop a running node if its device were reachable.
+
+
+class FenceAgents:
+    """A command that has reached its device takes effect, whatever becomes of its sender."""
+
+    def __init__(self, cluster, layout):
+        self.commands = []
+        self.victims = []  # The running nodes that a command has powered off.
+        self.busy_until = 0
+        self.works_from = dict.fromkeys(cluster.nodes, 0)  # By sender: until then, it reaches no device.
+        self.dead_supplies = set()
+        self.blocked_commands = []  # Those that found the only session taken by a query.
+        self._world, self._nodes, self._layout = cluster.world, cluster.nodes, layout
+        self._runs = {}  # By sender and key: the effect, and whether it has a session.
+        for node in cluster.nodes.values():
+            environment = node.environment
+            environment.fence = self._run
+            environment.fence_list_output = lambda name: "\n".join(layout.devices[name].nodes)
+            environment.agents.metadata = partial(self._read_metadata, environment.agents.metadata)
+            node.runner.kill = partial(self._kill, node, node.runner.kill)
+
+    @property
+    def now(self):
+        return self._world.now / SECOND
+
+    def _after(self, seconds, action):
+        self._world.after(round(seconds * SECOND), action)
+
+    def _read_metadata(self, read_usual, agent):
+        return LIBRARY_METADATA if self._layout.uses_library and agent.startswith("stonith") else read_usual(agent)
+
+    def _kill(self, node, kill_usual, key):
+        if self._runs.pop((node.name, key), None):
+            node.deliver_later(MILLISECOND, import_for(node, "core.events").AgentExited(key=key, rc=1, killed=True))
+        kill_usual(key)
+
+    def _run(self, sender, effect, on_exit):
+        if effect.action in ("monitor", "list"):
+            self._after(0.02, partial(on_exit, 0))
+            return
+        power, target = self._layout.devices[effect.device], effect.parameters["port"]
+        sessions = [run.action for run, has_session in self._runs.values() if has_session and power.is_pdu]
+        if effect.action in ("off", "reboot"):
+            could_stop = self._nodes[target].machine.is_on and target in power.nodes and not power.is_stale
+            self.commands.append(Command(self.now, sender, could_stop))
+            self.blocked_commands += self.commands[-1:] * ("status" in sessions)
+        is_refused = sessions or self.now < self.works_from[sender] or (power.is_bmc and target in self.dead_supplies)
+        seconds, rc = (power.fails_after_s, 1) if is_refused else self._act(power, effect.action, target)
+        if seconds > effect.timeout_ms / 1_000:
+            seconds, rc = effect.timeout_ms / 1_000, TIMED_OUT
+        self._world.note(sender, f"agent: {effect.action} {target} by {effect.device}, rc {rc} in {seconds} s")
+        run = self._runs[sender, effect.key] = effect, power.is_pdu and not is_refused
+
+        def finish():
+            if self._runs.get((sender, effect.key)) is run:
+                del self._runs[sender, effect.key]
+                on_exit(rc)
+
+        self._after(seconds, finish)
+
+    def _act(self, power, action, target):
+        """Begin an action, and return its duration and exit code. A query's answer is as old as the query."""
+        node = self._nodes[target]
+        if action == "status":
+            has_power = node.machine.is_on or target in self.dead_supplies
+            return power.query_s, 0 if has_power and target in power.nodes and not power.is_stale else STATUS_OFF
+        if power.is_stale or target not in power.nodes:
+            return power.fails_after_s, int(power.is_stale or action != "off")
+        seconds = 0.3 if action == "on" else power.power_off_s
+        if action != "on":
+            self.busy_until = max(self.busy_until, self.now + seconds)
+            self._after(seconds, partial(self._switch_off, node))
+        if action != "off":
+            if node.is_unplugged and power.is_bmc and self._layout.uses_library:
+                return NEVER, 1
+            self._after(seconds + BOOT_S, node.boot)
+        return seconds, 0
+
+    def _switch_off(self, node):
+        if node.machine.is_on:
+            self.victims.append(node.name)
+        node.power_off()

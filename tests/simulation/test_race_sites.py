@@ -1,0 +1,48 @@
+"""The stories of the fence race hold, and their checks find the faults of release 0.3.0."""
+
+from __future__ import annotations
+
+import pytest
+
+from .pair_race import NODES
+from .race_sites import release, stories
+from .race_sites.campaign import STORIES, run_story
+
+needs_release = pytest.mark.usefixtures("unpacked_release")
+
+
+@pytest.fixture
+def unpacked_release():
+    if not release.unpack_release():
+        pytest.skip(release.MISSING)
+
+
+@pytest.mark.parametrize("story", STORIES)
+def test_a_story_holds(story):
+    assert run_story(story, 1)[1] is None
+
+
+@needs_release
+@pytest.mark.parametrize("name", NODES)
+def test_the_active_node_wins_beside_the_last_release(name):
+    site, violation = run_story(stories.lasting_split, 1, (name,))
+    assert type(site.nodes[name]).__module__.startswith(release.PACKAGE)
+    assert violation is None and site.agents.victims == [site.standby]
+
+
+@needs_release
+@pytest.mark.parametrize(
+    ("story", "schedule", "code"),
+    [
+        (stories.hiccup, 5, "fenced-for-hiccup"),
+        (stories.lasting_split, 2, "both-off"),
+        (stories.pause, 15, "healthy-node-fenced"),
+        (stories.cut_after_resume, 16, "both-off"),
+        (stories.power_cut_in_wait, 4, "off-unnoticed"),
+        (stories.dead_board, 2, "no-service"),
+        (stories.survivor_reboot, 1, "running-peer-fenced"),
+    ],
+)
+def test_a_schedule_holds_and_the_last_release_fails_it(story, schedule, code):
+    assert run_story(story, schedule)[1] is None
+    assert run_story(story, schedule, NODES)[1].code == code
