@@ -47,10 +47,6 @@ class ArbiterChecker(Observer):
             str, int
         ] = {}  # node -> since when it has had quorum although a larger partition has it too
 
-    def on_report(self, node: str, report: fx.Report) -> None:
-        if report.code == "engine-gone":
-            self._patient_until[node] = self._cluster.world.now + self._plan.token_ms * MILLISECOND + POLL_SLACK_NS
-
     def on_arbiter_granted(self, arbiter: Arbiter, holder: str) -> None:
         """Check that no node of another partition still counts the grant, whatever its clock and its view."""
         now = self._cluster.world.now
@@ -211,7 +207,9 @@ class ArbiterChecker(Observer):
         self._cluster.allow_fencing(node)
 
     def on_report(self, node: str, report: fx.Report) -> None:
-        """Forget the fencing operations when all nodes are in one view again, because the fence race is over."""
+        """Note the exit of an engine. Forget the fencings when all nodes are in one view, because the race is over."""
+        if report.code == "engine-gone":
+            self._patient_until[node] = self._cluster.world.now + self._plan.token_ms * MILLISECOND + POLL_SLACK_NS
         if is_full_view(report, self._plan):
             self._fencings.clear()
 

@@ -23,6 +23,7 @@ ASSEMBLING_CODE = ("manager/machine.py", "manager/router.py", "manager/startup.p
 OWNERS = {
     ("manager/arbitration_inputs.py", "Arbitration"),
     ("manager/arbitration_inputs.py", "EngineRestarts"),
+    ("manager/arbitration_inputs.py", "RestartPatience"),
     ("manager/cluster.py", "ReplicationMachine"),
     ("remotes/node.py", "Executor"),
 }

@@ -52,6 +52,7 @@ def find_parts(manager: Manager) -> dict[str, Sequence[object]]:
         "PromiseRecordsView": [manager.promise_records],
         "RemoteConnectionsView": [manager.hosts],
         "ReplicaView": [manager.replication],
+        "RestartPatienceView": [inputs.patience],
         "RollingUpdateView": [manager.updating],
         "SettingsView": [manager.settings],
         "SilencesView": [manager.silences],
