@@ -84,7 +84,7 @@ def test_a_few_of_all_pairs(script: FaultScript) -> None:
         ("lock-lapse", "heartbeats cut, arbiters down", "no service"),
         ("reference-reboot", "the standby's manager hangs", "no failover"),
         ("fencing", "all networks cut, fence device slow", "no failover"),
-        ("fencing", "the active node loses power", "failover, 2 s"),
+        ("fencing", "the active node loses power", "failover, 6 s"),
     ],
 )
 def test_the_surviving_node_is_as_the_page_says(recipe: str, situation: str, expected: str) -> None:

@@ -4,6 +4,7 @@ import msgspec
 import pytest
 
 from quorate.analysis.shell import run_crm
+from quorate.core import events as ev
 from quorate.core.controller import firing
 from quorate.core.fencing import device_times, power_evidence, race_delays, race_times, request_delays, turns
 from quorate.core.fencing.last_owners import SharedLoadTracker
@@ -292,6 +293,33 @@ def test_a_lost_carrier_leaves_the_standby_the_delay_that_the_status_has_announc
     announced_ms = status(pair.cluster).fence_race.second_after_ms
     assert (announced_ms > 60_000) == is_reported_earlier
     assert hang_active_node(pair) == pytest.approx((LONG_TOKEN_MS + announced_ms) / 1_000, abs=1)
+
+
+@pytest.mark.parametrize(("has_carrier", "survivor"), [(True, "n1"), (False, "n2"), (None, "n2")])
+def test_a_pulled_cable_spares_an_active_node_that_its_clients_can_reach(has_carrier, survivor):
+    pair = patient_pair()
+    pair.cluster.nodes["n1"].deliver(ev.ClientCarrierChanged(has_carrier=has_carrier))
+    pair.split()
+    for node in NODES:
+        lose_carrier(pair, node)
+    assert pair.survivors() == [survivor]
+
+
+@pytest.mark.parametrize("off_after", [0, 10])
+@pytest.mark.parametrize("name", ["pcmk_delay_base", "pcmk_delay_max"])
+def test_the_delay_of_a_device_ends_when_its_target_is_off(name, off_after):
+    pair = split_pair({"a": Device("n2", 2, works_from=NEVER), "b": Device("n1", 2, {name: 30, "delay": 5})})
+    pair.wait(off_after)
+    pair.cluster.nodes["n1"].power_off()
+    pair.wait(3)
+    assert [sender for _, sender, _ in pair.commands] == ["n2"]
+
+
+def test_a_shared_hypervisor_is_asked_at_once():
+    pair = split_pair(for_both("host", 2, {"ip": "host"}, agent="fence_vmware_rest"))
+    pair.cluster.nodes["n1"].power_off()
+    pair.wait(2)
+    assert [sender for _, sender, _ in pair.commands] == ["n2"]
 
 
 def test_a_direct_cable_costs_a_turn_until_both_nodes_are_upgraded(monkeypatch):

@@ -11,9 +11,10 @@ import pytest
 
 import quorate.console
 import quorate.diagnosis.doctor
+import quorate.model.fencing
 from quorate.model.words import LANGUAGES, table
 
-SOURCES = (Path(quorate.console.__path__[0]), Path(quorate.diagnosis.doctor.__path__[0]))
+SOURCES = [Path(package.__path__[0]) for package in (quorate.console, quorate.diagnosis.doctor, quorate.model.fencing)]
 FUNCTIONS = {"told": "cluster", "effect": "effects"}  # the catalog part that each function uses
 ANY = "**"
 SPEAKERS = {"told": ("cluster_text", "make_point"), "effect": ("effect_text",)}  # the doctor has its own function

@@ -460,10 +460,11 @@ class FenceExecution:
             return
         if not step.rival and not self._check_target(job, step.device, now, state):
             return
-        if job.step_tries == 0 and step.delay_ms and job.request.delay_ms >= 0:
+        if job.step_tries == 0 and step.delay_ms and job.request.delay_ms >= 0 and not job.was_off:
             job.step_tries = 1
             self._report("info", "fencing-delayed", job, device=step.device.id, delay_ms=str(step.delay_ms))
-            self._wait(job, now + step.delay_ms * MILLISECOND)
+            job.delay_ends_at = now + step.delay_ms * MILLISECOND
+            self._wait(job, job.delay_ends_at)
             return
         job.step_tries = max(1, job.step_tries)
         self._start_agent(job, step.device, step.action, job.remaining_ms(step.timeout_ms, now), now, state)
@@ -615,6 +616,8 @@ class FenceExecution:
         if action == "off" and (rival := job.steps[job.step_index].rival):
             target, boot_id = rival, state.boot_ids.get(rival, "")
         effect = self.agent_effect(job.agent_key, device, action, timeout_ms, target, boot_id, state)
+        if job.was_off:
+            effect.parameters.pop("delay", None)  # The machine could be switched on while the agent sleeps.
         self._outputs.append(msgspec.structs.replace(effect, start_by=start_by))
 
     def agent_effect(

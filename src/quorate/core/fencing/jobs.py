@@ -144,10 +144,12 @@ class FenceJob(msgspec.Struct):
         is_cluster_unfencing = self.request.action == "on" and self.request.client == CONTROLLER_CLIENT
         if is_cluster_unfencing and must_stay_fenced(self.request.target, state):
             return "fenced"
+        if self.has_met_target and state.presence(self.request.target) is not Presence.ONLINE:
+            return "back"  # The split has returned, so even a job that has acted needs the turns of the new race.
         if self.was_absent and not self.has_acted and self.request.client == CONTROLLER_CLIENT:
             if situation is not None and self.request.target in situation.postponed_nodes:
                 return "postponed"
-            if self.has_met_target or state.presence(self.request.target) is Presence.ONLINE:
+            if state.presence(self.request.target) is Presence.ONLINE:
                 return "back"
         return "timeout" if now > self.deadline else ""
 

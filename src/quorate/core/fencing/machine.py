@@ -67,6 +67,7 @@ class Fencer(ManagerPart):
         ev.EntryLost,
         ev.AgentExited,
         ev.MetadataLoaded,
+        ev.ClientCarrierChanged,
         group.ViewChanged,
         group.LinkChanged,
         group.Diagnosis,
@@ -86,7 +87,7 @@ class Fencer(ManagerPart):
         self._execution.set_token_timeout(token_ms)
         self._late_commands = LateFenceCommands(token_ms)
         # Send errors on this node's links, which lengthen its fencing delay.
-        self._link_faults = LinkFaultTracker(node, token_ms)
+        self._link_faults = LinkFaultTracker(node, token_ms, self.load_tracker)
         self.failover_reporter = FailoverReporter(node)
         # Device -> a node that kept running although the device reported it as off. These have been logged already.
         self._refuted_devices: dict[str, str] = {}
@@ -260,6 +261,8 @@ class Fencer(ManagerPart):
                 if event.up:
                     self._link_faults.on_link_up(event.link)
                 self._outputs += self._link_faults.publish_faults(self._requester.situation, now, state)
+            case ev.ClientCarrierChanged():
+                self._link_faults.has_client_carrier = bool(event.has_carrier)
             case group.Diagnosis():
                 if event.code == "send-error" and event.link is not None:
                     self._link_faults.on_send_error(event.link, now)
@@ -328,6 +331,8 @@ class Fencer(ManagerPart):
     def _on_result(self, result: entries.FenceResult, now: int, state: ReplicatedState, *, is_repeat: bool) -> None:
         device_ms = self._execution.device_ms_by_request.pop(result.id, None)
         self._execution.on_result_applied(result, now)
+        if result.target == self.node and result.is_obsolete:
+            self.load_tracker.may_peer_be_fencing = False
         began_at = self._expiry.close(result.id, now)
         self._requester.on_result(result, began_at, now, state)
         self._outputs.append(report_result(result, device_ms, state, is_repeat=is_repeat))

@@ -23,7 +23,7 @@ from quorate.core.parts import ClusterEventContext
 from quorate.core.replication.refuted import refuted_devices
 from quorate.model.cib import options_at
 from quorate.model.engine import group
-from quorate.model.fencing.agents import is_power_device
+from quorate.model.fencing.agents import allows_many_sessions, is_power_device
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.fencing.devices import CHECK_TIMEOUT_MS, UNKNOWN_AGENT, AgentCapabilities, FenceDevice
 from quorate.model.ids import MILLISECOND, SECOND
@@ -229,7 +229,7 @@ class PowerEvidence:
             return
         if inquiry.silence:
             inquiry.due_at = now + max(CHECK_NS, now - inquiry.silence.heard_at)
-        elif inquiry.job and _release_at(query.device, inquiry, context) is None:
+        elif inquiry.job and not _is_shared(query.device, inquiry, context):
             inquiry.due_at = now + POLL_NS
         else:
             inquiry.due_at = now + SLOW_POLL_NS
@@ -260,11 +260,19 @@ def _is_needed(device: FenceDevice, inquiry: Inquiry, context: EvidenceContext) 
     return any(other.endpoint == device.endpoint for other in used_devices)
 
 
+def _is_shared(device: FenceDevice, inquiry: Inquiry, context: EvidenceContext) -> bool:
+    others, node = read_devices(context.moment.state.cib, inquiry.target), context.execution.node
+    return any(other.endpoint == device.endpoint and not other.excludes_node(node, UNKNOWN_AGENT) for other in others)
+
+
 def _release_at(device: FenceDevice, inquiry: Inquiry, context: EvidenceContext) -> int | None:
     """Return when the device must be free because the target may fence this node with it, or None if it never would."""
     node, now = context.execution.node, context.moment.now
-    rival_devices = read_devices(context.moment.state.cib, inquiry.target)
-    if all(other.endpoint != device.endpoint or other.excludes_node(node, UNKNOWN_AGENT) for other in rival_devices):
+    if (
+        allows_many_sessions(device)
+        or inquiry.target == context.execution.unmet_peer
+        or not _is_shared(device, inquiry, context)
+    ):
         return None
     if inquiry.silence:
         return inquiry.silence.timeout_at - DEVICE_RELEASE_NS

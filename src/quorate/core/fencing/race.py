@@ -55,8 +55,9 @@ def has_reported_fault(cib: Cib, node: str) -> bool:
 class LinkFaultTracker:
     """Tracks send errors on this node's links, and publishes them in a node attribute."""
 
-    def __init__(self, node: str, token_ms: int) -> None:
-        self._node = node
+    def __init__(self, node: str, token_ms: int, load_tracker: SharedLoadTracker) -> None:
+        self._node, self._load_tracker = node, load_tracker
+        self.has_client_carrier = False  # The NIC of one of this node's virtual IPs has a carrier.
         self.set_token_timeout(token_ms)
         self._last_error_at: dict[str, int] = {}  # Link -> time of its last send error, in ns.
         self._faulty_until = 0
@@ -73,12 +74,19 @@ class LinkFaultTracker:
     def on_link_up(self, link: str) -> None:
         self._last_error_at.pop(link, None)
 
+    def _faulty_links(self, now: int) -> list[str]:
+        """Return the links that count. None does while clients can reach the node: a cable fails at both ends."""
+        if self.has_client_carrier and self._load_tracker.has_plain_turns:
+            return []
+        return sorted(link for link, at in self._last_error_at.items() if now - at <= LINK_FAULT_DURATION_NS)
+
     def faulty_count(self, now: int, state: ReplicatedState) -> int:
         """Return the number of links with a recent send error. It is at least 1 while other nodes may believe that this
         node has a fault.
         """
-        count = sum(now - at <= LINK_FAULT_DURATION_NS for at in self._last_error_at.values())
-        return count or int(now < self._faulty_until or has_reported_fault(state.cib, self._node))
+        return len(self._faulty_links(now)) or int(
+            now < self._faulty_until or has_reported_fault(state.cib, self._node)
+        )
 
     def on_attribute_applied(self, entry: entries.AttributeUpdate, now: int) -> None:
         if (entry.node, entry.name) != (self._node, FAULTY_LINKS_ATTRIBUTE):
@@ -101,16 +109,12 @@ class LinkFaultTracker:
         timer = fx.SetTimer(name=TIMER, at=now + RESUBMIT_NS)
         # The cluster may be split if some absent node is not known to be stopped.
         is_split = any(blocks_failover(state.presence(name)) for name in situation.absent)
-        if (
-            bool(self._last_error_at) is is_reported
-            or (is_reported and is_split)
-            or now < self._submitted_at + RESUBMIT_NS
-        ):
+        value = " ".join(self._faulty_links(now)) or None
+        if bool(value) is is_reported or (is_reported and is_split) or now < self._submitted_at + RESUBMIT_NS:
             return [timer]
         self._submitted_at = now
         self._update_count += 1
         request = f"{FAULTY_LINKS_ATTRIBUTE.lstrip('#')}:{self._node}:{situation.incarnation}:{self._update_count}"
-        value = " ".join(sorted(self._last_error_at)) or None
         return [
             fx.SubmitEntry(
                 entry=entries.AttributeUpdate(

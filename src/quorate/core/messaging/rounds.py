@@ -551,10 +551,13 @@ class ViewChangeProtocol:
         """Handle a heartbeat of a peer that does not hear this node.
 
         After a one-way cut, the last echo is a whole token old by then. If it is younger, this node was paused together
-        with its clock. Alone in a view, it would fence a peer whose own command may be under way.
+        with its clock. Alone in a view, it would fence a peer whose own command may be under way. Where a third vote
+        decides, it does not wait: it must learn at once that it has lost its quorum.
         """
         view, state, configuration = self._delivery.view, self._detector.peers[peer], self._configuration
-        if view is None or len(view.nodes) != 2 or view.runs.get(peer) != state.run:
+        agreed = configuration.agreed
+        has_tie_breaker = agreed.quorum.auto_tie_breaker or any(arbiter.quorum_votes for arbiter in agreed.arbiters)
+        if len(agreed.nodes) != 2 or has_tie_breaker or view is None or view.runs.get(peer) != state.run:
             return
         echoed_at = self._delivery.dated_echo(peer)
         if echoed_at and now - echoed_at < configuration.least_patience_ns - configuration.pace_ns // 10:

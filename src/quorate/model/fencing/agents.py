@@ -62,6 +62,19 @@ _FABRIC_AGENTS = frozenset(
 )
 
 
+# These talk to a hypervisor or to a cloud.
+_MANY_SESSION_AGENTS = frozenset(
+    f"fence_{name}"
+    for name in """aliyun aws azure_arm docker gce hetzner_cloud ibm_powervs ibm_vpc kubevirt openstack pve rhevm vbox virsh
+    vmware vmware_rest vmware_soap vmware_vcloud xenapi""".split()
+)
+
+
+def allows_many_sessions(device: FenceDevice) -> bool:
+    """Return whether one node's query is known not to lock another node out of the device."""
+    return device.agent in _MANY_SESSION_AGENTS
+
+
 def is_fabric_device(device: FenceDevice) -> bool:
     """Return whether the device cuts a node off from its storage or network, and leaves it running."""
     return device.provides_unfencing or device.agent in _FABRIC_AGENTS

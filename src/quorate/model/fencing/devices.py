@@ -35,6 +35,8 @@ _UNVERIFIED_CYCLE_AGENTS = frozenset(
     f"fence_{name}"
     for name in "amt amt_ws idrac ilo3 ilo3_ssh ilo4 ilo4_ssh ilo5 ilo5_ssh ilo_ssh imm ipmilan ipmilanplus pve".split()
 )
+# These talk to one host, where a guest that has moved away may still be defined. `off` would find it "already off".
+_SINGLE_HOST_AGENTS = frozenset(f"fence_{name}" for name in ("docker", "ldom", "vbox", "virsh"))
 DELAY_OPTIONS = ("pcmk_delay_base", "pcmk_delay_max")
 
 
@@ -143,6 +145,7 @@ class FenceDevice(msgspec.Struct, frozen=True, kw_only=True):
         """Return whether `off` and then `on` do what the agent's `reboot` does, and the user has set none of them."""
         return (
             bool(capabilities.reboot_method)
+            and self.agent not in _SINGLE_HOST_AGENTS
             and (self.parameters.get("method") or capabilities.reboot_method).lower() == "onoff"
             and {"off", "reboot"} <= capabilities.actions
             and self.restores_power(capabilities)

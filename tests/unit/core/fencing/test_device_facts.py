@@ -299,9 +299,9 @@ def test_the_host_map_wins_against_a_host_list_in_another_case() -> None:
 def test_a_random_delay_takes_nothing_from_the_timeout() -> None:
     rig = fencing_n3(listed("f", pcmk_delay_max="1h"))
     rig.wait(requests(rig)[0].timeout_ms - 60_001)
-    assert rig.calls() == []
+    assert rig.calls() == ["f status"]
     rig.wait(2)
-    assert rig.calls() == ["f reboot"]
+    assert rig.calls() == ["f status", "f reboot"]
 
 
 def test_two_entries_for_one_level_must_both_succeed() -> None:

@@ -101,12 +101,12 @@ def test_the_delay_of_a_device_is_applied_once() -> None:
     rig = rig_with(device("f", pcmk_host_list="n3", pcmk_delay_base="3s", pcmk_reboot_retries="2"))
     lost(rig)
     want(rig)
-    assert rig.agents() == []
+    assert commands(rig) == []
     rig.wait(3_000)
-    assert len(rig.agents()) == 1
+    assert len(commands(rig)) == 1
     rig.agent_exits(rc=1)
     rig.wait(1_000)
-    assert len(rig.agents()) == 2  # the second try has only the usual pause
+    assert len(commands(rig)) == 2  # the second try has only the usual pause
 
 
 def test_the_right_is_checked_again_after_the_delay() -> None:
@@ -117,7 +117,7 @@ def test_the_right_is_checked_again_after_the_delay() -> None:
     rig.presence(n2="lost")
     rig.situation()
     rig.wait(3_000)
-    assert rig.agents() == []
+    assert commands(rig) == []
     assert not results(rig)[0].confirmed
 
 
@@ -128,11 +128,11 @@ def test_between_views_a_job_waits_and_then_continues() -> None:
     rig.synced = False
     rig.situation()
     rig.wait(3_000)
-    assert rig.agents() == [] and results(rig) == []
+    assert commands(rig) == [] and results(rig) == []
     assert rig.fencer.unfinished_requests() == (requests(rig)[0].id,)
     rig.synced = True
     rig.situation()
-    assert len(rig.agents()) == 1
+    assert len(commands(rig)) == 1
 
 
 def test_a_node_that_returns_before_anything_was_done_is_not_fenced() -> None:
@@ -142,7 +142,7 @@ def test_a_node_that_returns_before_anything_was_done_is_not_fenced() -> None:
     rig.presence(n3="online")
     rig.situation()
     rig.wait(3_000)
-    assert rig.agents() == []
+    assert commands(rig) == []
     (result,) = results(rig)
     assert result.is_obsolete and has_message(result.reason, "reasons.member-again")
 
@@ -174,7 +174,7 @@ def test_a_newer_boot_voids_the_request() -> None:
     rig.state.nodes["n3"].boot_id = "boot-later"
     rig.situation()
     rig.wait(3_000)
-    assert rig.agents() == []
+    assert commands(rig) == []
     (result,) = results(rig)
     assert result.is_obsolete and not result.confirmed
     assert rig.state.presence("n3") is not Presence.DOWN

@@ -431,3 +431,13 @@ def test_the_priority_of_a_template_counts_once_both_nodes_are_upgraded(has_form
     tracker.record_loads(1, rig.state)
     tracker.enter_view((1,))
     assert tracker.shared_loads["n1"] == (priority, 0, 1)
+
+
+def test_a_job_that_has_acted_does_not_outlive_a_meeting_that_was_too_short_to_synchronize() -> None:
+    rig = half("n1")
+    first_shot_ms(rig)
+    (job,) = rig.fencer._execution.jobs.values()
+    job.has_acted = True
+    rig.fencer._execution.end_race("n2")
+    rig.agent_exits(rc=1)
+    assert len(rig.agents()) == 1 and "fencing-void" in rig.codes()

@@ -60,7 +60,7 @@ def test_a_device_is_trusted_only_if_it_certainly_has_the_node(devices, levels, 
 
 
 def reboot_steps(devices, metadata=LIBRARY_METADATA):
-    capabilities = {"fence_test": parse_agent_capabilities(metadata, "fence_test")}
+    capabilities = {agent: parse_agent_capabilities(metadata, agent) for agent in ("fence_test", "fence_virsh")}
     level = levels_for(rig_with(devices).state.cib, "n3", capabilities)[0]
     return steps_of(level, "reboot", "n3", "request", 60_000, capabilities)
 
@@ -78,6 +78,7 @@ def test_off_and_on_keep_the_options_of_the_reboot():
     [
         (listed(), FENCE_AGENT_METADATA),
         (listed(), CYCLE_METADATA),
+        (listed(agent="fence_virsh"), LIBRARY_METADATA),
         (listed(method="cycle"), LIBRARY_METADATA),
         (listed(missing_as_off="1"), LIBRARY_METADATA),
         (listed() + listed("g"), LIBRARY_METADATA),

@@ -13,7 +13,7 @@ from quorate.model.messages import protocol
 from tests.build import device
 from tests.unit.core.controller.rig import ControllerRig
 
-from .fencer_helpers import request_for, requests, results, want
+from .fencer_helpers import commands, request_for, requests, results, want
 from .watchdog_fencing_helpers import WATCHDOG, promise_of_n3, rig_with
 
 
@@ -239,7 +239,7 @@ def test_a_fencing_that_still_waits_is_given_up_when_its_target_is_postponed() -
     want(rig)
     rig.situation(has_exclusive_fencing=True, postponed_nodes=("n3",))
     rig.wait(4_000)
-    assert rig.agents() == [] and results(rig)[0].is_obsolete
+    assert commands(rig) == [] and results(rig)[0].is_obsolete
 
 
 def test_the_wait_for_a_member_that_resets_late_does_not_time_out() -> None:
