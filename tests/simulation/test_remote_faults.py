@@ -119,6 +119,20 @@ def test_a_daemon_that_is_still_stopped_after_the_maintenance_of_its_host_is_fen
     assert cluster.changes[0] == "fence edge" and cluster.owners("site")
 
 
+@on_both_kinds
+def test_a_stopped_daemon_survives_a_new_manager_on_its_host_in_maintenance(form):
+    cluster = form()
+    cluster.run("node maintenance n1", 1)
+    cluster.remotes["edge"].stop_daemon()
+    cluster.wait(2 * SECOND)
+    cluster.nodes["n1"].replace_manager()
+    cluster.wait(40 * SECOND)
+    cluster.remotes["edge"].start_software()
+    cluster.wait(3 * SECOND)
+    cluster.run("node ready n1", 3)
+    assert not cluster.changes
+
+
 def crash_daemon_in_maintenance(form, down_s):
     cluster = form()
     cluster.run("configure op_defaults timeout=60s", 1)

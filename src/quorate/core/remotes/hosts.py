@@ -122,7 +122,7 @@ class RemoteConnection(msgspec.Struct, kw_only=True):
     unsent_cleanups: list[entries.HistoryCleared] = msgspec.field(name="unsent", default_factory=list)
     # The last loss was in maintenance. Recurring monitors pass until `deadline`, which their timeout must not shorten.
     has_maintenance_grace: bool = False
-    has_left: bool = False  # The daemon was allowed to stop during the maintenance of this node, and is not back yet.
+    has_left: bool = False  # The daemon may have stopped during the maintenance of this node, and is not back yet.
 
 
 class RemoteConnectionsView(Protocol):
@@ -245,6 +245,7 @@ class RemoteConnections(ManagerPart):
                     phase=ConnectionPhase.RECONNECTING,
                     deadline=now + RECONNECT_GRACE_NS,
                     session_kind=remote.SessionStartKind.RESUME,
+                    has_left=True,  # The previous manager may have let it leave.
                 )
                 self._connections[connection.name] = connection
                 self._attempt_connection(connection, now)
