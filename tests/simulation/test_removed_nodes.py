@@ -135,6 +135,16 @@ def test_the_status_shows_a_few_outsiders_for_a_while() -> None:
     assert len(banners_after(1)) == OUTSIDERS_MAX
 
 
+def test_a_member_that_returns_with_an_outdated_address_is_not_shown_as_removed() -> None:
+    outage = Outage(2)
+    node, fields = outage.nodes["n1"], {"claims": "2", "source": "127.0.0.9"}
+    node.on_engine_event(group.Diagnosis(code=group.OUTSIDER_NOTIFIED, peer=None, link="lan", fields=fields))
+    for link, is_up, is_shown in (("other", True, True), ("lan", False, True), ("lan", True, False)):
+        node.on_engine_event(group.LinkChanged(peer=NodeId(2), link=link, up=is_up, cause=""))
+        outage.wait(1)
+        assert any("outsider" in message.code for message in outage.status().banner_messages) == is_shown
+
+
 @pytest.mark.soak
 @pytest.mark.parametrize("seed", range(40))
 def test_removed_nodes_return_in_any_order(seed: int) -> None:

@@ -67,6 +67,7 @@ class EngineLinkReports(ManagerPart):
             case group.LinkChanged(peer=peer, link=link, up=is_up, cause=cause):
                 self.links[(peer, link)] = event
                 self.link_change_count += 1
+                self._forget_outsider(event)
                 report(
                     "info" if is_up else "warning",
                     "link-up" if is_up else "link-down",
@@ -114,6 +115,12 @@ class EngineLinkReports(ManagerPart):
         self._outsiders[node_id] = (diagnosis, now)
         if len(self._outsiders) > OUTSIDERS_MAX:
             del self._outsiders[next(iter(self._outsiders))]
+
+    def _forget_outsider(self, change: group.LinkChanged) -> None:
+        """Forget a sender once its link works. A member that has missed a change first uses its former address."""
+        record = self._outsiders.get(change.peer)
+        if change.up and record is not None and record[0].link == change.link:
+            del self._outsiders[change.peer]
 
     def _report_view(self, view: group.View) -> None:
         previous_view, name_of = self._cluster.log.view, self._cluster.configuration.name_of
