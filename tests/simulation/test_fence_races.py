@@ -295,12 +295,15 @@ def test_a_lost_carrier_leaves_the_standby_the_delay_that_the_status_has_announc
     assert hang_active_node(pair) == pytest.approx((LONG_TOKEN_MS + announced_ms) / 1_000, abs=1)
 
 
-@pytest.mark.parametrize(("has_carrier", "survivor"), [(True, "n1"), (False, "n2"), (None, "n2")])
-def test_a_pulled_cable_spares_an_active_node_that_its_clients_can_reach(has_carrier, survivor):
+@pytest.mark.parametrize(
+    ("carriers", "survivor"),
+    [((True, True), "n1"), ((False, False), "n1"), ((False, True), "n2"), ((None, None), "n2")],
+)
+def test_the_nics_of_the_virtual_ips_decide_if_both_nodes_lose_a_carrier(carriers, survivor):
     pair = patient_pair()
-    pair.cluster.nodes["n1"].deliver(ev.ClientCarrierChanged(has_carrier=has_carrier))
     pair.split()
-    for node in NODES:
+    for node, has_carrier in zip(NODES, carriers, strict=True):
+        pair.cluster.nodes[node].deliver(ev.ClientCarrierChanged(has_carrier=has_carrier))
         lose_carrier(pair, node)
     assert pair.survivors() == [survivor]
 

@@ -262,7 +262,7 @@ class Fencer(ManagerPart):
                     self._link_faults.on_link_up(event.link)
                 self._outputs += self._link_faults.publish_faults(self._requester.situation, now, state)
             case ev.ClientCarrierChanged():
-                self._link_faults.has_client_carrier = bool(event.has_carrier)
+                self._link_faults.has_client_carrier = event.has_carrier
             case group.Diagnosis():
                 if event.code == "send-error" and event.link is not None:
                     self._link_faults.on_send_error(event.link, now)

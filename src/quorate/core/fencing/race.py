@@ -57,11 +57,11 @@ class LinkFaultTracker:
 
     def __init__(self, node: str, token_ms: int, load_tracker: SharedLoadTracker) -> None:
         self._node, self._load_tracker = node, load_tracker
-        self.has_client_carrier = False  # The NIC of one of this node's virtual IPs has a carrier.
+        self.has_client_carrier: bool | None = None  # As in `ClientCarrierChanged`.
         self.set_token_timeout(token_ms)
         self._last_error_at: dict[str, int] = {}  # Link -> time of its last send error, in ns.
         self._faulty_until = 0
-        self.reported_at = 0  # When this manager's last report of a fault was applied.
+        self._reported_at = 0  # When this manager's last report of a fault was applied.
         self._submitted_at = -RESUBMIT_NS
         self._update_count = 0
 
@@ -88,13 +88,18 @@ class LinkFaultTracker:
             now < self._faulty_until or has_reported_fault(state.cib, self._node)
         )
 
+    def may_be_caused_by_peer(self, heard_at: int, cib: Cib) -> bool:
+        """Return whether the death of a peer that was last heard at this time could explain the link faults."""
+        was_reported = self._reported_at <= heard_at and has_reported_fault(cib, self._node)
+        return not was_reported and self.has_client_carrier is not False
+
     def on_attribute_applied(self, entry: entries.AttributeUpdate, now: int) -> None:
         if (entry.node, entry.name) != (self._node, FAULTY_LINKS_ATTRIBUTE):
             return
         if entry.value is None:
             self._faulty_until = now + self._withdrawal_hold_ns
         else:
-            self.reported_at = now
+            self._reported_at = now
 
     def publish_faults(
         self, situation: ev.ClusterSituation | None, now: int, state: ReplicatedState
@@ -142,12 +147,12 @@ class RacePartitions(msgspec.Struct, frozen=True, kw_only=True):
         False  # This manager has never been in a view with the target, which may be about to fence.
     )
     is_target_faulty: bool  # The target has reported a fault of its own, and therefore waits.
-    is_fault_new: bool = False  # This partition's fault was not reported before the last contact.
+    may_be_direct_cable: bool = False  # The target's death could explain this partition's fault.
     has_plain_turns: bool = False  # Both partitions know `entries.PLAIN_TURNS`.
 
     def skips_for_fault(self, *, is_favoured: bool) -> bool:
         """Return whether this partition's fault costs it a turn. A direct cable also fails when the peer dies."""
-        return self.is_faulty and (is_favoured or not (self.is_fault_new and self.has_plain_turns))
+        return self.is_faulty and (is_favoured or not (self.may_be_direct_cable and self.has_plain_turns))
 
 
 def race_partitions(
@@ -156,7 +161,7 @@ def race_partitions(
     target: str,
     faulty_links: int,
     load_tracker: SharedLoadTracker,
-    is_report_old: bool = True,
+    may_be_direct_cable: bool = False,
 ) -> RacePartitions | None:
     """Return the partitions of the fence race against an absent node, or None if that node cannot fence this one.
 
@@ -177,7 +182,7 @@ def race_partitions(
         other_nodes=other_nodes or (target,),
         is_heavier=partition_weight(state, local_nodes, loads) > partition_weight(state, other_nodes, loads),
         is_faulty=bool(faulty_links) or is_red,
-        is_fault_new=not (is_red or (is_report_old and has_reported_fault(state.cib, situation.node))),
+        may_be_direct_cable=may_be_direct_cable and not is_red,
         has_plain_turns=load_tracker.has_plain_turns,
         is_target_unseen=node_id(state, target) not in load_tracker.seen_members,
         is_target_faulty=len(local_nodes) == len(other_nodes) == 1 and has_reported_fault(state.cib, target),

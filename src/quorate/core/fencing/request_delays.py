@@ -94,8 +94,9 @@ class RequestDelays:
         heard_at = contact[0] if contact else self._view_changed_at - waits.loss_notice_ns(self.token_ms)
         if contact and tracker.has_plain_turns:
             contact = anchors.contact_after_meeting(contact, self._met_at, self.token_ms)
+        may_be_direct_cable = faults.may_be_caused_by_peer(heard_at, state.cib)
         partitions = race.race_partitions(
-            state, situation, target, faults.faulty_count(now, state), tracker, faults.reported_at <= heard_at
+            state, situation, target, faults.faulty_count(now, state), tracker, may_be_direct_cable
         )
         if partitions is None:
             return due_request.delay_ms
