@@ -282,7 +282,7 @@ def compare(wanted: Sequence[str], repeat: int, directory: Path) -> bool:
     """Print the comparison and save it in `directory`. Return whether every target is met."""
     heading = (
         f"{format_machine()}. The peer is {PeerStack().format_versions()}. "
-        f"Each figure is the median of {repeat}, with the lowest and the highest value in brackets."
+        f"Each figure is the median of up to {repeat}, with the lowest and the highest value in brackets."
     )
     print(heading, flush=True)
     report = Report(directory, "comparison", heading)
