@@ -437,7 +437,7 @@ def decode(body: bytes) -> Packet:
 
 
 def decode_packet_or_notice(body: bytes) -> Packet | RemovalNotice:
-    """Decode like `decode`, but also accept a removal notice."""
+    """Decode like `decode`, but also accept a removal notice. Raises ValueError for any other body."""
     return decoded(_body_decoder, body)
 
 
