@@ -99,12 +99,12 @@ class Cluster:
         assert self.commands == ["n1"]
 
 
-@pytest.mark.parametrize("nodes", [2, 3])
-def test_a_power_cut_is_followed_by_one_query_a_fencing_and_a_failover(nodes):
+@pytest.mark.parametrize(("nodes", "query_count"), [(2, 2), (3, 1)])
+def test_a_power_cut_is_followed_by_a_query_a_fencing_and_a_failover(nodes, query_count):
     cluster = Cluster(nodes)
     cluster.nodes["n1"].power_off()
     cluster.assert_failover_within(1.5)
-    assert len(cluster.queries) == 1
+    assert len(cluster.queries) == query_count
 
 
 def test_a_blackout_costs_a_few_queries_by_one_node_and_nothing_else():
@@ -130,6 +130,22 @@ def test_a_wrong_off_leads_to_one_fencing_and_no_second_owner(nodes):
     cluster.answers["power"] = OFF
     cluster.isolate(3)
     assert len(cluster.commands) == len(cluster.simulated.owners("web")) == 1
+
+
+def test_a_single_wrong_off_fences_neither_node_of_a_pair():
+    cluster = Cluster(2)
+    answer_truly, misled_nodes = cluster.simulated.fence, set()
+
+    def answer(node, effect, on_exit):
+        is_first = effect.action == "status" and node not in misled_nodes
+        misled_nodes.update([node] * is_first)
+        answer_truly(node, effect, lambda rc: on_exit(OFF if is_first else rc))
+
+    cluster.simulated.fence = answer
+    cluster.isolate(3)
+    cluster.wait(8)
+    assert misled_nodes == {"n1", "n2"} and not cluster.commands
+    assert cluster.simulated.owners("web") == ["n1"]
 
 
 def test_all_supplies_must_be_off():

@@ -35,7 +35,7 @@ from quorate.simulation.world import Violation, World
 
 from .agents import RandomFaultAgentRunner, SimpleAgents
 from .arbiter_checkers import ArbiterChecker
-from .checkers import PARTITION_ONLY_FAULTS, FencingChecker, LogChecker, SingleOwnerChecker, WaitForAllChecker
+from .checkers import FencingChecker, LogChecker, SingleOwnerChecker, WaitForAllChecker
 from .plan import (
     WATCHDOG_MS,
     SeedOutcome,
@@ -171,11 +171,8 @@ class PlannedCluster(SimulatedCluster):
         )
         if action in ("monitor", "status", "list", "metadata"):
             is_off = action == "status" and target in self.nodes and not self.nodes[target].machine.is_on
-            # In a fence race, a wrong answer of a trusted device that then acts can cost both nodes (decision 0770).
             manager = self.nodes[requester].manager
-            is_race = manager is not None and not manager.situation.has_exclusive_fencing
-            must_survive = is_race and set(self.plan.fault_kinds) <= PARTITION_ONLY_FAULTS
-            if effect.key.startswith(QUERY_KEY_PREFIX) and not must_survive:
+            if effect.key.startswith(QUERY_KEY_PREFIX) and manager is not None and target in manager.situation.online:
                 is_off |= self._status_rng.random() < WRONG_OFF_PROBABILITY
             self.world.after(20 * MILLISECOND, lambda: on_exit(2 if is_off else 0))
             return

@@ -142,8 +142,9 @@ class FenceExecution:
         )
         self.jobs[request.id] = job
         job.not_before = job.delay_ends_at
+        if self._requires_off(job) or self._turns_of(job):
+            self.off_reports.pop(request.target, None)  # One wrong or old answer must not skip both token and turn.
         if self._requires_off(job):
-            self.off_reports.pop(request.target, None)  # The peer may have been switched on since.
             job.not_before = max(job.not_before, now + CHECK_TIMEOUT_MS * MILLISECOND)
         elif job.is_for_lost_node:
             job.not_before = max(job.not_before, self.token_ends_at.get(request.target, 0))

@@ -278,7 +278,8 @@ def _release_at(device: FenceDevice, inquiry: Inquiry, context: EvidenceContext)
         return inquiry.silence.timeout_at - DEVICE_RELEASE_NS
     turns = context.execution.turns_against(inquiry.target, inquiry.boot_id) if inquiry.job else None
     if isinstance(turns, Turns):
-        return turns.rival_opens_at(node, now) - DEVICE_RELEASE_NS
+        earliest = max(now, context.execution.token_ends_at.get(inquiry.target, 0))
+        return turns.rival_opens_at(node, earliest) - DEVICE_RELEASE_NS
     return None if turns is None else now
 
 
