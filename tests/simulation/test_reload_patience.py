@@ -9,9 +9,9 @@ from quorate.core.manager.log_input import LogInput
 from quorate.core.manager.restart_patience import RestartPatience
 from quorate.model.cib.handovers import RELOAD_ATTRIBUTE
 from quorate.model.ids import SECOND
-from tests.simulation import test_patient_protections
+from tests.simulation import patient_cluster
+from tests.simulation.patient_cluster import PROTECTIONS, PatientCluster
 from tests.simulation.regressions import assert_catches
-from tests.simulation.test_patient_protections import PROTECTIONS, PatientCluster
 
 
 def reload(patient, name, trouble, offset_s):
@@ -38,7 +38,7 @@ def reload(patient, name, trouble, offset_s):
     ],
 )
 def test_six_seconds_of_silence_do_no_harm(monkeypatch, protection, reloaded, cut_off, offset_s, owner, rule):
-    monkeypatch.setattr(test_patient_protections, "TROUBLE_S", 6)
+    monkeypatch.setattr(patient_cluster, "TROUBLE_S", 6)
 
     def scenario():
         patient = PatientCluster(**PROTECTIONS[protection])

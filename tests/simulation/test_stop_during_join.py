@@ -4,8 +4,8 @@ from unittest import mock
 
 from quorate.core.controller.absence import AbsentNodeWaits
 from quorate.model.ids import SECOND
+from tests.simulation.patient_cluster import PatientCluster
 from tests.simulation.regressions import assert_catches
-from tests.simulation.test_patient_protections import PatientCluster
 
 
 def stop_n2_while_n3_starts(start_s):

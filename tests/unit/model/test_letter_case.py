@@ -39,9 +39,9 @@ def test_a_device_fences_the_node_that_it_lists_in_capitals() -> None:
     assert fencing_findings(rig.state.cib, 0) == []
     lost(rig)
     want(rig)
-    assert rig.agents() == []
+    assert rig.calls() == ["f status"]
     rig.wait(3_100)
-    assert [agent.parameters["port"] for agent in rig.agents()] == ["N3"]
+    assert [(agent.action, agent.parameters["port"]) for agent in rig.agents()] == [("status", "N3"), ("reboot", "N3")]
     rig.agent_exits(rc=0)
     assert results(rig)[0].confirmed
 
