@@ -18,7 +18,7 @@ def test_five_seconds_of_silence_do_no_harm(protection):
 
 @pytest.mark.parametrize(("size", "absent"), [(2, ["n2"]), (4, ["n3", "n4"])])
 def test_only_the_lease_of_a_new_arbiter_outlasts_nearly_a_token_timeout(monkeypatch, size, absent):
-    monkeypatch.setitem(globals(), "TROUBLE_S", 6.2)
+    monkeypatch.setattr("tests.simulation.patient_cluster.TROUBLE_S", 6.2)
     assert PatientCluster(size, arbiter=format_new_lock(size), absent=absent).suffer(PatientCluster.black_out) == []
     assert PatientCluster(size, arbiter=LOCK, absent=absent).suffer(PatientCluster.black_out)
 

@@ -39,7 +39,7 @@ def test_a_device_fences_the_node_that_it_lists_in_capitals() -> None:
     assert fencing_findings(rig.state.cib, 0) == []
     lost(rig)
     want(rig)
-    assert rig.calls() == ["f status"]
+    assert [agent.action for agent in rig.agents()] == ["status"]
     rig.wait(3_100)
     assert [(agent.action, agent.parameters["port"]) for agent in rig.agents()] == [("status", "N3"), ("reboot", "N3")]
     rig.agent_exits(rc=0)

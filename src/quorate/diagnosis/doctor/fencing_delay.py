@@ -92,4 +92,4 @@ def _advised_s(times: RaceTimes, device_ms: int) -> int:
 
 
 def _format_command(seconds: int) -> str:
-    return f"{SET_DELAY_COMMAND}{seconds}s"
+    return SET_DELAY_COMMAND.format(delay=f"{seconds}s")

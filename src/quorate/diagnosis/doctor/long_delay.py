@@ -29,7 +29,7 @@ from .point_text import join_sentences
 LONG_DELAY_CODE = "fencing-delay-long"
 LONG_DELAY_MS = 60_000
 SAVING_MS_MIN = 20_000  # A shorter delay is only advised if it saves this much, or is no longer a long one.
-SET_DELAY_COMMAND = "crm configure property priority-fencing-delay="
+SET_DELAY_COMMAND = "crm configure property priority-fencing-delay={delay}"
 _NAMED_PATIENCE_MS_MIN = 10_000  # The token timeout counts as a cause if it adds this much.
 
 _Remedy = tuple[Sentence, tuple[str, ...]]  # The advice and its commands.
@@ -157,7 +157,7 @@ def _delay_remedy(times: RaceTimes, devices: Sequence[FenceDevice], advised_s: i
         advice = say("delay.set", seconds=advised_s)
     else:
         return say("delay.needed"), ()
-    command = SET_DELAY_COMMAND + ("SECONDS" if advised_s is None else f"{advised_s}s")
+    command = SET_DELAY_COMMAND.format(delay="SECONDS" if advised_s is None else f"{advised_s}s")
     return join_sentences(advice, say("delay.remove-parameters") if deletions else ""), (command, *deletions)
 
 

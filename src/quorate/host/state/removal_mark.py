@@ -29,6 +29,6 @@ def refuse_if_removed(state_dir: Path) -> None:
     path = state_dir / REMOVAL_MARK_FILE
     if os.path.exists(path):
         raise PlaceError(
-            f"{path}: this node was removed from its cluster, or stopped for that; `quorate node add` on a remaining "
+            f"{path}: this node was removed from its cluster, or stopped for that; `quorate node add NAME ADDRESS` on a remaining "
             "node and `quorate join` here add it again; delete this file only if the node was never removed"
         )

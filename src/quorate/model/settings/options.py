@@ -272,7 +272,7 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         minimum=1_000,
         maximum=600_000,
         description="How long a grant, or an answer without a veto, is valid. Must exceed interval_ms plus twice "
-        "timeout_ms. With three or more nodes, quorate extends it to cover token_ms. `quorate arbiter add` writes a "
+        "timeout_ms. With three or more nodes, quorate extends it to cover token_ms. The command that adds an arbiter writes a "
         "longer one if a vote needs it to outlast an outage of token_ms.",
     ),
     SettingsKey(
