@@ -131,7 +131,7 @@ class FenceJob(msgspec.Struct):
         - "timeout": the job's deadline has passed.
 
         "postponed" and "back" apply only to the DC's own requests against an absent node, and only until an agent has
-        acted.
+        acted. The exception is a split that has healed and returned: it ends the job at any step.
         """
         fence = state.fences.get(self.request.id)
         if fence is None or not fence.is_open:

@@ -266,7 +266,7 @@ def _is_shared(device: FenceDevice, inquiry: Inquiry, context: EvidenceContext) 
 
 
 def _release_at(device: FenceDevice, inquiry: Inquiry, context: EvidenceContext) -> int | None:
-    """Return when the device must be free because the target may fence this node with it, or None if it never would."""
+    """Return when the device must be free for the target to fence this node, or None if no query is in its way."""
     node, now = context.execution.node, context.moment.now
     if (
         allows_many_sessions(device)
