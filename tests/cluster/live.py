@@ -170,7 +170,7 @@ class LiveLab(Laboratory):
         lines = [f"The lab is kept in {self._kept_directory}", *map(str, self.events()[-12:])]
         for node in self.plan.nodes:
             try:
-                status = self.run(node, ["timeout", "5", "crm_mon", "-1rfA"]).stdout
+                status = self.run(node, ["timeout", "5", "crm_mon", "-1rfAV"]).stdout
             except LaboratoryError as error:
                 status = str(error)
             lines += [f"--- {node}", status]

@@ -31,13 +31,13 @@ def test_files_that_differ_before_anything_was_agreed() -> None:
     pair.run("sh", "-c", f"cat >{SETTINGS}", node="n1", stdin=three_votes)
     for node in ("n1", "n2"):
         pair.start(node)
-    until(retrying(lambda: "THE FILES DIFFER" in pair.run("crm_mon", "-1", node="n2")), "it is told")
+    until(retrying(lambda: "THE FILES DIFFER" in pair.run("crm_mon", "-1V", node="n2")), "it is told")
     time.sleep(PATIENT_S)
-    status = pair.run("crm_mon", "-1", node="n1")
+    status = pair.run("crm_mon", "-1V", node="n1")
     assert "THE FILES DIFFER" in status and "votes" in status, status
     assert pair.fenced() == []
     pair.run("sh", "-c", f"cat >{SETTINGS}", node="n1", stdin=text)
     pair.stop("n1")
     pair.start("n1")
-    until(retrying(lambda: "partition with quorum" in pair.run("crm_mon", "-1", node="n2")), "they agree")
+    until(retrying(lambda: "partition with quorum" in pair.run("crm_mon", "-1V", node="n2")), "they agree")
     assert "DIFFER" not in pair.run("quorate", "status", node="n2")

@@ -52,7 +52,7 @@ def test_one_of_three_removes_the_others(engine: str) -> None:
         lab.power_on("n2", "n3")
         for node in ("n2", "n3"):
             until(lambda node=node: has_stopped_for_good(cluster, node), f"{node} has learned of its removal")
-        assert cluster.run("crm_mon", "-1", node="n1").count("A REMOVED OR UNKNOWN NODE") == 2
+        assert cluster.run("crm_mon", "-1V", node="n1").count("A REMOVED OR UNKNOWN NODE") == 2
         assert cluster.holders() == ["n1"] and "n1" not in cluster.fenced()
         assert not lab.overlapping_holdings(VIRTUAL_IP)
 

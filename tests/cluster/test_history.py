@@ -33,22 +33,22 @@ def test_a_lost_change_is_told_until_somebody_has_looked_and_comes_back(cluster:
     cluster.run("quorate", "stop", "--force", node="n1")
     cluster.start("n2")
     cluster.viewer = "n2"
-    until(retrying(lambda: "n2" in cluster.run("sh", "-c", "crm_mon -1 || true")), "n2 is up")
+    until(retrying(lambda: "n2" in cluster.run("sh", "-c", "crm_mon -1V || true")), "n2 is up")
     cluster.run("stonith_admin", "--confirm", "n1", "--force")  # its machine is on, but runs nothing
     alone(cluster, "n2", "second")
     cluster.start("n1")
     cluster.stack.wait_until_online(cluster.lab)
     for node in ("n1", "n2"):
-        until(retrying(lambda node=node: LOST in cluster.run("crm_mon", "-1", node=node)), f"{node} tells of it")
-    assert f"<!-- {LOST}" in cluster.run("crm_mon", "-1", "--output-as=xml")
+        until(retrying(lambda node=node: LOST in cluster.run("crm_mon", "-1V", node=node)), f"{node} tells of it")
+    assert f"<!-- {LOST}" in cluster.run("crm_mon", "-1V", "--output-as=xml")
     present = {name for name in ("first", "second") if name in cluster.crm("configure", "show")}
     assert len(present) == 1
     (lost,) = {"first", "second"} - present
     cluster.viewer = "n2" if lost == "first" else "n1"  # not the node that has the fork
     assert "changes-lost" in cluster.run("sh", "-c", "quorate doctor || true")
-    fork = next(word for word in cluster.run("crm_mon", "-1").split() if word.startswith("fork-")).strip("`")
+    fork = next(word for word in cluster.run("crm_mon", "-1V").split() if word.startswith("fork-")).strip("`")
     assert f"+ primitive {lost}" in cluster.run("quorate", "history", "show", fork)
-    until(retrying(lambda: LOST not in cluster.run("crm_mon", "-1")), "nobody tells of it")
+    until(retrying(lambda: LOST not in cluster.run("crm_mon", "-1V")), "nobody tells of it")
     output = cluster.run("quorate", "history", "restore", fork, "--yes")
     assert f"+ primitive {lost}" in output and "Start" in output
     for name in ("common", "first", "second"):

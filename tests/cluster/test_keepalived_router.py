@@ -58,7 +58,7 @@ def test_routes_follow_the_address_and_the_director_runs_beside_them() -> None:
     wait_for_router(lab, "lb1")
     switch_to_quorate(lab)
     assert routers(lab, "10.1.0.0/16") == ["lb1"] and directors(lab) == list(NODES)
-    until(retrying(lambda: "10.2.0.0/16" in lab.run("lb1", ["crm_mon", "-1"]).stdout), "the refusal is shown")
+    until(retrying(lambda: "10.2.0.0/16" in lab.run("lb1", ["crm_mon", "-1V"]).stdout), "the refusal is shown")
     lab.run("lb1", ["ip", "address", "add", "192.0.2.1/24", "dev", "eth0"])
     wait_for_router(lab, "lb1", "10.2.0.0/16")
 

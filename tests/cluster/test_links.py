@@ -45,7 +45,7 @@ def findings(lab: LiveLab, node: str) -> dict[str, str]:
 
 def await_status(lab: LiveLab, node: str, text: str, *, is_shown: bool = True) -> None:
     what = f"the status on {node} {'shows' if is_shown else 'no longer shows'} {text!r}"
-    until(retrying(lambda: (text in shell(lab, node, "crm_mon -1")) == is_shown), what, pause=0.5)
+    until(retrying(lambda: (text in shell(lab, node, "crm_mon -1V")) == is_shown), what, pause=0.5)
 
 
 def set_mtu_of_n2(lab: LiveLab, mtu: int) -> None:
@@ -103,7 +103,7 @@ def test_an_upgraded_node_adapts_to_a_peer_of_the_last_release(tmp_path: Path) -
     make_large_change(lab)
     await_large_change(lab)
     await_status(lab, "n3", "has a small MTU (n1 -> n2")
-    assert "Online: [ n1 n2 n3 ]" in shell(lab, "n2", "crm_mon -1")
+    assert "Online: [ n1 n2 n3 ]" in shell(lab, "n2", "crm_mon -1V")
 
 
 def test_the_incident_of_a_lost_node_names_the_small_mtu(lab: LiveLab) -> None:

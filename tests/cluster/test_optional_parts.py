@@ -62,7 +62,7 @@ def test_a_fault_disables_only_its_part(part: str) -> None:
     def is_named() -> bool:
         shell("n1", "mount -t tmpfs poke /mnt; umount /mnt; quorate alert poke >/dev/null 2>&1 || true")
         return all(
-            f'The part "{part}" of n1 is disabled' in " ".join(shell(node, "crm_mon -1").split()) for node in NODES
+            f'The part "{part}" of n1 is disabled' in " ".join(shell(node, "crm_mon -1V").split()) for node in NODES
         )
 
     lab.power_on()
@@ -98,4 +98,4 @@ def test_a_fault_disables_only_its_part(part: str) -> None:
     shell("n1", "kill -9 $(cat /run/app.pid)")
     until(retrying(lambda: shell("n1", "cat /run/app.pid || true") not in ("", service)), "the restart of the service")
     shell("n1", f"rm /run/break-{part}; quorate reload")
-    until(retrying(lambda: "is disabled" not in shell("n1", "crm_mon -1")), "a status without the part")
+    until(retrying(lambda: "is disabled" not in shell("n1", "crm_mon -1V")), "a status without the part")

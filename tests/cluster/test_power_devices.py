@@ -263,7 +263,7 @@ def test_s4_a_device_that_fails_takes_nothing_over_until_a_person_confirms(pair:
     pair.lab.cut("n2")
     until(lambda: pair.said("n1", "Fencing n2 (off") and pair.said("n1", ") failed:"), "it is told")
     assert [holding for holding in pair.lab.address_holdings(VIRTUAL_IP)["n1"] if holding.end is None] == []
-    status = pair.lab.run("n1", ["crm_mon", "-1"]).stdout
+    status = pair.lab.run("n1", ["crm_mon", "-1V"]).stdout
     assert has_message(status, "manager.unfenced", node="n2")
     pair.lab.power_off("n2")  # the person pulls the plug
     result = pair.lab.run("n1", ["stonith_admin", "--confirm", "n2"])

@@ -79,8 +79,8 @@ def inject(nodes: Nodes, method: str) -> None:
     shell(nodes, "n1", f"touch /run/fail-{method}")
     shell(nodes, "n2", f"quorate claim {method} --wait 30")
     for node in ("n1", "n2"):
-        wait_for(nodes, node, "crm_mon -1", "The store of n1 has failed with ZeroDivisionError")
-        assert "quorate reload" in shell(nodes, node, "crm_mon -1")
+        wait_for(nodes, node, "crm_mon -1V", "The store of n1 has failed with ZeroDivisionError")
+        assert "quorate reload" in shell(nodes, node, "crm_mon -1V")
     assert "disabled" in nodes.on("n1", "quorate", "store", "status")[1]
 
 
@@ -109,16 +109,16 @@ def test_an_exception_disables_the_store_and_nothing_else(nodes: Nodes) -> None:
 
     shell(nodes, "n1", f"rm /run/fail-*; kill $({STORE_PID})")
     wait_for(nodes, "n1", "quorate store status", "works on n1 and n2")
-    wait_for(nodes, "n2", "crm_mon -1 | grep -c 'store of n1'", "0")
+    wait_for(nodes, "n2", "crm_mon -1V | grep -c 'store of n1'", "0")
     inject(nodes, "_report_holdings")
     shell(nodes, "n1", f"rm /run/fail-*; kill $({STORE_PID})")
     wait_for(nodes, "n1", "quorate store status", "works on n1 and n2")
-    wait_for(nodes, "n2", "crm_mon -1 | grep -c 'store of n1'", "0")
+    wait_for(nodes, "n2", "crm_mon -1V | grep -c 'store of n1'", "0")
     inject(nodes, "handle")
 
     stand_in = shell(nodes, "n1", STORE_PID)
     nodes.lab("off", "n2")
-    wait_for(nodes, "n1", "crm_mon -1", "OFFLINE: [ n2 ]")
+    wait_for(nodes, "n1", "crm_mon -1V", "OFFLINE: [ n2 ]")
     assert "n2" in shell(nodes, "n1", "stonith_admin --history n2")
     assert shell(nodes, "n1", STORE_PID) == stand_in
     assert "running on: n1" in shell(nodes, "n1", "crm_resource --locate -r service")

@@ -126,7 +126,7 @@ def test_a_shared_helper_lives_on_and_is_reported_everywhere_until_it_exits(clus
     def reports(*commands: str) -> set[bool]:
         return {f"{helper} (python3" in output(cluster, viewer, command) for viewer in MEMBERS for command in commands}
 
-    until(retrying(lambda: reports("crm_mon -1") == {True}), "the helper in the status")
+    until(retrying(lambda: reports("crm_mon -1V") == {True}), "the helper in the status")
     assert reports("quorate status", "quorate explain", f"quorate explain {first}", "quorate doctor") == {True}
     for member in MEMBERS if node != FAR else ():  # one of them is the DC
         killed = cluster.lab.signal(member, signal.SIGKILL, *cluster.stack.manager_patterns)
@@ -136,7 +136,7 @@ def test_a_shared_helper_lives_on_and_is_reported_everywhere_until_it_exits(clus
         )
         cluster.stack.wait_until_online(cluster.lab, MEMBERS)
         output(cluster, member, "sleep 3; crm_resource --wait")
-        until(retrying(lambda: reports("crm_mon -1") == {True}), "the helper in the status again")
+        until(retrying(lambda: reports("crm_mon -1V") == {True}), "the helper in the status again")
     cluster.crm("-w", "resource", "stop", second)
     output(cluster, node, f"kill {helper}")
-    until(retrying(lambda: reports("crm_mon -1") == {False}), "a status without the helper")
+    until(retrying(lambda: reports("crm_mon -1V") == {False}), "a status without the helper")

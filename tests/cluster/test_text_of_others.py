@@ -40,7 +40,7 @@ ROLE = b'<primitive id="web"><meta_attributes id="m"><nvpair id="m1" name="targe
 
 COMMANDS = """
 crm_mon -1
-crm_mon -1 -rfoAtcRL -m 3
+crm_mon -1V -rfoAtcRL -m 3
 crm_mon -1 -n -b
 crm_mon -1 --output-as=html
 crm_mon -s

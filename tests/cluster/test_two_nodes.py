@@ -100,14 +100,14 @@ def test_after_a_shared_power_cut_the_missing_node_is_named_and_can_be_confirmed
     def shows(*argv: str) -> bool:
         return command in lab.run(left, argv, check=False).stdout
 
-    until(retrying(lambda: shows("crm_mon", "-1")), "crm_mon names it")
+    until(retrying(lambda: shows("crm_mon", "-1V")), "crm_mon names it")
     for argv in (("quorate", "explain", "web"), ("quorate", "doctor"), ("quorate", "status")):
         assert shows(*argv), argv
     until(lambda: command in stack.logs(lab, left).rpartition("The node started")[2], "the log names it")
     assert not stack.running_resources(lab, left)["address"]
     assert lab.run(left, command.split()).returncode == 0
     assert lab.await_answer(boottime_ns(), 60).answer == left
-    assert command not in lab.run(left, ["crm_mon", "-1"]).stdout
+    assert command not in lab.run(left, ["crm_mon", "-1V"]).stdout
 
 
 @cuts(3)

@@ -22,7 +22,7 @@ def test_nothing_is_started_that_would_run_twice_until_the_operator_accepts_it()
     options = {"stonith-enabled": "false", "no-quorum-policy": "ignore"}
     stack.configure(lab, "n1", Configuration(properties=options, resources=(virtual_ip_primitive(),)))
     until(
-        retrying(lambda: has_message(lab.run("n2", ["crm_mon", "-1"]).stdout, "manager.nodes-undefended")),
+        retrying(lambda: has_message(lab.run("n2", ["crm_mon", "-1V"]).stdout, "manager.nodes-undefended")),
         "it is refused",
     )
     lab.cut("n3")
@@ -35,4 +35,4 @@ def test_nothing_is_started_that_would_run_twice_until_the_operator_accepts_it()
     stack.wait_until_running(lab, "n1", ["address"])
     # A partition without quorum now stops its resources, which counts as protection.
     lab.run("n1", ["crm", "configure", "property", "no-quorum-policy=stop"])
-    until(retrying(lambda: "WITHOUT ANY DEFENCE" not in lab.run("n2", ["crm_mon", "-1"]).stdout), "it is over")
+    until(retrying(lambda: "WITHOUT ANY DEFENCE" not in lab.run("n2", ["crm_mon", "-1V"]).stdout), "it is over")

@@ -109,7 +109,7 @@ def run_command(player: SegmentPlayer, argv: Sequence[str]) -> tuple[int, str]:
     wall_seconds = player.wall_ns / SECOND
     invocation = Invocation(
         name=argv[0],
-        args=list(argv[1:]),
+        args=["--verbose", *argv[1:]] if argv[0] == "crm_mon" else list(argv[1:]),  # as on a terminal
         out=output,
         err=output,
         user="root",

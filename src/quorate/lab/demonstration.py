@@ -168,7 +168,7 @@ def start_cluster(stack: QuorateStack, lab: Laboratory) -> str:
         f"  {(boottime_ns() - start_ns) / 1e9:.1f} s: a client outside reads http://{VIRTUAL_IP}/ every 5 ms; {answer} answers"
     )
     say("")
-    say(lab.run(NODES[0], ["crm_mon", "-1"]).stdout.rstrip())
+    say(lab.run(NODES[0], ["crm_mon", "-1V"]).stdout.rstrip())
     return answer
 
 
@@ -197,7 +197,7 @@ def kill_active_node(stack: QuorateStack, lab: Laboratory, victim: str) -> str:
     say(format_timeline([step for step in steps if step.at <= outage.first_good.ended_at], power_cut_at))
     check_failover_safety(lab, victim, power_cut_at)
     say("")
-    say(lab.run(survivors[0], ["crm_mon", "-1"]).stdout.rstrip())
+    say(lab.run(survivors[0], ["crm_mon", "-1V"]).stdout.rstrip())
     say("")
     load, cpu_count = os.getloadavg()[0], os.cpu_count() or 1
     if load > BUSY_LOAD * cpu_count:

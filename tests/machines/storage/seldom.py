@@ -61,7 +61,7 @@ class RareEvents:
 
     def _wait_until_reported(self, text: str) -> None:
         """Wait until `quorate storage status`, `crm_mon` and `quorate doctor` all print `text`."""
-        for command in ("quorate storage status", "crm_mon -1", "quorate doctor"):
+        for command in ("quorate storage status", "crm_mon -1V", "quorate doctor"):
             until(
                 f"`{command}` prints `{text}`",
                 lambda: text in " ".join(self._machines.ask(self._export.node, command)[1].split()),  # noqa: B023

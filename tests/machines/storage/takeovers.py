@@ -162,7 +162,7 @@ class Takeovers:
         for controller in CONTROLLERS:
             self._machines.order("off", controller)
         self._machines.order("on", first)
-        until(f"{first} waits for {other}", lambda: self._stack.prints(first, "crm_mon -1", f"WAITING FOR {other}"))
+        until(f"{first} waits for {other}", lambda: self._stack.prints(first, "crm_mon -1V", f"WAITING FOR {other}"))
         self._machines.run(first, f"stonith_admin --confirm {other}")
         until(f"{first} serves alone", lambda: self._stack.serves(first, alone=True))
         self.wait_for_both()

@@ -103,7 +103,7 @@ def test_the_role_shows_a_pending_operation(manager: FakeManager, task: str, rol
 def test_a_warning_with_a_percent_sign_hides_nothing_from_a_shells_printf(manager: FakeManager) -> None:
     with_operations(manager, PROMOTED)
     manager.banners = ("90 % of the disk is full: 100%",)
-    document = ask(manager, "crm_mon", "-1", "--output-as=xml")
+    document = ask(manager, "crm_mon", "-1V", "--output-as=xml")
     assert "90 % of the disk" in document
     assert search(document, PGSQL)[0] == 0 and search(document, PGSQL_ONLINE)[0] == 0
 

@@ -92,7 +92,7 @@ def test_both_commands_begin_with_it(tmp_path: Path) -> None:
         manager.cib = Cib.parse(CIB.replace(b'operation="start"', b'operation="stop"'))
         manager.banners = ("FENCING IS DISABLED",)
         first = "!! web is down (`quorate explain web`)\n!! FENCING IS DISABLED\n"
-        assert run(tmp_path, "-1").startswith(first)
+        assert run(tmp_path, "-1V").startswith(first)
         result = CliRunner(env={"QUORATE_RUN": str(tmp_path)}).invoke(status_command)
         assert result.output.startswith(first) and result.exit_code == 1
         assert "Services:\n  web  DOWN, stopped\n" in result.output

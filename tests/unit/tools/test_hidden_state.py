@@ -49,7 +49,7 @@ def test_parameters_can_be_read_all_the_same(place: Path) -> None:
 
 
 def test_crm_mon_begins_with_the_acl_notice(place: Path) -> None:
-    assert crm_mon(place, "-1").startswith(f"!! {TOLD}")
+    assert crm_mon(place, "-1V").startswith(f"!! {TOLD}")
     assert crm_mon(place, "--simple-status").startswith(f"CLUSTER WARN: {TOLD}")
 
 

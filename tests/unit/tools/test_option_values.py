@@ -73,7 +73,7 @@ def test_crm_mon_shows_an_invalid_value_at_the_top(tmp_path: Path) -> None:
     resources = a_with("is-managed", "ture")
     with FakeManager(str(tmp_path)) as manager:
         manager.cib = Cib.parse(two_nodes(resources, options=option("no-quorum-policy", "frezee")).encode())
-        call, out, _ = capturing_invocation("crm_mon", "-1", environ={"QUORATE_RUN": str(tmp_path), "TZ": "UTC"})
+        call, out, _ = capturing_invocation("crm_mon", "-1V", environ={"QUORATE_RUN": str(tmp_path), "TZ": "UTC"})
         assert execute(call) == 0
     # Resources that are down are listed above it.
     shown = [line for line in out.getvalue().splitlines() if "NOT A VALID VALUE" in line]

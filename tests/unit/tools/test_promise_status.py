@@ -66,10 +66,11 @@ def test_quorate_status_shows_them_as_text_and_json() -> None:
 
 def test_crm_mon_adds_one_line_and_leaves_its_xml_alone(tmp_path: Path) -> None:
     with FakeManager(str(tmp_path)) as manager:
-        plain = run(tmp_path, "-1")
+        plain = run(tmp_path, "-1V")
         manager.promises = entries(AUTOMATIC, AUTOMATIC)
-        added = [line for line in run(tmp_path, "-1").splitlines() if line not in plain and "Last updated" not in line]
+        added = [line for line in run(tmp_path, "-1V").splitlines() if line not in plain and "Last updated" not in line]
         assert added == [f"  * Self-fencing: each node {RESET}{PAUSE}"]
+        assert "Self-fencing" not in run(tmp_path, "-1")
         assert "watchdog if" not in run(tmp_path, "--output-as=xml")
         assert [entry["node"] for entry in json.loads(run(tmp_path, "-1", "--output-as=json"))["promises"]] == [
             "n1",

@@ -58,7 +58,7 @@ OPTIONS = f'<nvpair id="o-1" name="cluster-name" value="{XML}"/><nvpair id="o-2"
 LOCATION = '<rsc_location id="l" rsc="a" node="node1" score="-INFINITY"/>'
 
 FOR_PEOPLE = """
-crm_mon -1
+crm_mon -1V
 crm_mon -1 -A -f -o -t -r -R -c -L -m 3
 crm_mon -1 --group-by-node --show-detail --brief
 crm_mon --simple-status

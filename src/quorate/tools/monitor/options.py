@@ -70,6 +70,8 @@ class DisplayOptions(msgspec.Struct, kw_only=True):
     show_descriptions: bool = msgspec.field(default=False, name="description")
     only_node: str | None = None  # a name or a tag
     only_resource: str | None = None  # a name or a tag
+    # Scripts search the output for names and states, so they get none of the sentences that quorate adds.
+    is_for_script: bool = False
 
     def has_section(self, section: str) -> bool:
         return section in self.sections

@@ -96,6 +96,12 @@ class ClusterStatus(msgspec.Struct, kw_only=True):
         return () if self.reply is None else top_lines(self.cib, self.now, self.reply, self._invalid_value_banners)
 
     @property
+    def printed_top_lines(self) -> tuple[str, ...]:
+        """The top lines for text and XML. A script gets one fixed line in their place, without a name or a state."""
+        lines = self.top_lines
+        return ("See `crm_mon -1V` for what needs attention",) if lines and self.options.is_for_script else lines
+
+    @property
     def _invalid_value_banners(self) -> tuple[str, ...]:
         return tuple(f"NOT A VALID VALUE: {in_words(message)}" for message in invalid_value_messages(self.cib))
 

@@ -55,7 +55,7 @@ RECENT_FENCING_S = 24 * 3600  # how long a fencing caused by a failed resource i
 def render(status: ClusterStatus) -> str:
     """Return the status as text: the banners first, then the sections in crm_mon's order."""
     writer = ListWriter()
-    for banner in status.top_lines:
+    for banner in status.printed_top_lines:
         writer.add_line(f"{BANNER_PREFIX} {with_installed_pages(banner)}")
     options = status.options
     if options.has_summary or summarize_cluster(status).dc is None:
@@ -82,7 +82,9 @@ def render(status: ClusterStatus) -> str:
         _write_fencing(status, writer, "Pending Fencing Actions", pending_fencings)
     if options.fence_level == 1:
         successful_fencings = [
-            record for record in successful_fencings if _is_recent_failure_fencing(record, status.now)
+            record
+            for record in successful_fencings
+            if not options.is_for_script and _is_recent_failure_fencing(record, status.now)
         ]
     if (
         options.fence_level
@@ -129,7 +131,7 @@ def _write_summary(status: ClusterStatus, writer: ListWriter) -> None:
             f"{format_count(summary.instance_count, 'resource instance')} "
             f"configured{_format_inactive_counts(summary.disabled_count, summary.blocked_count)}"
         )
-    if options.has_section("stack") and status.reply is not None:
+    if options.has_section("stack") and status.reply is not None and not options.is_for_script:
         # a promise is a node's commitment to self-fence
         for sentence in summarize_promises(status.reply.promises):
             writer.add_item(f"Self-fencing: {in_words(sentence)}")
@@ -388,7 +390,7 @@ def _is_recent_failure_fencing(record: protocol.FenceRecord, now: int) -> bool:
     return record.ended_at > now - RECENT_FENCING_S and bool(failed_resource(record.cause_message))
 
 
-def format_fencing(record: protocol.FenceRecord, resolution: str = "") -> str:
+def format_fencing(record: protocol.FenceRecord, resolution: str = "", *, with_cause: bool = True) -> str:
     """Return the status line of a fencing event.
 
     `resolution` says what has since resolved a failed fencing. If a resource failure caused the fencing, the cause is
@@ -397,7 +399,7 @@ def format_fencing(record: protocol.FenceRecord, resolution: str = "") -> str:
     return (
         _format_fencing_outcome(record)
         + resolution
-        + (f": {record.cause}" if failed_resource(record.cause_message) else "")
+        + (f": {record.cause}" if with_cause and failed_resource(record.cause_message) else "")
     )
 
 
@@ -414,7 +416,7 @@ def _format_fencing_outcome(record: protocol.FenceRecord) -> str:
     return f"{text} at {format_iso_time(record.ended_at)}" if record.ended_at else text
 
 
-def format_fencing_detail(record: protocol.FenceRecord) -> str:
+def format_fencing_detail(record: protocol.FenceRecord, *, with_cause: bool = True) -> str:
     state_labels = {"success": "successful", "failed": "failed"}
     parts = [f"delegate={record.executor}"] * bool(record.executor)
     parts += [f"client={record.client}", f"origin={record.origin}"]
@@ -422,7 +424,7 @@ def format_fencing_detail(record: protocol.FenceRecord) -> str:
         parts.append(f"exit-reason='{record.reason}'")
     if record.state != "pending":
         parts.append(f"completed='{format_iso_time(record.ended_at)}'")
-    if failed_resource(record.cause_message):
+    if with_cause and failed_resource(record.cause_message):
         parts.append(f"cause='{record.cause}'")
     return f"{record.action} of {record.target} {state_labels.get(record.state, 'pending')}: {', '.join(parts)}"
 
@@ -430,10 +432,13 @@ def format_fencing_detail(record: protocol.FenceRecord) -> str:
 def _write_fencing(status: ClusterStatus, writer: ListWriter, title: str, records: list[protocol.FenceRecord]) -> None:
     writer.begin_section(title)
     history = newest_first(status.reply.fences) if status.reply else []
+    with_cause = not status.options.is_for_script
     for record in records:
         resolution = format_resolved_suffix(record, history)
         writer.add_item(
-            format_fencing_detail(record) + resolution if status.options.detail else format_fencing(record, resolution)
+            format_fencing_detail(record, with_cause=with_cause) + resolution
+            if status.options.detail
+            else format_fencing(record, resolution, with_cause=with_cause)
         )
     writer.end_section()
 

@@ -70,7 +70,7 @@ def add_status_sections(root: Element, status: ClusterStatus) -> None:
     # `top_lines` are quorate's banners, the warnings at the top of the status. They are XML comments because the schema
     # has no element for them. They come last because some resource agents use this output as a printf format,
     # which cuts it off at the first "%" in a banner.
-    for banner in status.top_lines:
+    for banner in status.printed_top_lines:
         root.append(etree.Comment(f" {banner.replace('--', '- -')} "))
 
 

@@ -18,10 +18,10 @@ from quorate.model.values import parse_digits
 
 from ..backends import is_offline, open_backend
 from ..command_line.options import (
-    APPLICATION_OPTIONS,
     IGNORED_GROUP,
     OUTPUT_GROUP,
     PACEMAKER_VERSION,
+    VERSION_OPTION,
     Example,
     OptionTable,
     ParsedArgs,
@@ -102,6 +102,7 @@ TABLE = OptionTable(
                 optional=True,
             ),
             opt("R show-detail", "Add internal ids, and give each clone instance its own line."),
+            opt("V verbose", "Print quorate's warnings and notes to a pipe or file too, as to a terminal."),
             opt("show-description", "Add the description attribute of each resource.", hidden=True),
             opt("I include", "Switch on these sections, separated by commas. Their names are below.", "SECTIONS"),
         ),
@@ -142,7 +143,7 @@ TABLE = OptionTable(
             opt("j pending", "Actions under way are always shown.", hidden=True),
             opt("text-fancy", "Text has only one layout.", hidden=True),
         ),
-        *APPLICATION_OPTIONS,
+        VERSION_OPTION,
     ),
     usage="[OPTION ...]",
     description="The status is redrawn until you quit. XML, JSON and the status of a CIB_file are printed once.",
@@ -185,6 +186,8 @@ def _run(call: Invocation, parsed: ParsedArgs) -> int:
         if output_format != "xml":
             raise
         return _report_failure(call, output_format, failure)
+    is_on_terminal = call.out_is_tty and parsed.get("output-to") in (None, "-")
+    display_options.is_for_script = not (is_on_terminal or "verbose" in parsed or output_format == "html")
     can_refresh = call.interactive and not is_offline(call)
     is_one_shot = (
         not can_refresh

@@ -50,7 +50,7 @@ SYSTEMD_UNIT = "quorate.service"
 MASKED_NAMES_FILE = "masked.txt"
 _TIMESTAMP = lazy_pattern(r"(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d:\d\d)(?:[.,](\d{1,6}))?(Z|[+-]\d\d:?\d\d)?")
 _COMMANDS: Mapping[str, tuple[str, ...]] = {  # file name -> the quorate command whose output it holds
-    "crm_mon.txt": ("crm_mon", "-1", "-rnAfot"),
+    "crm_mon.txt": ("crm_mon", "-1", "-rnAfotV"),
     "crm_verify.txt": ("crm_verify", "-L", "-V"),
     "fencing.txt": ("stonith_admin", "--history", "*", "--verbose"),
     "members.txt": ("crm_node", "-l"),

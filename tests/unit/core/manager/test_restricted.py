@@ -56,7 +56,7 @@ def run(node: ManagerRig, who: str, *words: str) -> tuple[int, str, str]:
     return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 
-@pytest.mark.parametrize("words", [("crm_mon", "-1"), ("crm_mon", "-1", "--output-as=xml"), ("crm", "status")])
+@pytest.mark.parametrize("words", [("crm_mon", "-1V"), ("crm_mon", "-1V", "--output-as=xml"), ("crm", "status")])
 def test_the_status_is_shown_to_a_user_who_may_read_it(node: ManagerRig, words: tuple[str, ...]) -> None:
     code, text, output = run(node, "monitor", *words)
     assert code == 0 and "web" in text and "db" in text and "n2" in text and has_message(text, "manager.fencing-off"), (
@@ -65,7 +65,7 @@ def test_the_status_is_shown_to_a_user_who_may_read_it(node: ManagerRig, words: 
 
 
 @pytest.mark.parametrize(
-    "words", [("crm_mon", "-1rA"), ("crm_mon", "-1", "--output-as=xml"), ("crm_mon", "-s"), ("crm", "status")]
+    "words", [("crm_mon", "-1rA"), ("crm_mon", "-1V", "--output-as=xml"), ("crm_mon", "-s"), ("crm", "status")]
 )
 @pytest.mark.parametrize("who", ["webmaster", "half"])
 def test_a_partly_readable_status_is_shown_as_well(node: ManagerRig, who: str, words: tuple[str, ...]) -> None:
@@ -75,7 +75,7 @@ def test_a_partly_readable_status_is_shown_as_well(node: ManagerRig, who: str, w
 
 
 def test_a_user_who_may_read_nothing_is_told_so(node: ManagerRig) -> None:
-    code, text, output = run(node, "mallory", "crm_mon", "-1")
+    code, text, output = run(node, "mallory", "crm_mon", "-1V")
     assert code == 4 and not text and has_message(output, "refusals.reads-nothing", user="mallory")
 
 

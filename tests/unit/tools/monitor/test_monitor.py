@@ -295,7 +295,7 @@ def test_banners_are_at_the_top_and_fencing_at_the_end(tmp_path: Path) -> None:
     with FakeManager(str(tmp_path)) as manager:
         manager.banners = ("FENCING IS DISABLED", "no arbiter")
         manager.fences = (fence(1, "success"), fence(2, "failed"), fence(3, "pending"), fence(4, "success"))
-        out = run(tmp_path, "-1")
+        out = run(tmp_path, "-1V")
         assert out.startswith(
             "!! FENCING IS DISABLED\n!! no arbiter\n\nCluster Summary:\n  * Stack: corosync (Pacemaker is running)\n"
         )
@@ -308,7 +308,7 @@ def test_banners_are_at_the_top_and_fencing_at_the_end(tmp_path: Path) -> None:
         assert "Fencing History" not in out
         assert run(tmp_path, "-1", "-m").count("reboot of node2 by node1 for controller@node1 successful") == 1
         assert run(tmp_path, "-1", "-m", "3").count("successful") == 2
-        document = run(tmp_path, "--output-as=xml")
+        document = run(tmp_path, "--output-as=xml", "-V")
         assert document.count("<fence_event ") == 4 and "<!-- FENCING IS DISABLED -->" in document
         facts = json.loads(run(tmp_path, "-1", "--output-as=json"))
         assert facts["banners"][0] == "FENCING IS DISABLED" and facts["cluster"]["quorate"] is True
@@ -366,7 +366,9 @@ def test_a_fencing_for_a_failed_resource_names_it_for_a_day(tmp_path: Path) -> N
     )
     with FakeManager(str(tmp_path)) as manager:
         manager.fences = (off, waits, fence(3, "failed"))
-        out = run(tmp_path, "-1")
+        out = run(tmp_path, "-1V")
+        assert "Fencing History" not in run(tmp_path, "-1")
+        assert cause not in run(tmp_path, "-1", "-m") + run(tmp_path, "-1R", "-m")
         assert (
             f"Fencing History:\n  * reboot of node2 by node1 for controller@node1 successful at "
             f"{formatting.format_iso_time(began + 5)}: {cause}\n" in out
@@ -377,7 +379,7 @@ def test_a_fencing_for_a_failed_resource_names_it_for_a_day(tmp_path: Path) -> N
             and "lost" not in out
         )
         assert f"completed='{formatting.format_iso_time(began + 5)}', cause='{cause}'" in run(
-            tmp_path, "-1", "--show-detail"
+            tmp_path, "-1V", "--show-detail"
         )
         events = etree.fromstring(run(tmp_path, "--output-as=xml").encode()).iter("fence_event")
         assert sorted((event.get("status"), event.get("exit-reason")) for event in events) == [
@@ -386,7 +388,7 @@ def test_a_fencing_for_a_failed_resource_names_it_for_a_day(tmp_path: Path) -> N
             ("success", cause),
         ]
         manager.fences = (msgspec.structs.replace(off, ended_at=began - 25 * 3600),)
-        assert "Fencing History" not in run(tmp_path, "-1") and cause in run(tmp_path, "-1", "-m")
+        assert "Fencing History" not in run(tmp_path, "-1V") and cause in run(tmp_path, "-1V", "-m")
 
 
 def test_without_a_cluster_every_form_says_so(tmp_path: Path) -> None:
@@ -456,3 +458,13 @@ def test_a_file_is_shown_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -
     call, out, _ = capturing_invocation("crm_mon", environ={"CIB_file": str(tmp_path / "cib.xml")})
     call.interactive = True
     assert pacemaker_commands.execute(call) == 0 and "Node List" in out.getvalue()
+
+
+@pytest.mark.parametrize("option", ["-r", "-R", "--output-as=text", "--output-as=xml", "--as-xml"])
+def test_a_search_in_a_pipe_finds_no_word_of_a_banner(tmp_path: Path, option: str) -> None:
+    with FakeManager(str(tmp_path)) as manager:
+        manager.banners = ("webshop FAILED on node9", "node9 is OFFLINE")
+        out = run(tmp_path, "-1", option)
+        assert "webshop" not in out and "node9" not in out and out.count("`crm_mon -1V`") == 1
+        for arguments in ((option, "--verbose"), ("--output-as=html",), ("--output-as=json",)):
+            assert "webshop FAILED on node9" in run(tmp_path, "-1", *arguments)

@@ -216,7 +216,7 @@ def format_failover(record: protocol.FenceRecord, starts: Iterable[tuple[int, st
 
 
 def _failures(session: Session, args: list[str]) -> int:
-    return session.run("crm_mon", "-1", "-f", "--include=none,failures,failcounts,fencing")
+    return session.run("crm_mon", "-1V", "-f", "--include=none,failures,failcounts,fencing")
 
 
 def _inputs_directory(session: Session) -> str:

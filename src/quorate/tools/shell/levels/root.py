@@ -23,7 +23,7 @@ _STATUS_FLAGS = {  # The `crm_mon` flag for each keyword of `status`.
 
 
 def _status(session: Session, args: list[str]) -> int:
-    argv = ["-1"]
+    argv = ["-1", "--verbose"]
     if not args:
         argv.append("-r")
     for arg in args:
