@@ -36,7 +36,7 @@ class AgentVerdict(msgspec.Struct, frozen=True, kw_only=True):
     resource: str
     node: str
     rejection: LocalizedText = ""
-    is_local: bool = False  # The agent says that the parameters are wrong only for this node, as it is now.
+    is_local: bool = True  # Only 0.3.0 reads this. If it is true, a rejection only warns a script there too.
     not_checked: LocalizedText = ""  # why the agent's opinion is not known
 
 

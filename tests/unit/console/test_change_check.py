@@ -1,4 +1,4 @@
-"""The console's preview refuses what an agent rejects, and has no agent run for a restricted user."""
+"""The console's preview warns of what an agent rejects, and has no agent run for a restricted user."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.console.site import install_agents, running
 from . import standing
 
 
-def test_a_rejected_parameter_is_not_staged(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_rejected_parameter_is_staged_with_a_warning(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def reject(environ: object, proposals: Sequence[ParameterProposal]) -> list[AgentVerdict]:
         return [AgentVerdict(resource=item.resource, node=item.node, rejection="no such state") for item in proposals]
 
@@ -27,7 +27,7 @@ def test_a_rejected_parameter_is_not_staged(tmp_path: Path, monkeypatch: pytest.
     edit = {"do": "update", "id": "web", "parameters": {"state": "/typo"}}
     with running(tmp_path, standing.cluster()) as site:
         answer = site.edit(edit)
-        assert answer.status == 422 and "no such state" in answer.text, answer.text
+        assert answer.status == 201 and "no such state" in answer.text, answer.text
 
 
 @pytest.mark.parametrize(

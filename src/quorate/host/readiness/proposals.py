@@ -18,7 +18,7 @@ from quorate.model.sentences import map_texts, say
 from .sandboxed_tests import format_reason, validate_parameters
 
 _WORD = re.compile(r"[\w/.-]*[\w/]")
-_INVALID_HERE, _UNIMPLEMENTED = 2, 3
+_UNIMPLEMENTED = 3
 _REJECTIONS = (1, 2, 4, 5, 6)  # OCF: error, invalid parameter, no permission, not installed, not configured
 
 
@@ -46,9 +46,7 @@ def _judge(request: Look, trial: ParameterTrial, deadline: float) -> AgentVerdic
             return proposal.unchecked(say("commit.fails-alike", why=reason))
     except NotChecked as refusal:
         return proposal.unchecked(map_texts(refusal.reason, mask))
-    return AgentVerdict(
-        resource=proposal.resource, node=proposal.node, rejection=reason, is_local=code == _INVALID_HERE
-    )
+    return AgentVerdict(resource=proposal.resource, node=proposal.node, rejection=reason)
 
 
 def _validate(request: Look, candidate: Candidate, deadline: float) -> tuple[int, str]:

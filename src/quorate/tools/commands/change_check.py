@@ -40,7 +40,6 @@ class Objection(msgspec.Struct, frozen=True):
 
     message: Sentence
     is_refusal: bool  # The change needs `--force`.
-    spares_scripts: bool = False  # The change may work on another node, so a script only gets a warning.
 
     @property
     def resource(self) -> str:
@@ -50,19 +49,16 @@ class Objection(msgspec.Struct, frozen=True):
 def check_change(call: Invocation, current: Cib, target: Cib, *, is_forced: bool) -> list[Objection]:
     """Return the objections to a command's change. A forced change waits for no agent.
 
-    A file or a shadow CIB stops no service, so its mistakes are only warnings.
+    A file or a shadow CIB stops no service, so its mistakes are only warnings. A script is only warned of an agent's
+    rejection, which may be due to the sandbox.
     """
     now, is_real = call.now(), call.manager_transport is None and not call.environ.get("CIB_file")
     is_live = is_real and not is_offline(call)
     proposals = find_proposals(current, target, now) if is_live and call.may_run_agents and not is_forced else ()
     verdicts = ask_agents(call.environ, proposals)
-    objections = find_objections(current, target, now, _readable_settings(call) if is_real else None, verdicts)
-    return [
-        Objection(
-            objection.message, objection.is_refusal and is_live and (call.stdin_is_tty or not objection.spares_scripts)
-        )
-        for objection in objections
-    ]
+    settings, is_at_terminal = _readable_settings(call) if is_real else None, call.stdin_is_tty and call.out_is_tty
+    objections = find_objections(current, target, now, settings, verdicts, is_at_terminal=is_at_terminal)
+    return [Objection(objection.message, objection.is_refusal and is_live) for objection in objections]
 
 
 def find_proposals(current: Cib, target: Cib, now: int) -> tuple[ParameterProposal, ...]:
@@ -118,7 +114,13 @@ def ask_agents(environ: Mapping[str, str], proposals: Sequence[ParameterProposal
 
 
 def find_objections(
-    current: Cib, target: Cib, now: int, settings: Settings | None, verdicts: Sequence[AgentVerdict]
+    current: Cib,
+    target: Cib,
+    now: int,
+    settings: Settings | None,
+    verdicts: Sequence[AgentVerdict],
+    *,
+    is_at_terminal: bool = False,
 ) -> list[Objection]:
     """Return the objections to a change, given the agents' verdicts. The nodes' addresses come from `settings`."""
     mistakes = list(_address_mistakes(target, settings, now))
@@ -144,10 +146,10 @@ def find_objections(
             graph = (
                 graph or predict_with_transitions(LiveState(cib=current, now=now), CibChanges(cib=target))[1][0].graph
             )
-            is_certain = _applies_as_validated(graph, verdict)
-            code = "commit.rejected" if is_certain else "commit.rejected-now"
+            is_applied = _applies_as_validated(graph, verdict)
+            code = "commit.rejected" if is_applied else "commit.rejected-now"
             objections.append(
-                Objection(say(code, resource=resource, node=node, why=verdict.rejection), is_certain, verdict.is_local)
+                Objection(say(code, resource=resource, node=node, why=verdict.rejection), is_applied and is_at_terminal)
             )
         elif verdict.not_checked:
             message = say("commit.not-validated", resource=resource, node=node, why=verdict.not_checked)

@@ -73,7 +73,9 @@ def test_only_a_running_resource_is_validated() -> None:
 )
 def test_a_rejection_refuses_only_what_starts_as_it_was_validated(members: str, is_refusal: bool) -> None:
     verdict = AgentVerdict(resource="db", node="n1", rejection="no port")
-    (objection,) = find_objections(running_db(primitive("db")), running_db(members), NOW, None, [verdict])
+    (objection,) = find_objections(
+        running_db(primitive("db")), running_db(members), NOW, None, [verdict], is_at_terminal=True
+    )
     assert objection.is_refusal == is_refusal
 
 
@@ -143,12 +145,15 @@ def test_the_agent_is_asked_about_a_mistyped_user(monkeypatch: pytest.MonkeyPatc
 
 
 @pytest.mark.parametrize(
-    ("is_local", "is_terminal", "is_refusal"), [(True, False, False), (True, True, True), (False, False, True)]
+    ("has_input", "has_output", "is_refusal"),
+    [(True, False, False), (False, True, False), (False, False, False), (True, True, True)],
 )
-def test_a_script_may_set_what_only_this_node_rejects(is_local, is_terminal, is_refusal, monkeypatch) -> None:
-    verdict = AgentVerdict(resource="db", node="n1", rejection="no directory", is_local=is_local)
+def test_a_rejection_refuses_only_at_a_terminal(has_input, has_output, is_refusal, monkeypatch) -> None:
+    verdict = AgentVerdict(resource="db", node="n1", rejection="no directory", is_local=False)
     monkeypatch.setattr(change_check, "ask_agents", lambda *_: [verdict])
-    call = msgspec.structs.replace(invocation_from_process("crm", []), environ={}, stdin_is_tty=is_terminal)
+    call = msgspec.structs.replace(
+        invocation_from_process("crm", []), environ={}, stdin_is_tty=has_input, out_is_tty=has_output
+    )
     current, target = running_db(primitive("db")), running_db(primitive("db", PORT))
     (objection,) = change_check.check_change(call, current, target, is_forced=False)
     assert objection.is_refusal == is_refusal

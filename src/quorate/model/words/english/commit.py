@@ -15,10 +15,13 @@ SENTENCES: Mapping[str, str] = {
     "address-with-prefix": "{resource}: {name}={value} is not an IP address; put the prefix length into cidr_netmask",
     "no-address": "{resource}: {name}={value} is not an IP address",
     "invalid": "{resource}: {why}",
-    "rejected": "{resource} would fail, because its agent on {node} rejects the new parameters: {why}",
+    "rejected": (
+        "{resource}: validate-all failed with the new parameters on {node}, in a sandbox without the network "
+        "or the node's sockets: {why}"
+    ),
     "rejected-now": (
-        "{resource} may fail at its next start, because its agent on {node} rejects the new "
-        "parameters at present: {why}"
+        "{resource}: validate-all failed with the new parameters on {node} as that node is now, in a sandbox "
+        "without the network or the node's sockets: {why}"
     ),
     "not-validated": "{resource}: the new parameters were not validated on {node}: {why}",
     "needs-root": "this user may not run agents",
