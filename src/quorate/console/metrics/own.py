@@ -16,6 +16,7 @@ from quorate.core.scheduler.outcome import primitives
 from quorate.diagnosis.doctor import (
     TRANSITIONAL_STATES,
     failed_resource_ids,
+    is_off_by_date,
     is_serving,
     state_of,
     summarize_health,
@@ -23,6 +24,7 @@ from quorate.diagnosis.doctor import (
 )
 from quorate.model.arbiters import Verdict
 from quorate.model.cib import Cib
+from quorate.model.cib.off_hours import OffHours
 from quorate.model.ids import SECOND
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import Sentence
@@ -86,7 +88,7 @@ FENCING = _family("fencing", "Whether the last fencing of the node is in this st
 FENCED_AT = _family("fencing_last_time_seconds", "When the last fencing of the node began, in Unix time", "target")
 RESOURCE_UP = _family(
     "resource_up",
-    "Whether the service is available. Services that are disabled or unmanaged have no sample",
+    "Whether the service is available. Services that are disabled, unmanaged or kept off by a date rule have no sample",
     "resource",
 )
 
@@ -102,7 +104,7 @@ CLUSTER_SUMMARY = _family(
 RESOURCE_IN_TRANSITION = _family(
     "resource_under_way",
     "Whether the cluster is starting, stopping or moving the service, and nothing has failed yet. "
-    "Services that are disabled or unmanaged have no sample",
+    "Services that are disabled, unmanaged or kept off by a date rule have no sample",
     "resource",
 )
 INCIDENTS_OPEN = _family("incidents_open", "How many incidents are not over. Planned moves do not count")
@@ -234,8 +236,9 @@ def _add_usage_samples(samples: MetricSamples, reply: StatusReply) -> None:
 
 def add_resource_samples(samples: MetricSamples, cluster: str, status: ClusterStatus) -> None:
     failures, unreachable = failed_resource_ids(status.ws), unreachable_resources(status.ws)
+    off_hours = OffHours(Cib(status.cib), status.now)
     for rsc in status.ws.resources:
-        if rsc.managed and not (rsc.maintenance or rsc.removed or is_disabled(rsc)):
+        if rsc.managed and not (rsc.maintenance or rsc.removed or is_disabled(rsc) or is_off_by_date(rsc, off_hours)):
             is_up = is_serving(rsc) and rsc.id not in unreachable and state_of(rsc, failures) != "unknown"
             samples.put(RESOURCE_UP, is_up, cluster=cluster, resource=rsc.id)
             is_in_transition = state_of(rsc, failures) in TRANSITIONAL_STATES and not any(

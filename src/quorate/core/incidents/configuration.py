@@ -10,13 +10,16 @@ from quorate.model.addresses.reports import ADDRESS_AGENT, TROUBLE_ATTRIBUTE_PRE
 from quorate.model.cib import Cib, status
 from quorate.model.cib.bundles import promoted_max
 from quorate.model.cib.healing import HEALING_ATTRIBUTE_PREFIX, healing_mark
+from quorate.model.cib.off_hours import is_kept_off
 from quorate.model.cib.options import options_at
 from quorate.model.cib.overlap import cached_overlap_declarations
 from quorate.model.cib.resolved import ResolvedResource, resolved
+from quorate.model.dates.zones import LocalTime, zone_of
 from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import INFINITY, is_true, parse_score
 
 _BUNDLE_CONTAINER = lazy_pattern(r"(.+)-(?:docker|podman)-\d+")
+_CLOCK_SKEW_S = 2  # The DC may act on a date rule this long before it applies by the clock of this node.
 _DETECTION_MS = 3000  # A node needs about three rounds of probes to report a stopped service or a dead port.
 
 
@@ -48,7 +51,12 @@ class LiveConfiguration:
             role == "stopped"
             or (resource.parent is not None and name in self._list_stopped_members(resource.parent))
             or any(_lacks_ticket(cib, owner.id, is_promoted) for owner in lineage)
+            or self._is_off_by_date(resource.id, is_promoted)
         )
+
+    def _is_off_by_date(self, name: str, is_promoted: bool) -> bool:
+        now = LocalTime(self.wall_time + _CLOCK_SKEW_S, zone_of(self.wall_time))
+        return is_kept_off(self._state.cib, now, name, is_promoted)
 
     def ignores_failure(self, name: str, operation: str) -> bool:
         resource = self._find(name)

@@ -62,7 +62,7 @@ from .live import disk_space_problem, run_directory_problem
 from .next_loss import MemoryShortage, memory_shortages, peak_memory_by_service
 from .point_text import UNKNOWN_STATE_CODES, format_details, format_point, format_point_with_command
 from .promises import unarmed_nodes
-from .resource_state import TRANSITIONAL_STATES, OverallState, failed_resource_ids, is_serving, state_of
+from .resource_state import TRANSITIONAL_STATES, OverallState, failed_resource_ids, is_off_by_date, is_serving, state_of
 from .root_causes import order_by_root_cause
 from .service_list import ListedService, list_services
 from .services import unmonitored_ids
@@ -107,6 +107,7 @@ __all__ = [
     "format_point_with_command",
     "impact_of_leaving",
     "lost_services_of",
+    "is_off_by_date",
     "is_serving",
     "ListedService",
     "list_services",

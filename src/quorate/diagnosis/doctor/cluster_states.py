@@ -25,6 +25,7 @@ from quorate.core.scheduler.working_set.reasons import Cause
 from quorate.core.scheduler.working_set.terms import MultipleActive
 from quorate.model.cib import Cib
 from quorate.model.cib.fencing_needs import fencing_needs
+from quorate.model.cib.off_hours import OffHours
 from quorate.model.cib.status_marks import exit_reason
 from quorate.model.incidents.incident_reasons import list_clause_keys
 from quorate.model.messages.protocol import FenceRecord, NodeInfo, StatusReply
@@ -42,6 +43,7 @@ from .resource_state import (
     direct_children_of,
     failed_resource_ids,
     is_disabled,
+    is_off_by_date,
     lacks_promoted_instance,
     state_of,
 )
@@ -105,11 +107,16 @@ class ClusterStates:
             rsc for rsc in configured_services if not is_disabled(rsc) and not _has_ticket(rsc)
         )
         self.disabled_service_ids = tuple(rsc.id for rsc in configured_services if is_disabled(rsc))
+        self.off_hours = OffHours(cib, now)
+        self.off_by_date_ids = tuple(rsc.id for rsc in configured_services if is_off_by_date(rsc, self.off_hours))
         states = {rsc.id: state_of(rsc, failures) for rsc in configured_services}
         self.services: list[tuple[Resource, OverallState]] = [
             (rsc, states[rsc.id])
             for rsc in configured_services
-            if states[rsc.id] != "disabled" and not is_disabled(rsc) and _has_ticket(rsc)
+            if states[rsc.id] != "disabled"
+            and not is_disabled(rsc)
+            and _has_ticket(rsc)
+            and rsc.id not in self.off_by_date_ids
         ]
 
     @cached_property

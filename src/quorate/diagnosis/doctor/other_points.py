@@ -120,6 +120,8 @@ def other_points(cluster: ClusterStates, earlier_points: Sequence[VerdictPoint])
         )
         point = make_point("notice", "no-ticket", names=names, tickets=tickets)
         yield replace(point, services=names, next_step=say("cluster.on-other-site"), commands=("crm_ticket --info",))
+    elif cluster.off_by_date_ids:
+        yield make_point("ok", "off-by-date", names=cluster.off_by_date_ids)
     elif cluster.disabled_service_ids:
         point = make_point("notice", "none-wanted", names=cluster.disabled_service_ids)
         yield replace(

@@ -35,7 +35,7 @@ def outage_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
         not cluster.may_start or any(wait.blocks_all_starts for wait in reply.wait_reasons)
     )
     blocked_points = [cluster_blocked_point(cluster)] if is_blocked else []
-    if cluster.ws.stop_all:
+    if cluster.ws.stop_all and not cluster.off_hours.stops_all:
         command = "crm configure property stop-all-resources=false"
         yield replace(make_point("error", "stopped-all"), next_step=UNDO_STEP, commands=(command,))
         yield from blocked_points

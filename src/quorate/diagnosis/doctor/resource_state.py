@@ -15,6 +15,7 @@ from typing import Literal
 from quorate.core.scheduler.facts.history_entries import is_masked_probe
 from quorate.core.scheduler.working_set import BundleReplica, Resource, ResourceVariant, Role, WorkingSet
 from quorate.core.scheduler.working_set.parts import current_role, is_ordered
+from quorate.model.cib.off_hours import OffHours
 
 OverallState = Literal[
     "running", "partly", "starting", "stopping", "stopped", "disabled", "failed", "blocked", "unknown"
@@ -166,3 +167,18 @@ def lacks_promoted_instance(rsc: Resource) -> bool:
     return _needs_promoted_instance(rsc) and all(
         current_role(part) is not Role.PROMOTED for part in direct_children_of(rsc)
     )
+
+
+def is_off_by_date(rsc: Resource, off_hours: OffHours) -> bool:
+    """Return whether a resource does not serve, and date rules account for all that is missing.
+
+    They do not account for a failed stop, or for an instance on a lost node.
+    """
+    if not off_hours.has_rules or is_serving(rsc) or state_of(rsc, ()) in ("blocked", "failed", "unknown", "disabled"):
+        return False
+    if rsc.kind is ResourceVariant.GROUP:
+        return all(is_serving(member) or is_off_by_date(member, off_hours) for member in enabled_members(rsc))
+    instances = list(direct_children_of(rsc))
+    if rsc.kind is ResourceVariant.CLONE and not any(map(is_serving, instances)) and instances:
+        return any(is_off_by_date(instance, off_hours) for instance in instances)
+    return off_hours.keeps_off(rsc.id, bool(instances) and lacks_promoted_instance(rsc))

@@ -123,6 +123,7 @@ SENTENCES: Mapping[str, str] = {
     "update": "{what}",
     "warned": "所有服务都在运行。{first:begun}",
     "nothing": "集群工作正常。尚未配置任何服务",
+    "off-by-date": "日期规则使 {names:several} 此时不运行，目前没有其他服务需要运行",
     "none-wanted": "{names:several} 已被有意停止，目前没有其他服务需要运行",
     "well": "一切正常：{services} 个服务在运行，{nodes} 个节点在线",
     "disabled": "有人停用了它（target-role）",

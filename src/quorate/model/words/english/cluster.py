@@ -211,6 +211,7 @@ SENTENCES: Mapping[str, str] = {
     "warned": "All services are running. {first:begun}",  # {first} is the first of the warnings
     "nothing": "The cluster is running. No services are configured yet",
     # all services are disabled
+    "off-by-date": "A date rule keeps {names:several} off at this time. No other service is meant to run",
     "none-wanted": "{names:several} {names:is|are} stopped on purpose. No other service is meant to run",
     "well": (  # the cluster is healthy
         "All is well: {services} {services:service is running|services are running}, {nodes} {nodes:node is|nodes "
