@@ -96,7 +96,7 @@ class SaveFinished(msgspec.Struct, frozen=True, kw_only=True):
 
 class AgentExited(msgspec.Struct, frozen=True, kw_only=True):
     """An agent's action has finished. There is exactly one for each `RunAgent` or `RunFenceAgent`, except as noted at
-    `is_still_alive`.
+    `is_still_alive` and `is_watched`.
     """
 
     key: str
@@ -131,6 +131,8 @@ class AgentExited(msgspec.Struct, frozen=True, kw_only=True):
     is_recovering: bool = False  # the service's own supervisor is restarting it
     # A recurring monitor has timed out because of a shortage on this node, which would block the recovery too.
     is_inconclusive: bool = False
+    # A unit has started. Another `AgentExited` follows, which fails if the unit has died by itself right afterwards.
+    is_watched: bool = False
 
 
 class ClientCarrierChanged(msgspec.Struct, frozen=True, kw_only=True):

@@ -111,6 +111,7 @@ PLAIN_TURNS = 21  # The second node of a fence race skips no turn for a new link
 SOLE_DISK = 21  # The only working disk of a pair stores the attributes of agents.
 NODE_CORES = 21  # The status section records the CPU cores of each node.
 LATE_REMOTE_RESULTS = 21  # An action that fails because its remote node has been fenced is not recorded.
+CRASH_LOOPS = 21  # The status section counts crashes, and a start may fail after its success.
 # The newest rule version that this release supports. Each shared setting has a rule version too.
 RULES = max(STACK_NAME, *(key.rules for key in SHARED_KEYS.values()))
 
@@ -420,7 +421,7 @@ class ActionResult(msgspec.Struct, frozen=True, kw_only=True, tag="result"):
     # `reason` as a localized message. It is omitted if there is none, so that the encoding equals that of earlier
     # releases.
     localized_reason: Sentence | msgspec.UnsetType = msgspec.field(default=msgspec.UNSET, name="said")
-    # The event that preceded a failed monitor. Earlier releases ignore it.
+    # The event that preceded a failed monitor or a late start failure (`cib/crash_loops`). Earlier releases ignore it.
     event: ServiceEvent | msgspec.UnsetType = msgspec.UNSET
 
 

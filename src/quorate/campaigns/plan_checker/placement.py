@@ -117,6 +117,8 @@ def _find_failure_ban(cluster: Cluster, resource: Resource, node: Node) -> str:
             return ""
         if failure.record.is_hard_error and not failure.may_be_void:
             return "it has failed there with a hard error"
+    if f"last-failure-{resource.id}#startup_0" in node.attributes:
+        return ""  # This ban yields if no node remains (docs/decisions/0970).
     failed_at = max(_failure_values(resource, node, "last-failure-"), default=cluster.now)
     if _has_reached_threshold(resource, node) and not may_have_expired(resource, failed_at, cluster.now):
         return "it has reached its migration threshold"

@@ -27,7 +27,15 @@ from quorate.model.bounded import put_bounded
 from quorate.model.cib.recovery import RecoveryKind
 from quorate.model.cib.remotes import is_connection
 from quorate.model.cib.status import effective_rc, is_failed_result
-from quorate.model.entries import LEAVES_MONITORS, ActionCancel, ActionRequest, ActionResult, Entry, HistoryCleared
+from quorate.model.entries import (
+    LEAVES_MONITORS,
+    ActionCancel,
+    ActionRequest,
+    ActionResult,
+    Entry,
+    HistoryCleared,
+    ServiceEvent,
+)
 from quorate.model.ids import MILLISECOND
 from quorate.model.return_codes import OCF_ERROR, OCF_OK, OP_STATUS_TIMEOUT
 from quorate.model.sentences import Sentence, say
@@ -43,6 +51,7 @@ from .queue import AgentJob, ResourceKey, ResourceQueue
 from .result_log import RESUBMIT_TIMER, ResultLog
 from .results import METADATA_TIMER
 from .stop_all import STOPPING_ALL_REASON, StopAll
+from .watched_starts import WatchedStarts, can_be_watched, with_watch
 
 SEEN_KEYS_MAX = 8192  # transition keys remembered, so that a request runs once
 IDLE_SEEN_KEYS_MAX = 1024  # the same while all results are in the log, so that no request is due to be sent again
@@ -60,6 +69,7 @@ class Executor(ManagerPart):
       long as the service answers its clients.
     - `predict_recovery` returns how the cluster would recover from a failure of a monitor.
     - `supports_bursts` returns whether all members leave the repeated failures of a burst uncounted (`bursts`).
+    - `supports_watches` returns whether all members know late start failures (`watched_starts`).
     - `is_remote` is true on a remote node, which writes only results to the log.
     """
 
@@ -85,11 +95,14 @@ class Executor(ManagerPart):
         tolerates_timeout: Callable[[str], bool] = lambda resource: False,
         predict_recovery: Callable[[ActionRequest], RecoveryKind] = lambda monitor: "restart",
         supports_bursts: Callable[[], bool] = lambda: True,
+        supports_watches: Callable[[], bool] = lambda: False,
         *,
         is_remote: bool = False,
     ) -> None:
         self.node = node
         self._supports_bursts = supports_bursts
+        self._supports_watches = supports_watches
+        self._watched_starts = WatchedStarts()
         self._outdated_members = outdated_members
         self._effects = fx.Effects()
         self._activity = ResourceActivity()
@@ -237,8 +250,12 @@ class Executor(ManagerPart):
         return resource_queue is not None and early_monitors.is_seen_down(resource_queue, since)
 
     def mark_remote_request(self, request: ActionRequest, now: int) -> ActionRequest:
-        """Return a request for a remote node, with what that node must know of a burst of failures."""
+        """Return a request for a remote node, with what that node must know of bursts and watched starts."""
+        request = self._mark_start(request)
         return self._bursts.mark_request(request, now) if self._supports_bursts() else request
+
+    def _mark_start(self, request: ActionRequest) -> ActionRequest:
+        return with_watch(request) if can_be_watched(request) and self._supports_watches() else request
 
     def allocate_call_id(self) -> int:
         """Return a new call ID, for the result of an operation that this executor did not run."""
@@ -281,6 +298,7 @@ class Executor(ManagerPart):
         self._stop_all.set_final_effects(on_success, on_failure)
         if not self._stop_all.is_in_progress:
             self._stop_all.begin(spared)
+            self._watched_starts.jobs.clear()
             for resource_queue in [
                 candidate for name, candidate in self._job_queues.by_resource.items() if name[1] not in spared
             ]:
@@ -305,7 +323,7 @@ class Executor(ManagerPart):
     def _on_committed(self, entry: Entry, now: int) -> None:
         match entry:
             case ActionRequest() if entry.executor == entry.node == self.node:
-                self._accept_request(entry, now)
+                self._accept_request(self._mark_start(entry), now)
             case ActionCancel() if entry.executor == entry.node == self.node:
                 self._on_cancel(entry)
             case HistoryCleared() if entry.node in (None, self.node) or self._has_queue_for_node(entry.node):
@@ -341,12 +359,15 @@ class Executor(ManagerPart):
         if self._stop_all.is_in_progress and request.operation not in DEACTIVATING_OPERATIONS:
             job = AgentJob(request=request, call_id=self._job_queues.last_call_id, queued_at=now)
             self._result_log.submit_result(job, results.refused_outcome(STOPPING_ALL_REASON), now)
+        elif request.interval_ms and self._watched_starts.has_just_failed(resource_queue.resource_key, now):
+            self._monitors.withdraw(request)
         elif request.interval_ms:
             self._monitors.begin(resource_queue, request, now)
         else:
             # these operations leave the resource's monitors running
             if request.operation not in LEAVES_MONITORS:
                 self._monitors.cancel_all(resource_queue)
+                self._watched_starts.forget(resource_queue.resource_key)
             self._gaps.record_request(request, now)
             for job in [
                 job
@@ -416,8 +437,12 @@ class Executor(ManagerPart):
 
     def _on_agent_exited(self, event: ev.AgentExited, now: int) -> None:
         if (run := self._job_queues.end_run(event.key)) is None:
+            if (start := self._watched_starts.take_failed_job(event, now)) is not None:
+                self._fail_start_late(start, event, now)
             return
         resource_queue, job = run
+        if event.is_watched and not self._stop_all.is_in_progress:
+            self._watched_starts.begin(resource_queue, job)
         if event.started_at:
             self._result_log.wall_clock_sample = (event.started_at + event.execution_ms // 1000, now)
         agent_reports.report_leftovers(job, event, self._effects)
@@ -432,6 +457,16 @@ class Executor(ManagerPart):
             self._job_queues.block(resource_queue, job)
         self._job_queues.advance(resource_queue, now)
         self._job_queues.advance_waiting(now)
+
+    def _fail_start_late(self, start: AgentJob, verdict: ev.AgentExited, now: int) -> None:
+        outcome = results.exit_outcome(verdict, start.request)
+        agent_reports.report_stderr(start, verdict, outcome, self._effects)
+        start.call_id = self.allocate_call_id()  # The failure must sort after the first monitor's success.
+        death = ServiceEvent(kind="unit", name=start.request.agent, age_ms=0, is_confirmed=True)
+        self._result_log.submit_result(start, outcome, now, verdict, onset_event=death)
+        resource_queue = self._job_queues.by_resource.get((start.request.node, start.request.resource))
+        for monitor in list(resource_queue.recurring_monitors.values()) if resource_queue is not None else ():
+            self._monitors.withdraw(monitor.request)
 
     def _on_job_finished(
         self,
@@ -452,6 +487,9 @@ class Executor(ManagerPart):
         if monitor is not None and event is not None:
             outcome = self._monitors.tolerated_timeout_outcome(resource_queue, job, monitor, event, now) or outcome
         is_failure = is_failed_result(effective_rc(outcome[0]), outcome[1], job.request.key)
+        if is_failure and monitor is not None and resource_queue.resource_key in self._watched_starts.jobs:
+            self._monitors.repeat_soon(resource_queue, monitor, now)
+            return
         self._failure_onsets.on_action_ended(
             resource_queue.resource_key, job, has_failed=is_failure, timed_out=outcome[1] == OP_STATUS_TIMEOUT
         )

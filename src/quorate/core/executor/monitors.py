@@ -87,6 +87,23 @@ class RecurringMonitors:
         if resource_queue is not None:
             self._job_queues.forget_if_idle(resource_queue)
 
+    def withdraw(self, request: ActionRequest) -> None:
+        """Cancel a monitor under its own key, so that no transition waits for its first result."""
+        self.cancel(
+            ActionCancel(
+                key=request.key,
+                node=request.node,
+                executor=request.executor,
+                resource=request.resource,
+                operation=request.operation,
+                interval_ms=request.interval_ms,
+            )
+        )
+
+    def repeat_soon(self, resource_queue: ResourceQueue, monitor: RecurringMonitor, now: int) -> None:
+        monitor.has_job = False
+        self._schedule_monitor(resource_queue, monitor, now + gaps.RETRY_NS)
+
     def cancel_all(self, resource_queue: ResourceQueue) -> None:
         for monitor in list(resource_queue.recurring_monitors.values()):
             self._drop_recurring(resource_queue, monitor)

@@ -54,6 +54,7 @@ class ResultLog:
         now: int,
         event: ev.AgentExited | None = None,
         changed_at: int = 0,
+        onset_event: ServiceEvent | None = None,
     ) -> None:
         """Submit a job's result to the log, as soon as the agent's metadata is available."""
         started_at = (event.started_at if event else 0) or self.wall_seconds(now)
@@ -66,7 +67,7 @@ class ResultLog:
             changed_at=changed_at or started_at,
             execution_ms=event.execution_ms if event else 0,
             output=event.output if event else "",
-            onset_event=self._take_onset_event(job, now),
+            onset_event=onset_event or self._take_onset_event(job, now),
         )
         self.awaiting_metadata.add(action, now)
 

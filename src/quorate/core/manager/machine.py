@@ -127,6 +127,7 @@ class Manager:
             self._only_reports_slowness,
             self._predict_recovery,
             self._supports_bursts,
+            self._supports_watches,
         )
         self.hosts = RemoteConnections(  # this node's connections to remote nodes
             node, self._epoch, self.executor.allocate_call_id, self.executor.activating_requests, self._predict_recovery
@@ -445,6 +446,9 @@ class Manager:
 
     def _supports_bursts(self) -> bool:
         return not self._cluster.log.members_older_than(entries.PATIENCE)
+
+    def _supports_watches(self) -> bool:
+        return not self._cluster.log.members_older_than(entries.CRASH_LOOPS)
 
     def _outdated_members(self) -> tuple[str, ...]:
         """Return the members whose release does not support remote nodes."""

@@ -58,6 +58,7 @@ from quorate.core.executor import (
     result_log,
     results,
     stop_all,
+    watched_starts,
 )
 from quorate.core.executor import devices as executor_devices
 from quorate.core.executor import gaps as executor_gaps
@@ -580,6 +581,7 @@ CLASSES: dict[str, type] = {
     "service-condition": cib_healing.ServiceCondition,
     "service-gap": executor_gaps.ServiceGap,
     "service-gaps": executor_gaps.ServiceGapTracker,
+    "service-watched-starts": watched_starts.WatchedStarts,
     "service-news": ev.ServiceStopHint,
     "service-usage": usage.ServiceUsage,
     "set-timer": fx.SetTimer,
@@ -700,6 +702,7 @@ METHODS: dict[str, Callable[..., object]] = {
     "manager.only-tells": manager_machine.Manager._only_reports_slowness,
     "manager.predict-recovery": manager_machine.Manager._predict_recovery,
     "manager.bursts": manager_machine.Manager._supports_bursts,
+    "manager.watches": manager_machine.Manager._supports_watches,
     "manager.outdated": manager_machine.Manager._outdated_members,
     "manager.proposal": manager_machine.Manager._proposal,
     "manager.running": manager_machine.Manager._running_keys,

@@ -25,7 +25,7 @@ import msgspec
 
 from quorate.core.quorum.conditions import Presence, has_stopped_writing, is_present, stop_evidence
 from quorate.model import entries
-from quorate.model.cib import CibVersion, Operation, status
+from quorate.model.cib import CibVersion, Operation, crash_loops, status
 from quorate.model.cib.clearing import clear_history
 from quorate.model.cib.confirmed_nodes import read_confirmed_nodes, write_confirmed_nodes
 from quorate.model.cib.document import VERSION_MAX
@@ -433,7 +433,11 @@ def _apply_action_result(state: ReplicatedState, entry: entries.ActionResult, ru
     is_sought = rules.version >= entries.WATCHDOGS and sought.is_sought(state.cib, entry)
     is_never_started_stop = is_stop_of_never_started(state.cib, entry.node, entry.resource, entry.operation)
     marks = _history_marks(state, entry, rules)
+    is_crash = entry.rc and rules.version >= entries.CRASH_LOOPS and crash_loops.is_crash(entry)
+    crashes = crash_loops.find_crashes(state.cib, entry.node, entry.resource) if is_crash else None
     changed = status.record_result(state.cib, entry, rules.feature_set)
+    if is_crash and changed:
+        crash_loops.record_crash(state.cib, entry, crashes, is_repeated=is_repeated_failure)
     if is_sought or (
         entry.rc
         and entry.operation != "monitor"
@@ -455,6 +459,8 @@ def _apply_action_result(state: ReplicatedState, entry: entries.ActionResult, ru
     is_in_burst = rules.version >= entries.PATIENCE and entry.event is not msgspec.UNSET and entry.event.is_repeat
     if changed and not is_repeated_failure and not marks and not is_in_burst:
         status.increment_fail_count(state.cib, entry)
+    if changed and entry.operation == "start" and rules.version >= entries.CRASH_LOOPS:
+        crash_loops.update_waivable_ban(state.cib, entry)
     if is_connect_result(entry):
         with (
             keeping_locks(state.cib, entry.resource, is_enabled=has_locks),

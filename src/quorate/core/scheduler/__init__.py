@@ -59,10 +59,12 @@ def schedule(
     can be explained.
     """
     from .placement.failed_disks import apply_disk_bans, avoid_failed_disks
+    from .placement.waived_bans import apply_waivers, waive_last_bans
 
-    def prepare(disk_bans: DiskBans) -> WorkingSet:
+    def prepare(disk_bans: DiskBans, waivers: frozenset[str]) -> WorkingSet:
         ws = unpack(cib, now)
         apply_disk_bans(ws, disk_bans)
+        apply_waivers(ws, waivers)
         if show_scores:
             ws.score_lines = []
         if record_causes:
@@ -71,7 +73,10 @@ def schedule(
             ws.utilization_records = []
         return ws
 
-    return avoid_failed_disks(lambda disk_bans: _plan_in_passes(lambda: prepare(disk_bans)))
+    def plan(waivers: frozenset[str]) -> Schedule:
+        return avoid_failed_disks(lambda disk_bans: _plan_in_passes(lambda: prepare(disk_bans, waivers)))
+
+    return waive_last_bans(plan)
 
 
 def _plan_in_passes(prepare: Callable[[], WorkingSet], counts_guests_as_arrived: bool = False) -> Schedule:

@@ -23,12 +23,12 @@ class _Plan(Protocol):
     working_set: WorkingSet | None
 
 
-_PlanT = TypeVar("_PlanT", bound=_Plan)
+PlanT = TypeVar("PlanT", bound=_Plan)
 DiskBans = frozenset[tuple[str, int]]  # the ID of a top-level resource, and the index of a node
 PASSES_MAX = 3  # If these find no harmless plan, nothing moves.
 
 
-def avoid_failed_disks(plan: Callable[[DiskBans], _PlanT]) -> _PlanT:
+def avoid_failed_disks(plan: Callable[[DiskBans], PlanT]) -> PlanT:
     """Return the schedule that `plan` makes with those bans that cost no service."""
     baseline = plan(frozenset())
     assert baseline.working_set is not None

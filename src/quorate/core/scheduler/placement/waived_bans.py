@@ -1,0 +1,51 @@
+"""Lets a unit that has died right after its start try again, if its bans would otherwise leave it without a node.
+
+Constraints, capacities and promotion scores all bear on that, so the plans with and without the bans are compared.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+
+from quorate.model.cib.crash_loops import list_waivable_bans
+
+from ..facts.failcounts import fail_count_cache, fail_count_name
+from ..facts.healing import can_heal
+from ..working_set import WorkingSet
+from .failed_disks import PlanT
+
+
+def waive_last_bans(plan: Callable[[frozenset[str]], PlanT]) -> PlanT:
+    """Return the schedule that `plan` makes without the bans of those resources that gain a node by it."""
+    baseline = plan(frozenset())
+    stranded = _count_stranded(baseline.working_set)
+    names = frozenset(stranded)
+    while names:
+        candidate = plan(names)
+        placed_names = names.intersection(stranded - _count_stranded(candidate.working_set))
+        if placed_names == names:
+            return candidate
+        names = placed_names
+    return baseline
+
+
+def apply_waivers(ws: WorkingSet, names: frozenset[str]) -> None:
+    """Leave the late start failures of these resources out of their fail counts."""
+    for node in ws.nodes if names else ():
+        counts, _ = fail_count_cache(ws).for_node(node)
+        for name in names.intersection(list_waivable_bans(node.attributes), counts):
+            counts[name] = [(operation, count) for operation, count in counts[name] if operation != "start_0"]
+
+
+def _count_stranded(ws: WorkingSet | None) -> Counter[str]:
+    """Count the instances that have a waivable ban and no node. The healer retries harmless services itself."""
+    assert ws is not None
+    banned_names = {name for node in ws.nodes for name in list_waivable_bans(node.attributes)}
+    return Counter(
+        fail_count_name(rsc)
+        for rsc in (ws.all_resources if banned_names else ())
+        if rsc.assigned_node is None
+        and fail_count_name(rsc) in banned_names
+        and (ws.have_remote_nodes or not can_heal(ws, rsc))  # A remote node has no healer.
+    )

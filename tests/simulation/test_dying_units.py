@@ -1,0 +1,183 @@
+"""Test units that die soon after their start, in simulated clusters with drawn settings, and catch mutants."""
+
+from __future__ import annotations
+
+import random
+from functools import partial
+from unittest import mock
+
+import msgspec
+import pytest
+
+from quorate.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_operation, format_primitive
+from quorate.core import events as ev
+from quorate.core.executor.monitors import RecurringMonitors
+from quorate.core.executor.watched_starts import WatchedStarts
+from quorate.core.manager import Manager, ManagerConfiguration
+from quorate.core.scheduler.placement import waived_bans
+from quorate.model.cib import crash_loops
+from quorate.model.ids import MILLISECOND, SECOND
+from quorate.simulation.agent_runner import SimulatedAgentRunner
+from quorate.simulation.cluster import SimulatedCluster
+from quorate.simulation.world import Violation, World
+
+WATCH_NS = 2 * SECOND
+NODES = ("n1", "n2", "n3")
+
+
+class UnitRunner(SimulatedAgentRunner):
+    """A driver that watches the start of `app`, which dies after each start on a broken node."""
+
+    is_watched = False
+
+    def _on_action_end(self, effect, action, boot, outcome):
+        self.is_watched = crash_loops.WATCH_START_META in effect.meta
+        if effect.operation == "start":
+            self._cluster.starts.append((effect.resource, self._node_name))
+        super()._on_action_end(effect, action, boot, outcome)
+
+    def _exit_event(self, action, rc, timed_out):
+        event, site = super()._exit_event(action, rc, timed_out), self._cluster
+        if (action.resource, action.operation) != ("app", "start"):
+            return event
+        is_broken = self._node_name in site.broken_nodes
+        if is_broken:
+            site.world.after(site.life_ns, self._die)
+        if self.is_watched:
+            has_died = is_broken and site.life_ns < WATCH_NS
+            verdict = msgspec.structs.replace(event, rc=int(has_died))
+            site.world.after(site.life_ns + site.lag_ns if has_died else WATCH_NS, partial(self._node.deliver, verdict))
+        return msgspec.structs.replace(event, is_watched=self.is_watched)
+
+    def _die(self):
+        self._cluster.crash_service(self._node_name, "app")
+        self._node.deliver(ev.ServiceStopHint(subject_kind="service", name="app", has_crashed=True))
+
+
+class Site(SimulatedCluster):
+    """Three nodes with the group of `data`, the unit `app` and `front`, which prefers n1."""
+
+    def __init__(self, seed, broken_nodes, *, life_ms=None, on_fail=None, constraints=""):
+        rng = random.Random(seed)
+        self.broken_nodes, self.starts = set(broken_nodes), []
+        self.life_ns = (life_ms or rng.choice((1, 20, rng.randint(1, 1999)))) * MILLISECOND
+        self.lag_ns = rng.choice((0, 30, 1500)) * MILLISECOND
+        on_fail = on_fail or rng.choice(("restart", "fence", "block", "no monitor"))
+        monitor = format_operation("app", "monitor", rng.choice((1, 10, 60)), 20, on_fail=on_fail)
+        operations = "" if on_fail == "no monitor" else f"<operations>{monitor}</operations>"
+        unit = f'<primitive id="app" class="systemd" type="Service">{operations}</primitive>'
+        group = ConfigurationPiece(
+            id="site",
+            xml=f'<group id="site">{format_primitive("data", "Service")}{unit}{format_primitive("front", "Service")}</group>',
+            constraints=f'<rsc_location id="home" rsc="site" node="n1" score="50"/>{constraints}',
+        )
+        nodes = tuple((name, number, 1) for number, name in enumerate(NODES, 1))
+        settings = [
+            ManagerConfiguration(cluster="daily", node=name, nodes=nodes, settings_digest="d") for name in NODES
+        ]
+        cib = format_cib(NODES, [group], {"stonith-enabled": "true"}, rng.choice((0, 100)))
+        super().__init__(World(seed), settings, cib)
+        for node in self.nodes.values():
+            self.world.after(0, node.boot)
+        while ("app", "n1") not in self.starts:
+            assert self.world.now < 120 * SECOND
+            self.wait(1)
+
+    def runner_for(self, node):
+        return UnitRunner(node, self)
+
+    def wait(self, seconds):
+        for _ in range(seconds * 4):
+            self.world.run_until(self.world.now + SECOND // 4)
+            assert all(len(self.owners(name)) <= 1 for name in ("data", "app", "front"))
+
+    def hosts_of(self, resource):
+        return [node for name, node in self.starts if name == resource]
+
+    def find_loops(self):
+        node = self.nodes["n2"]
+        return crash_loops.find_crash_loops(node.manager.state.cib.root, node.wall_time)
+
+
+def move_to_the_healthy_node(seed):
+    site = Site(seed, ["n1", "n2"])
+    site.wait(25)
+    assert site.owners("front") == site.owners("app") == ["n3"]
+    site.wait(60)
+    assert len(site.hosts_of("app")) == len(set(site.hosts_of("app")))
+    assert len({site.boot_count_of(node) for node in NODES}) == 1
+
+
+def retry_when_all_nodes_are_broken(seed):
+    site = Site(seed, NODES)
+    site.wait(150)
+    assert set(site.hosts_of("app")) == set(NODES) and 7 < len(site.hosts_of("app")) < 16
+    assert len(site.hosts_of("data")) <= 4 and site.owners("data") and site.find_loops()
+    site.broken_nodes.clear()
+    site.wait(150)
+    (owner,) = site.owners("app")
+    starts = list(site.starts)
+    for name in sorted(set(NODES) - {owner}):  # A node without a ban must not draw the recovered unit away.
+        if name != "n1":
+            site.allow_fencing(name)
+            site.nodes[name].power_off()
+            site.wait(40)
+    assert site.owners("app") == [owner] and site.hosts_of("app") == [node for name, node in starts if name == "app"]
+    assert not site.find_loops()
+
+
+def retry_where_the_data_is(seed):
+    bans = "".join(f'<rsc_location id="not-{node}" rsc="data" node="{node}" score="-INFINITY"/>' for node in NODES[1:])
+    site = Site(seed, ["n1"], constraints=bans)
+    site.wait(20)
+    site.broken_nodes.clear()
+    site.wait(40)
+    assert site.owners("front") == site.hosts_of("data") == ["n1"]
+
+
+STORIES = (move_to_the_healthy_node, retry_when_all_nodes_are_broken, retry_where_the_data_is)
+
+
+@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("story", STORIES)
+def test_a_unit_that_dies_after_its_start(story, seed):
+    story(seed)
+
+
+@pytest.mark.parametrize("life_ms", [3_000, 25_000])
+def test_a_slower_loop_stays_on_its_node_and_is_always_visible(life_ms):
+    site = Site(0, ["n1"], life_ms=life_ms, on_fail="restart")
+    site.wait(90)
+    first_times = set()
+    for _ in range(150):
+        (loop,) = site.find_loops()
+        first_times.add(loop.first_at)
+        site.wait(1)
+    assert len(first_times) == 1 and set(site.hosts_of("app")) == {"n1"}
+
+
+def test_a_start_is_not_watched_beside_an_older_release():
+    with mock.patch.object(Manager, "_supports_watches", lambda _: False):
+        site = Site(0, ["n1"], on_fail="restart")
+        site.wait(30)
+    assert set(site.hosts_of("app")) == {"n1"}
+
+
+def _keep_ban(cib, start, update=crash_loops.update_waivable_ban):
+    if start.rc:
+        update(cib, start)
+
+
+@pytest.mark.parametrize(
+    ("owner", "name", "mutant", "story"),
+    [
+        (WatchedStarts, "begin", lambda *_: None, move_to_the_healthy_node),
+        (RecurringMonitors, "withdraw", lambda *_: None, move_to_the_healthy_node),
+        (waived_bans, "apply_waivers", lambda *_: None, retry_where_the_data_is),
+        (crash_loops, "update_waivable_ban", _keep_ban, retry_when_all_nodes_are_broken),
+    ],
+)
+def test_a_mutant_is_caught(owner, name, mutant, story):
+    with mock.patch.object(owner, name, mutant), pytest.raises((AssertionError, Violation)):
+        for seed in range(30):
+            story(seed)
