@@ -32,6 +32,7 @@ LONG = {
     "unit/console/test_readings.py": ALL,
     "unit/console/test_sentences.py": "codes_and_templates_match",
     "unit/console/test_workers.py": ALL,
+    "unit/repository/test_released_outputs.py": "no_released_code",
     "unit/detector/core/test_keepalived.py": "repeated_lines_have_an_end",
     "unit/diagnosis/doctor/test_outages.py": "begins_with_the_first_point",
     "unit/diagnosis/doctor/test_verdict.py": "most_important_point",

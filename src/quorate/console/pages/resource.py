@@ -80,7 +80,7 @@ def resource_page(view: PageView, name: str, explanation: Why, configuration: Ch
             ],
             [
                 element("p", format_reason(i18n, entry), class_="soft")
-                for entry in {entry.text.text: entry for entry in explanation.reasons}.values()
+                for entry in {entry.text.text: entry for entry in explanation.reasons if not entry.is_former}.values()
             ],
             class_="verdict plain",
         ),
@@ -152,7 +152,9 @@ def _node_card(view: PageView, resource: Resource, node_reasons: NodeReasons) ->
         is_unconfirmed = any(place.is_unconfirmed for place in resource.places if place.node == node_reasons.node)
         code = "pages.may-run-here" if is_unconfirmed else "pages.runs-here"
     reasons = (
-        element("ul", [element("li", format_reason(i18n, entry)) for entry in node_reasons.reasons])
+        element(
+            "ul", [element("li", format_reason(i18n, entry)) for entry in node_reasons.reasons if not entry.is_former]
+        )
         if node_reasons.reasons
         else None
     )

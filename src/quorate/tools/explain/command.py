@@ -25,6 +25,7 @@ from ..command_line.cib_text import parse_cib_root
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from . import causes, drbd, text, trials
+from .former_codes import explanation_for_programs, moves_for_programs
 
 
 def read_cib_from_file_or_cluster(call: Invocation, file: str | None) -> etree._Element:
@@ -116,7 +117,7 @@ def format_explanation(
     advice = [in_words(message) for message in drbd.ways_out(ws, rsc, inspect_drbd)]
     address_notes = [in_words(message) for message in unreachable_notes(ws, rsc)]
     if as_json:
-        explanation_dicts = [msgspec.to_builtins(explanation) for explanation in explanations]
+        explanation_dicts = [msgspec.to_builtins(explanation_for_programs(explanation)) for explanation in explanations]
         if node is not None:
             for explanation in explanation_dicts:
                 explanation["nodes"] = [
@@ -126,7 +127,7 @@ def format_explanation(
             {
                 "resource": name,
                 "primitives": explanation_dicts,
-                "moves": [msgspec.to_builtins(move) for move in moves],
+                "moves": [msgspec.to_builtins(move) for move in moves_for_programs(moves)],
                 "messages": [f"{message.level}: {message.text}" for message in plan.messages],
                 "waiting": _wait_reasons_as_json(wait_reasons),
             }

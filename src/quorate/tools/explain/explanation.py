@@ -52,6 +52,11 @@ class ExplainedCause(msgspec.Struct, frozen=True, kw_only=True):
     is_permanent: bool = msgspec.field(default=False, name="lasts")
     # the underlying cause: why a needed resource does not run, or the last of several failures
     underlying_cause: ExplainedCause | None = msgspec.field(default=None, name="behind")
+    # What 0.2.0 gave as `localized_detail`, if that differs. `former_codes` turns it into a cause of its own.
+    former_detail: Sentence | msgspec.UnsetType = msgspec.field(default=msgspec.UNSET, name="former_said")
+    is_former: bool | msgspec.UnsetType = msgspec.field(
+        default=msgspec.UNSET, name="former"
+    )  # It repeats another cause.
 
 
 def fencing_cause(kind: str, node: str, reason: LocalizedText | None) -> ExplainedCause:
@@ -133,7 +138,14 @@ def newest_failures(resources: Iterable[Resource], node_index: int | None) -> li
     causes = [failure_cause(part, operation) for operation, part in failures]
     if node_index is not None:
         return causes
-    return [with_detail(cause, say("reasons.for-all", what=cause.localized_detail)) for cause in causes]  # type: ignore[arg-type]
+    return [_for_all_nodes(cause) for cause in causes]
+
+
+def _for_all_nodes(cause: ExplainedCause) -> ExplainedCause:
+    detail, former_detail = (
+        say("reasons.for-all", what=message or "") for message in (cause.localized_detail, cause.former_detail)
+    )
+    return replace(with_detail(cause, detail), former_detail=former_detail)
 
 
 def failures_of(rsc: Resource) -> list[ExplainedCause]:
@@ -153,7 +165,7 @@ def failure_cause(rsc: Resource, operation: Operation) -> ExplainedCause:
         node=operation.node.name,
         is_permanent=operation.xml.get("rc-code") in PERMANENT_FAILURE_CODES,
     )
-    return with_detail(cause, exit_message(operation))
+    return with_result(cause, operation)
 
 
 def address_cause(rsc: Resource, node: str, trouble: AddressTrouble) -> ExplainedCause:
@@ -168,8 +180,8 @@ def with_detail(cause: ExplainedCause, message: Sentence) -> ExplainedCause:
     return replace(cause, detail=in_words(message), localized_detail=message)
 
 
-def exit_message(operation: Operation) -> Sentence:
-    """Describe an operation's recorded exit code and exit reason, regardless of how the scheduler interprets the code."""
+def with_result(cause: ExplainedCause, operation: Operation) -> ExplainedCause:
+    """Add an operation's recorded exit code and exit reason, regardless of how the scheduler interprets the code."""
     rc, reason = operation.xml.get("rc-code", str(operation.rc)), exit_reason(operation.xml)
     status = operation.xml.get("op-status", "0")
     if status.isdecimal() and parse_digits(status):  # The agent gave no exit code, as after a timeout.
@@ -178,7 +190,10 @@ def exit_message(operation: Operation) -> Sentence:
         result = say("reasons.said-code", why=result_message(parse_digits(rc), 0), code=rc)
     else:
         result = say("reasons.exit-code", code=rc)
-    return say("why.result", result=result, reason=reason) if reason else result
+    cause = with_detail(cause, say("why.result", result=result, reason=reason) if reason else result)
+    return replace(
+        cause, former_detail=say("reasons.rc-why", rc=rc, why=reason) if reason else say("reasons.rc", rc=rc)
+    )
 
 
 # The details behind a cause: the attribute that a rule tests, a node's health, a lack of capacity, a missing promotion

@@ -325,7 +325,7 @@ def why_blocked(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
             cause = ExplainedCause(
                 kind=cause_kind(Cause.BLOCKED), subject=last_failure.key, resource=rsc.id, node=last_failure.node.name
             )
-            yield explanation.with_detail(cause, explanation.exit_message(last_failure))
+            yield explanation.with_result(cause, last_failure)
     elif not rsc.managed and (unmanaged_cause := why_unmanaged(ws, rsc)) is not None:
         yield unmanaged_cause
     if len(rsc.running_on) > 1:

@@ -141,7 +141,7 @@ def cause_message(cause: ExplainedCause) -> Sentence:
         case "stickiness":
             return say("why.stickiness", subject=subject, resource=resource, points=score_text)
         case "fail-count" if isinstance(detail_text, Sentence) and detail_text.code == "why.banned-by-failure":
-            return detail_text
+            return say("why.fail-count", subject=subject, detail=detail) if cause.is_former else detail_text
         case "fail-count":
             return say("why.fail-count", subject=subject, detail=detail)
         case "failure":
