@@ -28,7 +28,14 @@ def explanation_for_programs(explanation: Explanation) -> Explanation:
 
 
 def moves_for_programs(moves: Sequence[Trial]) -> list[Trial]:
-    return [*moves, *(replace(move, cause=_as_former(move.cause)) for move in moves if _has_former_detail(move.cause))]
+    return [
+        *moves,
+        *(
+            replace(move, cause=_as_former(move.cause))
+            for move in moves
+            if move.cause and _has_former_detail(move.cause)
+        ),
+    ]
 
 
 def list_former_causes(causes: Sequence[ExplainedCause]) -> list[ExplainedCause]:
