@@ -289,6 +289,7 @@ def test_the_log_closes_only_an_incident_that_it_has_opened() -> None:
     story = Story()
     for _ in range(3):
         story.crash("server")
+    story.run(60)  # The third crash makes it a loop, which stays open for a while.
     codes = story.list_log("n1")
     assert codes == ["incident-opened", "incident-closed"] * 3
 

@@ -20,18 +20,19 @@ from quorate.model.ids import SECOND
 from quorate.model.incidents import Incident, IncidentCause, select_incident
 from quorate.model.messages.protocol import StatusReply
 from quorate.tools.backends import open_backend
+from quorate.tools.explain.steps import shorten
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.history.stored_incidents import load_incidents
 from quorate.tools.invocation import Invocation
 
 from . import listing, text
 from .advice import format_advice
+from .present import format_blind_spots
 from .recorded import LAST, FoundIncident, list_recorded, select_recorded
-from .summary import format_downtime, known_until
+from .summary import format_cause, format_downtime, format_duration, known_until
 
 LIST = "list"
 QUERY_TIMEOUT_MS = 10_000
-NEARBY_NS = 600 * SECOND  # An outage that ended this shortly before an incident is mentioned with it.
 _ID = re.compile(r"[0-9a-f]{8}")
 
 
@@ -69,16 +70,26 @@ def explain_incident(call: Invocation, recording_dir: Path, query: IncidentQuery
         yield from () if query.as_json else notes
         yield from _format_list(candidates, source, now, query)
         return
-    incident = _select(record, candidates, recording_dir, query, wall_ns)
+    blind_spots = ""
+    if query.selector == LAST and record.status is not None and not any(item.is_ongoing for item in record.incidents):
+        blind_spots = "" if query.as_json else format_blind_spots(record.status, call.now())
+    try:
+        incident = _select(record, candidates, recording_dir, query, wall_ns)
+    except CommandFailed as failure:
+        if not blind_spots:
+            raise
+        raise CommandFailed(failure.code, f"{failure.message}. At present, {blind_spots}") from None
     if isinstance(incident, FoundIncident):
-        yield from _format_found(incident, query, notes)
+        yield from _add_blind_spots(_format_found(incident, query, notes), incident.incident, blind_spots, wall_ns)
     elif query.as_json:
         yield from _format_json(listing.build_document(incident, source, now))
     else:
         if record.status is not None:
             notes += format_advice(incident, record.status, wall_ns, call.now())
         notes += _format_neighbours(incident, record.incidents, now)
-        yield from text.format_incident(incident, now=now, notes=notes)
+        yield from _add_blind_spots(
+            text.format_incident(incident, now=now, notes=notes), incident, blind_spots, wall_ns
+        )
         if query.selector == LAST and candidates[-1] is not incident and candidates[-1].is_harmless:
             yield from _format_later_move(candidates[-1])
 
@@ -155,8 +166,17 @@ def _select(
     return found if is_earlier and select_incident([recorded, incident], at) is recorded else incident
 
 
+def _add_blind_spots(lines: Iterator[str], incident: Incident, blind_spots: str, now: int) -> Iterator[str]:
+    """Yield a report. If a present outage could be mistaken for this incident, a warning follows the title."""
+    yield next(lines)
+    if blind_spots and incident.ended_at is not None:
+        age = format_duration(max(0, now - incident.ended_at))
+        yield f"Note: no incident is open, and this one ENDED {age} AGO. At present, {blind_spots}"
+    yield from lines
+
+
 def _format_neighbours(incident: Incident, incidents: Sequence[Incident], now: int | None) -> Iterator[str]:
-    """Yield one line on the worst other incident that is open, or whose outage was around this one or later."""
+    """Yield one line on the worst other incident that is open, or that was open at the same time as this one."""
     others = [
         other
         for other in incidents
@@ -165,9 +185,8 @@ def _format_neighbours(incident: Incident, incidents: Sequence[Incident], now: i
         and (
             other.is_ongoing
             or (
-                other.interruptions
-                and other.last_activity_at >= incident.started_at - NEARBY_NS
-                and (incident.is_ongoing or other.started_at <= incident.last_activity_at + NEARBY_NS)
+                (other.ended_at or other.last_activity_at) >= incident.started_at
+                and (incident.is_ongoing or other.started_at <= (incident.ended_at or incident.last_activity_at))
             )
         )
     ]
@@ -177,7 +196,8 @@ def _format_neighbours(incident: Incident, incidents: Sequence[Incident], now: i
         )
         state = "is NOT OVER" if worst.is_ongoing else f"began at {format_date_time(worst.started_at)}"
         more = f". `--incident list` shows {len(others) - 1} more" if len(others) > 1 else ""
-        yield f"Also: incident {worst.id} {state} (unavailable: {format_downtime(worst, now)}){more}"
+        cause = shorten(format_cause(worst))
+        yield f"Also: incident {worst.id} {state} (unavailable: {format_downtime(worst, now)}): {cause}{more}"
 
 
 def _format_found(found: FoundIncident, query: IncidentQuery, notes: Sequence[str] = ()) -> Iterator[str]:

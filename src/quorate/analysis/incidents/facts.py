@@ -39,6 +39,7 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.incidents import Fact as Fact
 from quorate.model.incidents import FactKind as FactKind
 from quorate.model.incidents import primitive_name
+from quorate.model.incidents.incident_reasons import ABSENT_AT_START_REASON
 from quorate.model.state import link_faults
 
 STATE_BYTES_MAX = 64 * 1024 * 1024  # a recording may come from an untrusted source
@@ -58,6 +59,7 @@ class FactReader:
         self._losses = LossReader()
         self._local_node = ""
         self._last_event_at = 0
+        self._is_first_view = False  # The manager has started, and has had no view yet.
         self._cib: Cib | None = None
         self._envelopes = MessageCodec()  # unpacks the log entries from the messages that the engine delivers
         # (node, boot id) that a device has confirmed as fenced -> the id of the fencing
@@ -129,6 +131,7 @@ class FactReader:
 
     def _on_manager_started(self, at: int, boot_id: str) -> Iterator[Fact]:
         """Handle a start of this node's manager. After a reboot, nothing is known about what happened in between."""
+        self._is_first_view = True
         self._watched.clear()
         self._losses.replaced_after.clear()
         previous_boot = self._boot_ids.get(self._local_node)
@@ -180,13 +183,15 @@ class FactReader:
             name = self._node_name(node_id)
             if node_id not in view.members and name not in self._nodes_shutting_down:
                 self._lost_at[name] = at
-                loss = self._losses.describe_loss(event, node_id, name, at, now)
+                loss = self._losses.describe_loss(event, node_id, self._node_name, at, now)
+                if self._is_first_view and not loss.is_alive:
+                    loss = replace(loss, last_healthy_at=0, reason_text=ABSENT_AT_START_REASON)
                 yield replace(loss, boot_id=self._boot_ids.get(name, ""))
         for node_id in view.members:
             if self._members and node_id not in self._members:
                 self._nodes_shutting_down.discard(self._node_name(node_id))
                 self._rejoined_at[self._node_name(node_id)] = at
-        self._members = view.members
+        self._members, self._is_first_view = view.members, False
         self._watched.intersection_update(view.members)
 
     def _on_message(self, at: int, now: int, message: entries.Message) -> Iterator[Fact]:

@@ -6,7 +6,13 @@ from collections.abc import Iterator, Sequence
 
 from quorate.model.ids import MILLISECOND, SECOND, SELF_FENCING_DEVICE
 from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, Interruption, is_failure, primitive_name
-from quorate.model.incidents.incident_reasons import drop_known_clauses, list_clause_keys
+from quorate.model.incidents.incident_reasons import (
+    ABSENT_AT_START_REASON,
+    drop_known_clauses,
+    is_startup_fencing,
+    list_clause_keys,
+    was_unmonitored,
+)
 from quorate.model.sentences import Sentence
 from quorate.model.state.fencings import STILL_RUNNING_REASON, WATCHDOG_DEVICE
 from quorate.tools.explain.steps import (
@@ -53,7 +59,11 @@ def _format_fencing(incident: Incident) -> str:
         and fact.reason_text != STILL_RUNNING_REASON
         and not fact.is_self_fencing_wait_over
     )
-    return f"{format_names(list(nodes))} {'was' if len(nodes) == 1 else 'were'} fenced" if nodes else ""
+    if not nodes:
+        return ""
+    is_at_startup = nodes.keys() <= {fact.node for fact in incident.facts[1:] if is_startup_fencing(fact)}
+    reason = " for being absent when the cluster started" if is_at_startup else ""
+    return f"{format_names(list(nodes))} {'was' if len(nodes) == 1 else 'were'} fenced{reason}"
 
 
 def format_open_incidents(incidents: Sequence[Incident], names: Sequence[str], now: int) -> Iterator[str]:
@@ -83,6 +93,7 @@ def root_fact(incident: Incident) -> Fact:
     """Return the fact to name as the cause: the first thing that broke, or else what made the cluster act."""
     cause = incident.cause_fact
     is_trigger = cause.kind in (FactKind.COMMAND, FactKind.ATTRIBUTE, FactKind.NODE_REJOINED, FactKind.ACTION_STARTED)
+    is_trigger |= incident.cause is IncidentCause.UNKNOWN
     if is_trigger or cause.is_device or (cause.kind is FactKind.SHUTDOWN_REQUESTED and cause.signal is None):
         failures = independent_failures(incident)
         return next((fact for fact in failures if not (fact.is_device and incident.interruptions)), cause)
@@ -100,7 +111,7 @@ def leading_change(incident: Incident) -> Fact | None:
 def format_cause(incident: Incident) -> str:
     cause = root_fact(incident)
     if incident.cause is IncidentCause.UNKNOWN and not is_failure(cause):
-        return "not known. It left no trace, like a rule with a date, or ACLs hide it"
+        return "unknown. The record shows no failure or change that led to this"
     return _format_failure(cause, incident) or "it was not recorded"
 
 
@@ -121,7 +132,9 @@ def _format_failure(fact: Fact, incident: Incident, earlier_reason: str = "") ->
     if fact.kind is FactKind.ACTION_FAILED:
         repeats = [other for other in incident.facts if _failure_key(other) == _failure_key(fact)]
         nodes = list(dict.fromkeys(other.node for other in repeats))
-        count = f" {len(repeats)} times" if len(repeats) > len(nodes) else ""
+        count = (
+            f" {'at least ' if incident.omitted_facts else ''}{len(repeats)} times" if len(repeats) > len(nodes) else ""
+        )
         subject = f"the fence device {fact.resource}" if fact.is_device else fact.resource
         reason = format_reason(fact)
         if earlier_reason and list_clause_keys(reason)[0] == list_clause_keys(earlier_reason)[0]:
@@ -134,6 +147,10 @@ def _format_failure(fact: Fact, incident: Incident, earlier_reason: str = "") ->
     during = format_pending_actions(fact, incident.facts)
     if fact.kind is FactKind.NODE_LOST and fact.has_rebooted:
         return f"{fact.node} rebooted without a shutdown{during}, and was back before the other nodes missed it"
+    if fact.kind is FactKind.NODE_LOST and fact.actor:
+        return f"{_format_broken_path(fact)}{during}. {fact.reason_text}".removesuffix(". ")
+    if fact.kind is FactKind.NODE_LOST and fact.reason_text == ABSENT_AT_START_REASON:
+        return f"{fact.node} is missing. {fact.reason_text}"
     if fact.kind is FactKind.NODE_LOST and not fact.is_alive:
         detail = fact.reason_text or _format_loss_cause(fact, incident)
         return f"{fact.node} stopped answering on all heartbeat links{during}. {detail}"
@@ -142,8 +159,18 @@ def _format_failure(fact: Fact, incident: Incident, earlier_reason: str = "") ->
     return format_step(fact, is_fence_target=False, is_cause=True) + during
 
 
+def _format_broken_path(loss: Fact) -> str:
+    """Describe the loss of a node whose heartbeats still reached a member."""
+    if loss.actor in loss.nodes:
+        return f"heartbeats from {loss.actor} no longer reached {loss.node}, although {loss.actor} still heard it"
+    outcome = f"{loss.node} was left out of the membership, although {loss.actor} still heard it"
+    if not loss.nodes:
+        return outcome
+    return f"the heartbeat path between {format_names(loss.nodes)} and {loss.node} broke. {outcome}"
+
+
 def _format_loss_cause(loss: Fact, incident: Incident) -> str:
-    """Say what can have happened to a lost node. A device reports no time if it found the node off."""
+    """Say what is known of a lost node. A device reports no time if it found the node off."""
     # Only the first attempt counts, because a failed one may have switched the node off.
     results = (fact for fact in incident.facts if fact.kind in (FactKind.FENCED, FactKind.FENCING_FAILED))
     result = next((fact for fact in results if fact.node == loss.node and fact.at >= loss.at), None)
@@ -154,8 +181,11 @@ def _format_loss_cause(loss: Fact, incident: Incident) -> str:
         and result.actor not in ("", SELF_FENCING_DEVICE, WATCHDOG_DEVICE)
         and not (result.duration_ns or result.reason)
     ):
-        return f"The fence device {result.actor} found it already off, as after a power failure"
-    return "It lost power, crashed, hung, or was cut off from the network"
+        return f"The fence device {result.actor} found it already off"
+    returns = (fact for fact in incident.facts if fact.kind is FactKind.NODE_REJOINED and fact.node == loss.node)
+    if (back := next((fact for fact in returns if fact.at >= loss.at), None)) is not None and not back.has_rebooted:
+        return "It came back without a reboot. Cause unknown: a hang and a network fault look the same from here"
+    return "Cause unknown: a power loss, a crash, a hang and a network fault look the same from here"
 
 
 def _format_output(fact: Fact) -> Iterator[str]:
@@ -229,8 +259,13 @@ def _format_range_note(incident: Incident) -> str:
         if outage.until is not None and outage.detected_at - outage.since > OUTAGE_TOLERANCE_NS * outage.count
     }
     for fact in incident.facts:
-        is_failed_monitor = fact.kind is FactKind.ACTION_FAILED and fact.interval_ns
-        if is_failed_monitor and primitive_name(fact.resource) in uncertain_resources:
+        if fact.kind is not FactKind.ACTION_FAILED or primitive_name(fact.resource) not in uncertain_resources:
+            continue
+        if fact.operation == "migrate_to":
+            return f" (it is unknown how long {fact.resource} served during its failed migration)"
+        if was_unmonitored(fact) and fact.onset is None:
+            return f" ({fact.resource} failed at an unknown time while it was not monitored)"
+        if fact.interval_ns:
             if fact.onset is None:
                 return f" ({fact.resource} failed at an unknown time between two monitors)"
             if fact.failed_at == fact.at:

@@ -15,6 +15,7 @@ from quorate.analysis.replay.terminal import format_date_time, format_time_of_da
 from quorate.core.incidents.entries import is_operator_request
 from quorate.model.ids import SECOND
 from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, primitive_name
+from quorate.model.incidents.crashes import list_loop_crashes
 from quorate.model.state.fencings import STILL_RUNNING_REASON, WATCHDOG_DEVICE
 from quorate.tools.explain.steps import (
     format_attribute,
@@ -64,9 +65,10 @@ def timeline_steps(incident: Incident) -> Iterator[tuple[int, str, list[str]]]:
     if change is not None and change.at < started_at:
         yield change.at, format_step(change, is_fence_target=False, is_cause=True), []
     timeline = incident.timeline
-    if started_at < timeline[0].at and incident.cause is IncidentCause.NODE_LOST:
-        event = "went down at this time or later" if incident.cause_fact.has_rebooted else "was heard for the last time"
-        yield started_at, f"{incident.cause_fact.node} {event}", []
+    losses = (fact for fact in timeline if fact.kind is FactKind.NODE_LOST and fact.last_healthy_at == started_at)
+    if started_at < timeline[0].at and (loss := next(losses, None)) is not None and not loss.actor:
+        event = "went down at this time or later" if loss.has_rebooted else "was heard for the last time"
+        yield started_at, f"{loss.node} {event}", []
     fence_targets: set[str] = set()  # nodes that are to be fenced
     previous_step_text = ""
     for fact, count in _without_repeats(timeline):
@@ -104,6 +106,8 @@ def _format_state(incident: Incident) -> str:
 
 def _ongoing_reasons(incident: Incident) -> Iterator[str]:
     open_outages = incident.open_interruptions
+    if crashes := list_loop_crashes(incident.facts):
+        yield f"{crashes[0].resource} keeps failing on {crashes[0].node} since {format_time_of_day(crashes[0].failed_at)}"
     if open_outages:
         names = list(dict.fromkeys(service_label(outage) for outage in open_outages))
         state = "in an unknown state" if all(outage.unconfirmed_node for outage in open_outages) else "down"
@@ -112,7 +116,7 @@ def _ongoing_reasons(incident: Incident) -> Iterator[str]:
         yield f"{_format_names_with_verb(incident.unfenced_nodes)} lost and not fenced"
     if incident.has_work_in_flight and not open_outages:
         yield "the cluster is still running actions"
-    if not (open_outages or incident.unfenced_nodes or incident.has_work_in_flight):
+    if not (crashes or open_outages or incident.unfenced_nodes or incident.has_work_in_flight):
         has_failed_device = any(fact.is_device and fact.kind is FactKind.ACTION_FAILED for fact in incident.facts)
         yield "a fence device does not work" if has_failed_device else "the cluster has not settled yet"
 
@@ -200,7 +204,7 @@ def _summary_clause(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str
         case FactKind.QUORUM_LOST:
             return "quorum was lost"
         case FactKind.CLUSTER_RESTARTED:
-            return "all nodes went down"
+            return f"{format_names(fact.nodes)} went down"
         case FactKind.SHUTDOWN_REQUESTED:
             return f"{fact.node} was stopped{format_stop_cause(fact) if fact.signal else ''}"
         case FactKind.ATTRIBUTE if is_cause or is_operator_request(fact):

@@ -1,7 +1,7 @@
 """Filters the incident record for a user who may read only a part of the CIB.
 
 The record outlives the elements that the ACLs name. So such a user gets only facts about what is visible now, and no
-text that could quote a parameter.
+text that could quote a parameter, except the reasons that the status shows to that user anyway.
 """
 
 from __future__ import annotations
@@ -10,10 +10,14 @@ from collections.abc import Collection, Iterable, Iterator
 
 from msgspec.structs import replace
 
+from quorate.core.incidents.bounds import clean_fact
 from quorate.model.agents.results import RC_TEXT, result_message
 from quorate.model.cib import Cib
+from quorate.model.cib.status_marks import EXIT_REASON_ATTRIBUTE, exit_reason
 from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, primitive_name
 from quorate.model.return_codes import OP_STATUS_TIMEOUT
+from quorate.model.sentences import LocalizedText
+from quorate.model.words import in_words
 
 
 def count_items(cib: Cib) -> object:
@@ -31,13 +35,16 @@ def filter_incidents(incidents: Iterable[Incident], visible_cib: Cib, resources:
         for history in state.iterfind("lrm/lrm_resources/lrm_resource[lrm_rsc_op]")
     }
     names = histories.intersection(resources)
+    records = (record for state in states for record in state.iter("lrm_rsc_op") if record.get(EXIT_REASON_ATTRIBUTE))
+    reasons = {(record.get("transition-key", ""), record.get("rc-code", "")): exit_reason(record) for record in records}
     for incident in incidents:
         facts = [
             fact
             for fact in incident.facts
-            if fact.node in nodes
+            if (fact.node in nodes if fact.node else fact.nodes)
             and fact.kind is not FactKind.ATTRIBUTE
             and nodes.issuperset(fact.nodes)
+            and not (fact.kind is FactKind.NODE_LOST and fact.actor and fact.actor not in nodes)
             and (not fact.resource or primitive_name(fact.resource) in names)
         ]
         if not facts:
@@ -55,7 +62,7 @@ def filter_incidents(incidents: Iterable[Incident], visible_cib: Cib, resources:
         yield replace(
             incident,
             cause=incident.cause if facts[0] is incident.cause_fact else IncidentCause.UNKNOWN,
-            facts=tuple(map(_without_texts, facts)),
+            facts=tuple(_without_texts(fact, reasons.get((fact.key, str(fact.rc)), "")) for fact in facts),
             change=None,
             interruptions=tuple(gaps),
             unfenced_nodes=tuple(node for node in incident.unfenced_nodes if node in nodes),
@@ -63,8 +70,12 @@ def filter_incidents(incidents: Iterable[Incident], visible_cib: Cib, resources:
         )
 
 
-def _without_texts(fact: Fact) -> Fact:
+def _without_texts(fact: Fact, visible_reason: LocalizedText) -> Fact:
     bare = replace(fact, reason_text="", reason_message="", agent_output="", actor="", key="", onset=None, signal=None)
+    if fact.kind is FactKind.NODE_LOST:
+        return replace(bare, actor=fact.actor)
+    if fact.kind is FactKind.ACTION_FAILED and visible_reason:
+        return clean_fact(replace(bare, reason_text=in_words(visible_reason), reason_message=visible_reason))
     if fact.kind is FactKind.ACTION_FAILED:
         message = result_message(fact.rc, OP_STATUS_TIMEOUT if fact.is_timed_out else 0)
         return replace(bare, reason_text=RC_TEXT.get(fact.rc, "error"), reason_message=message)

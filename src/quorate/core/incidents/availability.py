@@ -98,6 +98,7 @@ class AvailabilityTracker:
         self._last_ok_at: dict[ServiceKey, int] = {}  # when a stopped instance was last known to work
         self._instances_on_lost_nodes: dict[str, list[tuple[ServiceKey, Placement, int]]] = {}  # what ran on lost nodes
         self._migration_sent_at: dict[str, int] = {}  # when each migrating resource left its source node
+        self._doubted_since: dict[Placement, int] = {}  # when the failed migration of a running instance began
         self._fault_reports: dict[str, Fact] = {}  # each node's latest attribute that reported a fault
         self._new_gaps: list[TrackedInterruption] = []  # the gaps that the current fact has opened
         self.run_periods: list[RunPeriod] = []
@@ -149,6 +150,13 @@ class AvailabilityTracker:
         if gap.is_open:
             gap.is_retracted = self._open_gaps.setdefault(gap.service, gap) is not gap
         return gap
+
+    def open_unseen_gap(self, failure: Fact) -> list[TrackedInterruption]:
+        """Open a gap for a failure from before the record, unless its service runs or is already known to be down."""
+        self._new_gaps, service = [], (primitive_name(failure.resource), False)
+        if not self._running_instances.get(service) and (service[0], True) not in self._open_gaps:
+            self._open_gap(service, failure.at - failure.duration_ns, failure.at)
+        return self._new_gaps
 
     def duplicate_nodes(self, fact: Fact) -> tuple[str, ...]:
         """Return the nodes besides `fact.node` that run the fact's resource, if it may run on only one node."""
@@ -300,6 +308,12 @@ class AvailabilityTracker:
                 self._on_migration_finished(fact)
             case FactKind.ACTION_FAILED, "migrate_from":
                 self._on_migration_finished(fact)
+            case FactKind.ACTION_FAILED, "migrate_to" if self.is_running(fact.resource, fact.node):
+                self._doubted_since[placement] = fact.at - fact.duration_ns
+            case FactKind.ACTION_FAILED, "start" if fact.onset and self.is_running(fact.resource, fact.node):
+                # The service died just after a start that had seemed to succeed, so it has never served.
+                started_at = self._running_instances[name, False][placement] or fact.failed_at
+                self._mark_stopped((name, False), placement, started_at, started_at)
             case FactKind.ACTION_FAILED, "start" if not self._running_instances.get((name, False)):
                 self._open_gap((name, False), fact.at - fact.duration_ns, fact.at)
             case FactKind.ACTION_FAILED, "promote" if not self._running_instances.get((name, True)):
@@ -349,6 +363,7 @@ class AvailabilityTracker:
             self._mark_stopped(service, Placement(fact.resource, fact.node), last_ok_at, fact.at, fact.key)
 
     def _mark_running(self, service: ServiceKey, placement: Placement, at: int) -> None:
+        self._doubted_since.pop(placement, None)
         if placement not in self._running_instances.setdefault(service, {}):
             self._running_instances[service][placement] = at
             self._open_run_period(service, placement, at)
@@ -374,6 +389,7 @@ class AvailabilityTracker:
         if placement not in placements:
             return
         started_at = placements.pop(placement)
+        last_ok_at = min(last_ok_at, self._doubted_since.pop(placement, last_ok_at))
         if (period := self._open_periods.pop((service, placement), None)) is not None:
             period.until = noticed_at
         self._last_ok_at[service] = max(self._last_ok_at.get(service, last_ok_at), last_ok_at, started_at)

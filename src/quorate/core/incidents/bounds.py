@@ -8,8 +8,10 @@ import msgspec
 from msgspec.structs import replace
 
 from quorate.model.agents.error_output import without_middle
+from quorate.model.cib.crash_loops import LOOP_CRASHES
 from quorate.model.ids import SECOND
 from quorate.model.incidents import Fact, FactKind, Incident, is_failure
+from quorate.model.incidents.crashes import list_loop_crashes
 from quorate.model.masking.masks import mask_secrets
 from quorate.model.sentences import Sentence, map_texts
 
@@ -66,10 +68,20 @@ def fit_facts(facts: Sequence[Fact]) -> tuple[Fact, ...]:
 
 
 def fold_gaps(gaps: Iterable[TrackedInterruption]) -> list[TrackedInterruption]:
-    """Join the oldest interruptions of each service that has too many. The downtime stays the same."""
+    """Join adjacent interruptions, and the oldest ones of a service that has too many. The downtime stays the same."""
     by_service: dict[ServiceKey, list[TrackedInterruption]] = {}
     for gap in gaps:
         kept = by_service.setdefault(gap.service, [])
+        if kept and kept[-1].interruption.until == gap.interruption.detected_at:  # It did not run in between.
+            earlier, later = kept.pop().interruption, gap.interruption
+            gap.interruption = replace(
+                later,
+                since=earlier.since,
+                detected_at=earlier.detected_at,
+                count=earlier.count,
+                uptime_ns=earlier.uptime_ns,
+                uncertain_ns=earlier.uncertain_ns + later.uncertain_ns,
+            )
         kept.append(gap)
         if len(kept) > GAPS_PER_SERVICE_MAX:
             first, second = kept[0].interruption, kept.pop(1).interruption
@@ -114,10 +126,11 @@ def trim_incidents(closed: Iterable[Incident]) -> list[Incident]:
 
 
 def summarize_incident(incident: Incident) -> Incident:
-    """Keep the cause, the first and the latest failure, the actions in flight and the last step."""
+    """Keep the cause, the first and the latest failure, a crash loop, the actions in flight and the last step."""
     latest = {(fact.resource, fact.node): fact for fact in incident.facts}
     begun = [fact for fact in latest.values() if fact.kind in (FactKind.ACTION_STARTED, FactKind.FENCING_REQUESTED)]
     kept = [incident.cause_fact, incident.first_failure, incident.latest_failure, incident.facts[-1]]
+    kept += list_loop_crashes(incident.facts)[-LOOP_CRASHES:]
     kept += begun if incident.has_work_in_flight else ()
     facts = tuple(fact for fact in incident.facts if fact in kept)
     return replace(incident, facts=facts, omitted_facts=incident.omitted_facts + len(incident.facts) - len(facts))

@@ -41,7 +41,7 @@ def describe_changes(before: ConfigurationText, cib: Cib) -> tuple[str, ...]:
     """
     old_tags, new_tags = set(before.xml.split(b"<")), set(cib.configuration_text().split(b"<"))
     old, new = _index_elements(old_tags - new_tags), _index_elements(new_tags - old_tags)
-    lines = list(islice(_list_changes(old, new, cib), LINES_MAX + 1))
+    lines = list(islice(_list_changes(old, new, before, cib), LINES_MAX + 1))
     return (
         *(clean_text(line)[:LINE_CHARACTERS_MAX] for line in lines[:LINES_MAX]),
         *["..."] * (len(lines) > LINES_MAX),
@@ -64,7 +64,9 @@ def _index_elements(tags: set[bytes]) -> dict[str, Element]:
     return elements
 
 
-def _list_changes(old: dict[str, Element], new: dict[str, Element], cib: Cib) -> Iterator[str]:
+def _list_changes(
+    old: dict[str, Element], new: dict[str, Element], before: ConfigurationText, cib: Cib
+) -> Iterator[str]:
     created = {name for name, element in new.items() if name not in old and element.tag in _OBJECT_TAGS}
     for name, element in new.items():
         owner, values = _find_owner(cib, name), _list_values(element)
@@ -84,7 +86,18 @@ def _list_changes(old: dict[str, Element], new: dict[str, Element], cib: Cib) ->
     deleted = {name: element for name, element in old.items() if cib.find_configured(name) is None}
     objects = [name for name, element in deleted.items() if element.tag in _OBJECT_TAGS]
     for name in objects or [name for name, element in deleted.items() if _list_values(element)]:
-        yield f"{name}: deleted"
+        owner = _find_former_primitive(before, name) if deleted[name].tag == "nvpair" else ""
+        yield f"{owner}: {deleted[name].get('name')} deleted" if owner else f"{name}: deleted"
+
+
+def _find_former_primitive(before: ConfigurationText, element_id: str) -> str:
+    """Return the primitive that contained a deleted element, or "" if it was in none."""
+    head, found, _ = before.xml.partition(f' id="{element_id}"'.encode())
+    _, opening, content = head.rpartition(b"<primitive ")
+    attributes = content.partition(b">")[0]
+    if not (found and opening) or attributes.endswith(b"/") or b"</primitive>" in content:
+        return ""
+    return next(iter(_index_elements({b"primitive " + attributes})), "")
 
 
 def _find_owner(cib: Cib, element_id: str) -> str:

@@ -5,10 +5,13 @@ Only the resource in question is read, so a change of the configuration costs no
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.addresses.reports import ADDRESS_AGENT, TROUBLE_ATTRIBUTE_PREFIX, address_trouble
 from quorate.model.cib import Cib, status
 from quorate.model.cib.bundles import promoted_max
+from quorate.model.cib.document import Element, id_and_references
 from quorate.model.cib.healing import HEALING_ATTRIBUTE_PREFIX, healing_mark
 from quorate.model.cib.off_hours import is_kept_off
 from quorate.model.cib.options import options_at
@@ -20,6 +23,7 @@ from quorate.model.values import INFINITY, is_true, parse_score
 
 _BUNDLE_CONTAINER = lazy_pattern(r"(.+)-(?:docker|podman)-\d+")
 _CLOCK_SKEW_S = 2  # The DC may act on a date rule this long before it applies by the clock of this node.
+_TIES_MAX = 200  # An object with more ties is taken to affect everything.
 _DETECTION_MS = 3000  # A node needs about three rounds of probes to report a stopped service or a dead port.
 
 
@@ -82,6 +86,41 @@ class LiveConfiguration:
         resource = self._find(name)
         return 0 if resource is None else max((op.interval_ms for op in resource.monitors), default=0)
 
+    def is_in_maintenance(self, name: str, node: str) -> bool:
+        resource, cib = self._find(name), self._state.cib
+        return resource is not None and (
+            options_at(cib, self.wall_time).maintenance_mode
+            or any(is_true(owner.meta.get("maintenance")) for owner in resource.lineage)
+            or is_true(resolved(cib, self.wall_time).node_attributes(node).get("maintenance"))
+        )
+
+    def may_affect(self, object_id: str, name: str) -> bool:
+        """Return False if a configured object is known to have no tie to a primitive, not even through others."""
+        cib = self._state.cib
+        changed = cib.find_configured(object_id)
+        if changed is None or changed.tag == "node" or "rsc-pattern" in changed.attrib or self._find(name) is None:
+            return True
+        service, seen_ids, queue = self.find_service(name) or name, {object_id}, [changed]
+        while queue and service not in seen_ids and len(seen_ids) < _TIES_MAX:
+            for element in _list_tied_objects(cib, queue.pop()):
+                if element.get("id", "") not in seen_ids:
+                    seen_ids.add(element.get("id", ""))
+                    queue.append(element)
+        return service in seen_ids or bool(queue)
+
+    def is_attribute_used(self, name: str) -> bool:
+        """Return whether a placement can depend on a node attribute. `name` may be an id that ends with the name."""
+        if "#" in name or "master-" in name or name.endswith(("site-name", "resource-discovery-enabled")):
+            return True
+        configuration = self._state.cib.configuration
+        used_names = {pair.get("name") for pair in configuration.iterfind(".//utilization/nvpair")} | {
+            element.get(key)
+            for element in configuration.iter("expression", "rule", "rsc_colocation")
+            for key in ("attribute", "score-attribute", "node-attribute")
+        }
+        # A name with "%" is completed from a resource pattern.
+        return any(used and ("%" in used or f"-{name}".endswith(f"-{used}")) for used in used_names)
+
     def is_reported_down(self, name: str, node: str) -> bool:
         """Return whether a node says that a harmless service has not worked since an earlier failure."""
         mark = healing_mark(status.transient_attributes(self._state.cib, node), name)
@@ -133,6 +172,17 @@ class LiveConfiguration:
                     stopped.append(element.get("id", ""))
             self._stopped_members[group.id] = tuple(stopped)
         return self._stopped_members[group.id]
+
+
+def _list_tied_objects(cib: Cib, element: Element) -> Iterator[Element]:
+    """Yield the top-level objects that contain an element, that refer to a part of it, or to which it refers."""
+    neighbours: list[Element | None] = [element]
+    for part in element.iter("*"):
+        part_id, targets = id_and_references(part)
+        neighbours += [*cib.references().get(part_id or "", ()), *map(cib.find_configured, targets)]
+    for neighbour in neighbours:
+        if neighbour is not None:  # The last three ancestors are a section, the configuration and the root.
+            yield from [neighbour, *neighbour.iterancestors()][-4:-3]
 
 
 def _has_promoted_role(top: ResolvedResource) -> bool:

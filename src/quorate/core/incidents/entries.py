@@ -321,7 +321,7 @@ def _change_facts(at: int, message: entries.Change, node_names: Mapping[str, str
     Database agents store their state in node attributes and in custom cluster properties. A change that sets only those
     may therefore come from an agent, so it yields ATTRIBUTE facts. Any other change yields a COMMAND fact.
     """
-    attributes = _changed_attributes(message.xml)
+    attributes = _changed_attributes(message)
     if attributes is None:
         if message.command:
             author = f"{message.user or 'root'}@{message.origin}"
@@ -341,14 +341,16 @@ def _change_facts(at: int, message: entries.Change, node_names: Mapping[str, str
         )
 
 
-def _changed_attributes(xml: bytes | None) -> list[tuple[str, str, str | None]] | None:
+def _changed_attributes(change: entries.Change) -> list[tuple[str, str, str | None]] | None:
     """Return (node, name, value) for each attribute that a change sets, or None if it changes anything else."""
     try:
-        root = parse_fragment(xml) if xml else None
+        root = parse_fragment(change.xml) if change.xml else None
     except CibError:
         return None
     if root is None or any(element.tag not in _ATTRIBUTE_CHANGE_TAGS for element in root.iter()):
         return None
+    if root.tag in ("nvpair", "instance_attributes", "utilization") and change.section not in ("nodes", "crm_config"):
+        return None  # Resources have these elements too.
     attributes = [
         (_node_of(pair), pair.get("name") or pair.get("id") or "", pair.get("value")) for pair in root.iter("nvpair")
     ]

@@ -30,6 +30,7 @@ from quorate.model.incidents import (
     is_problem,
     primitive_name,
 )
+from quorate.model.incidents.incident_reasons import is_startup_fencing
 from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_OK, OCF_PROMOTED
 
 from .availability import AvailabilityTracker, ServiceKey, TrackedInterruption, sort_interruptions
@@ -134,6 +135,8 @@ def _inherent_cause(fact: Fact) -> IncidentCause | None:
             return IncidentCause.SERVICE_FAILED
         case FactKind.FENCING_REQUESTED if is_fencing_requested(fact.reason):
             return IncidentCause.USER_REQUEST
+        case FactKind.FENCING_REQUESTED if is_startup_fencing(fact):
+            return IncidentCause.FENCING
         case _:
             return None
 
@@ -295,7 +298,7 @@ class IncidentBuilder:
             self._finish_drafts(lambda draft: True, is_truncated=True)
             self._availability = AvailabilityTracker()
         else:
-            self._finish_drafts(lambda draft: not draft.is_recent(fact.at) and draft.is_over(fact.at))
+            self._finish_drafts(lambda draft: self._is_complete(draft, fact.at))
         if (
             fact.kind is FactKind.MONITOR_RESULT
             and fact.rc in (OCF_OK, OCF_PROMOTED)
@@ -310,6 +313,10 @@ class IncidentBuilder:
             fact = msgspec.structs.replace(fact, kind=FactKind.ACTION_FAILED, reason_text=RC_TEXT[OCF_NOT_RUNNING])
         if fact.kind not in (FactKind.CONFIGURATION, FactKind.MONITOR_RESULT):
             self._add_to_draft(fact, gaps)
+
+    def _is_complete(self, draft: IncidentDraft, now: int) -> bool:
+        """Return whether no further fact can belong to a draft."""
+        return not draft.is_recent(now) and draft.is_over(now)
 
     def _add_to_draft(self, fact: Fact, gaps: Sequence[TrackedInterruption]) -> None:
         self._draft_for(fact).add_fact(fact, gaps)

@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
+from msgspec.structs import replace
+
 from quorate.model.engine import group
-from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.ids import MILLISECOND, SECOND, NodeId
 from quorate.model.incidents import Fact, FactKind
 from quorate.model.values import parse_digits
 
@@ -36,8 +40,11 @@ class LossReader:
             self._link_failures[event.peer] = at, event.cause in group.PEER_ENGINE_EXIT_CAUSES
             (self._restarted_peers.add if event.cause == _RESTART_CAUSE else self._restarted_peers.discard)(event.peer)
 
-    def describe_loss(self, event: group.ViewChanged, node_id: int, name: str, at: int, now: int) -> Fact:
+    def describe_loss(
+        self, event: group.ViewChanged, node_id: int, name_of: Callable[[NodeId], str], at: int, now: int
+    ) -> Fact:
         """Return the fact that a view lacks a former member. `at` is the wall-clock time at the BOOTTIME `now`."""
+        name = name_of(NodeId(node_id))
         silent_at, has_engine_exited = self._link_failures.get(node_id, (0, False))
         is_recent = at - silent_at < LINK_FAILURE_WINDOW_NS
         # `view.nodes` has the nodes whose heartbeats are heard, even if their manager has left.
@@ -53,7 +60,7 @@ class LossReader:
             last_healthy_at = at - max(0, now - self._date_contact(heard_at))
         else:
             last_healthy_at = (silent_at if is_recent else at) - self.token_ns
-        return Fact(
+        loss = Fact(
             at=at,
             kind=FactKind.NODE_LOST,
             node=name,
@@ -61,6 +68,10 @@ class LossReader:
             is_alive=is_alive,
             reason_text=self.mtu_history.on_node_lost(at, name, self.local_node),
         )
+        far_ends = dict(event.broken_paths).get(node_id)
+        if far_ends is None or is_alive or at - last_healthy_at > self.token_ns // 2:
+            return loss
+        return replace(loss, actor=self.local_node, nodes=tuple(name_of(NodeId(end)) for end in far_ends))
 
     def describe_unseen_loss(self, name: str, boot_id: str, at: int, now: int) -> Fact:
         """Return the fact that a member's boot has ended, although it was never found silent.

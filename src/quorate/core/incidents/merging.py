@@ -8,7 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from quorate.model.ids import SECOND
-from quorate.model.incidents import Fact, Incident
+from quorate.model.incidents import Fact, FactKind, Incident
 from quorate.model.state.incidents import StoredRecord, encode_record
 
 from .bounds import sort_incidents
@@ -44,6 +44,9 @@ def merge_shares(shares: Iterable[Share], at: int) -> StoredRecord:
         for incident in record.incidents:
             if incident.id not in incidents or incident.progress > incidents[incident.id].progress:
                 incidents[incident.id] = incident
+    for record in records:
+        for incident in record.incidents:
+            incidents[incident.id] = _add_witness(incidents[incident.id], incident.cause_fact)
     boots = [record.former_boot for record in records if record.former_boot is not None]
     return replace(
         records[0],
@@ -51,6 +54,15 @@ def merge_shares(shares: Iterable[Share], at: int) -> StoredRecord:
         incidents=tuple(sort_incidents(incidents.values())),
         former_boot=max(boots, key=lambda boot: (boot.epoch, boot.alive_at)) if len(boots) == len(records) else None,
     )
+
+
+def _add_witness(incident: Incident, seen: Fact) -> Incident:
+    """Add to a loss that another member still heard the node. The member at the broken path cannot know that."""
+    loss = incident.cause_fact
+    if not (seen.kind is loss.kind is FactKind.NODE_LOST and seen.node == loss.node and seen.actor) or loss.actor:
+        return incident
+    witnessed = replace(loss, actor=seen.actor, nodes=seen.nodes)
+    return replace(incident, facts=tuple(witnessed if fact is loss else fact for fact in incident.facts))
 
 
 def set_clock(record: StoredRecord, at: int) -> StoredRecord:

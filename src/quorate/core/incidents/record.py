@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Callable, Collection, Sequence
+from itertools import filterfalse
 
 from msgspec.structs import replace
 
@@ -23,9 +24,12 @@ from quorate.model.incidents import (
     FactKind,
     Incident,
     IncidentCause,
+    is_failure,
     is_problem,
     primitive_name,
 )
+from quorate.model.incidents.crashes import CRASH_GAP_NS_MAX, find_crash_loop, find_loop_end, is_crash, is_same_crash
+from quorate.model.incidents.incident_reasons import is_control_change, is_startup_fencing, was_unmonitored
 from quorate.model.state.incidents import StoredRecord
 
 from . import bounds
@@ -41,6 +45,7 @@ from .grouping import (
     find_start_time,
     is_external,
 )
+from .triggers import list_possible_causes
 
 DRAFTS_MAX = 32  # With so many open incidents, a further failure joins the latest one.
 STALL_NS = 10 * SECOND  # A planned move is an outage once a service is down and nothing was done for this long.
@@ -52,7 +57,17 @@ _PROGRESS_KINDS = (FactKind.FENCED, FactKind.CONFIRMED_OFF, FactKind.WAIT_EXPIRE
 
 def is_active(incident: Incident, now: int) -> bool:
     """Return whether further facts can belong to an incident."""
-    return incident.is_ongoing or abs(now - incident.last_activity_at) <= QUIET_PERIOD_NS
+    return (
+        incident.is_ongoing
+        or abs(now - incident.last_activity_at) <= QUIET_PERIOD_NS
+        or _may_crash_again(incident.facts, now)
+    )
+
+
+def _may_crash_again(facts: Sequence[Fact], now: int) -> bool:
+    """Return whether the latest failure is a crash that may yet turn out to be part of a loop."""
+    failure = next(filter(is_failure, reversed(facts)), None)
+    return failure is not None and is_crash(failure) and abs(now - failure.at) <= CRASH_GAP_NS_MAX
 
 
 class IncidentRecord(IncidentBuilder):
@@ -82,7 +97,7 @@ class IncidentRecord(IncidentBuilder):
     def add(self, fact: Fact, origin: str) -> None:
         self._origin = origin
         self._note_stalls(fact.at)
-        for line in fact.changes:
+        for line in filterfalse(is_control_change, fact.changes):
             put_bounded(self._untested_changes, line.partition(":")[0], fact, CHANGES_MAX)
         if fact.kind is FactKind.MONITOR_RESULT:
             if fact.interval_ns:
@@ -90,6 +105,14 @@ class IncidentRecord(IncidentBuilder):
             for draft in self._drafts if fact.is_device else ():
                 draft.failed_devices.discard(fact.resource)
         self.add_fact(fact)
+
+    def adopt(self, failure: Fact, origin: str) -> None:
+        """Open an incident for a failure from before the record, if its service is still down and has none."""
+        if len(self._drafts) < DRAFTS_MAX and (gaps := self.availability.open_unseen_gap(failure)):
+            self._drafts.append(draft := IncidentDraft())
+            draft.add_fact(failure, gaps)
+            draft.heading = self._make_heading(draft.facts, origin)
+            self.serial = draft.heading.serial
 
     def settle(self, now: int, pending: Collection[tuple[str, str]], is_lost: Callable[[str], bool]) -> None:
         """Stop waiting for what the cluster no longer waits for. `pending` is as for `IncidentDraft.keep_work`."""
@@ -115,7 +138,18 @@ class IncidentRecord(IncidentBuilder):
         return bounds.sort_incidents([*self._incidents, *self.list_active(now)])
 
     def list_active(self, now: int) -> list[Incident]:
-        return [_build(draft, draft.heading, now) for draft in self._drafts if draft.heading is not None]
+        incidents = (_build(draft, draft.heading, now) for draft in self._drafts if draft.heading is not None)
+        return [replace(item, ended_at=None) if self._is_looping(item, now) else item for item in incidents]
+
+    def _is_looping(self, incident: Incident, now: int) -> bool:
+        """Return whether a resource keeps crashing, and is neither disabled nor running on another node by now."""
+        crash = find_crash_loop(incident.facts)
+        return (
+            crash is not None
+            and now < find_loop_end(incident.facts)
+            and self._configuration.is_wanted(primitive_name(crash.resource), False)
+            and not self.availability.duplicate_nodes(crash)
+        )
 
     def list_triggers(self, now: int) -> tuple[Fact, ...]:
         """Return the recent facts that may yet turn out to be the cause of an incident."""
@@ -163,13 +197,35 @@ class IncidentRecord(IncidentBuilder):
         draft.heading = replace(incident, facts=(incident.cause_fact, *filter(None, [failure])), interruptions=())
         self._drafts.append(draft)
 
+    def _is_complete(self, draft: IncidentDraft, now: int) -> bool:
+        return super()._is_complete(draft, now) and not (
+            len(self._drafts) < DRAFTS_MAX // 2 and _may_crash_again(draft.facts, now)
+        )
+
+    def _is_repeat(self, draft: IncidentDraft, fact: Fact) -> bool:
+        """Return whether a crash repeats one of an incident, and nothing else may explain it."""
+        return (
+            is_crash(fact)
+            and not was_unmonitored(fact)
+            and primitive_name(fact.resource) not in self._untested_changes
+            and _may_crash_again(draft.facts, fact.at)
+            and any(is_same_crash(step, fact) for step in reversed(draft.facts))
+        )
+
+    def _find_related(self, fact: Fact) -> IncidentDraft | None:
+        found = super()._find_related(fact)
+        if found is None and is_startup_fencing(fact):  # It holds up whatever is down.
+            return next((draft for draft in reversed(self._drafts) if draft.has_open_gap()), None)
+        return found
+
     def _find_active(self, fact: Fact) -> IncidentDraft | None:
         """Keep a new cause out of a closed incident, unless it is the same failure again."""
         if len(self._drafts) >= DRAFTS_MAX:
             return self._drafts[-1]
         if is_problem(fact) and is_external(fact):
             for draft in reversed(self._drafts):
-                if draft.heading is not None and draft.is_recent(fact.at) and _is_sequel(draft, fact):
+                is_sequel = draft.is_recent(fact.at) and _is_sequel(draft, fact)
+                if draft.heading is not None and (is_sequel or self._is_repeat(draft, fact)):
                     return draft
         found = super()._find_active(fact)
         if found is None or found.heading is None:
@@ -194,7 +250,11 @@ class IncidentRecord(IncidentBuilder):
         draft = self._draft_for(fact)
         if draft.heading is not None and fact.kind is FactKind.ATTRIBUTE and not (gaps or is_operator_request(fact)):
             return
+        if draft.heading is not None and is_crash(fact) and draft.is_over(fact.at):
+            self._make_latest(draft, draft.heading)
         draft.add_fact(fact, gaps)
+        if gaps and fact.onset is not None and fact.operation == "start":
+            draft.gaps = bounds.fold_gaps(draft.gaps)
         has_arrived = fact.kind is FactKind.ACTION_COMPLETED and fact.operation in ARRIVING_OPERATIONS
         if draft.heading is None and (gaps or self._is_new_problem(fact) or fact.operation == "migrate_to"):
             draft.heading = self._make_heading(draft.facts, self._origin)
@@ -210,6 +270,13 @@ class IncidentRecord(IncidentBuilder):
                 progress=heading.progress + (has_arrived or fact.kind in _PROGRESS_KINDS),
                 omitted_facts=heading.omitted_facts + count - len(draft.facts),
             )
+
+    def _make_latest(self, draft: IncidentDraft, heading: Incident) -> None:
+        """Put an incident that opens again after those that came in between, so that it gets the next steps."""
+        self._drafts.remove(draft)
+        self._drafts.append(draft)
+        self.serial += heading.serial != self.serial
+        draft.heading = replace(heading, serial=self.serial)
 
     def _is_new_problem(self, fact: Fact) -> bool:
         """Return whether a fact is a problem, and not the retry of a fence device or a harmless service that has
@@ -230,13 +297,7 @@ class IncidentRecord(IncidentBuilder):
     def _make_heading(self, facts: Sequence[Fact], origin: str) -> Incident:
         """Return what is known of an incident when the last of `facts` makes it one."""
         last = facts[-1]
-        candidates = [*(fact for fact in facts[:-1] if not fact.resource), last]
-        if is_problem(last):  # An agent's attribute can explain a move, but no failure.
-            candidates = [
-                fact
-                for fact in candidates
-                if fact is last or fact.kind is not FactKind.ATTRIBUTE or is_operator_request(fact)
-            ]
+        candidates = [*list_possible_causes(facts, self._configuration), last]
         if last.kind is FactKind.NODE_REJOINED or last.kind in (FactKind.FENCED, FactKind.CONFIRMED_OFF):
             index, cause = len(candidates) - 1, IncidentCause.NODE_LOST
         elif last.kind is FactKind.ACTION_COMPLETED:  # It is a stop that no DC has requested.

@@ -18,11 +18,14 @@ from quorate.core.incidents.losses import LossReader
 from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
 from quorate.model.addresses.reports import TROUBLE_ATTRIBUTE_PREFIX
+from quorate.model.agents.results import result_message
 from quorate.model.cib import status
 from quorate.model.cib.handovers import is_reloading
+from quorate.model.cib.holdings import numeric_attribute
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND, SELF_FENCING_DEVICE
 from quorate.model.incidents import Fact, FactKind, primitive_name
+from quorate.model.incidents.crashes import is_crash
 from quorate.model.return_codes import (
     OCF_NOT_INSTALLED,
     OCF_NOT_RUNNING,
@@ -30,6 +33,7 @@ from quorate.model.return_codes import (
     OP_STATUS_CANCELLED,
     OP_STATUS_NOT_INSTALLED,
 )
+from quorate.model.sentences import say
 from quorate.model.state import link_faults
 
 from .cluster import ClusterView
@@ -66,6 +70,8 @@ class LiveFactReader:
         self._boot_ids: dict[str, str] = {}
         self._seen_at: dict[str, int] = {}  # By node: the BOOTTIME at which its manager was last known to work.
         self._configuration_text = ConfigurationText()
+        # For each instance whose monitors have stopped for maintenance: the BOOTTIME at which it was last checked.
+        self._checked_at: dict[tuple[str, str], int] = {}
 
     def lose_sight(self, now: int) -> None:
         """Note that this node's own daemons have exited. If peers are missing afterwards, that is not their loss."""
@@ -95,7 +101,7 @@ class LiveFactReader:
             del self._watched[node_id]
             if node_id in view.nodes:
                 self._watched[node_id] = False
-            fact = self.losses.describe_loss(event, node_id, name, now + self.offset_ns, now)
+            fact = self.losses.describe_loss(event, node_id, cluster.configuration.name_of, now + self.offset_ns, now)
             self._seen_at[name] = self.losses.replaced_after.get(name, fact.last_healthy_at - self.offset_ns)
             is_alive = fact.is_alive or is_reloading(cluster.state.cib, name)
             if record.presence is not Presence.DOWN:  # The silence of a fenced node is no news.
@@ -159,7 +165,10 @@ class LiveFactReader:
             case entries.ActionResult():
                 facts = list_result_facts(at, entry) if event.changed else []
                 facts = [self._date_late_stop(fact, entry) for fact in facts]
-                return [self._date_probe(self._date_late_failure(fact, entry), tracker) for fact in facts]
+                facts = [self._date_probe(self._date_late_failure(fact, entry), tracker) for fact in facts]
+                facts = [self._date_unmonitored(fact, tracker) for fact in facts]
+                self._note_check(entry, at, tracker)
+                return facts
             case entries.Change():
                 return self._list_change_facts(entry, at) if event.changed else []
             case entries.AttributeUpdate(name=link_faults.ATTRIBUTE):
@@ -193,6 +202,39 @@ class LiveFactReader:
     def _note_configuration(self) -> None:
         self._configuration_text = ConfigurationText(self._cluster.state.cib.configuration_text())
         self.configuration.forget()
+
+    def note_unmonitored(self, tracker: AvailabilityTracker) -> None:
+        """Find the instances in maintenance. If this manager did not see it begin, their latest action counts."""
+        known, self._checked_at = self._checked_at, {}
+        for placement in tracker.list_placements():
+            resource, node = instance = placement.resource, placement.node
+            history = status.find_history(self._cluster.state.cib, node, resource)
+            if history is None or any(
+                record.get("interval", "0") != "0" and "_last_" not in record.get("id", "") for record in history
+            ):
+                continue
+            if self.configuration.is_in_maintenance(primitive_name(resource), node):
+                ran_at = max((numeric_attribute(record, "last-rc-change") for record in history), default=0)
+                if ran_at > 0:
+                    self._checked_at[instance] = known.get(instance, ran_at * SECOND - self.offset_ns)
+
+    def _note_check(self, result: entries.ActionResult, at: int, tracker: AvailabilityTracker) -> None:
+        instance, is_cancelled = (result.resource, result.node), result.status == OP_STATUS_CANCELLED
+        was_unmonitored = self._checked_at.pop(instance, None) is not None
+        if (is_cancelled or was_unmonitored) and tracker.is_running(*instance):
+            if self.configuration.is_in_maintenance(primitive_name(result.resource), result.node):
+                self._checked_at[instance] = at - self.offset_ns - result.interval_ms * MILLISECOND
+
+    def _date_unmonitored(self, fact: Fact, tracker: AvailabilityTracker) -> Fact:
+        """Extend the range of a failure over the maintenance before it."""
+        checked_at = self._checked_at.get((fact.resource, fact.node))
+        is_down = is_crash(fact) or fact.rc == OCF_NOT_RUNNING
+        if checked_at is None or not is_down or not tracker.is_running(fact.resource, fact.node):
+            return fact
+        checked_at += self.offset_ns
+        why = fact.reason or result_message(fact.rc, 0)
+        message = say("reasons.unmonitored", why=why, seconds=max(0, fact.at - checked_at) // SECOND)
+        return replace(fact, reason_message=message, last_healthy_at=fact.last_healthy_at if fact.onset else checked_at)
 
     def _date_late_failure(self, fact: Fact, result: entries.ActionResult) -> Fact:
         """Widen the range of a failure whose result was held up by a pause or a blackout, which lasts at most a token.

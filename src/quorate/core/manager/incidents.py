@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
-from quorate.core.incidents import bounds, cluster_state, merging, notices
+from quorate.core.incidents import bounds, cluster_state, hindsight, merging, notices, restarts
 from quorate.core.incidents.entries import is_operator_request
 from quorate.core.incidents.record import STALL_NS, IncidentRecord
 from quorate.core.parts import ClusterEventContext, ManagerPart
@@ -31,6 +31,7 @@ from quorate.model.dates.zones import LocalTime
 from quorate.model.engine import group
 from quorate.model.ids import SECOND
 from quorate.model.incidents import Fact, FactKind, Incident, select_incident
+from quorate.model.incidents.crashes import find_loop_end
 from quorate.model.state.incidents import FormerBoot, StoredRecord, decode_record, encode_record
 
 from .cluster import ClusterWithLog
@@ -46,6 +47,7 @@ SHARE_DELAY_NS_MAX = 20 * SECOND
 SPEAKERS = 2  # So many of the members that come from one view send their record.
 ALERT_MARGIN_NS = 2 * SECOND  # An alert's time has whole seconds.
 PREDICTIONS_MAX = 64
+_STATUS_ORIGIN = "status "  # This begins the origin of a failure from before the record.
 
 
 class Exchange(msgspec.Struct):
@@ -88,6 +90,8 @@ class IncidentKeeper(ManagerPart):
         self.is_kept = False  # A driver can run the manager without a record.
         self.version = 0  # This counts the changes that neither an entry nor a view announces.
         self._former_boot: FormerBoot | None = None
+        self._former_boot_id = ""  # It is set from a boot until this node meets a peer.
+        self._is_new = False  # No record was stored, and the status has not been searched for open outages yet.
         self._epoch = 0
         self._view_origin = ""  # This identifies the last view that got a starting state.
         self._view_began_at: int | None = None  # It is set, in BOOTTIME, until the view has its starting state.
@@ -141,11 +145,23 @@ class IncidentKeeper(ManagerPart):
         """Return the value of `StatusReply.incidents`."""
         if not self.is_kept:
             return None
-        incidents = self._record.list_incidents(now + self._reader.offset_ns)
+        incidents = self._list_with_restart(now + self._reader.offset_ns)
         if is_complete:
             return tuple(incidents)
         latest = select_incident([incident for incident in incidents if not incident.is_ongoing], None)
         return tuple(bounds.summarize_incident(item) for item in incidents if item.is_ongoing or item is latest)
+
+    def _list_with_restart(self, at: int) -> list[Incident]:
+        """Return the record, and the outage of members that wait for others after an unclean boot.
+
+        That outage is not stored yet, because the absent nodes may turn out to have served all along.
+        """
+        boot, situation = self._former_boot, self._cluster.situation
+        if boot is None or not (boot.running and situation.synced and situation.absent):
+            return self._record.list_incidents(at)
+        record = IncidentRecord(self._reader.configuration, self._export(at))
+        restarts.add_restart(record, boot, *self._describe_restart(at))
+        return [restarts.mark_unconfirmed(item, boot, situation.absent) for item in record.list_incidents(at)]
 
     def on_result(self, result: entries.ActionResult, now: int) -> None:
         """Note a result that this node submits. The alert of a failure is sent before the log has it."""
@@ -206,7 +222,8 @@ class IncidentKeeper(ManagerPart):
         if stored.boot_id != event.boot_id or not stored.running:
             boot = FormerBoot(epoch=stored.epoch, alive_at=alive_at, restarted_at=at, running=stored.running)
             stored = replace(stored, running=(), former_boot=stored.former_boot or boot)
-        self._epoch = stored.epoch
+        self._epoch, self._is_new = stored.epoch, loaded is None
+        self._former_boot_id = "" if stored.boot_id == event.boot_id else stored.boot_id
         self._resume(replace(stored, at=at))
         return [fx.Report(severity="warning", code="incidents-unreadable", fields={})] if data and not loaded else []
 
@@ -254,7 +271,7 @@ class IncidentKeeper(ManagerPart):
         facts = self._reader.list_entry_facts(event, at, self._record.availability)
         for fact in facts:
             if self._former_boot is not None and fact.kind in (FactKind.ACTION_STARTED, FactKind.FENCING_REQUESTED):
-                self._add_restart(at)
+                self._add(*self._describe_restart(at))
             self._add(fact, origin)
         if not facts and isinstance(entry, (entries.ActionResult, entries.FenceResult, entries.PeerLeaseExpired)):
             self._request_save(at)  # Something that an incident waits for may have ended.
@@ -264,15 +281,19 @@ class IncidentKeeper(ManagerPart):
         if rights.is_decision_pending:
             return
         if rights.quorate and self._former_boot is not None:
-            self._add_restart(at)
+            self._add(*self._describe_restart(at))
+        if rights.quorate and self._is_new:
+            self._is_new = False
+            for failure in hindsight.list_past_failures(self._cluster.state.cib, at):
+                self._add(failure, _STATUS_ORIGIN + failure.key)
         if self._may_keep_services and not rights.may_keep_services:
             self._add(Fact(at=at, kind=FactKind.QUORUM_LOST, nodes=situation.online), f"{self._view_origin} quorum")
         self._may_keep_services = rights.may_keep_services
 
-    def _add_restart(self, at: int) -> None:
-        """Note that the cluster begins to work, and that no member has seen it work since this node went down."""
+    def _describe_restart(self, at: int) -> tuple[Fact, str]:
+        """Return the fact that no member has seen the cluster work since this node went down, and its origin."""
         nodes = tuple(sorted(self._cluster.log.hellos))
-        self._add(Fact(at=at, kind=FactKind.CLUSTER_RESTARTED, nodes=nodes), f"{self._view_origin} restart")
+        return Fact(at=at, kind=FactKind.CLUSTER_RESTARTED, nodes=nodes), f"{self._view_origin} restart"
 
     def _add(self, fact: Fact, origin: str) -> None:
         if self._exchange is not None:
@@ -289,16 +310,14 @@ class IncidentKeeper(ManagerPart):
             self._request_save(fact.at)
 
     def _apply(self, fact: Fact, origin: str) -> None:
-        if fact.kind is not FactKind.CLUSTER_RESTARTED:
+        if fact.kind is FactKind.CLUSTER_RESTARTED:
+            boot, self._former_boot = self._former_boot, None
+            if boot is not None and boot.running:
+                restarts.add_restart(self._record, boot, fact, origin)
+        elif origin.startswith(_STATUS_ORIGIN):
+            self._record.adopt(fact, origin)
+        else:
             self._record.add(fact, origin)
-            return
-        boot, self._former_boot, tracker = self._former_boot, None, self._record.availability
-        if boot is not None and boot.running:
-            found = tracker.list_placements()
-            tracker.set_placements(boot.running)
-            self._record.add(replace(fact, at=boot.restarted_at, last_healthy_at=boot.alive_at), origin)
-            tracker.set_placements(found)
-            tracker.close_unseen_gaps(fact.at)
 
     def _on_delivered(self, at: int) -> None:
         log = self._cluster.log
@@ -313,6 +332,7 @@ class IncidentKeeper(ManagerPart):
 
     def _begin_view(self, source: str, began_at: int, at: int) -> None:
         """Bring the record in line with the view's starting state. A view that only lacks members needs little."""
+        self._correct_own_loss(source, at)
         cluster, reader, tracker = self._cluster, self._reader, self._record.availability
         hellos, self._epoch = cluster.log.hellos, cluster.log.epoch
         self._view_origin = f"{self._epoch} {sorted((name, hello.incarnation) for name, hello in hellos.items())}"
@@ -335,6 +355,7 @@ class IncidentKeeper(ManagerPart):
             tracker.set_placements(cluster_state.find_placements(cluster.state, tracker.list_placements()))
             tracker.close_unseen_gaps(at)
             tracker.close_unwanted_gaps(at)
+            reader.note_unmonitored(tracker)
             if self._former_boot is not None and cluster_state.has_cluster_run(cluster.state):
                 self._former_boot = None
             self._is_share_due |= cluster.node not in side[SPEAKERS:]
@@ -344,6 +365,17 @@ class IncidentKeeper(ManagerPart):
             share = merging.Share(rank, replace(self._export(at), at=began_at))
             self._exchange = Exchange([share])
         self._request_save(at)
+
+    def _correct_own_loss(self, source: str, at: int) -> None:
+        """Correct this node's side of a split when it meets the peers that have gone on without it."""
+        cluster, hellos = self._cluster, self._cluster.log.hellos
+        if not self._former_boot_id or len(hellos) == 1:
+            return
+        own_boot, self._former_boot_id = (cluster.node, self._former_boot_id), ""
+        if source != cluster.node:
+            stored, boots = self._export(at), [(name, hello.boot_id) for name, hello in hellos.items()]
+            if (corrected := hindsight.correct_own_loss(stored, cluster.state, own_boot, boots)) is not stored:
+                self._resume(corrected)
 
     def _send_share(self, at: int, *, may_be_large: bool) -> list[ManagerOutput]:
         """Send this node's record if it is due. A large one lets actions go first, because the link may be serial."""
@@ -409,6 +441,8 @@ class IncidentKeeper(ManagerPart):
                     self._request_save(at, STALL_NS // 4)
                 continue
             ended_at = incident.ended_at
+            if ended_at is None and (loop_end := find_loop_end(incident.facts)) > at:
+                self._request_save(loop_end)
             if incident.id not in logged or _has_reopened(incident, logged[incident.id]):
                 outputs.append(notices.report_opened(incident))
                 logged[incident.id] = None

@@ -111,6 +111,18 @@ class Neighbourhood:
         report = self._direct_reports.get(peer)
         return report is not None and node in report.connectivity.heard_nodes
 
+    def list_broken_paths(self, nodes: tuple[NodeId, ...]) -> tuple[tuple[int, tuple[int, ...]], ...]:
+        """Return each other peer whose beats still arrive, with those of `nodes` that lack two-way contact with it."""
+        return tuple(
+            (peer, tuple(node for node in nodes if self._is_deaf_to(node, peer) or self._is_deaf_to(peer, node)))
+            for peer in self._detector.heard_peers
+            if peer not in nodes
+            and any(link.up and not link.is_suspect for link in self._detector.peers[peer].links.values())
+        )
+
+    def _is_deaf_to(self, receiver: NodeId, sender: NodeId) -> bool:
+        return receiver in self._direct_reports and not self.is_heard_by(sender, receiver)
+
     def shun(self, peer: int, until: int) -> None:
         """Leave a peer out of the choice of members until the time `until`."""
         self._shunned_until[peer] = until

@@ -88,7 +88,7 @@ class HeartbeatEngine:
         self.pacing = HeartbeatPacing(configuration, self.detector)
         self._outbox = Outbox(configuration, self.detector)
         self._neighbourhood = Neighbourhood(configuration.node, self.detector, configuration.token_ns)
-        self._delivery = OrderedDelivery(configuration, self.detector, self._outbox)
+        self._delivery = OrderedDelivery(configuration, self.detector, self._neighbourhood, self._outbox)
         self._view_changes = ViewChangeProtocol(
             configuration, self.detector, self._neighbourhood, self._delivery, self._outbox
         )

@@ -29,6 +29,7 @@ import msgspec
 from quorate.core.membership.conclusion import SubmissionMarks, is_in_largest_cut, pack_marks
 from quorate.core.membership.configuration import EngineConfiguration
 from quorate.core.membership.links import FailureDetector
+from quorate.core.membership.neighbourhood import Neighbourhood
 from quorate.core.messaging.interface import Priority
 from quorate.core.messaging.order import ITEM_OVERHEAD_BYTES, OrderLog, Sequencer, SubmissionQueue
 from quorate.core.messaging.outbox import Outbox
@@ -75,10 +76,17 @@ class GroupView(msgspec.Struct):
 class OrderedDelivery:
     """One node's part of the total order protocol, across all its views."""
 
-    def __init__(self, configuration: EngineConfiguration, detector: FailureDetector, outbox: Outbox) -> None:
+    def __init__(
+        self,
+        configuration: EngineConfiguration,
+        detector: FailureDetector,
+        neighbourhood: Neighbourhood,
+        outbox: Outbox,
+    ) -> None:
         self._configuration = configuration
         self._own_id = configuration.node
         self._detector = detector
+        self._neighbourhood = neighbourhood
         self._outbox = outbox
         self._queue = SubmissionQueue(self._own_id)
         self._run = 0
@@ -403,6 +411,7 @@ class OrderedDelivery:
                     for node, peer in self._detector.peers.items()
                     if node not in view.nodes
                 ),
+                broken_paths=self._neighbourhood.list_broken_paths(view.nodes),
             )
         )
 

@@ -55,6 +55,8 @@ class ViewChanged(msgspec.Struct, frozen=True, kw_only=True, tag="view"):
     # For each peer outside the view: (peer, when it was last heard, when this node sent the last heartbeat that the
     # peer echoed in a common view), in BOOTTIME ns and 0 for never. None if the engine cannot tell, as with Corosync.
     last_contacts: tuple[tuple[int, int, int], ...] | None = None
+    # For each peer outside the view that this node still hears: (peer, the view's nodes to which its path is broken).
+    broken_paths: tuple[tuple[int, tuple[int, ...]], ...] = ()
 
 
 class MessageDelivered(msgspec.Struct, frozen=True, kw_only=True, tag="delivered"):

@@ -102,7 +102,8 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     # The reason as a localized message, with its code.
     reason_message: LocalizedText = msgspec.field(default="", name="told")
     agent_output: str = msgspec.field(default="", name="said")  # The agent's output.
-    actor: str = msgspec.field(default="", name="by")  # The user, node or fence device that acted.
+    # The user, node or fence device that acted. For a lost node, it is a member that still heard it.
+    actor: str = msgspec.field(default="", name="by")
     duration_ns: int = msgspec.field(default=0, name="took")  # The duration of an action, in ns.
     key: str = ""  # The id that links an action or a fencing request to its result.
     is_device: bool = False  # The resource is a fence device, so it provides no service.
@@ -118,7 +119,9 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     is_alive: bool = False
     # The returning node has rebooted, so nothing runs on it.
     has_rebooted: bool = msgspec.field(default=False, name="is_booted")
-    nodes: tuple[str, ...] = ()  # The nodes on which a service that may run only once was found.
+    # The nodes on which a service that may run only once was found. For a lost node that `actor` still heard, these
+    # are the members to which its path was broken.
+    nodes: tuple[str, ...] = ()
     # Set in a fact of the kind `CONFIGURATION`.
     configuration: ConfigurationSummary | None = msgspec.field(default=None, name="configured")
     onset: Fact | None = None  # For a failed monitor: the earlier report by the kernel or systemd, if any.
@@ -227,7 +230,7 @@ class Incident(msgspec.Struct, frozen=True, kw_only=True):
     # When the incident was noticed. If known, an earlier time is used: when the kernel or systemd reported that the
     # service exited, or when the lost node was last heard.
     started_at: int
-    # None while it is not over; `open_interruptions`, `unfenced_nodes` and `has_work_in_flight` then say why.
+    # None while it is not over. `open_interruptions`, `unfenced_nodes`, `has_work_in_flight` or a crash loop say why.
     ended_at: int | None
     interruptions: tuple[Interruption, ...] = ()
     unfenced_nodes: tuple[str, ...] = ()  # Lost nodes that still need fencing.

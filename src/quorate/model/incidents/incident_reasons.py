@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from ..sentences import Sentence
 from ..text.patterns import lazy_pattern
 from . import Fact
 
+ABSENT_AT_START_REASON = "It was absent when quorate started on this node. When and why it went is unknown"
 _PROCESS_ID = lazy_pattern(r"(?i)\bpid[ =]\d+|\b\d+#\d+:|\[\d+\]")  # The others are prefixes of log lines.
 _START_REQUEST = lazy_pattern(r"(\S+): target-role=(?i:started) \(was target-role=(?i:stopped)\)")
+_CONTROL_CHANGE = lazy_pattern(r"\S+(?:: |-)(?:target-role|is-managed|maintenance|maintenance-mode)(?:=|:? deleted)")
 _SEPARATOR = "; "
 
 
@@ -25,3 +28,18 @@ def list_started_resources(change: Fact) -> tuple[str, ...]:
     """Return the resources that a command has enabled, or nothing if it has also changed something else."""
     names = tuple(match[1] for line in change.changes if (match := _START_REQUEST.fullmatch(line)))
     return names if len(names) == len(change.changes) else ()
+
+
+def is_control_change(line: str) -> bool:
+    """Return whether a line of a change only says whether the cluster is to run or to manage something."""
+    return _CONTROL_CHANGE.match(line) is not None
+
+
+def is_startup_fencing(request: Fact) -> bool:
+    """Return whether a node is to be fenced because it has not been seen since the cluster started."""
+    return isinstance(request.reason, Sentence) and request.reason.code in ("reasons.unseen", "reasons.peer-unseen")
+
+
+def was_unmonitored(failure: Fact) -> bool:
+    """Return whether a failure was found after a time in maintenance."""
+    return isinstance(failure.reason, Sentence) and failure.reason.code == "reasons.unmonitored"

@@ -6,6 +6,7 @@ import cProfile
 import pstats
 
 import pytest
+from msgspec.structs import replace
 
 from quorate.core.incidents import bounds, merging
 from quorate.core.incidents.configuration import LiveConfiguration
@@ -15,6 +16,8 @@ from quorate.model.cib import Cib
 from quorate.model.ids import SECOND
 from quorate.model.incidents import Fact, FactKind, Placement
 from quorate.model.state.incidents import StoredRecord, decode_record, encode_record
+
+from .told import begun, dies, done, fact
 
 
 def make_record(count: int = 2) -> IncidentRecord:
@@ -64,8 +67,8 @@ def test_slow_flapping_does_not_evict_the_long_outage_and_a_large_record_is_sent
     record = make_record()
     interrupt(record, "r1", 100, 600)
     for number in range(100):
-        interrupt(record, "r0", 1000 + 60 * number, 2)
-    incidents = tuple(record.list_incidents(9000 * SECOND))
+        interrupt(record, "r0", 1000 + 200 * number, 2)
+    incidents = tuple(record.list_incidents(30_000 * SECOND))
     assert incidents[0].involves_resource("r1") and len(incidents) == bounds.LATEST_MAX + bounds.LONGEST_MAX + 1
     monkeypatch.setattr(merging, "SHARE_BYTES_MAX", 1000)
     stored = StoredRecord(incidents=incidents, running=record.availability.list_placements())
@@ -99,3 +102,36 @@ def test_a_damaged_or_later_file_is_refused() -> None:
     for index in range(len(data)):
         assert decode_record(data[:index]) is None
         assert decode_record(data[:index] + bytes([data[index] ^ 1]) + data[index + 1 :]) in (None, stored)
+
+
+def test_a_guest_may_have_died_at_any_time_during_its_failed_migration() -> None:
+    record = make_record()
+    failure = fact(
+        112, FactKind.ACTION_FAILED, node="n1", resource="r0", operation="migrate_to", duration_ns=12 * SECOND
+    )
+    for step in (
+        begun(100, "migrate_to", "n1", "r0"),
+        failure,
+        *done(112, "stop", "n1", "r0"),
+        *done(113, "start", "n2", "r0"),
+    ):
+        record.add(step, "")
+    assert [incident.downtime_ns(0) for incident in record.list_incidents(114 * SECOND)] == [(SECOND, 14 * SECOND)]
+
+
+def test_a_start_that_fails_afterwards_has_not_ended_the_outage() -> None:
+    record = make_record()
+    interrupt(record, "r0", 100, 2)
+    onset = fact(103, FactKind.SERVICE_EVENT)
+    record.add(fact(103, FactKind.ACTION_FAILED, node="n1", resource="r0", operation="start", onset=onset), "")
+    (incident,) = record.list_incidents(104 * SECOND)
+    assert [(gap.detected_at, gap.until) for gap in incident.interruptions] == [(100 * SECOND, None)]
+
+
+@pytest.mark.parametrize(("reason", "count"), [("12:01 no space", 1), ("12:01 killed", 2)])
+def test_a_crash_for_another_reason_is_another_incident(reason: str, count: int) -> None:
+    record = make_record()
+    for second, text in ((100, "12:00 no space"), (160, reason)):
+        for step in (replace(dies(second, "n1", "r0"), reason_text=text), *done(second, "start", "n1", "r0")):
+            record.add(step, str(second))
+    assert len(record.list_incidents(170 * SECOND)) == count

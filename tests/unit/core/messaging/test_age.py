@@ -5,6 +5,7 @@ from __future__ import annotations
 from quorate.campaigns.group.cluster import engine_configuration
 from quorate.core.membership.conclusion import conclude_round
 from quorate.core.membership.links import FailureDetector
+from quorate.core.membership.neighbourhood import Neighbourhood
 from quorate.core.messaging.ordered_delivery import OrderedDelivery
 from quorate.core.messaging.outbox import Outbox
 from quorate.model.engine import wire
@@ -13,7 +14,8 @@ from quorate.model.engine import wire
 def newcomer() -> OrderedDelivery:
     configuration = engine_configuration(2, 3, ("lan",), 1000)
     detector = FailureDetector(configuration)
-    subject = OrderedDelivery(configuration, detector, Outbox(configuration, detector))
+    neighbourhood = Neighbourhood(configuration.node, detector, configuration.token_ns)
+    subject = OrderedDelivery(configuration, detector, neighbourhood, Outbox(configuration, detector))
     subject.start(22)
     return subject
 

@@ -122,6 +122,7 @@ SENTENCES: Mapping[str, str] = {
     "late-after-why": "{seconds} 秒后超时：{why}；{option} 可以延长时间",
     "no-agent": "没有安装该资源代理",
     "agent-alive": "该资源代理无法终止",
+    "unmonitored": "{why}；由于处于维护模式，此前最多有 {seconds} 秒未被监控",
     "said-code": "{why}（退出码 {code}）",
     "no-device-for": "没有隔离设备可以隔离 {node}",
     "no-reset-stopped": "{node} 不在集群中，无法命令它重启。它已被视为停止。如果必须关机，请手动关闭电源",

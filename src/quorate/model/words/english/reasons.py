@@ -140,6 +140,7 @@ SENTENCES: Mapping[str, str] = {
     "late-after-why": "timed out after {seconds} s: {why}; {option} makes it longer",
     "no-agent": "the agent is not installed",
     "agent-alive": "the agent could not be ended",
+    "unmonitored": "{why}; it had not been monitored for up to {seconds} s, because of maintenance",
     "said-code": "{why} (exit code {code})",  # the agent's message, with its exit code
     "no-device-for": "no fencing device can fence {node}",
     "no-reset-stopped": "{node} is not in the cluster, so it cannot be ordered to reset. It already counts as stopped. "

@@ -1,0 +1,165 @@
+"""Test that an incident states what was observed, and blames nothing that merely came before it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from unittest import mock
+
+import pytest
+
+from quorate.analysis.incidents.summary import format_cause
+from quorate.analysis.incidents.text import format_incident
+from quorate.core.incidents import hindsight
+from quorate.core.incidents.configuration import LiveConfiguration
+from quorate.core.incidents.record import IncidentRecord
+from quorate.core.manager.incident_facts import LiveFactReader
+from quorate.model import entries
+from quorate.model.ids import SECOND
+from quorate.model.incidents import IncidentCause, select_incident
+from quorate.simulation.cluster import FenceDevice
+from tests.simulation.regressions import assert_catches
+
+from .incident_stories import Story, start_cluster
+from .incident_truth import DEVICE, NODES, wall
+
+
+def explain(story: Story, node: str) -> str:
+    return "\n".join(format_incident(select_incident(story.ask(node), None), now=wall(story.world.now)))
+
+
+def crash_again_and_again() -> None:
+    story = Story()
+    for _ in range(3):
+        story.run(45)
+        story.crash()
+    assert [incident.is_ongoing for incident in story.agree()] == [True], "one open incident"
+    assert story.cluster.owners("mail") and "NOT OVER: mail keeps failing on" in explain(story, "n1")
+    story.run(140)
+    assert story.list_log("n1")[-1] == "incident-closed" and not story.agree()[0].is_ongoing
+    story.check_downtimes()
+
+
+def crash_in_maintenance() -> None:
+    story = Story()
+    story.set("mail", "meta_attributes", "maintenance", "true")
+    story.crash()
+    story.run(15)
+    story.set("mail", "meta_attributes", "maintenance", "false")
+    story.check_downtimes()
+    text = explain(story, "n1")
+    assert "while it was not monitored" in text and "because of maintenance" in text and "Change:" not in text
+
+
+def fail_in_a_restart() -> None:
+    story = Story()
+    story.set("mail", "meta_attributes", "target-role", "Stopped")
+    story.set("server", "meta_attributes", "note", "innocent")
+    story.cluster.agents.failing_actions.update((node, "mail", "start") for node in NODES)
+    story.change('<nvpair id="mail-target-role"/>', kind="delete")
+    (incident,) = story.agree()
+    assert incident.change is None and incident.cause is IncidentCause.ACTION_FAILED, "a change is blamed"
+
+
+def be_fenced_by_an_earlier_release() -> None:
+    with mock.patch.object(entries, "RULES", entries.PATIENCE):
+        story = Story()
+        story.cluster.devices[DEVICE] = FenceDevice(duration_range_ns=(4 * SECOND, 5 * SECOND))
+        story.cut(node := story.served_by("mail"))
+        story.run(25)
+        story.heal()
+        text = explain(story, node)
+    assert f"Cause: {node} stopped answering" in text and f"{node} was fenced" in text, "the wrong node"
+    assert "BOOTED" not in text and "NOT OVER" not in text
+    story.check_downtimes()
+
+
+@pytest.mark.parametrize(
+    ("target", "mutation", "scenario", "failure"),
+    [
+        ((IncidentRecord, "_is_repeat"), lambda *_: False, crash_again_and_again, "one open incident"),
+        ((LiveFactReader, "_note_check"), lambda *_: None, crash_in_maintenance, "the downtime"),
+        ((LiveConfiguration, "may_affect"), lambda *_: True, fail_in_a_restart, "a change is blamed"),
+        ((hindsight, "correct_own_loss"), lambda stored, *_: stored, be_fenced_by_an_earlier_release, "the wrong node"),
+    ],
+)
+def test_a_mutant_is_caught(
+    target: tuple[object, str], mutation: object, scenario: Callable[[], None], failure: str
+) -> None:
+    assert_catches(mock.patch.object(*target, mutation), scenario, failure)
+
+
+def test_the_deletion_of_a_parameter_is_a_planned_change() -> None:
+    story = Story()
+    story.set("mail", "instance_attributes", "port", "25")
+    story.change('<nvpair id="mail-port"/>', kind="delete")
+    assert story.agree() == [] and story.ask("n1")[-1].change.changes == ("mail: port deleted",)
+
+
+def test_a_move_is_put_down_to_the_attribute_on_which_the_cluster_acted() -> None:
+    story = Story()
+    rule = '<rule id="if" score="-INFINITY"><expression id="is" attribute="sick" operation="defined"/></rule>'
+    story.change(f'<rsc_location id="avoid" rsc="mail">{rule}</rsc_location>', "constraints")
+    pairs = '<nvpair id="a1" name="sick" value="1"/><nvpair id="a2" name="noise" value="1"/>'
+    node_id = story.nodes[story.served_by("mail")].id
+    story.change(f'<node id="{node_id}"><instance_attributes id="a">{pairs}</instance_attributes></node>', "nodes")
+    assert format_cause(story.agree()[0]).startswith("attribute sick is 1")
+
+
+def test_a_node_that_boots_alone_shows_the_outage_before_it_ends() -> None:
+    story = Story()
+    story.crash()
+    for node in story.nodes.values():
+        node.is_unplugged = True
+        node.power_off()
+    story.run(20)
+    story.nodes["n2"].is_unplugged = False
+    story.nodes["n2"].boot()
+    story.run(10)
+    text = explain(story, "n2")
+    assert "NOT OVER" in text and "Cause: n2 BOOTED" in text and "unless still running on n1" in text
+    story.heal()
+    assert [item.cause for item in story.agree()] == [IncidentCause.SERVICE_FAILED, IncidentCause.CLUSTER_RESTARTED]
+
+
+@pytest.mark.parametrize("new_nodes", [NODES, NODES[:1]])
+def test_a_new_record_begins_with_the_service_that_is_already_down(new_nodes: tuple[str, ...]) -> None:
+    story = Story()
+    for name in new_nodes:
+        story.nodes[name].manager.incidents.is_kept = False
+    story.break_mail()
+    for name in new_nodes:
+        story.nodes[name].machine.disk.incidents = b""
+        story.nodes[name].replace_manager()
+        story.run(3)
+    (incident,) = story.agree()
+    assert [gap.resource for gap in incident.open_interruptions] == ["mail"]
+    story.repair_mail()
+    assert not story.agree()[0].is_ongoing
+
+
+def test_a_broken_path_is_named_by_its_ends() -> None:
+    story = start_cluster()
+    story.cluster.network.cut(1, 3)
+    story.cluster.network.cut(3, 1)
+    story.run(8)
+    text = explain(story, "n2")
+    assert "path between n1 and n3 broke" in text and "heard for the last time" not in text
+    story.heal()
+    assert "path between n1 and n3 broke" in explain(story, "n1")
+    story.power_off("n3")
+    story.run(5)
+    assert all("n3 stopped answering" in explain(story, node) for node in ("n1", "n2"))
+
+
+def test_the_latest_incident_names_a_fencing_at_startup() -> None:
+    story = Story()
+    for node in story.nodes.values():
+        node.ask_to_stop()
+    story.run(20)
+    for node in story.nodes.values():
+        node.power_off()
+    story.run(20)
+    for name in NODES[:2]:
+        story.nodes[name].boot()
+    story.run(60)
+    assert "Then: n3 was fenced for being absent" in explain(story, "n1")
